@@ -1,5 +1,4 @@
-//! What an append and a read cost, and one durable append from end to end.
-//! `cargo bench -p wellhead-log`.
+//! Benchmarks of append, read and one durable append. Run `cargo bench -p wellhead-log`.
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use std::sync::Arc;

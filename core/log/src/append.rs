@@ -1,10 +1,8 @@
-//! What is checked and changed in batches before they are written. Pure: bytes and configuration
-//! in, bytes and headers out.
+//! Validates and normalizes batches before an append (Kafka's `LogValidator`). No I/O.
 //!
-//! A producer's batch is opened: what is acknowledged can be read, and its header says of its
-//! records what is so. It is written as it came where that is right, with another greatest time
-//! where only that was wrong, and anew where the topic has another codec or a reader would stumble
-//! over it.
+//! Every record of a producer's batch is checked, so acknowledged data is readable and matches its
+//! batch header. A valid batch is written unchanged. A wrong max timestamp is patched in place. A
+//! batch is rewritten if the topic uses another codec or some clients could not decode it.
 
 use crate::batch::BatchHeader;
 use crate::config::{Compression, LogConfig};
@@ -17,10 +15,10 @@ use wellhead_record::{
 };
 use wellhead_record::{HEADER_LEN, set_base_offset, set_leader_epoch, set_max_timestamp};
 
-/// A produce response names at most so many records of a batch.
+/// The maximum number of per-record errors in a produce response for one batch.
 const RECORD_ERRORS_MAX: usize = 100;
 
-/// Who wrote what is appended; it decides what is checked.
+/// The source of an append, which determines how it is validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AppendOrigin {
     /// A producer: everything is checked, offsets are assigned.
@@ -32,7 +30,7 @@ pub enum AppendOrigin {
     Replication,
 }
 
-/// What goes with an append.
+/// The parameters of an append.
 #[derive(Debug, Clone, Copy)]
 pub struct AppendInfo {
     pub leader_epoch: i32,
@@ -41,7 +39,7 @@ pub struct AppendInfo {
     pub now_ms: i64,
 }
 
-/// Where an append went.
+/// The offsets assigned to an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AppendResult {
     pub base_offset: i64,
@@ -53,8 +51,7 @@ pub struct AppendResult {
     /// append's. It may not be durable yet: wait for the high watermark to pass `last_offset` like
     /// for any other.
     pub duplicate: bool,
-    /// Under which the last record was written: no other record ever has this epoch and this
-    /// offset.
+    /// The epoch of the last record. Epoch and offset together identify a record uniquely.
     pub leader_epoch: i32,
 }
 
@@ -67,7 +64,7 @@ pub(crate) struct PreparedBatch {
 
 #[derive(Debug)]
 pub(crate) struct PreparedAppend {
-    /// The bytes to write when they are not the caller's: something was written anew.
+    /// Replaces the caller's bytes if a batch was rewritten.
     pub replaced: Option<Vec<u8>>,
     /// At least one.
     pub batches: Vec<PreparedBatch>,
@@ -75,17 +72,17 @@ pub(crate) struct PreparedAppend {
     pub log_append_time: i64,
 }
 
-/// What has to be done to a batch before it is written.
+/// The change that a batch needs before it is written.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum BatchFixup {
     Nothing,
-    /// The header gets this greatest time.
+    /// Patch the header's max timestamp.
     MaxTimestamp(i64),
     Rewrite,
 }
 
-/// Checks the batches and makes every change that does not depend on where they go. The caller's
-/// bytes may be changed even when the result is an error.
+/// Validates the batches and applies all changes that do not depend on their offsets. May modify
+/// `bytes` even if it returns an error.
 pub(crate) fn prepare(
     bytes: &mut [u8],
     info: &AppendInfo,
@@ -119,7 +116,7 @@ pub(crate) fn prepare(
     let bytes: &mut [u8] = replaced.as_deref_mut().unwrap_or(bytes);
     if client && bytes.len() as u64 > config.segment_bytes {
         let message = format!(
-            "{} bytes are more than a segment may have: segment.bytes is {}",
+            "the append of {} bytes exceeds the segment size: segment.bytes is {}",
             bytes.len(),
             config.segment_bytes
         );
@@ -133,7 +130,7 @@ pub(crate) fn prepare(
             set_max_timestamp(b, TimestampType::LogAppendTime, log_append_time);
         }
         let header = BatchHeader::parse(b).filter(|h| h.len == len as u64).ok_or_else(|| {
-            AppendError::new(Code::INVALID_RECORD, "the record batch's header is wrong")
+            AppendError::new(Code::INVALID_RECORD, "the record batch header is invalid")
         })?;
         batches.push(PreparedBatch { at, header });
     }
@@ -169,7 +166,7 @@ pub(crate) fn assign_offsets(
             .base_offset
             .checked_add(i64::from(b.header.last_offset_delta) + 1)
             .ok_or_else(|| {
-                AppendError::new(Code::INVALID_RECORD, "the partition's offsets are used up")
+                AppendError::new(Code::INVALID_RECORD, "the partition's offsets are exhausted")
             })?;
     }
     Ok(next)
@@ -177,13 +174,12 @@ pub(crate) fn assign_offsets(
 
 fn batch_error(e: BatchError) -> AppendError {
     match e {
-        // The code of a damaged batch would have the producer send it again and again: it is as its
-        // sender made it.
+        // CORRUPT_MESSAGE is retriable, but the producer would resend the same invalid bytes.
         BatchError::BadCompression(_) => AppendError::new(Code::INVALID_RECORD, e.to_string()),
         BatchError::TooLarge { max } => {
             let message = format!(
-                "the records of the batch take more than {max} bytes uncompressed, and no reader \
-                 opens more; send less at once"
+                "the batch's records exceed the limit of {max} bytes uncompressed; send \
+                 smaller batches"
             );
             AppendError::new(e.code(), message)
         }
@@ -203,7 +199,7 @@ fn target_codec(c: Compression) -> Option<(Codec, i32)> {
     })
 }
 
-/// A producer's batch: its header, its checksum and its records.
+/// Validates the header, checksum and records of a producer's batch.
 fn check_produced(
     batch: &BatchRef<'_>,
     info: &AppendInfo,
@@ -211,7 +207,7 @@ fn check_produced(
 ) -> Result<BatchFixup, AppendError> {
     check_size("has", batch.len(), config)?;
     if let Err(e) = batch.check_produced_header() {
-        // A damaged header is called damaged.
+        // A CRC mismatch takes precedence over an invalid header.
         return Err(batch_error(batch.verify_crc().err().unwrap_or(e)));
     }
     if batch.is_transactional() {
@@ -263,7 +259,7 @@ fn check_produced(
     let codec = target_codec(config.compression).map_or(batch.codec(), |c| c.0);
     if codec == Codec::None && codec != batch.codec() {
         check_size(
-            "has uncompressed, as the topic's compression.type wants it,",
+            "has, after decompression for the topic's compression.type,",
             HEADER_LEN + validated.plain_bytes as usize,
             config,
         )?;
@@ -288,8 +284,7 @@ fn check_size(has: &str, len: usize, config: &LogConfig) -> Result<(), AppendErr
     Err(AppendError::new(Code::MSG_SIZE_TOO_LARGE, message))
 }
 
-/// Names the records that a topic does not take. One that is untimely decides the code, as in
-/// Kafka.
+/// Builds the per-record errors. As in Kafka, an invalid timestamp determines the error code.
 #[cold]
 fn record_errors(validated: &ValidatedBatch, rules: &ValidationRules) -> AppendError {
     let bad_timestamp =
@@ -317,8 +312,7 @@ fn record_errors(validated: &ValidatedBatch, rules: &ValidationRules) -> AppendE
     AppendError { code, message: message.into(), record_errors: record_errors.collect() }
 }
 
-/// All batches in a new buffer, those that need it with the topic's codec and as a producer should
-/// have sent them; `spans` then says where they are in it.
+/// Copies the batches to a new buffer, rewriting those that need it, and updates `spans`.
 fn rewrite_batches(
     bytes: &[u8],
     spans: &mut [(usize, usize, BatchFixup)],
@@ -334,7 +328,7 @@ fn rewrite_batches(
             let new = batch
                 .rewritten(codec, level, produced_batch_bytes_max(batch.len()))
                 .map_err(batch_error)?;
-            check_size("has, written anew,", new.len(), config)?;
+            check_size("has, after re-encoding,", new.len(), config)?;
             out.extend_from_slice(&new);
         } else {
             out.extend_from_slice(batch.bytes());

@@ -1,8 +1,8 @@
-//! Batches as they lie in a segment: their headers, and the two ways to walk them, by the headers
-//! alone ([`HeaderScan`]) or with every checksum ([`CrcScan`]).
+//! Batch headers in a segment file, and two scanners: [`HeaderScan`] reads only headers, and
+//! [`CrcScan`] verifies every checksum.
 //!
-//! The layout is record's, whose borrowed batch needs all of a batch's bytes. Here a header is read
-//! from its 61 bytes alone, and no other file of this crate knows a position or a bit of it.
+//! `wellhead_record::BatchRef` needs a whole batch; this module parses the 61-byte header alone. No
+//! other module of this crate depends on the batch layout.
 
 use std::io;
 use wellhead_base::bugs::{self, Bug};
@@ -20,8 +20,8 @@ pub(crate) struct BatchHeader {
     pub attributes: i16,
     pub last_offset_delta: i32,
     pub base_timestamp: i64,
-    /// The greatest time that the header knows of: batches that were stored before they were opened
-    /// may have -1 where it belongs, and a first record with a time.
+    /// The larger of the max and base timestamps. Earlier releases stored unvalidated batches,
+    /// whose max timestamp can be -1 although the first record has a timestamp.
     pub max_timestamp: i64,
     pub producer_id: i64,
     pub producer_epoch: i16,
@@ -30,7 +30,7 @@ pub(crate) struct BatchHeader {
 }
 
 impl BatchHeader {
-    /// The header that `buf` begins with, if it can be one.
+    /// Parses the header at the start of `buf`, if it is valid.
     pub(crate) fn parse(buf: &[u8]) -> Option<Self> {
         let h = buf.first_chunk::<HEADER_LEN>()?;
         let i64_at = |at: usize| i64::from_be_bytes(field(h, at));
@@ -85,7 +85,7 @@ impl BatchHeader {
     pub(crate) fn is_transactional(&self) -> bool {
         self.attributes & ATTR_TRANSACTIONAL != 0
     }
-    /// The time at which the batch begins: under LogAppendTime the one that all its records have.
+    /// The first record's timestamp. Under LogAppendTime all records share one.
     pub(crate) fn first_timestamp(&self) -> i64 {
         if self.attributes & ATTR_LOG_APPEND_TIME == 0 {
             self.base_timestamp
@@ -95,20 +95,19 @@ impl BatchHeader {
     }
 }
 
-/// Whether a batch may begin where `bytes` do, which are a header's length at least. For searches:
-/// it looks at one byte.
+/// A one-byte filter for batch searches. `bytes` must be at least as long as a header.
 pub(crate) fn has_magic(bytes: &[u8]) -> bool {
     bytes[AT_MAGIC] as i8 == MAGIC
 }
 
-/// Of the beginning of a batch, a header's length at least: the CRC of the bytes so far, and the
-/// one that the header names for all of them.
+/// Returns the CRC of a batch prefix, and the stored CRC of the whole batch. `head` must include
+/// the header.
 pub(crate) fn crcs(head: &[u8]) -> (u32, u32) {
     let named = head[AT_CRC..AT_ATTRIBUTES].try_into().expect("four bytes");
     (crc32c(&head[AT_ATTRIBUTES..]), u32::from_be_bytes(named))
 }
 
-/// Why a scan cannot go on.
+/// The reason why a scan stopped early.
 #[derive(Debug)]
 pub(crate) enum ScanError {
     Io(io::Error),
@@ -139,7 +138,7 @@ impl<'a> HeaderScan<'a> {
         Self { file, pos, end, offset_min, buf: Vec::new(), buf_pos: 0, chunk: CHUNK_MIN * 4 }
     }
 
-    /// The least offset that the next batch may have; after an error, where the trouble begins.
+    /// The minimum offset of the next batch. After an error, the first unreadable offset.
     pub(crate) fn offset(&self) -> i64 {
         self.offset_min
     }
@@ -204,7 +203,7 @@ impl<'a> CrcScan<'a> {
     pub(crate) fn pos(&self) -> u64 {
         self.pos
     }
-    /// The bytes of the batch that `next` gave.
+    /// The bytes of the batch that `next` returned.
     pub(crate) fn batch(&self, pos: u64, h: &BatchHeader) -> &[u8] {
         let at = (pos - self.buf_pos) as usize;
         &self.buf[at..at + h.len as usize]
@@ -242,7 +241,7 @@ impl<'a> CrcScan<'a> {
     fn at(&self) -> &[u8] {
         &self.buf[(self.pos - self.buf_pos) as usize..]
     }
-    /// Has `need` bytes in the buffer at the position.
+    /// Buffers at least `need` bytes at the current position.
     fn fill(&mut self, need: u64) -> Result<(), ScanError> {
         if self.pos >= self.buf_pos && self.pos + need <= self.buf_pos + self.buf.len() as u64 {
             return Ok(());

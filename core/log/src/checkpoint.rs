@@ -1,4 +1,4 @@
-//! The small text files of a data directory, in Kafka's form: offset checkpoints,
+//! The text files of a data directory, in Kafka's formats: offset checkpoints,
 //! `partition.metadata`, `meta.properties` and the clean-shutdown marker.
 
 use crate::error::LogError;
@@ -12,14 +12,14 @@ use wellhead_base::env::Disk;
 pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 pub(crate) const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
-/// What was visible; only where a partition has several replicas.
+/// High watermarks of replicated partitions.
 pub(crate) const WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 pub(crate) const META_PROPERTIES: &str = "meta.properties";
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 pub(crate) const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
 pub(crate) const LOCK: &str = ".lock";
-/// Those that are replaced as a whole, by way of a file with `.tmp` behind the name.
+/// The files that are replaced atomically through `NAME.tmp`.
 pub(crate) const DIRECTORY_FILES: [&str; 7] = [
     RECOVERY_POINTS,
     LOG_STARTS,
@@ -29,12 +29,13 @@ pub(crate) const DIRECTORY_FILES: [&str; 7] = [
     META_PROPERTIES,
     SPACE_PROBE,
 ];
-/// With `.tmp`: there for a moment, to see whether there is room.
+/// Exists briefly, with the suffix `.tmp`, to probe for free space.
 pub(crate) const SPACE_PROBE: &str = "wellhead-room";
-/// Empty; there after a sync failed, until a clean end. See `recover::write_again`.
+/// An empty file that exists from a failed sync until a clean shutdown. See
+/// `recover::rewrite_pages`.
 pub(crate) const SYNC_FAILED: &str = ".wellhead-sync-failed";
 
-/// No text file of ours is larger; a larger one is damaged.
+/// A larger text file is considered corrupt.
 const TEXT_BYTES_MAX: u64 = 64 << 20;
 
 /// Topic and partition to offset.
@@ -54,7 +55,7 @@ pub(crate) fn write_offsets(
     replace(disk, path, text.as_bytes(), true)
 }
 
-/// None when there is no such file, or what is there is no checkpoint (which is logged).
+/// Returns None if the file is missing or invalid. An invalid file is logged.
 pub(crate) fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<Option<OffsetMap>, LogError> {
     let bytes = match read_small(disk, path, TEXT_BYTES_MAX) {
         Ok(Some(b)) => b,
@@ -66,7 +67,7 @@ pub(crate) fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<Option<Offset
         Err(e) => return Err(e),
     };
     if bytes.is_empty() {
-        // Kafka makes it so, and writes it when there is something to say.
+        // Kafka creates the file empty.
         return Ok(None);
     }
     let parsed = parse_offsets(&bytes);
@@ -95,11 +96,11 @@ fn parse_offsets(bytes: &[u8]) -> Option<OffsetMap> {
     (offsets.len() == count).then_some(offsets)
 }
 
-/// What the clean-shutdown marker says.
+/// The content of the clean-shutdown marker.
 pub(crate) fn clean_shutdown(broker_epoch: i64) -> String {
     format!("{{\"version\":0,\"brokerEpoch\":{broker_epoch}}}")
 }
-/// The broker epoch in a clean-shutdown marker; -1 where it says none.
+/// The broker epoch in a clean-shutdown marker, or -1.
 pub(crate) fn broker_epoch(text: &[u8]) -> i64 {
     let text = std::str::from_utf8(text).unwrap_or("");
     let behind = text

@@ -1,14 +1,13 @@
-//! The commit seam: appended batches become durable. Partitions with something to sync queue up;
-//! one thread takes all that are queued, syncs what they touched and moves their high watermarks.
-//! While it works the next group gathers, so that a busy directory shares its syncs and a single
-//! quick producer waits for one.
+//! Group commit. Partitions with unsynced data join a queue; the commit thread syncs all of them
+//! and advances their high watermarks. The next group accumulates meanwhile, so a busy directory
+//! shares its syncs and a single producer waits for only one.
 //!
-//! Nobody else syncs segment data (but recovery, before anybody reads). A sync that fails takes the
-//! directory offline and is never tried again: the kernel may have dropped the pages and would call
-//! the second try a success.
+//! Appended data is synced only here and during recovery. A failed sync takes the directory offline
+//! and is never retried: the kernel may have dropped the pages, and would report the retry as a
+//! success.
 //!
-//! `sync_group` is the one place that decides how a group becomes durable: by the journal
-//! ([`crate::journal`]), where many files have little to sync, or by the segments' own syncs.
+//! `sync_group` chooses between the journal ([`crate::journal`]), for small writes to many files,
+//! and syncing the segments directly.
 
 use crate::error::LogError;
 use crate::job::{SyncCost, SyncJob};
@@ -24,8 +23,7 @@ pub(crate) fn run(shared: &Arc<DirShared>) {
     let interval = store.options.checkpoint_interval_ms.max(1);
     let mut checkpoint_due = None;
     loop {
-        // Partitions that wait for their own sync are a reason to look again, when nothing else is
-        // to be done.
+        // When idle, wake up to sync the segments of journaled partitions.
         let idle_at = shared.journal.lock().idle_at().filter(|_| store.offline().is_none());
         let woken = shared.queue.wait(&*store.clock, || {
             if checkpoint_due.is_none() && shared.queue.is_checkpoint_needed() {
@@ -49,10 +47,10 @@ pub(crate) fn run(shared: &Arc<DirShared>) {
         }
         let now = store.clock.mono_ms();
         if checkpoint_due.is_some_and(|due| now >= due) {
-            // Before it, so that what is appended meanwhile has the next one.
+            // Cleared first, so that a concurrent append schedules the next checkpoint.
             shared.queue.set_checkpoint_needed(false);
             if let Err(e) = shared.checkpoint() {
-                tracing::warn!("the checkpoints were not written: {e}");
+                tracing::warn!("cannot write the offset checkpoints: {e}");
             }
             checkpoint_due = None;
         } else if checkpoint_due.is_none() && shared.queue.is_checkpoint_needed() {
@@ -89,8 +87,8 @@ pub(crate) fn run_once(shared: &DirShared) -> Result<usize, LogError> {
     result.map(|()| group.len())
 }
 
-/// Makes one group durable: what the journal takes with one sync, and then the rest, file by file.
-/// A partition is told as soon as it is durable, with no lock held.
+/// Makes one group durable: first the journaled partitions with one sync, then the rest file by
+/// file. Each partition is notified as soon as it is durable, with no lock held.
 fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError> {
     let store = &*shared.store;
     // Before the journal's lock is released.
@@ -148,7 +146,7 @@ fn finish_directly(store: &Store, p: &Syncer, job: SyncJob) -> Result<(), LogErr
         .and_then(|()| if job.root_entry { root() } else { Ok(()) })
     {
         Ok(()) => p.finish_job(&job),
-        // Its files went away under the sync, on purpose.
+        // The partition was deleted during the sync.
         Err(_) if p.folder().is_deleted() => {}
         Err(e) => return Err(e),
     }

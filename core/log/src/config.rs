@@ -1,5 +1,5 @@
-//! What a data directory and a partition can be told. The broker fills these from Kafka's property
-//! names.
+//! Data directory options and partition configuration (Kafka's `LogConfig`). The broker fills them
+//! from its properties.
 
 /// When an appended batch counts as durable, so becomes visible and is acknowledged (topic config
 /// `wellhead.durability`).
@@ -8,7 +8,7 @@ pub enum Durability {
     /// After fdatasync, shared by everything that arrived while the last one ran.
     #[default]
     Fsync,
-    /// At once; the operating system writes it back when it likes (Kafka's default behaviour).
+    /// Immediately; the operating system writes it back later (Kafka's default).
     PageCache,
 }
 
@@ -49,10 +49,10 @@ pub struct LogConfig {
     pub index_interval_bytes: u64,
     /// `max.message.bytes`: the largest batch.
     pub max_message_bytes: u64,
-    /// `retention.bytes`: the oldest segments go while more than this would stay; negative: no
-    /// limit.
+    /// `retention.bytes`: the oldest segments are deleted while this much would remain. Negative:
+    /// no limit.
     pub retention_bytes: i64,
-    /// `retention.ms`: segments whose newest record is older go; negative: no limit.
+    /// `retention.ms`: segments whose newest record is older are deleted. Negative: no limit.
     pub retention_ms: i64,
     /// `cleanup.policy`.
     pub cleanup: CleanupPolicy,
@@ -77,8 +77,8 @@ pub struct LogConfig {
     pub producer_id_expiration_ms: i64,
     /// `wellhead.durability`.
     pub durability: Durability,
-    /// `flush.messages`: under class `page-cache`, so many records that are not synced make an
-    /// append wait for a sync, as in Kafka.
+    /// `flush.messages`: under `page-cache`, an append waits for a sync once this many records are
+    /// unsynced, as in Kafka.
     pub flush_messages: i64,
     /// `flush.ms`: under class `page-cache`, an append this long after the last sync asks for one
     /// and does not wait for it.
@@ -112,14 +112,13 @@ impl Default for LogConfig {
     }
 }
 
-/// Who runs the group commit.
+/// Which thread runs the group commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum CommitMode {
     /// A thread of the data directory, woken by appends.
     #[default]
     Thread,
-    /// Nobody: the caller runs `LogDir::commit_now`. For tests and the simulation, which must
-    /// repeat.
+    /// The caller, through `LogDir::commit_now`. For deterministic tests and simulations.
     Manual,
 }
 
@@ -130,8 +129,8 @@ pub struct LogDirOptions {
     /// Whether sealed indexes may be mapped into memory. A node leaves it off: an I/O error on a
     /// map is a signal.
     pub mmap_indexes: bool,
-    /// Others have replicas of these partitions: after an unclean stop the leader epochs are read
-    /// from the batches themselves.
+    /// The partitions have other replicas. After an unclean shutdown, leader epochs are rebuilt
+    /// from the batches.
     pub replicated: bool,
     /// Files kept open beyond those being written; the longest unused are closed first.
     pub open_files_max: usize,
@@ -144,13 +143,11 @@ pub struct LogDirOptions {
     /// Partitions that may have bytes in the journal and not yet in their own files, durably; each
     /// keeps up to three files open.
     pub journal_partitions_max: usize,
-    /// Marks this journal's groups, against bytes of a producer that look like one: a random
-    /// number; 0: one is made up.
+    /// A random key that distinguishes journal groups from record data. With 0, one is generated.
     pub journal_key: u64,
     /// `log.cleaner.dedupe.buffer.size`: memory of one compaction's map of keys, in bytes.
     pub dedupe_buffer_bytes: usize,
-    /// How long a close goes on with the recovery after an unclean stop, in milliseconds. What is
-    /// left then is the next open's.
+    /// How long a close continues an unfinished recovery. The next open does the rest.
     pub recover_at_close_ms: i64,
 }
 impl Default for LogDirOptions {

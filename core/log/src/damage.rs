@@ -1,7 +1,6 @@
-//! Where a segment holds no whole batches, and which offsets that takes away.
+//! Finds the corrupt ranges of a segment and the offsets lost with them.
 //!
-//! Every batch's CRC is checked, and its records. Reads only; who goes past such a place is
-//! [`crate::past`].
+//! Verifies each batch's CRC and records, and changes nothing. [`crate::salvage`] skips the ranges.
 
 use crate::batch::{BatchHeader, CrcScan, ScanError, has_magic};
 use crate::error::LogError;
@@ -9,14 +8,13 @@ use crate::segment::Segment;
 use wellhead_base::env::DiskFile;
 use wellhead_record::{BatchRef, HEADER_LEN};
 
-/// Bytes without a whole batch in them, or none at all where only offsets are missing.
+/// A byte range without a valid batch. It is empty if only offsets are missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CorruptRange {
     /// Positions in the segment.
     pub from: u64,
     pub to: u64,
-    /// The offsets that are lost: from `first` up to `next`, which may be the same where nobody
-    /// knows.
+    /// The lost offsets are `first..next`; the range is empty if they are unknown.
     pub first: i64,
     pub next: i64,
 }
@@ -24,9 +22,8 @@ pub(crate) struct CorruptRange {
 /// Bytes searched at once.
 const WINDOW: usize = 4 << 20;
 
-/// All such places of a segment, in order, and the offset behind its last whole batch. What comes
-/// after the segment begins at `follows`, if something does. Offsets between them are lost, unless
-/// the log is `compacted` or looks like it.
+/// Returns a segment's corrupt ranges in order, and its end offset. A gap before the next segment
+/// counts as lost, unless the log is or appears `compacted`.
 pub(crate) fn corrupt_ranges(
     s: &Segment,
     next_base: Option<i64>,
@@ -38,7 +35,7 @@ pub(crate) fn corrupt_ranges(
         let mut scan = CrcScan::new(&*file, pos, s.size());
         let bad = loop {
             match scan.next(next) {
-                // As earlier versions took it from a producer, unopened: no consumer gets past it.
+                // Earlier releases stored batches unvalidated; an undecodable one blocks consumers.
                 Ok(Some((pos, h)))
                     if !BatchRef::parse(scan.batch(pos, &h)).is_ok_and(|b| b.is_readable()) =>
                 {
@@ -56,7 +53,7 @@ pub(crate) fn corrupt_ranges(
         let Some(at) = bad else { break };
         let later = find_batch(&*file, at + 1, s.size(), next, next_base)
             .map_err(|e| LogError::io("reading", s.log.path(), e))?;
-        // Its own header may still say how many there were.
+        // The damaged batch's header may still give its offset range.
         let claimed = header_at(&*file, at, s.size())
             .filter(|h| h.base_offset == next)
             .map_or(next, |h| h.next_offset());
@@ -145,8 +142,7 @@ fn header_at(file: &dyn DiskFile, pos: u64, end: u64) -> Option<BatchHeader> {
     BatchHeader::parse(&head)
 }
 
-/// The first whole batch that begins at or behind `from`, with offsets from `offset` on and below
-/// `below`.
+/// The first valid batch at or after position `from` with offsets in `offset..below`.
 fn find_batch(
     file: &dyn DiskFile,
     from: u64,

@@ -1,9 +1,8 @@
-//! A data directory as the broker calls it: opening and closing it, and which partitions it has.
+//! A data directory (Kafka's `LogManager`): open, close, and partition lookup and deletion.
 //!
-//! Owns: the commit thread and the clean-shutdown marker. Does not own: whether it may still be
-//! written ([`crate::store`]), what its open partitions have together ([`crate::shared`]).
-//! Invariants: the clean-shutdown marker is gone, durably, before anything is written; it comes
-//! back only when everything is durable and no partition failed.
+//! This module runs the commit thread and manages the clean-shutdown marker. The marker is durably
+//! removed before the first write, and is written again only if all data is durable and no
+//! partition has failed. See also [`crate::store`] and [`crate::shared`].
 
 use crate::checkpoint as files;
 use crate::commit;
@@ -34,8 +33,8 @@ use wellhead_base::ids::topic_name_valid;
 use wellhead_base::lock::Mutex;
 use wellhead_base::meter::Histogram;
 
-/// A locked data directory and its commit thread. Clones share it; the last one to go, or `close`,
-/// stops it.
+/// A locked data directory and its commit thread. It stops on `close` or when the last clone is
+/// dropped.
 #[derive(Clone)]
 pub struct LogDir {
     handle: Arc<Handle>,
@@ -46,27 +45,26 @@ struct Handle {
     thread: Mutex<Option<JoinHandle<()>>>,
     /// After a fork the child has this object and no such thread: it must not join it.
     pid: u32,
-    /// Of the life that ended cleanly; -1 without one.
+    /// The broker epoch of the last clean shutdown, or -1.
     previous_epoch: i64,
-    /// What the next clean end says.
+    /// The broker epoch to record at the next clean shutdown.
     epoch: AtomicI64,
 }
 
-/// What stands where a partition's folder belongs.
+/// The error for a partition path that is not a directory.
 fn not_a_directory(disk: &dyn Disk, path: &Path) -> LogError {
     let what = if disk.is_link(path) {
-        "it is a link to a folder that is not there. Mount or restore that, and start again"
+        "it is a link to a missing directory. Mount or restore the target, then restart"
     } else {
-        "it is a file, where the partition's folder belongs. Put the folder back, and start again"
+        "it is a file instead of a partition directory. Restore the directory, then restart"
     };
     LogError::corrupt(path, what)
 }
 
-/// Makes the directory and, durably, its name and those of the directories above it that were
-/// missing.
+/// Durably creates the directory and its missing ancestors.
 fn make_root(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
-    // The lock file is made after this. Where it is not there yet an earlier start may have died
-    // between making a directory and syncing its name, so that all names down to here are synced.
+    // Without the lock file, an earlier start may have crashed between creating a directory and
+    // syncing its parent, so all ancestors are synced.
     let initialized = disk.exists(&path.join(files::LOCK));
     let missing: Vec<&Path> =
         path.ancestors().take_while(|p| !initialized && !p.as_os_str().is_empty()).collect();
@@ -77,7 +75,7 @@ fn make_root(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     for made in missing {
         let parent = made.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
         match disk.sync_dir(parent) {
-            // Somebody else's, and so not of our making.
+            // Another user's directory, which this process cannot have created.
             Err(e) if e.kind() == io::ErrorKind::PermissionDenied => break,
             done => done.map_err(|e| LogError::io("syncing", parent, e))?,
         }
@@ -109,7 +107,7 @@ impl LogDir {
             .ok()
             .flatten()
             .map_or(-1, |text| files::broker_epoch(&text));
-        // First of all: it may make directories.
+        // Replay comes first because it may create partition directories.
         let replay = || replay::replay(&*disk, &*lock, path, was_clean, options.journal_key);
         let mut replayed = match replay() {
             Err(e @ LogError::Corrupt { .. }) if options.replicated => {
@@ -126,8 +124,7 @@ impl LogDir {
                 if is_dir {
                     on_disk.insert(name.to_owned());
                 } else {
-                    // Whose it is, and whether its records are still somewhere, is not for us to
-                    // guess.
+                    // The records may still exist elsewhere, so the operator must decide.
                     replayed
                         .damaged
                         .insert(name.to_owned(), not_a_directory(&*disk, &path.join(name)));
@@ -142,8 +139,8 @@ impl LogDir {
         if was_clean && !bugs::on(Bug::MarkerKept) {
             remove_if_exists(&*disk, &marker)?;
         }
-        // Durably: the marker's removal, and after an unclean stop the names of directories whose
-        // records will be visible.
+        // Syncs the marker's removal and, after a crash, the directories whose records become
+        // visible.
         if was_clean || !on_disk.is_empty() {
             disk.sync_dir(path).map_err(|e| LogError::io("syncing", path, e))?;
         }
@@ -203,7 +200,9 @@ impl LogDir {
             return Err(LogError::Gone);
         }
         if !topic_name_valid(topic) || partition < 0 {
-            return Err(LogError::Invalid(format!("{topic:?}-{partition} is no partition").into()));
+            return Err(LogError::Invalid(
+                format!("{topic:?}-{partition} is not a valid partition name").into(),
+            ));
         }
         let name = format!("{topic}-{partition}");
         let make = || {
@@ -224,18 +223,16 @@ impl LogDir {
                 p.set_config(config);
                 return Ok(p);
             }
-            // Who asks knows which topic bears this name now. The other one was deleted while
-            // nobody was there to remove its files, and `load_all` took them for somebody's.
+            // The caller's topic id is authoritative. The open log belongs to a topic that was
+            // deleted while this node was down, and `load_all` opened it.
             remove_partitions(shared, &[p], RemovalMode::Stray)?;
         }
     }
 
-    /// Puts aside, durably, whatever bears these partitions' names. For those that are about to be
-    /// made: what is there is nobody's.
+    /// Durably renames to `*-stray` anything that has the name of a partition about to be created.
     pub fn clear(&self, partitions: &[(String, i32)]) -> Result<(), LogError> {
         let shared = self.shared();
-        // First of all, and also of those whose folders were lost: without its folder a partition
-        // that they know passes for lost.
+        // Checkpoints go first: a checkpointed partition without a directory counts as lost.
         shared.store.checkpoints.forget(partitions)?;
         let mut present = Vec::new();
         for (topic, partition) in partitions {
@@ -247,7 +244,7 @@ impl LogDir {
                     topic,
                     *partition,
                     TopicId::ZERO,
-                    "a topic of this name is made",
+                    "a new topic with this name was created",
                 )?;
                 shared
                     .store
@@ -260,9 +257,9 @@ impl LogDir {
         remove_partitions(shared, &present, RemovalMode::Stray)
     }
 
-    /// Deletes topics (name, id and number of partitions), all together: the names are free on
-    /// return, durably, and the files go soon after. A folder that bears another topic's id is put
-    /// aside. An error says that files of some stay.
+    /// Deletes topics, given as name, id and partition count. The names are durably free on return,
+    /// and the files are removed in the background. A directory with another topic id is renamed to
+    /// `*-stray`. After an error, some files remain.
     pub fn delete(&self, topics: &[(Arc<str>, TopicId, usize)]) -> Result<(), LogError> {
         let shared = self.shared();
         let names: Vec<(String, i32)> = topics
@@ -284,7 +281,7 @@ impl LogDir {
             }
             remove_partitions(shared, &present, RemovalMode::DeletedLater)?;
         }
-        // Also of those whose folders were lost.
+        // This includes partitions whose directories were lost.
         shared.store.checkpoints.forget(&names)
     }
 
@@ -298,13 +295,13 @@ impl LogDir {
         self.store().damage_events.get()
     }
 
-    /// What was found wrong since the directory was opened, in the order in which it was found.
+    /// The problems found since the directory was opened, oldest first.
     pub fn findings(&self) -> Vec<Finding> {
         self.store().findings.list()
     }
 
-    /// Partitions of which records were durable here and that have no folder any more: name and
-    /// number, sorted. Using one says so.
+    /// The partitions that had durable records and whose directory is missing, sorted. Using one
+    /// returns an error.
     pub fn partitions_missing(&self) -> Vec<(String, i32)> {
         self.store().partitions_missing()
     }
@@ -326,13 +323,11 @@ impl LogDir {
         !self.store().unclean()
     }
 
-    /// The broker epoch that the last clean end noted; -1 where there was none, or the node was
-    /// alone.
+    /// The broker epoch of the last clean shutdown; -1 after a crash or on a standalone node.
     pub fn previous_epoch(&self) -> i64 {
         self.handle.previous_epoch
     }
-    /// The broker epoch of this life, which a clean end will note: what is here is then known to be
-    /// whole.
+    /// Sets the broker epoch that a clean shutdown records as proof that no data was lost.
     pub fn set_broker_epoch(&self, epoch: i64) {
         self.handle.epoch.store(epoch, Ordering::Release);
     }
@@ -352,7 +347,7 @@ impl LogDir {
                     return;
                 };
                 match self.existing(&topic, partition).and_then(|p| p.load()) {
-                    // Deleted meanwhile, or given up because the directory closes.
+                    // The partition was deleted, or the directory is closing.
                     Ok(()) | Err(LogError::Gone) => {}
                     Err(e) => failed.lock().push((topic, partition, e)),
                 }
@@ -367,7 +362,7 @@ impl LogDir {
         failed.into_inner()
     }
 
-    /// The partition as it is open, or opened with what its files say.
+    /// Returns the open partition, or opens it with the topic id on disk.
     fn existing(&self, topic: &str, partition: i32) -> Result<Arc<PartitionLog>, LogError> {
         if let Some(p) = self.shared().get(&format!("{topic}-{partition}")) {
             return Ok(p);
@@ -375,16 +370,15 @@ impl LogDir {
         self.partition(topic, partition, TopicId::ZERO, LogConfig::default())
     }
 
-    /// Why the directory takes no more appends, if it does not.
+    /// The error that took the directory offline, if any.
     pub fn offline(&self) -> Option<LogError> {
         self.store().offline()
     }
-    /// Why records are refused for want of room, if they are. Looks at the disk, now and then,
-    /// while it is full.
+    /// Returns a message while the disk is full, and periodically probes for free space.
     pub fn full(&self) -> Option<String> {
         self.store().space.is_full().then(|| {
             format!(
-                "the disk of {} is full; records are refused until there is room",
+                "the disk of {} is full; writes are rejected until space is freed",
                 self.path().display()
             )
         })
@@ -429,7 +423,7 @@ impl LogDir {
         }
         let result = self.close_files();
         if result.is_err() {
-            // Not clean: whoever opens it next recovers.
+            // The next open runs recovery.
             shared.store.close();
         }
         self.handle.stop();
@@ -443,8 +437,7 @@ impl LogDir {
         }
         let mut failed = None;
         if store.unclean() {
-            // Partitions that nobody used are still as the crash left them; the marker would say
-            // otherwise.
+            // Unused partitions must be recovered before the marker declares them clean.
             let threads = if store.options.commit == CommitMode::Manual { 1 } else { 2 };
             store.cancel_recovery_at(
                 store.clock.mono_ms().saturating_add(store.options.recover_at_close_ms),
@@ -474,8 +467,7 @@ impl LogDir {
         if left > 0 {
             tracing::info!(
                 partitions = left,
-                "closed before the recovery from an unclean stop was done; the next start goes on \
-                 with it"
+                "shut down before log recovery finished; it resumes at the next start"
             );
             return Ok(());
         }

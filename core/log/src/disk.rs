@@ -1,4 +1,4 @@
-//! The operating system's file system behind base's Disk seam.
+//! The `Disk` implementation for the operating system's file system.
 
 use crate::files::is_resource_exhausted;
 use parking_lot::Mutex;
@@ -21,16 +21,16 @@ pub fn real_disk() -> Arc<dyn Disk> {
     Arc::new(RealDisk::new())
 }
 
-/// Files that this process may have open.
+/// The process's limit on open files.
 pub fn open_files_limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// Raises that limit as far as the system allows; a program of its own does so, a guest in somebody
-/// else's process does not.
+/// Raises the process's soft limit on open files to its hard limit. Intended for standalone
+/// servers; an embedded broker leaves its host's limit unchanged.
 pub fn raise_open_files_limit() {
     let limit = getrlimit(Resource::Nofile);
-    // A failure leaves the limit as it was, which is enough for most.
+    // On failure the old limit remains, which is usually enough.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
 }
 
@@ -50,19 +50,18 @@ fn is_link(path: &Path) -> bool {
 fn symlink_error() -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidInput,
-        "it is a symbolic link: folders of partitions may be links, single files may not",
+        "it is a symbolic link; only partition directories may be links",
     )
 }
 
-/// O_NONBLOCK, as the open of a pipe in a file's place would wait for its other end; to a regular
-/// file it is nothing.
+/// O_NONBLOCK keeps the open of a FIFO from blocking. It has no effect on regular files.
 const FLAGS: OFlags = OFlags::NOFOLLOW.union(OFlags::NONBLOCK);
 
-/// A folder must be opened to be synced, and a sync that did not happen takes the whole data
-/// directory offline. So there are two ways to sync one when no file may be opened any more.
+/// Syncing a directory needs a descriptor, and a missed sync takes the data directory offline. The
+/// two fields are fallbacks for when descriptors run out.
 #[derive(Debug)]
 struct RealDisk {
-    /// Kept open to be closed then. Another thread may be quicker to take its place.
+    /// A descriptor to release on demand. Another thread may claim the freed slot first.
     spare: Mutex<Option<File>>,
     /// The directories that are locked.
     roots: Mutex<Vec<Weak<LockedRoot>>>,
@@ -72,9 +71,8 @@ struct RealDisk {
 #[derive(Debug)]
 struct LockedRoot {
     path: PathBuf,
-    /// Open for this alone, and held over the sync: the system tells an error once to each open
-    /// file. None after an error, which may be of any file there, so that nobody takes the next
-    /// success for his own.
+    /// A dedicated descriptor, locked during the sync, because the kernel reports an error once per
+    /// open file. None after an error, so that a later success cannot hide it.
     folder: Mutex<Option<CloseOnFork<File>>>,
 }
 
@@ -85,7 +83,8 @@ impl LockedRoot {
         Self { path: path.to_owned(), folder: Mutex::new(folder) }
     }
 
-    /// Whether a folder below it is known to be durable now. It may be a link to another disk.
+    /// Syncs the file system, and returns whether that covered `below`, which may be on another
+    /// disk.
     fn syncs(&self, below: &Path) -> bool {
         let mut folder = self.folder.lock();
         let Some(root) = &*folder else { return false };
@@ -124,20 +123,17 @@ fn spare_file() -> Option<File> {
     File::open("/dev/null").ok()
 }
 
-/// How often a directory is tried to be opened when there are no files left, and how long in
-/// between.
+/// Retries, and the pause between them, for opening a directory when descriptors run out.
 const SHORTAGE_TRIES: usize = 300;
 const SHORTAGE_PAUSE: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
 struct RealFile {
-    /// No child of a fork keeps it: a file that was deleted would hold its space for as long as the
-    /// child lives.
+    /// Closed in forked children, which would otherwise keep a deleted file's space allocated.
     file: CloseOnFork<File>,
-    /// It is a lock, which ends with this object: by itself the system would keep it until every
-    /// process has closed what it inherited.
+    /// A lock file is unlocked on drop; otherwise inherited descriptors would keep it locked.
     locks: bool,
-    /// Of a lock: its directory, one of [`RealDisk::roots`] for as long as it is held.
+    /// For a lock file, keeps its directory in [`RealDisk::roots`].
     _root: Option<Arc<LockedRoot>>,
 }
 
@@ -160,8 +156,7 @@ impl Disk for RealDisk {
             OpenMode::Create => o.write(true).create(true),
             OpenMode::CreateNew => o.write(true).create_new(true),
         };
-        // A read of what was just written would write the time of the read to the file's inode.
-        // Only the owner may do without.
+        // O_NOATIME avoids an inode write per read. Only the file's owner may use it.
         let f = match o.custom_flags((FLAGS | OFlags::NOATIME).bits() as i32).open(path) {
             Err(e) if e.kind() == io::ErrorKind::PermissionDenied => {
                 o.custom_flags(FLAGS.bits() as i32).open(path)
@@ -204,7 +199,7 @@ impl Disk for RealDisk {
         let leads_to = if is_link(path) { path.canonicalize().ok() } else { None };
         std::fs::remove_dir_all(path)?;
         if let Some(folder) = leads_to {
-            // What somebody else put there keeps it.
+            // The target remains if it contains unrelated files.
             let _ = std::fs::remove_dir(folder);
         }
         Ok(())
@@ -227,7 +222,7 @@ impl Disk for RealDisk {
                 if self.sync_dir_by_root(path) {
                     return Ok(());
                 }
-                // Others took the spare's place. They give something back, too.
+                // Another thread took the spare descriptor. Wait for one to be released.
                 std::thread::sleep(SHORTAGE_PAUSE);
             }
         }
@@ -265,8 +260,7 @@ impl DiskFile for RealFile {
         self.file.io.set_len(len)
     }
     fn sync_file_system(&self) -> bool {
-        // Its errors are those since this file was opened, of any file of the file system: then
-        // each of ours is asked by its own sync.
+        // An error may concern any file on the file system. The caller then syncs each file.
         syncfs_reports_errors() && syncfs(&self.file.io).is_ok()
     }
     fn sync_data(&self) -> io::Result<()> {

@@ -1,8 +1,8 @@
-//! A full disk: producers hear of it at once, whoever asks whether the node is ready does too, and
-//! it goes on by itself when there is room again.
+//! Disk-full handling: appends fail immediately, the readiness check fails, and both recover when
+//! space is freed.
 //!
-//! Owns: whether records are refused for want of room. A write that found none changes nothing, so
-//! that the next one may be tried; a sync that fails is another matter ([`crate::commit`]).
+//! A write that fails for lack of space is rolled back and can be retried. A failed sync cannot
+//! ([`crate::commit`]).
 
 use crate::append::AppendOrigin;
 use crate::checkpoint::SPACE_PROBE;
@@ -15,19 +15,19 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use wellhead_base::Code;
 use wellhead_base::env::{Clock, Disk, OpenMode};
 
-/// With less than this the disk counts as full, once a write found it so.
+/// The free space needed to leave the disk-full state.
 const PROBE_BYTES: usize = 1 << 20;
-/// How often it is looked at while it is full.
+/// The interval between probes while the disk is full.
 const PROBE_INTERVAL_MS: i64 = 1_000;
 
-/// Whether the disk of a data directory has room.
+/// Tracks whether a data directory's disk is full.
 pub(crate) struct DiskSpace {
     path: PathBuf,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
-    /// A write found the disk full, and nobody found room since.
+    /// Set by a failed write and cleared by a successful probe.
     full: AtomicBool,
-    /// When the disk is looked at again while it is full (monotonic milliseconds).
+    /// The monotonic time of the next probe.
     due_ms: AtomicI64,
 }
 
@@ -36,23 +36,23 @@ impl DiskSpace {
         Self { path, disk, clock, full: AtomicBool::new(false), due_ms: i64::MIN.into() }
     }
 
-    /// Whether records are refused. Looks at the disk, now and then, while they are.
+    /// Whether the disk is full. Runs a probe if one is due.
     pub(crate) fn is_full(&self) -> bool {
         self.probe();
         self.full.load(Ordering::Acquire)
     }
 
-    /// A write found no room.
+    /// Records a write that failed for lack of space.
     pub(crate) fn mark_full(&self, e: &LogError) {
         if !self.full.swap(true, Ordering::AcqRel) {
             tracing::error!(
-                "an append failed: the disk is full, and records are refused until there is room: \
-                 {e}"
+                "an append failed: the disk is full, and writes are rejected until space is \
+                 freed: {e}"
             );
         }
     }
 
-    /// While the disk counts as full: whether it still is.
+    /// Probes for free space if the disk is full and a probe is due.
     pub(crate) fn probe(&self) {
         if !self.full.load(Ordering::Relaxed) {
             return;
@@ -77,23 +77,22 @@ impl DiskSpace {
         if found {
             self.full.store(false, Ordering::Release);
             tracing::info!(
-                "there is room again on the disk of {}: records are taken",
+                "the disk of {} has free space again; accepting writes",
                 self.path.display()
             );
         }
     }
 }
 
-/// What a write that failed means to whoever appends. Clients try a storage error again until they
-/// give up, and then say "timed out"; a producer is to hear of a full disk at once. Kafka has no
-/// code for it, and this one ends the tries and brings the message. Coordinators have Kafka's
-/// answer.
+/// Converts a failed write to an append error. Clients retry KAFKA_STORAGE_ERROR until they time
+/// out, and Kafka has no code for a full disk. POLICY_VIOLATION stops the retries and delivers the
+/// message. Coordinators get Kafka's usual code.
 pub(crate) fn append_error(e: LogError, origin: AppendOrigin) -> AppendError {
     match &e {
         LogError::Io { source, .. } if origin != AppendOrigin::Coordinator && is_full(source) => {
             AppendError::new(
                 Code::POLICY_VIOLATION,
-                format!("the broker's disk is full, and the record was not kept: {e}"),
+                format!("the broker's disk is full, and the record was not stored: {e}"),
             )
         }
         _ => e.into(),

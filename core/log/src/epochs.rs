@@ -1,8 +1,7 @@
-//! Which leader epoch began at which offset: Kafka's `leader-epoch-checkpoint`, and the questions
-//! asked of it.
+//! The start offset of each leader epoch (Kafka's `LeaderEpochFileCache`, KIP-101).
 //!
-//! The file is derived from the batches (each carries its epoch), written with the checkpoints and
-//! rebuilt when it does not fit the log. Invariant: epochs and start offsets both rise.
+//! `leader-epoch-checkpoint` is derived from the batches, written with the checkpoints and rebuilt
+//! if it disagrees with the log. Epochs and start offsets strictly increase.
 
 use std::fmt::Write;
 
@@ -24,10 +23,9 @@ pub(crate) struct LeaderEpochCache {
 }
 
 impl LeaderEpochCache {
-    /// Notes that a batch at `offset` has `epoch`, or that it begins there. True when that changed
-    /// anything.
+    /// Records that `epoch` covers `offset`. Returns whether the cache changed.
     pub(crate) fn assign(&mut self, epoch: i32, offset: i64) -> bool {
-        // Noted behind a batch of its own it was before a power cut, which took what lay between.
+        // The recorded start can exceed `offset` if a power failure truncated the log.
         if epoch < 0
             || self
                 .entries
@@ -37,8 +35,7 @@ impl LeaderEpochCache {
             return false;
         }
         let known = self.entries.len();
-        // Epochs in which nothing was written give way, also to the records of an earlier one that
-        // this replica did not have.
+        // Epochs without records are replaced, even by an earlier epoch that this replica lacked.
         while self.entries.last().is_some_and(|&(_, start)| start >= offset) {
             self.entries.pop();
         }

@@ -1,4 +1,4 @@
-//! What can go wrong, one small type per kind of operation; each knows Kafka's code for the wire.
+//! The log's error types and their Kafka error codes.
 
 use std::fmt;
 use std::io;
@@ -21,14 +21,14 @@ pub enum LogError {
     Io { what: Arc<str>, path: PathBuf, source: Arc<io::Error> },
     /// An offset outside of what the log holds.
     OutOfRange { offset: i64, log_start: i64, log_end: i64 },
-    /// The caller's argument can never work.
+    /// An invalid argument.
     Invalid(Arc<str>),
     /// The partition was deleted, or the data directory closed.
     Gone,
 }
 
 impl LogError {
-    /// Kafka's code for it.
+    /// The Kafka error code.
     pub fn code(&self) -> Code {
         match self {
             Self::OutOfRange { .. } => Code::OFFSET_OUT_OF_RANGE,
@@ -39,7 +39,7 @@ impl LogError {
             }
         }
     }
-    /// The file or folder that it is about, if it is about one.
+    /// The affected file or directory, if any.
     pub fn path(&self) -> Option<&Path> {
         match self {
             Self::Locked(path) | Self::Corrupt { path, .. } | Self::Io { path, .. } => Some(path),
@@ -97,29 +97,29 @@ impl From<LogError> for Error {
     }
 }
 
-/// What is wrong with one record of a refused batch.
+/// The validation error of one record in a rejected batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordError {
-    /// The record's place in its batch, from 0.
+    /// The record's index in its batch.
     pub batch_index: i32,
     pub message: String,
 }
 
-/// Why an append was refused. Nothing of it is in the log.
+/// A rejected append. None of its records are in the log.
 #[derive(Debug, Clone)]
 pub struct AppendError {
     /// Kafka's code for the produce response.
     pub code: Code,
-    /// For a person.
+    /// A human-readable description.
     pub message: String,
-    /// The records to blame, where single ones are.
+    /// The invalid records, if the error concerns individual records.
     pub record_errors: Vec<RecordError>,
 }
 impl AppendError {
     pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), record_errors: Vec::new() }
     }
-    /// The disk has no room; it may have some later.
+    /// Whether the append failed because the disk is full.
     pub fn is_full(&self) -> bool {
         self.code == Code::POLICY_VIOLATION
     }
@@ -141,7 +141,7 @@ impl From<AppendError> for Error {
     }
 }
 
-/// Why a read has no answer.
+/// A failed read.
 #[derive(Debug, Clone)]
 pub enum ReadError {
     /// Below the log start or above what `up_to` allows (the log end, or the high watermark).

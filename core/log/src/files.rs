@@ -1,9 +1,8 @@
-//! Open files of segments, and how many of them there are.
+//! A bounded pool of open segment files, and file helpers.
 //!
-//! A [`LogFile`] is a path whose file is opened when it is needed; the pool closes the longest
-//! opened ones beyond its bound. Files with unsynced bytes are pinned: closing one could lose the
-//! error of its write-back. A retired file's path may hold something else already, so that opening
-//! it fails; who still has its handle can go on reading.
+//! A [`LogFile`] opens on demand, and the pool closes the oldest idle files above its limit. Files
+//! with unsynced bytes are pinned, because closing one could lose a write-back error. A retired
+//! file cannot be reopened, since its path may have been reused; existing handles stay readable.
 
 use crate::error::LogError;
 use parking_lot::Mutex;
@@ -15,9 +14,8 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use wellhead_base::env::{Disk, DiskFile, OpenMode};
 
-/// How many files an open looks at to find idle ones. Each adds one and may close several, so that
-/// the bound is kept; where thousands are pinned, looking at all of them at each open would take
-/// longer than the open.
+/// The number of eviction candidates examined per open. Each open adds one file and may close
+/// several, so the limit holds without scanning thousands of pinned files.
 const EVICTION_SCAN_MAX: usize = 16;
 
 /// Bounds the open files of a data directory.
@@ -26,8 +24,8 @@ pub(crate) struct FilePool {
     disk: Arc<dyn Disk>,
     max: usize,
     open: Mutex<VecDeque<Weak<LogFile>>>,
-    /// The process has run out of descriptors, and the pool is still above its bound. Files are
-    /// then closed as they come to rest and not at the next open, since connections need some, too.
+    /// Descriptors ran out and the pool is still above its limit. Files are closed as soon as they
+    /// are unpinned, because connections need descriptors too.
     out_of_descriptors: AtomicBool,
 }
 
@@ -95,7 +93,7 @@ pub(crate) struct LogFile {
     pins: AtomicU32,
     used: AtomicBool,
     retired: AtomicBool,
-    /// It could be opened for reading only: it, or its file system, is not ours to write.
+    /// Permissions or the file system allow only reading.
     read_only: AtomicBool,
 }
 
@@ -136,7 +134,7 @@ impl LogFile {
         &self.path
     }
     fn close(&self) {
-        // Being opened, or pinned since somebody looked: it stays open and uncounted, which is
+        // A file that is being opened or was just pinned stays open and uncounted, which is
         // harmless.
         let Some(mut handle) = self.handle.try_lock() else { return };
         if self.pins.load(Ordering::Acquire) == 0 {
@@ -152,8 +150,8 @@ impl LogFile {
             if let Some(h) = &*slot {
                 return Ok(h.clone());
             }
-            // The flag is set before the path is given away, so that looking at it after the open
-            // catches a replaced file.
+            // The flag is set before the path is reused, so checking it after the open detects a
+            // replaced file.
             let h = self.open_now();
             if self.retired.load(Ordering::Acquire) {
                 return Err(io::ErrorKind::NotFound.into());
@@ -243,7 +241,7 @@ pub(crate) fn read_small(
     if len > max {
         return Err(LogError::corrupt(
             path,
-            format!("it has {len} bytes, and at most {max} make sense"),
+            format!("its size of {len} bytes exceeds the limit of {max}"),
         ));
     }
     let mut bytes = vec![0; len as usize];
@@ -251,24 +249,24 @@ pub(crate) fn read_small(
     Ok(Some(bytes))
 }
 
-/// As [`read_small`], of a file that can be made again: None also where it makes no sense, is no
-/// file, or is not for us to read. An error is worth another try.
+/// Like [`read_small`], for a file that can be rebuilt: also returns None if it is oversized or
+/// inaccessible. Errors are retriable.
 pub(crate) fn read_derived(
     disk: &dyn Disk,
     path: &Path,
     max: u64,
 ) -> Result<Option<Vec<u8>>, LogError> {
     match read_small(disk, path, max) {
-        Err(e @ LogError::Corrupt { .. }) => tracing::warn!("{e}; it is made again"),
+        Err(e @ LogError::Corrupt { .. }) => tracing::warn!("{e}; rebuilding it"),
         Err(LogError::Io { source, .. }) if is_permanent_open_error(&source) => {
-            tracing::warn!("{} cannot be opened ({source}); it is made again", path.display());
+            tracing::warn!("{} cannot be opened ({source}); rebuilding it", path.display());
         }
         other => return other,
     }
     Ok(None)
 }
 
-/// Whether an open failed for a reason that stays: what is there is somebody else's, or no file.
+/// Whether an open failed because of permissions or the file type.
 pub(crate) fn is_permanent_open_error(e: &io::Error) -> bool {
     use io::ErrorKind::{
         InvalidInput, IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem,
@@ -279,7 +277,7 @@ pub(crate) fn is_permanent_open_error(e: &io::Error) -> bool {
     )
 }
 
-/// Whether a write was refused for want of room.
+/// Whether a write failed for lack of space.
 pub(crate) fn is_full(e: &io::Error) -> bool {
     matches!(
         e.kind(),
@@ -287,8 +285,7 @@ pub(crate) fn is_full(e: &io::Error) -> bool {
     )
 }
 
-/// Whether something was refused for want of files, memory or threads: others may have given some
-/// back by the next try.
+/// Whether an operation failed for lack of descriptors or memory, so a retry may succeed.
 pub(crate) fn is_resource_exhausted(e: &io::Error) -> bool {
     let of_system = [Errno::MFILE, Errno::NFILE, Errno::NOMEM]
         .iter()

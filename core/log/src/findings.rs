@@ -1,36 +1,33 @@
-//! What a data directory has to tell whoever runs the node: what was mended, what is missing, what
-//! is out of service.
-//!
-//! Owns: the form of a finding, and that each is logged and kept once. Does not own: who finds it.
+//! Problems in a data directory, reported to the operator. Each is logged and stored once.
 
 use crate::error::LogError;
 use std::path::{Path, PathBuf};
 use wellhead_base::lock::Mutex;
 
-/// How bad it is.
+/// The severity of a [`Finding`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Severity {
-    /// Opening puts it right, and no record that was acknowledged is lost by that.
+    /// Opening the directory repairs the problem without losing acknowledged records.
     Mended,
-    /// Records are not there. What is there is served, and `what` names the offsets that are not.
+    /// Records are missing. The rest are served, and `what` names the missing offsets.
     Missing,
-    /// It cannot be served as it is, and nothing is changed until somebody decides.
+    /// The data cannot be served, and stays unchanged until the operator acts.
     OutOfService,
 }
 
-/// One thing that is wrong with a data directory.
+/// A problem in a data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub severity: Severity,
-    /// Topic and partition; None: it is about the directory as a whole.
+    /// The topic and partition, or None for the whole directory.
     pub partition: Option<(String, i32)>,
-    /// The file or folder to look at.
+    /// The affected file or directory.
     pub path: PathBuf,
-    /// For a person: a sentence without its full stop, with path, offsets and sizes.
+    /// A description with path, offsets and sizes, without a final period.
     pub what: String,
-    /// What can be done about it, in the same form.
+    /// The suggested remedy, in the same form.
     pub way_out: Option<String>,
-    /// [`crate::go_past`] leads past it, and its documentation says what that costs.
+    /// Whether skipping the corrupt records ([`crate::skip_corrupt`]) resolves the problem.
     pub passable: bool,
 }
 
@@ -47,12 +44,12 @@ impl Finding {
     }
 }
 
-/// The topic that says which others there are.
+/// The metadata log's topic.
 pub(crate) const METADATA: &str = "__cluster_metadata";
-/// Findings that are kept; the log has all.
+/// The maximum number of stored findings. All are logged.
 const FINDINGS_MAX: usize = 10_000;
 
-/// What was found wrong since the directory was opened.
+/// The problems found since the directory was opened.
 #[derive(Default)]
 pub(crate) struct Findings(Mutex<Vec<Finding>>);
 
@@ -62,16 +59,18 @@ impl Findings {
         self.0.lock().clone()
     }
 
-    /// Logs a finding, and keeps it for whoever asks. One that was told already is not told again.
-    /// True for a new one.
+    /// Logs and stores a finding unless it is a duplicate. Returns whether it was new.
     pub(crate) fn report(&self, finding: Finding) -> bool {
         let mut kept = self.0.lock();
         if kept.contains(&finding) {
             return false;
         }
         let way_out = finding.way_out.as_ref().map(|w| format!("; {w}")).unwrap_or_default();
-        let how =
-            if finding.passable { " (`wellhead doctor` says how, and what it costs)" } else { "" };
+        let how = if finding.passable {
+            " (`wellhead doctor` shows the command and what would be lost)"
+        } else {
+            ""
+        };
         let message = format!("{}{way_out}{how}", finding.what);
         match finding.severity {
             Severity::Mended => tracing::info!("{message}"),

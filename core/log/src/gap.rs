@@ -1,9 +1,7 @@
-//! Offsets whose records are gone: they are taken by batches without records, as compaction leaves
-//! them.
+//! Fills lost offset ranges with empty batches, and saves copies of corrupt bytes.
 //!
-//! So the log goes on without a hole, every client passes over them, and no later record gets an
-//! offset that a group may have committed already. Owns: such batches, the copy that is kept of
-//! damaged bytes.
+//! Clients skip an empty batch as they do after compaction. The log stays contiguous, and no new
+//! record reuses an offset that a consumer group may have committed.
 
 use crate::error::LogError;
 use crate::files::LogFile;
@@ -17,10 +15,10 @@ use wellhead_record::{BatchBuilder, BuilderOptions};
 
 /// What an operator must do about missing files; a replica repairs itself.
 pub(crate) fn advice(p: &PartitionDir) -> &'static str {
-    if p.has_peers() { "" } else { ". Mount or restore what is missing, and start again" }
+    if p.has_peers() { "" } else { ". Mount or restore the missing files, then restart" }
 }
 
-/// A batch without records that takes the offsets from `first` up to `next`; None where one cannot.
+/// An empty batch that spans `first..next`, or None if the range does not fit one batch.
 pub(crate) fn empty_batch(first: i64, next: i64, leader_epoch: i32) -> Option<Vec<u8>> {
     let delta = i32::try_from(next.checked_sub(first)?.checked_sub(1)?).ok().filter(|d| *d >= 0)?;
     let mut builder = BatchBuilder::new(BuilderOptions {
@@ -32,8 +30,7 @@ pub(crate) fn empty_batch(first: i64, next: i64, leader_epoch: i32) -> Option<Ve
     builder.finish().ok()
 }
 
-/// The log ends at `end`, though records below `next` were durable: these files are older than the
-/// recovery point. Goes on at `next`, durably; gives the offset at which it does.
+/// Durably extends a log that ends at `end` to its recovery point `next`. Returns the new end.
 pub(crate) fn fill_gap(
     p: &PartitionDir,
     segments: &mut Vec<Arc<Segment>>,
@@ -44,7 +41,7 @@ pub(crate) fn fill_gap(
     let path = p.path();
     let Some(batch) = empty_batch(end, next, epoch) else {
         tracing::warn!(
-            "{}: the recovery point {next} is not believed, as the log ends at {end}",
+            "{}: ignoring the recovery point {next}, because the log ends at {end}",
             path.display()
         );
         return Ok(end);
@@ -66,7 +63,7 @@ pub(crate) fn fill_gap(
     let file = s.log.open()?;
     let at = s.size();
     if let Err(e) = file.write_all_at(&batch, at) {
-        // Of what does not fit nothing stays.
+        // Remove the partial write.
         let _ = file.set_len(at);
         return Err(LogError::io("writing", s.log.path(), e));
     }
@@ -80,19 +77,19 @@ pub(crate) fn fill_gap(
         partition: Some((p.topic().to_owned(), p.partition())),
         path: path.to_owned(),
         what: format!(
-            "{}: the records from offset {end} to {} are missing: they were durable once. These \
-             files are older (a copy taken while the node ran, or of an earlier day) or lost their \
-             end. What is there is served, and new records begin at {next}",
+            "{}: the records from offset {end} to {} are missing, although they were durable. \
+             The files were truncated, restored from an older backup, or copied while the \
+             node ran. The remaining records are served, and new records begin at {next}",
             path.display(),
             next - 1
         ),
-        way_out: Some("restore a newer copy, if there is one, while the node is down".into()),
+        way_out: Some("if a newer backup exists, stop the node and restore it".into()),
         passable: false,
     });
     Ok(next)
 }
 
-/// Tells that the log begins later than it should.
+/// Reports that the log's first segments are missing.
 pub(crate) fn report_missing_head(p: &PartitionDir, start: i64, first: i64) {
     p.store.findings.report(Finding {
         severity: Severity::Missing,
@@ -108,12 +105,12 @@ pub(crate) fn report_missing_head(p: &PartitionDir, start: i64, first: i64) {
     });
 }
 
-/// Where a copy of what lies at `from` in a segment is kept.
+/// The path for a copy of the corrupt bytes at position `from`.
 pub(crate) fn copy_path(log: &LogFile, base: i64, from: u64) -> PathBuf {
     log.path().with_file_name(file_name(base, &format!("log.damaged-{from}")))
 }
 
-/// Copies part of a segment into a file of its own beside it, durably. Gives its path.
+/// Durably copies part of a segment to a separate file, and returns its path.
 pub(crate) fn keep_copy(
     disk: &dyn Disk,
     log: &Arc<LogFile>,

@@ -1,11 +1,10 @@
-//! A segment's sparse indexes, in Kafka's layout: `.index` (4 bytes relative offset, 4 bytes
-//! position) and `.timeindex` (8 bytes timestamp, 4 bytes relative offset), big-endian, both
-//! columns rising.
+//! A segment's sparse indexes (Kafka's `OffsetIndex` and `TimeIndex`). `.index` entries have a
+//! 4-byte relative offset and a 4-byte position; `.timeindex` entries have an 8-byte timestamp and
+//! a 4-byte relative offset. Both columns are big-endian and increasing.
 //!
-//! Invariants: an index is derived from its log and never evidence about it; whoever uses an entry
-//! checks it against the batch it points to, and rebuilds the index when they differ. A prefix of
-//! an index is an index: losing its end only makes lookups slower. Entries are kept in memory until
-//! some hundreds are due and are then written with one pwrite; nothing here is synced.
+//! Indexes are derived data. Callers check an entry against its batch, and rebuild the index on a
+//! mismatch. A truncated index only makes lookups slower, so entries are buffered, written with one
+//! pwrite and never synced.
 
 use crate::error::LogError;
 use crate::files::{FilePool, LogFile, is_permanent_open_error, replace};
@@ -16,7 +15,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use wellhead_base::env::{Disk, OpenMode};
 
-/// Entries held back before one write.
+/// The number of entries buffered before a write.
 const PENDING_MAX: usize = 256;
 /// A lookup reads single entries until this many are left, then those at once.
 const BLOCK_ENTRIES: u32 = 128;
@@ -24,7 +23,7 @@ const BLOCK_ENTRIES: u32 = 128;
 /// Entries of a whole index that are read at a time.
 const PREFIX_ENTRIES: u32 = 16 * 1024;
 
-/// Which of the two.
+/// The type of an index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IndexKind {
     /// Offset to position.
@@ -74,9 +73,9 @@ struct Inner {
     written: u32,
     pending: Vec<IndexEntry>,
     last: Option<IndexEntry>,
-    /// The file's length and last entry have been looked at.
+    /// The file's length and last entry have been read.
     opened: bool,
-    /// No such file, or one that is no index: to be rebuilt before use.
+    /// The file is missing or invalid, and must be rebuilt before use.
     damaged: bool,
     map: Option<IndexMmap>,
 }
@@ -100,7 +99,7 @@ impl Index {
             inner: Mutex::new(Inner { opened: true, ..Inner::default() }),
         }
     }
-    /// The index of a segment found on disk; looked at on first use.
+    /// The index of an existing segment, opened on first use.
     pub(crate) fn existing(
         kind: IndexKind,
         base: i64,
@@ -113,7 +112,7 @@ impl Index {
         &self.file
     }
 
-    /// Looks at the file once; true when it has to be rebuilt.
+    /// Opens the file if necessary, and returns whether it must be rebuilt.
     pub(crate) fn needs_rebuild(&self) -> Result<bool, LogError> {
         let mut inner = self.inner.lock();
         self.ensure_open(&mut inner)?;
@@ -140,10 +139,10 @@ impl Index {
                 }
             }
             Err(e) if e.kind() == io::ErrorKind::NotFound => None,
-            // Somebody else's, or something else in its place: a link, a pipe, a directory.
+            // The path is another user's file, a link, a FIFO or a directory.
             Err(e) if is_permanent_open_error(&e) => {
                 tracing::warn!(
-                    "{} cannot be opened ({e}); it is made again",
+                    "{} cannot be opened ({e}); rebuilding it",
                     self.file.path().display()
                 );
                 None
@@ -184,8 +183,7 @@ impl Index {
         Ok(())
     }
 
-    /// As [`Self::rebuild`] in memory only, when the disk refused: lookups work, the file is made
-    /// at the next restart.
+    /// The fallback when [`Self::rebuild`] cannot write. The file is rebuilt at the next restart.
     pub(crate) fn rebuild_in_memory(&self, entries: Vec<IndexEntry>) {
         let mut inner = self.inner.lock();
         *inner = Inner {
@@ -221,8 +219,7 @@ impl Index {
         if inner.pending.len() >= PENDING_MAX
             && let Err(err) = self.write_pending(disk, &mut inner)
         {
-            // The log itself is what counts; the entries stay in memory and are tried again with
-            // the next ones.
+            // The entries stay buffered for the next attempt.
             tracing::warn!("{err}");
         }
     }
@@ -241,7 +238,7 @@ impl Index {
             Err(e) => return Err(self.io("opening", e)),
         };
         if self.file.is_read_only() {
-            // Somebody else's file, in a folder of ours: one of ours takes its place.
+            // Replace the read-only file with a writable copy.
             let mut all = vec![0; at as usize];
             file.read_exact_at(&mut all, 0).map_err(|e| self.io("reading", e))?;
             all.extend_from_slice(&bytes);
@@ -252,7 +249,7 @@ impl Index {
             return Ok(());
         }
         if at == 0 {
-            // What an earlier life of this segment left must not follow our entries.
+            // Discard stale entries of an earlier segment with this name.
             file.set_len(0).map_err(|e| self.io("emptying", e))?;
         }
         file.write_all_at(&bytes, at).map_err(|e| self.io("writing", e))?;
@@ -263,7 +260,7 @@ impl Index {
         Ok(())
     }
 
-    /// Writes what is held back, so that the file holds every entry and nothing else.
+    /// Writes the buffered entries.
     pub(crate) fn write_out(&self, disk: &dyn Disk) -> Result<(), LogError> {
         let mut inner = self.inner.lock();
         self.ensure_open(&mut inner)?;

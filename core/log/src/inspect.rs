@@ -1,7 +1,6 @@
-//! What opening a data directory would say, without changing a byte of it and without its lock.
+//! Checks a data directory without locking or modifying it (`wellhead doctor`).
 //!
-//! The directory is opened by the same code as ever, on a disk that keeps all changes in memory;
-//! then, if asked for, every batch is read.
+//! Runs the normal open and recovery on an overlay that keeps all writes in memory.
 
 use crate::config::{CommitMode, LogConfig, LogDirOptions};
 use crate::damage::corrupt_ranges;
@@ -15,18 +14,16 @@ use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_base::env::{Disk, ManualClock};
 
-/// What is wrong with the data directory at `path`, the worst first; nothing when it is whole. With
-/// `every_record` each batch is read and its CRC checked, as only that finds a flipped bit in what
-/// was closed cleanly: it takes as long as reading all of it.
+/// Returns the problems in the data directory at `path`, most severe first. `every_record` reads
+/// all data and verifies each CRC, which is the only way to find bit rot in a cleanly closed log.
 ///
-/// Changes nothing and takes no lock. A running node changes what is looked at, so that findings of
-/// then may be of a moment. Who asks must be the user that the node runs as, or misses what that
-/// one may not read.
+/// Findings may be transient while the node runs. Run this as the node's user to detect permission
+/// problems.
 pub fn inspect(path: &Path, disk: Arc<dyn Disk>, every_record: bool) -> Vec<Finding> {
     if !disk.exists(path) {
         return vec![Finding::of_directory(
             path,
-            &LogError::Invalid(format!("there is no {}", path.display()).into()),
+            &LogError::Invalid(format!("{} does not exist", path.display()).into()),
         )];
     }
     let options =
@@ -93,8 +90,7 @@ fn check(p: &PartitionLog, found: &mut Vec<Finding>) {
                     found.push(of(
                         Severity::OutOfService,
                         what,
-                        "restore the file from a copy while the node is down, or go on without \
-                         these offsets",
+                        "stop the node and restore the file from a backup, or skip these offsets",
                         p.topic() != METADATA,
                     ));
                 }
@@ -102,7 +98,7 @@ fn check(p: &PartitionLog, found: &mut Vec<Finding>) {
             Err(e) => found.push(of(
                 Severity::OutOfService,
                 e.to_string(),
-                "look at the disk's health (smartctl -a, dmesg)",
+                "check the disk's health (smartctl -a, dmesg)",
                 false,
             )),
         }

@@ -1,7 +1,6 @@
-//! One partition's share of a group commit: the files that it has to sync, and syncing them.
+//! The files that one partition must sync in a group commit.
 //!
-//! A job is taken from [`crate::sync`] and given back to it. Its segments are pinned open until it
-//! has run or is given back.
+//! A job is taken from [`crate::sync`] and returned to it. Its segments stay pinned until synced.
 
 use crate::error::LogError;
 use crate::segment::Segment;
@@ -21,7 +20,7 @@ pub(crate) struct SyncJob {
     pub root_entry: bool,
     /// The log's end when the job was taken.
     pub upto: LogPos,
-    /// How often the log was cut before that.
+    /// The truncation count when the job was taken.
     pub generation: u64,
 }
 
@@ -73,7 +72,7 @@ impl SyncJob {
     }
 }
 
-/// What syncing a partition would take.
+/// The work needed to sync a partition.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct SyncCost {
     /// The class is `fsync`, and there are bytes that the journal does not hold.
@@ -90,8 +89,8 @@ pub(crate) struct DirtySegment {
     pub journaled_to: u64,
 }
 
-/// The last bytes that were written to a segment: the journal takes them from here and not from the
-/// file. Empty when there were more than it is good for.
+/// A copy of a segment's latest writes, which saves the journal a read. Empty if they exceed
+/// `BYTES_MAX`.
 #[derive(Default)]
 pub(crate) struct RecentWrites {
     /// The segment's own id.
@@ -103,7 +102,7 @@ pub(crate) struct RecentWrites {
 }
 
 impl RecentWrites {
-    /// Partitions with more than this since the last group commit are rarely the journal's.
+    /// Larger writes are rarely journaled.
     const BYTES_MAX: usize = 16 << 10;
 
     /// `bytes` were written at `at`.
@@ -119,7 +118,7 @@ impl RecentWrites {
         }
         self.bytes.extend_from_slice(bytes);
     }
-    /// What lies between two positions of the segment, if all of it is here.
+    /// The bytes between two positions, if all of them are buffered.
     pub(crate) fn range(&self, segment: &Segment, from: u64, to: u64) -> Option<&[u8]> {
         let at = usize::try_from(from.checked_sub(self.from)?).ok()?;
         let end = usize::try_from(to.checked_sub(self.from)?).ok()?;

@@ -1,23 +1,19 @@
-//! The commit journal: one file that makes small batches of many partitions durable with one sync,
-//! before their own files are.
+//! The commit journal: a write-ahead log that makes small writes to many partitions durable with
+//! one sync. It is a ring of two files (docs/internals/format.md); [`crate::replay`] reads it.
 //!
-//! Owns: the two files of the ring and their form (docs/internals/format.md), which partitions have entries
-//! in them, when a partition's own files are synced so that a file can be used again, and the rule
-//! when the journal is cheaper than syncing the segments. Does not own: when a group commit runs
-//! (`commit`), reading the files after a crash ([`crate::replay`]).
+//! An entry holds bytes and their segment position, so replay is idempotent. Before retention,
+//! compaction, truncation or deletion changes a segment, the partition is *invalidated*: its files
+//! are synced, and a durable void entry cancels its earlier entries.
 //!
-//! An entry is positional: these bytes lie at this place of that segment. So replaying it twice, or
-//! over what is there, changes nothing. Before a segment's bytes may become others (retention,
-//! compaction, truncation, deletion) its partition is *settled*: its files are synced, and a void
-//! entry says durably that what the journal said of it before is void.
+//! Invariants:
+//! - A group is written only after the previous one is synced, and starts on a new page, so a torn
+//!   write damages no other group.
+//! - A file is reused only after all its data is synced in the segments and its header durably
+//!   marks its groups as obsolete.
+//! - A failed sync takes the directory offline before the journal's lock is released. Nothing runs
+//!   afterwards, because the unsynced data is no longer tracked.
 //!
-//! Invariants: a group is written after the sync of the one before it returned, and begins on a
-//! page of its own, so that a torn one takes nothing with it; a file is written from its start
-//! again only when everything in it is synced in its own place and the file's header says durably
-//! that its groups are old.
-//! A sync that fails takes the directory offline before the journal's lock is released, and nothing
-//! is done here afterwards: what a failed sync was to make durable is in nobody's list any more.
-//! Lock order: a partition's state, the journal, then what `sync` locks.
+//! Lock order: a partition's state, the journal, then the locks in `sync`.
 
 use crate::error::LogError;
 use crate::files::{is_full, is_resource_exhausted};
@@ -59,17 +55,16 @@ const _: () =
     assert!(2 * (2 * PAGE + VOIDS_PER_GROUP * VOID_BYTES_MAX as usize) + 2 * PAGE <= 16 * PAGE);
 /// The buffer that is kept between groups.
 const BUFFER_KEPT: usize = 256 << 10;
-/// Partitions whose own files a group commit syncs beside its work while the older file of the ring
-/// waits to be used again.
+/// Partitions synced per group commit while the older file waits to be reused.
 const DRAIN_PER_GROUP: usize = 16;
 
-/// A commit thread has nothing else to do when it had nothing for so long. Between the groups of a
-/// busy producer there are shorter pauses, and a sync in one of them keeps the next group waiting.
+/// The commit thread counts as idle after this pause. A sync during a busy producer's shorter
+/// pauses would delay its next group.
 const IDLE_PAUSE_MS: i64 = 100;
-/// They have waited this long by then, so that what is written often is not synced often.
+/// The minimum age for an idle sync, so that hot partitions are not synced often.
 const IDLE_AFTER_MS: i64 = 1_000;
-/// From so many partitions on, the whole file system is synced instead of each file: 1,000 new
-/// partitions take 10 ms or more each on ext4, and 50 ms together.
+/// From this many partitions on, one `syncfs` replaces the file syncs. On ext4, 1,000 new
+/// partitions take at least 10 ms each, or 50 ms together.
 pub(crate) const SYNC_ALL_FROM: usize = 32;
 
 /// A sync of one file or directory, in microseconds. Measured on a two-core machine with a local
@@ -88,7 +83,7 @@ pub(crate) fn cheaper(files: u64, bytes: u64) -> bool {
 /// A partition with entries in the ring.
 struct JournaledPartition {
     partition: Arc<Syncer>,
-    /// Everything that entries say is synced in its own place. The entries are there all the same.
+    /// The journaled data is also synced in the segments.
     synced: bool,
     /// Which files have entries.
     files: [bool; 2],
@@ -103,9 +98,9 @@ pub(crate) struct Journal {
     /// The file that is written, and where the next group goes.
     current: usize,
     at: u64,
-    /// The next group's.
+    /// The next group's sequence number.
     seq: u64,
-    /// Marks groups as this journal's, against bytes of a producer that look like one.
+    /// Distinguishes groups from record data that resembles one.
     key: u64,
     /// By directory name.
     live: HashMap<String, JournaledPartition>,
@@ -114,7 +109,7 @@ pub(crate) struct Journal {
     unsynced: VecDeque<(String, i64)>,
     /// When the last group commit was done; monotonic milliseconds.
     busy_ms: i64,
-    /// The file that is not written now has groups that are not old yet.
+    /// The other file still has live groups.
     occupied: bool,
     buf: Vec<u8>,
 }
@@ -147,8 +142,8 @@ impl Journal {
         }
     }
 
-    /// Which of a group commit's partitions go into the journal: the ones with the fewest bytes, as
-    /// far as that is cheaper. Also about how many bytes that will be.
+    /// Selects the partitions to journal, smallest first, while that is cheaper than direct syncs.
+    /// Also returns the approximate size.
     pub(crate) fn choose(&self, costs: &[SyncCost]) -> (Vec<bool>, u64) {
         let mut chosen = vec![false; costs.len()];
         if self.capacity == 0 {
@@ -175,9 +170,8 @@ impl Journal {
         (chosen, best.1)
     }
 
-    /// Writes the jobs' bytes as one group and syncs it. False: they are not in the journal (a full
-    /// disk, or a segment that cannot be read back), and nothing is lost by that. An error: nobody
-    /// knows what is on the disk.
+    /// Writes and syncs the jobs' bytes as one group. Returns false if the caller must sync the
+    /// segments instead (full disk, failed read). After an error the state on disk is unknown.
     pub(crate) fn write(
         &mut self,
         store: &Store,
@@ -240,7 +234,7 @@ impl Journal {
         }
     }
 
-    /// Writes the group in the buffer and syncs it. False: there is no room for it on the disk.
+    /// Writes and syncs the buffered group. Returns false if there is no space.
     fn commit(&mut self, store: &Store) -> Result<bool, LogError> {
         let entries = self.buf.len() - GROUP_HEADER;
         self.buf.resize(self.buf.len().next_multiple_of(PAGE), 0);
@@ -248,7 +242,7 @@ impl Journal {
         self.buf[8..16].copy_from_slice(&self.key.to_be_bytes());
         self.buf[24..32].copy_from_slice(&(entries as u64).to_be_bytes());
         if self.at + self.buf.len() as u64 > self.capacity {
-            // More came than room was made for.
+            // The group outgrew its reservation.
             return Ok(false);
         }
         self.buf[16..24].copy_from_slice(&self.seq.to_be_bytes());
@@ -263,9 +257,8 @@ impl Journal {
         match file.write_all_at(&self.buf, self.at) {
             Ok(()) => {}
             Err(e) if is_full(&e) => {
-                // It may be a whole group all the same, when only what fills its last page is
-                // missing. Nobody would void it, and a replay would bring back what has gone since.
-                // So it goes, durably; that needs no room.
+                // The group may be complete except for its padding. It would never be voided, and
+                // replay would restore deleted data. Truncating it durably needs no space.
                 return file
                     .set_len(self.at)
                     .and_then(|()| file.sync_data())
@@ -299,9 +292,8 @@ impl Journal {
         Ok(f)
     }
 
-    /// Makes room for a group of about so many bytes, in the other file when this one is full. To
-    /// be called before jobs are taken: what is in a job is nobody's to sync, and the other file
-    /// may have to be freed.
+    /// Reserves about `bytes` for a group, switching files if necessary. Call this before taking
+    /// jobs: freeing the other file cannot sync data that a job holds.
     pub(crate) fn reserve(&mut self, store: &Store, bytes: u64) -> Result<(), LogError> {
         if let Some(e) = store.offline() {
             return Err(e);
@@ -318,10 +310,9 @@ impl Journal {
         Ok(())
     }
 
-    /// Syncs the own files of up to `max` partitions with entries, the longest unsynced first (or
-    /// only those in the older file), and frees the older file when all of its are. High watermarks
-    /// may move; partitions that they move for are queued for the commit thread, which tells
-    /// whoever waits.
+    /// Syncs the segments of up to `max` journaled partitions, oldest first, and frees the older
+    /// file once it is fully drained. High watermarks may advance; those partitions are already
+    /// queued, so the commit thread notifies their waiters.
     fn drain(&mut self, store: &Store, max: usize, old_only: bool) -> Result<(), LogError> {
         let old = 1 - self.current;
         let mut batch = Vec::new();
@@ -347,14 +338,13 @@ impl Journal {
         Ok(())
     }
 
-    /// Says durably that a file's groups are old.
+    /// Durably marks a file's groups as obsolete.
     fn free(&mut self, store: &Store, file: usize) -> Result<(), LogError> {
         if let Some(f) = &self.files[file] {
             let path = path(store, file);
             match f.write_all_at(&file_header(self.seq, self.key), 0) {
                 Ok(()) => f.sync_data().map_err(|e| LogError::io("syncing", &path, e))?,
-                // A file system that never writes in place has no room for it; a removal needs
-                // none.
+                // A copy-on-write file system needs space to overwrite, but not to remove.
                 Err(e) if is_full(&e) => {
                     self.files[file] = None;
                     crate::files::remove_if_exists(&*store.disk, &path)?;
@@ -367,7 +357,7 @@ impl Journal {
             }
         }
         if file == self.current {
-            // What is there is old, and a file's groups follow each other from its start.
+            // A file's live groups must be contiguous from its start.
             self.at = PAGE as u64;
         }
         self.live.retain(|_, l| {
@@ -377,8 +367,7 @@ impl Journal {
         Ok(())
     }
 
-    /// The journal's share of upkeep after a group commit: a little of what must be done before the
-    /// ring comes round.
+    /// Drains a few partitions after each group commit, so that the ring wraps without a stall.
     pub(crate) fn maintain(&mut self, store: &Store) -> Result<(), LogError> {
         if let Some(e) = store.offline() {
             return Err(e);
@@ -397,8 +386,8 @@ impl Journal {
     pub(crate) fn idle_at(&self) -> Option<i64> {
         self.unsynced.front().map(|u| (u.1 + IDLE_AFTER_MS).max(self.busy_ms + IDLE_PAUSE_MS))
     }
-    /// Syncs the partition that has waited longest, if that is long, so that a stop finds little to
-    /// do. One, since somebody may come meanwhile.
+    /// Syncs the oldest journaled partition, to shorten shutdown. Only one, since appends may
+    /// arrive.
     pub(crate) fn idle(&mut self, store: &Store) -> Result<(), LogError> {
         if let Some(e) = store.offline() {
             return Err(e);
@@ -410,7 +399,7 @@ impl Journal {
         }
     }
 
-    /// Everything in the ring is synced in its own place, and the ring is empty.
+    /// Syncs all journaled data in its segments and empties the ring.
     pub(crate) fn drain_all(&mut self, store: &Store) -> Result<(), LogError> {
         if let Some(e) = store.offline() {
             return Err(e);
@@ -420,12 +409,12 @@ impl Journal {
         if !self.live.is_empty() {
             self.free(store, self.current)?;
         }
-        assert!(self.live.is_empty(), "an empty ring says nothing of any partition");
+        assert!(self.live.is_empty(), "an empty journal tracks no partition");
         Ok(())
     }
 
-    /// Before the partitions' segments change under what the journal says: syncs their files
-    /// (unless they go anyway), and voids the entries durably.
+    /// Durably voids the partitions' entries before their segments change. With `sync`, syncs their
+    /// files first.
     pub(crate) fn invalidate(
         &mut self,
         store: &Store,
@@ -454,7 +443,7 @@ impl Journal {
                 self.buf.extend_from_slice(p.folder().dir_name().as_bytes());
             }
             if !self.commit(store)? {
-                // No room for a page: then nothing may be left in the ring that needs one.
+                // There is no space for the void entries, so empty the whole ring.
                 return self.drain_all(store);
             }
             for p in some {
@@ -465,7 +454,7 @@ impl Journal {
         Ok(())
     }
 
-    /// For a clean end, after `empty`: the files go.
+    /// Removes the files at a clean shutdown, after `drain_all`.
     pub(crate) fn remove_files(&mut self, store: &Store) -> Result<(), LogError> {
         assert!(self.live.is_empty(), "the ring is emptied before its files go");
         for file in 0..FILES.len() {
@@ -476,7 +465,7 @@ impl Journal {
         store.disk.sync_dir(&store.path).map_err(|e| LogError::io("syncing", &store.path, e))
     }
 
-    /// The partitions hold the directory, and the directory holds this.
+    /// Breaks the reference cycle between the directory and its partitions.
     pub(crate) fn release_partitions(&mut self) {
         self.live.clear();
         self.unsynced.clear();
@@ -495,7 +484,7 @@ fn sync_segments(store: &Store, partitions: &[Arc<Syncer>]) -> Result<(), LogErr
         }
         match job.run(&*store.disk, p.folder().path()) {
             Ok(()) => root |= job.root_entry,
-            // Its files went away under the sync, on purpose.
+            // The partition was deleted during the sync.
             Err(_) if p.folder().is_deleted() => {}
             Err(e) => return Err(e),
         }

@@ -1,30 +1,28 @@
-//! One partition on disk, in Kafka's format: segments with their offset and time index, leader
-//! epochs, producer state, recovery, retention and compaction; and the data directory that holds
-//! the partitions, with its lock, checkpoints and group commit.
+//! Partition logs in Kafka's on-disk format: segments, indexes, leader epochs, producer state,
+//! recovery, retention and compaction. Also the data directory, with its lock, checkpoints and
+//! group commit.
 //!
-//! Owns every file below a data directory but the metadata log's content. Does not own who may
-//! append (the broker), when a request is answered (the broker) or replication. Everything goes
-//! through base's `Disk` and `Clock`, so the simulated disk of [`sim`] drives the same code as the
-//! operating system's.
+//! Authorization, responses and replication belong to the broker. All I/O goes through the `Disk`
+//! and `Clock` traits, so the simulated disk in `sim` runs the production code.
 //!
-//! The modules, each of which uses only those in its own row and below:
+//! Each module uses only those in its own row and below:
 //!
-//! | modules | own |
+//! | modules | purpose |
 //! |---|---|
-//! | `inspect`, `past`, `glance` | looking at a directory, and going past its damage |
-//! | `dir`, `commit`, `leave`, `shared` | the open directory and its commit thread |
-//! | `partition` | one partition's calls, and the order of their steps |
-//! | `state`, `recover`, `gap` | what changes under a partition's state lock |
-//! | `replay`, `journal` | one sync for many partitions |
-//! | `sync`, `job`, `queue`, `read`, `view` | what is durable, what is visible, and reading it |
-//! | `folder` | a partition's names, and whether it is in service |
-//! | `store`, `points`, `room`, `findings`, `trash` | the directory without its partitions |
-//! | the rest | files and their forms |
+//! | `inspect`, `salvage`, `preflight` | offline checks and repair |
+//! | `dir`, `commit`, `remove`, `shared` | the open directory and its commit thread |
+//! | `partition` | the partition API, retention and the log cleaner |
+//! | `state`, `recover`, `gap` | changes under a partition's state lock |
+//! | `replay`, `journal` | the commit journal |
+//! | `sync`, `job`, `queue`, `read`, `view` | durability, the high watermark and reads |
+//! | `partition_dir` | a partition's identity and health |
+//! | `store`, `offset_checkpoints`, `disk_full`, `findings`, `trash` | directory-wide state |
+//! | the rest | file formats |
 //!
-//! Locks are taken in this order: a partition's `cleaning`, its `state`, `checkpointing` of
-//! `points`, the journal, the syncer's `sync`, its `view`.
+//! Lock order: a partition's `cleaning`, its `state`, `checkpointing` in `offset_checkpoints`, the
+//! journal, the syncer's `sync`, its `view`.
 
-// Kafka's file names are what they are, case and all.
+// Kafka's file names are case-sensitive.
 #![allow(clippy::case_sensitive_file_extension_comparisons)]
 
 mod append;

@@ -1,5 +1,4 @@
-//! The names of partitions' folders, of those that are put aside or deleted, and of the files that
-//! are a partition's. Pure.
+//! Parses and builds the names of live, stray and deleted partition directories and their files.
 
 use crate::checkpoint as names;
 use crate::segment::parse_name;
@@ -15,8 +14,7 @@ pub(crate) fn parse_dir_name(name: &str) -> Option<(&str, i32)> {
         .then_some((topic, number))
 }
 
-/// `topic-0.<id>-delete`, shortened to what a file system takes, as Kafka names folders that it is
-/// about to remove. `n` tells several of one name apart, from 1.
+/// Kafka's `topic-0.<id>-<suffix>`, shortened to 255 bytes. `n`, from 1, makes the name unique.
 pub(crate) fn suffixed_dir_name(
     topic: &str,
     partition: i32,
@@ -41,7 +39,7 @@ pub(crate) fn is_deleted_name(name: &str) -> bool {
     })
 }
 
-/// Whether a file of this name in a partition's folder is the partition's.
+/// Whether this file name is one that a partition log uses.
 pub(crate) fn is_partition_file(name: &str) -> bool {
     let bare = name.strip_suffix(".tmp").unwrap_or(name);
     let of_segment = bare

@@ -1,11 +1,8 @@
-//! The offsets that a data directory keeps of its partitions, in Kafka's four checkpoint files:
-//! recovery points, log starts, cleaner points and high watermarks.
+//! Kafka's four offset checkpoint files (`OffsetCheckpointFile`): recovery points, log start
+//! offsets, cleaner offsets and high watermarks. [`crate::checkpoint`] has the format.
 //!
-//! Owns: these files, and what they say now. Does not own: which figures are true
-//! ([`crate::sync`]), when they are written ([`crate::commit`]), their form
-//! ([`crate::checkpoint`]).
-//! Invariants: a map changes only after its file has, durably. A recovery point is lowered before
-//! a truncation.
+//! An in-memory map changes only after its file is durable. A recovery point is lowered before a
+//! truncation.
 
 use crate::checkpoint::{self as files, OffsetMap};
 use crate::error::LogError;
@@ -28,7 +25,7 @@ pub(crate) struct OffsetCheckpoints {
 }
 
 impl OffsetCheckpoints {
-    /// As the files in the directory at `path` have them.
+    /// Reads the checkpoint files in `path`.
     pub(crate) fn read(path: &Path, disk: &Arc<dyn Disk>) -> Result<Self, LogError> {
         let read = |name: &str| {
             Ok::<_, LogError>(files::read_offsets(&**disk, &path.join(name))?.unwrap_or_default())
@@ -44,8 +41,7 @@ impl OffsetCheckpoints {
         })
     }
 
-    /// Gives `f` the partitions of which records were durable, sorted; that stays so until it
-    /// returns.
+    /// Calls `f` with the partitions that had durable records, while holding the maps' locks.
     pub(crate) fn with_known<T>(&self, f: impl FnOnce(BTreeSet<(String, i32)>) -> T) -> T {
         let (points, starts) = (self.recovery_points.lock(), self.log_starts.lock());
         f(points.iter().chain(starts.iter()).filter(|p| *p.1 > 0).map(|p| p.0.clone()).collect())
@@ -92,8 +88,7 @@ impl OffsetCheckpoints {
         Ok(())
     }
 
-    /// Drops what the checkpoints say of these partitions, durably if they said anything: they are
-    /// deleted, or begin anew.
+    /// Durably removes the entries of partitions that are deleted or reset.
     pub(crate) fn forget(&self, partitions: &[(String, i32)]) -> Result<(), LogError> {
         let _one = self.checkpointing.lock();
         for (map, name) in [
@@ -115,8 +110,7 @@ impl OffsetCheckpoints {
         Ok(())
     }
 
-    /// Lowers the recovery point on disk, and the watermark, before bytes above `offset` are cut
-    /// off.
+    /// Durably lowers the recovery point and high watermark before a truncation to `offset`.
     pub(crate) fn lower_recovery_point(
         &self,
         topic: &str,
@@ -138,7 +132,7 @@ impl OffsetCheckpoints {
         Ok(())
     }
 
-    /// Begins a checkpoint. Nobody else changes a file until it is written or dropped.
+    /// Begins an update, which excludes other writers until it is written or dropped.
     pub(crate) fn begin(&self) -> CheckpointUpdate<'_> {
         let one = self.checkpointing.lock();
         let (points, starts) =
@@ -148,17 +142,17 @@ impl OffsetCheckpoints {
     }
 }
 
-/// What a checkpoint says of one partition.
+/// One partition's checkpointed offsets.
 pub(crate) struct CheckpointEntry {
     /// How far it is durable.
     pub durable: i64,
-    /// The log start, where the first segment does not say it durably.
+    /// The log start, unless the first segment's name durably implies it.
     pub start: Option<i64>,
-    /// The high watermark of a log with a cap.
+    /// The high watermark of a replicated log.
     pub watermark: Option<i64>,
 }
 
-/// A checkpoint that is being gathered. Partitions of which it hears nothing keep their figures.
+/// A pending checkpoint. Partitions that are not set keep their entries.
 pub(crate) struct CheckpointUpdate<'a> {
     of: &'a OffsetCheckpoints,
     points: OffsetMap,
@@ -174,8 +168,8 @@ impl CheckpointUpdate<'_> {
             self.watermarks.insert(key.clone(), offset);
         }
         self.points.insert(key.clone(), point.durable);
-        // One below the first segment stays: that the segments before it are gone may not be
-        // durable yet.
+        // An older start entry stays, because the deletion of earlier segments may not be durable
+        // yet.
         if let Some(offset) = point.start {
             self.starts.insert(key, offset);
         }

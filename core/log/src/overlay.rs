@@ -1,8 +1,6 @@
-//! A disk that leaves the one below it as it is: what is written stays in memory, and is read from
-//! there.
+//! A copy-on-write disk that keeps all changes in memory.
 //!
-//! So the code that opens a data directory can be run on one that must not change. Does not own:
-//! locks, which nobody takes here; syncs, which do nothing.
+//! It lets recovery run on a directory that must not change. Locks and syncs are no-ops.
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use wellhead_base::env::{Disk, DiskFile, OpenMode};
 
-/// See the module.
+/// An in-memory overlay on another disk.
 #[derive(Debug)]
 pub struct OverlayDisk {
     below: Arc<dyn Disk>,
@@ -20,9 +18,9 @@ pub struct OverlayDisk {
 
 #[derive(Debug, Default)]
 struct Changes {
-    /// What was made or written since, by path.
+    /// Files and directories created or written, by path.
     upper: BTreeMap<PathBuf, Node>,
-    /// What is not there any more of the disk below, with everything in it.
+    /// Paths of the lower disk that were removed, including their contents.
     hidden: BTreeSet<PathBuf>,
 }
 
@@ -89,8 +87,7 @@ impl Disk for OverlayDisk {
             None => {}
         }
         let there = if changes.shows(path) {
-            // As who opens it for writing would, so that its errors are the same; nothing is
-            // written through it.
+            // Open for writing to get the same permission errors. The handle is never written.
             let as_if = if mode == OpenMode::Read { OpenMode::Read } else { OpenMode::ReadWrite };
             self.below.open(path, as_if)
         } else {
@@ -165,7 +162,7 @@ impl Disk for OverlayDisk {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let moved = match self.open(from, OpenMode::ReadWrite) {
             Ok(_) => self.changes.lock().upper.remove(from).expect("just opened"),
-            // What is in a folder that is put aside interests nobody any more.
+            // The contents of a renamed directory are never read.
             Err(e) if e.kind() == io::ErrorKind::IsADirectory => Node::Dir,
             Err(e) => return Err(e),
         };

@@ -1,8 +1,7 @@
-//! What everything that works on a partition knows of it: its names, its folder, its configuration,
-//! and whether it is still in service.
+//! A partition's identity, directory, configuration and health, shared by all parts of its log.
 //!
-//! Owns: the topic id, that it is deleted or has failed (both for good), and what is said of its
-//! damage. Knows nothing of its offsets; its locks are leaves.
+//! The deleted and failed states are permanent. This module knows no offsets, and takes no other
+//! lock while it holds one.
 
 use crate::batch::HeaderScan;
 use crate::checkpoint as names;
@@ -19,7 +18,7 @@ use std::sync::{Arc, OnceLock};
 use wellhead_base::TopicId;
 use wellhead_base::bugs::{self, Bug};
 
-/// Why a replica differs from what it once held.
+/// Damage or data loss that a replica must repair from its leader.
 #[derive(Debug, Clone)]
 pub struct ReplicaDefect {
     pub error: LogError,
@@ -37,8 +36,7 @@ pub(crate) struct PartitionDir {
     config: RwLock<Arc<LogConfig>>,
     /// The directory was there when this object was made.
     on_disk: bool,
-    /// The folder lies on another file system than the data directory: a link, or a mount. Looked
-    /// at once.
+    /// Whether a link or mount puts the directory on another file system. Computed once.
     on_other_file_system: OnceLock<bool>,
     failed: OnceLock<LogError>,
     defect: Mutex<Option<ReplicaDefect>>,
@@ -106,8 +104,7 @@ impl PartitionDir {
         }
         *mine == id
     }
-    /// Writes the id into the directory if there is one: `load_all` opened it without knowing whose
-    /// it is.
+    /// Writes `partition.metadata` for a directory that `load_all` opened without a topic id.
     pub(crate) fn write_topic_id(&self) -> Result<(), LogError> {
         if self.store.disk.exists(&self.path) {
             let text = names::partition_metadata(self.topic_id());
@@ -125,7 +122,7 @@ impl PartitionDir {
     }
     /// A sync of the data directory's file system does not reach its files.
     pub(crate) fn is_on_other_file_system(&self) -> bool {
-        // What this object made itself lies in the data directory.
+        // A directory created by this object is on the data directory's file system.
         self.on_disk
             && *self
                 .on_other_file_system
@@ -134,7 +131,7 @@ impl PartitionDir {
     pub(crate) fn is_deleted(&self) -> bool {
         self.deleted.load(Ordering::Acquire)
     }
-    /// True for the first who says so.
+    /// Returns true for the first caller.
     pub(crate) fn mark_deleted(&self) -> bool {
         !self.deleted.swap(true, Ordering::AcqRel)
     }
@@ -188,26 +185,23 @@ impl PartitionDir {
         defect.distrust_from = defect.distrust_from.into_iter().chain(distrust_from).min();
         self.store.damage_events.add(1);
     }
-    /// Makes a finding of an error that keeps the partition from being read or written.
+    /// Reports an error that makes the partition unreadable or unwritable as a finding.
     pub(crate) fn report(&self, e: &LogError) {
         let damaged = matches!(e, LogError::Corrupt { .. });
-        // Without some of it the metadata would say of others what is not so.
+        // Skipping metadata records would misdescribe other topics.
         let passable = damaged && self.topic() != METADATA;
         let way_out = match e {
             LogError::Corrupt { .. } if passable && self.has_peers() => {
-                "the node fetches it again from another replica. If there is none, restore the \
-                 folder while the node is down, or go on without what is damaged"
+                "the node fetches it again from another replica. If there is none, stop the \
+                 node and restore the directory, or skip the corrupt records"
             }
             LogError::Corrupt { .. } if passable => {
-                "restore the partition's folder from a copy while the node is down, or go on \
-                 without what is damaged"
+                "stop the node and restore the partition directory from a backup, or skip the \
+                 corrupt records"
             }
-            LogError::Corrupt { .. } => "restore the folder from a copy while the node is down",
-            LogError::Io { .. } => {
-                "see to it that the user whom the node runs as may read and write it, and start \
-                 again"
-            }
-            // Of an offset, or of the whole directory, which says so itself.
+            LogError::Corrupt { .. } => "stop the node and restore the directory from a backup",
+            LogError::Io { .. } => "give the node's user read and write permission, then restart",
+            // Offset errors are not findings, and the data directory reports its own.
             _ => return,
         };
         let new = self.store.findings.report(Finding {
@@ -218,13 +212,13 @@ impl PartitionDir {
             way_out: Some(way_out.into()),
             passable,
         });
-        // What a repair has examined and found intact is not new, and starts no further one.
+        // A known finding starts no further repair: one may have found the log intact.
         if new && e.is_defect() {
             self.mark_defect(e.clone(), None);
         }
     }
 
-    /// The error of a read that found damage at `offset`, with that in it, and reported.
+    /// Adds `offset` to a read error and reports it.
     pub(crate) fn damaged_at(&self, offset: i64, e: LogError) -> LogError {
         let LogError::Corrupt { path, what } = e else {
             if e.is_defect() {
@@ -240,8 +234,7 @@ impl PartitionDir {
         e
     }
 
-    /// The same of damage that was found somewhere in a segment: its headers are walked to where it
-    /// begins.
+    /// Like `damaged_at`, but scans the segment's headers to find the offset.
     pub(crate) fn damaged_in(&self, segment: &Segment, e: LogError) -> LogError {
         let Ok(file) = segment.log.open() else { return e };
         let mut scan = HeaderScan::new(&*file, 0, segment.size(), segment.base);

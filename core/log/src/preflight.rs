@@ -1,5 +1,4 @@
-//! What a data directory and its partitions say of themselves, read from the disk as it is: nothing
-//! is opened, recovered or changed. For who has to decide whether a directory may be opened at all.
+//! Read-only checks that the broker runs before it opens a data directory.
 
 use crate::batch::{BatchHeader, HeaderScan};
 use crate::checkpoint as names;
@@ -23,20 +22,19 @@ pub fn meta_properties(disk: &dyn Disk, dir: &Path) -> Result<BTreeMap<String, S
     names::read_properties(disk, &dir.join(names::META_PROPERTIES))
 }
 
-/// Whose a partition's files are, by its `partition.metadata`; None where that does not say.
+/// The topic id in a partition's `partition.metadata`, if any.
 pub fn topic_id(disk: &dyn Disk, partition: &Path) -> Result<Option<TopicId>, LogError> {
     names::read_partition_metadata(disk, &partition.join(names::PARTITION_METADATA))
 }
 
-/// What Kafka's transactions left in a partition that a reader of committed records would have to
-/// be told.
+/// Whether a partition written by Kafka has records that `read_committed` must hide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransactionScan {
-    /// Every record counts.
+    /// No aborted or open transaction.
     None,
-    /// Some records were taken back.
+    /// At least one transaction was aborted.
     Aborted,
-    /// This producer's transaction has no end: whether its records count is not decided.
+    /// This producer has an open transaction.
     Open { producer_id: i64, first_offset: i64 },
 }
 
@@ -86,7 +84,7 @@ pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<TransactionScan
             disk.open(&path, OpenMode::Read).map_err(|e| LogError::io("opening", &path, e))?;
         let end = file.len().map_err(|e| LogError::io("measuring", &path, e))?;
         let mut scan = HeaderScan::new(&*file, 0, end, base);
-        // What cannot be read ends it: whether that is damage is for who opens the log.
+        // Stop at unreadable data; recovery decides whether it is corruption.
         while let Ok(Some((at, h))) = scan.next() {
             if h.base_offset < from || !h.is_transactional() {
                 continue;
@@ -103,7 +101,7 @@ pub fn transactions(disk: &dyn Disk, partition: &Path) -> Result<TransactionScan
     }))
 }
 
-/// Whether the marker at this position says that its transaction counts.
+/// Whether the control batch at this position is a commit marker.
 fn is_commit_marker(file: &dyn DiskFile, at: u64, h: &BatchHeader) -> bool {
     let mut bytes = vec![0; h.len.min(MARKER_BYTES_MAX) as usize];
     if file.read_exact_at(&mut bytes, at).is_err() {

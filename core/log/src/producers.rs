@@ -1,13 +1,11 @@
-//! What a partition remembers of idempotent producers: the last batches of each, so that a retried
-//! batch is answered and not appended again, and a batch that skips one is refused. The rules are
-//! Kafka's (`ProducerStateManager`), as is the snapshot file.
+//! Idempotent producer state and its snapshot format (Kafka's `ProducerStateManager`, KIP-98). The
+//! last batches of each producer identify duplicates and sequence gaps. No I/O.
 //!
-//! A producer is forgotten some time after it was last heard of. That is no matter of its records'
-//! times: who writes last year's events is as much alive as others.
+//! An unknown producer may start at any sequence, since its records may have been deleted. A known
+//! one must continue its sequence, or start a higher epoch at 0.
 //!
-//! Pure but for nothing: files come and go as bytes. Legal: a producer that is not known may begin
-//! at any sequence (its records may have been deleted); a known one must continue at the next
-//! sequence, or begin a higher epoch at 0.
+//! Producers expire by the wall-clock time of their last append. Record timestamps would expire a
+//! producer that backfills old events.
 
 use crate::batch::BatchHeader;
 use std::collections::{HashMap, VecDeque};
@@ -28,7 +26,7 @@ pub struct ActiveProducer {
     pub current_txn_start_offset: i64,
 }
 
-/// One remembered batch.
+/// The sequence and offset range of a recent batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct BatchMetadata {
     last_sequence: i32,
@@ -48,7 +46,7 @@ struct ProducerEntry {
     /// At most `PRODUCER_BATCHES_RETAINED`, oldest first.
     batches: VecDeque<BatchMetadata>,
     last_timestamp: i64,
-    /// By the node's wall clock; None: since the last look at it.
+    /// Wall-clock time. None if the producer has appended since the last expiry check.
     last_seen_ms: Option<i64>,
     coordinator_epoch: i32,
     txn_first_offset: i64,
@@ -88,14 +86,14 @@ impl ProducerEntry {
     }
 }
 
-/// Why a batch of an idempotent producer may not be appended.
+/// A violation of a producer's epoch or sequence order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SequenceError {
     pub code: Code,
     pub message: String,
 }
 
-/// What to do with a batch.
+/// The result of a successful sequence check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SequenceCheck {
     Append,
@@ -108,9 +106,8 @@ pub(crate) struct ProducerStateManager {
 }
 
 impl ProducerStateManager {
-    /// Judges one append's batches in their order; a later one may continue an earlier one. A
-    /// duplicate anywhere makes the whole append a duplicate, as Kafka has it (a produce request
-    /// holds one batch per partition).
+    /// Checks an append's batches in order. As in Kafka, one duplicate makes the whole append a
+    /// duplicate; a produce request has one batch per partition.
     pub(crate) fn check_sequences<'h>(
         &self,
         batches: impl Iterator<Item = &'h BatchHeader>,
@@ -133,7 +130,7 @@ impl ProducerStateManager {
         Ok(SequenceCheck::Append)
     }
 
-    /// Takes note of a batch that is in the log.
+    /// Applies a batch that is in the log.
     pub(crate) fn update(&mut self, h: &BatchHeader) {
         if h.producer_id >= 0 {
             self.map
@@ -143,7 +140,7 @@ impl ProducerStateManager {
         }
     }
 
-    /// Looks at the time, and forgets producers that have not appended for `expiration_ms`.
+    /// Removes producers that have not appended for `expiration_ms`.
     pub(crate) fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
         self.map.retain(|_, e| {
             let last_seen_ms = *e.last_seen_ms.get_or_insert(now_ms);
@@ -192,12 +189,10 @@ impl ProducerStateManager {
         }
     }
 
-    /// Kafka's `.snapshot`: version 1 (2 bytes), CRC-32C of what follows it (4), count (4), and
-    /// entries of 46 bytes. Kafka writes one entry a producer, with its last batch; we write one a
-    /// remembered batch, oldest first, so that a batch that is sent again after a restart is
-    /// recognized. Of several entries of a producer Kafka keeps the last one. By its time the
-    /// producer is forgotten one day: where the records are so old that it soon would be, it is
-    /// when the producer was heard of.
+    /// Encodes Kafka's `.snapshot` (docs/internals/format.md). Kafka writes only each producer's
+    /// last batch. This writes all recent ones, oldest first, so that retries are recognized after
+    /// a restart; Kafka reads the last. That entry's timestamp drives expiry, so an old record
+    /// timestamp is replaced by the time of the last append.
     pub(crate) fn to_snapshot(&self, now_ms: i64, expiration_ms: i64) -> Vec<u8> {
         let mut out = Vec::with_capacity(10 + self.map.len() * ENTRY_BYTES);
         out.extend_from_slice(&1i16.to_be_bytes());
@@ -303,7 +298,7 @@ fn check(entry: &ProducerEntry, h: &BatchHeader) -> Result<(), SequenceError> {
         return Err(SequenceError {
             code: Code::INVALID_PRODUCER_EPOCH,
             message: format!(
-                "producer {} has epoch {}, and {} was seen already",
+                "producer {} sent epoch {}, but its current epoch is {}",
                 h.producer_id, h.producer_epoch, entry.epoch
             ),
         });
@@ -312,7 +307,7 @@ fn check(entry: &ProducerEntry, h: &BatchHeader) -> Result<(), SequenceError> {
         Err(SequenceError {
             code: Code::OUT_OF_ORDER_SEQUENCE_NUMBER,
             message: format!(
-                "producer {} sends sequence {} where {expected} is next",
+                "producer {} sent sequence {}, expected {expected}",
                 h.producer_id, h.base_sequence
             ),
         })

@@ -1,17 +1,15 @@
-//! What waits for the commit thread, and how that is woken.
-//!
-//! Owns: that no wake-up is lost. Its lock is a leaf: it may be taken under any other.
+//! The commit thread's work queue. Its lock is a leaf and may be taken under any other.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use wellhead_base::env::Clock;
 use wellhead_base::lock::{Condvar, Mutex};
 
-/// `T` stands for a partition.
+/// The partitions (`T`) that wait for a group commit.
 pub(crate) struct CommitQueue<T> {
     waiting: Mutex<QueueState<T>>,
     wake: Condvar,
-    /// Something was appended that no checkpoint knows.
+    /// Offsets have changed since the last checkpoint.
     checkpoint_needed: AtomicBool,
 }
 
@@ -25,11 +23,11 @@ struct QueueState<T> {
 
 /// Why the commit thread's wait ended.
 pub(crate) enum WakeReason {
-    /// There is something to take.
+    /// Work is queued.
     Work,
-    /// There is nothing, and a time has come that it asked for.
+    /// The deadline has passed.
     Time,
-    /// There is nothing, and it is to end.
+    /// The queue is empty and stopped.
     Stop,
 }
 
@@ -54,13 +52,12 @@ impl<T> CommitQueue<T> {
             self.wake.notify_one();
         }
     }
-    /// Something was appended that the commit thread has nothing to do for but a checkpoint in its
-    /// time.
+    /// Schedules a checkpoint for a change that needs no sync.
     pub(crate) fn request_checkpoint(&self) {
         if !self.checkpoint_needed.load(Ordering::Relaxed)
             && !self.checkpoint_needed.swap(true, Ordering::AcqRel)
         {
-            // It looks under this lock before it sleeps.
+            // The commit thread checks the flag under this lock before it sleeps.
             drop(self.waiting.lock());
             self.wake.notify_one();
         }
@@ -75,14 +72,14 @@ impl<T> CommitQueue<T> {
         self.waiting.lock().stop = true;
         self.wake.notify_all();
     }
-    /// Lets go of the partitions that nobody will commit.
+    /// Drops the queued partitions at shutdown.
     pub(crate) fn clear(&self) {
         self.waiting.lock().partitions.clear();
     }
 
-    // ---- for who commits ----
+    // ---- for the commit thread ----
 
-    /// The partitions that are queued, and whether all are to hear that the directory went offline.
+    /// Takes the queued partitions and the offline notification.
     pub(crate) fn take(&self) -> (Vec<T>, bool) {
         let mut queue = self.waiting.lock();
         (std::mem::take(&mut queue.partitions), std::mem::take(&mut queue.notify_offline))
@@ -93,9 +90,8 @@ impl<T> CommitQueue<T> {
     pub(crate) fn set_checkpoint_needed(&self, needed: bool) {
         self.checkpoint_needed.store(needed, Ordering::Release);
     }
-    /// Sleeps while there is nothing to take, up to the time that `until` names (monotonic
-    /// milliseconds; None: for ever). That is asked under the lock before each sleep, so that it
-    /// misses no [`Self::moved`].
+    /// Sleeps until there is work or the monotonic deadline from `until` passes. `until` runs under
+    /// the lock before each sleep, so no [`Self::request_checkpoint`] is missed.
     pub(crate) fn wait(
         &self,
         clock: &dyn Clock,

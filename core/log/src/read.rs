@@ -1,8 +1,7 @@
-//! Reads: an offset becomes ranges of segment files, a timestamp becomes an offset.
+//! Resolves an offset to segment file ranges, and a timestamp to an offset.
 //!
-//! Owns: the hints, by which readers in sequence need no lookup. Works on the view that it is
-//! given, and holds no lock while files are looked at; bytes found through an open handle are never
-//! mixed with positions of another file.
+//! Position hints let sequential readers skip the index. Reads work on a snapshot and hold no lock
+//! during I/O. A position is only used with the file that it was found in.
 
 use crate::batch::HeaderScan;
 use crate::error::LogError;
@@ -45,8 +44,7 @@ pub struct ReadSlice {
     pub high_watermark: i64,
     pub log_start: i64,
     pub log_end: i64,
-    /// Whether more could be read at once: a limit of size ended this, not the end of what is
-    /// there.
+    /// Whether a size limit ended the read before the available data did.
     pub more: bool,
 }
 impl ReadSlice {
@@ -74,10 +72,10 @@ impl ReadSlice {
     }
 }
 
-/// An answer of the ListOffsets kind.
+/// The result of a ListOffsets lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimestampOffset {
-    /// Milliseconds; -1 where the question was not about time.
+    /// Milliseconds; -1 if the lookup was not by timestamp.
     pub timestamp: i64,
     pub offset: i64,
     pub leader_epoch: i32,
@@ -136,7 +134,7 @@ impl LogReader {
         let segments = &view.segments;
         if offset >= limit.offset {
             if offset == limit.offset {
-                // Whoever waits here will ask for this offset next.
+                // A reader at the end will fetch this offset next.
                 self.remember(segments, limit);
             }
             return Ok(slice);
@@ -154,8 +152,7 @@ impl LogReader {
         Ok(slice)
     }
 
-    /// Puts the batches from `offset` up to `limit` into the slice, as far as they fit. Gives the
-    /// place behind them, if that is known.
+    /// Adds the batches from `offset` to `limit` that fit. Returns the next position, if known.
     fn gather(
         &self,
         segments: &[Arc<Segment>],
@@ -220,7 +217,7 @@ impl LogReader {
                 return Ok(Some(limit));
             }
             if let Err(e) = self.check_contiguous(segment, &segments[i + 1]) {
-                // What stands before the gap is good; who asks for what is missing hears of it.
+                // Serve the data before the gap. A read at the gap gets the error.
                 if slice.is_empty() {
                     return Err(e);
                 }
@@ -234,8 +231,8 @@ impl LogReader {
         Ok(None)
     }
 
-    /// Whether `next` begins where the sealed `segment` ends. Compaction leaves gaps; without it
-    /// records are missing, and reading on behind them would not tell anybody.
+    /// Checks that `next` starts where the sealed `segment` ends. Without compaction, a gap is data
+    /// loss that must not be skipped silently.
     pub(crate) fn check_contiguous(
         &self,
         segment: &Segment,
@@ -312,7 +309,7 @@ impl LogReader {
                         return Ok(Some((offset, timestamp, h.leader_epoch)));
                     }
                     Ok(None) => {}
-                    // Nobody can read it, so that the first record to read from is behind it.
+                    // Skip the unreadable batch.
                     Err(e @ LogError::Corrupt { .. }) => {
                         drop(self.folder.damaged_at(h.base_offset, e));
                     }
@@ -356,7 +353,7 @@ impl LogReader {
             offset >= view.log_start && ts == timestamp
         }) {
             Ok(found) => Ok(found.map(|(offset, ts)| (offset, ts, h.leader_epoch))),
-            // The header says when, and where it is at the latest.
+            // Fall back to the header's timestamp and last offset.
             Err(e @ LogError::Corrupt { .. }) => {
                 drop(self.folder.damaged_at(h.base_offset, e));
                 Ok(Some((h.last_offset(), timestamp, h.leader_epoch)))
@@ -392,8 +389,7 @@ enum SegmentRead {
     Part(Option<LogPos>),
 }
 
-/// Adds to the slice the whole, sound batches of `range` that fit into `left` bytes, and counts
-/// those down.
+/// Adds the valid batches in `range` that fit into `left` bytes, and reduces `left`.
 fn take_batches(
     segment: &Segment,
     file: Arc<dyn DiskFile>,
@@ -420,7 +416,7 @@ fn take_batches(
         } else if slice.is_empty() {
             return Err(segment.wrong_checksum(&*file, valid_end, end));
         }
-        // What stands before the damage is good; who goes on from there hears of it.
+        // Serve the data before the corruption. The next read gets the error.
         return Ok(SegmentRead::Part(None));
     }
     if take > 0 {
@@ -443,15 +439,15 @@ fn take_batches(
 }
 
 impl Segment {
-    /// The error about the batch at `pos`, which is not what its checksum says.
+    /// The error for a CRC mismatch in the batch at `pos`.
     fn wrong_checksum(&self, file: &dyn DiskFile, pos: u64, end: u64) -> LogError {
         let behind = match HeaderScan::new(file, pos, end, self.base).next() {
-            Ok(Some((_, h))) => format!("; offset {} is behind it", h.next_offset()),
+            Ok(Some((_, h))) => format!("; the next batch starts at offset {}", h.next_offset()),
             _ => String::new(),
         };
         LogError::corrupt(
             self.log.path(),
-            format!("the batch at position {pos} is not what its checksum says{behind}"),
+            format!("the batch at position {pos} does not match its checksum{behind}"),
         )
     }
 }

@@ -1,14 +1,12 @@
-//! After an unclean stop: what lies past the recovery point is read and every batch's CRC checked;
-//! the log ends before the first one that is not whole.
+//! Log recovery after an unclean shutdown: verifies the batches above the recovery point and
+//! truncates at the first invalid one.
 //!
-//! Below the recovery point everything was durable, so that damage there is an error of the disk
-//! and takes the partition out of service. Past it a bad batch is the trace of writes that a power
-//! cut kept out of order: a torn tail, or a hole with the length of unwritten sectors (which read
-//! as zeros) and later batches behind it. Neither was acknowledged, and both are cut off. Under
-//! class `fsync` a bad batch that is fully written and has whole batches behind it is neither:
-//! those were written after it, so it was probably synced, acknowledged and then damaged. That is
-//! an error too, not a truncation. Under class `page-cache` nothing was promised, and the log is
-//! cut as Kafka does.
+//! - Below the recovery point all data was durable, so corruption takes the partition out of
+//!   service.
+//! - Above it, a torn tail or a hole of unwritten (zero) sectors was never acknowledged, and is
+//!   truncated.
+//! - Under `fsync`, a fully written invalid batch followed by valid ones was probably acknowledged
+//!   and corrupted later. That is an error. Under `page-cache` it is truncated, as in Kafka.
 
 use crate::batch::{BatchHeader, CrcScan, HeaderScan, ScanError};
 use crate::config::{Durability, LogConfig};
@@ -21,13 +19,13 @@ use std::sync::Arc;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::DiskFile;
 
-/// What a recovery found.
+/// The result of recovering a log.
 #[derive(Debug)]
 pub(crate) struct RecoveryResult {
     pub end: i64,
     /// Everything from here on was read.
     pub from_offset: i64,
-    /// The whole log was.
+    /// The scan covered the whole log.
     pub from_start: bool,
     /// Epoch changes in what was read.
     pub epochs: Vec<(i32, i64)>,
@@ -38,12 +36,12 @@ pub(crate) struct RecoveryResult {
 /// Bytes read at once.
 const CHUNK: usize = 1 << 20;
 
-/// What reading past the recovery point found, and what is left to do about it.
+/// The result of the recovery scan, and the cleanup that it requires.
 struct RecoveryScan {
     found: RecoveryResult,
-    /// The segment and the position in it from which on everything goes.
+    /// The segment index and position at which to truncate.
     cut: Option<(usize, u64)>,
-    /// Empty segments that the log never went on in.
+    /// Empty segments that were never used.
     orphans: Vec<Arc<Segment>>,
     /// Where in the first segment the reading began.
     suspect_from: u64,
@@ -51,7 +49,7 @@ struct RecoveryScan {
     unsynced: bool,
 }
 
-/// Leaves `segments` whole and durable. Records below `durable_below` were durable before.
+/// Makes `segments` valid and durable. `durable_below` is the recovery point.
 pub(crate) fn recover(
     p: &PartitionDir,
     segments: &mut Vec<Arc<Segment>>,
@@ -59,8 +57,8 @@ pub(crate) fn recover(
 ) -> Result<RecoveryResult, LogError> {
     let config = p.config();
     let disk = &*p.store.disk;
-    // Files older than the recovery point: it says nothing of them, and the last segment may have
-    // been copied while it was written.
+    // The recovery point does not apply to older files, whose last segment may have been copied
+    // during a write.
     let newest = segments.last().expect("a log that is recovered has a segment");
     let older = ends_below(newest, durable_below)?;
     let recovery_point = if older { newest.base } else { durable_below };
@@ -129,7 +127,7 @@ fn scan(
             break;
         }
         if i > first && segment.base < found.end && segment.size() == 0 {
-            // Made for a batch that was then refused; the log went on in the segment before it.
+            // Created for a rejected batch; the log continued in the previous segment.
             orphans.push(segment);
             continue;
         }
@@ -148,11 +146,10 @@ fn scan(
         if let Some(pos) = bad
             && segments.get(i + 1).is_some_and(|next| next.base == found.end)
         {
-            // The next segment begins where the good part of this one ends: no record is missing. A
-            // write that was refused (a full disk) left its beginning here, and the cut after it
-            // was not durable.
+            // The next segment continues the valid part, so no record is missing. A write failed
+            // here on a full disk, and its truncation was not durable.
             tracing::warn!(
-                "{}: {} bytes of a refused write are cut off",
+                "{}: truncating {} bytes of a failed write",
                 segment.log.path().display(),
                 segment.size() - pos
             );
@@ -189,9 +186,8 @@ fn begin(
     let pos = skip_durable(segment, file, recovery_point, entries, found)?;
     let reached = found.last_known.map_or(segment.base, |h| h.next_offset());
     if reached < recovery_point && pos >= segment.size() {
-        // Also where other segments follow: compaction, which leaves gaps, puts the recovery point
-        // behind them first. Nothing is cut off or removed then, so that whoever looks into it
-        // finds what there is.
+        // Compaction cannot explain this gap, because it first moves the recovery point past the
+        // segment. Leave the files unchanged for investigation.
         return Err(LogError::corrupt(
             segment.log.path(),
             format!(
@@ -205,8 +201,7 @@ fn begin(
     Ok(pos)
 }
 
-/// Checks a segment's batches from `pos` on and takes note of them. Gives the position of the first
-/// one that is not whole.
+/// Verifies and indexes the batches from `pos`. Returns the position of the first invalid one.
 fn check_batches(
     p: &PartitionDir,
     segment: &Segment,
@@ -253,8 +248,8 @@ fn check_batches(
     }
 }
 
-/// Cuts off what lies from `pos` of segment `i` on, so that the log ends at offset `end`. Of
-/// `older` files a copy is kept.
+/// Truncates the log at `pos` of segment `i`, which is offset `end`. For `older` files, keeps a
+/// copy.
 fn truncate_tail(
     p: &PartitionDir,
     segments: &mut Vec<Arc<Segment>>,
@@ -269,21 +264,20 @@ fn truncate_tail(
     if older {
         let kept = keep_copy(disk, &segments[i].log, segments[i].base, pos, segments[i].size())?;
         tracing::warn!(
-            "{path}: {lost} bytes at offset {end} are no whole batch; they are cut off and kept as \
-             {}",
+            "{path}: truncated {lost} invalid bytes at offset {end} and saved them as {}",
             kept.display()
         );
     } else {
         tracing::warn!(
-            "{path} was not closed cleanly: from a torn or damaged batch on, {lost} bytes are cut \
-             off at offset {end}"
+            "{path} was not closed cleanly: truncated {lost} bytes from a torn or corrupt \
+             batch at offset {end}"
         );
     }
     for s in segments.drain(i + 1..) {
         s.retire();
         s.remove_files(disk)?;
     }
-    // They must not come back behind a segment that was cut.
+    // The removed segments must not reappear after the truncated one.
     disk.sync_dir(p.path())
         .map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
     let s = &segments[i];
@@ -314,8 +308,8 @@ fn ends_below(s: &Segment, offset: i64) -> Result<bool, LogError> {
     }
 }
 
-/// Writes what is there once more from `pos` on. A sync of an earlier life failed: the kernel then
-/// holds these pages as clean, and a sync alone would not bring them to the disk.
+/// Rewrites the data from `pos`. After a failed sync in an earlier run, the kernel considers these
+/// pages clean, and another sync would skip them.
 fn rewrite_pages(s: &Segment, mut pos: u64) -> Result<(), LogError> {
     let file = s.log.open()?;
     let mut buf = vec![0; CHUNK];
@@ -398,7 +392,7 @@ fn skip_durable(
     }
 }
 
-/// The batch that a time entry names is there, from `pos` on, and has this time.
+/// Whether a time index entry matches its batch, searching from `pos`.
 fn confirms(
     segment: &Segment,
     file: &dyn DiskFile,

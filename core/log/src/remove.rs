@@ -1,10 +1,8 @@
-//! How partitions leave a data directory: deleted, or put aside under a free name.
+//! Removes partitions from a data directory, by deletion or by renaming them to `*-stray`.
 //!
-//! Any number leave together, with one write of each checkpoint, one group in the journal and one
-//! sync of the directory. Their names are free then, durably; the files of deleted ones go
-//! afterwards.
-//! Invariants: only a deletion removes records; what has a name already is never removed for
-//! another.
+//! A removal of any size costs one write per checkpoint file, one batch of journal voids and one
+//! directory sync. The names are then durably free. Only deletion destroys records, and a rename
+//! never overwrites anything.
 
 use crate::checkpoint as names;
 use crate::error::LogError;
@@ -16,12 +14,12 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// What becomes of the files.
+/// What happens to a removed partition's files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RemovalMode {
     /// They are removed before the call returns.
     Deleted,
-    /// They are removed soon, by a thread of the directory's.
+    /// A background thread deletes them.
     DeletedLater,
     /// They stay under another name.
     Stray,
@@ -29,8 +27,8 @@ pub(crate) enum RemovalMode {
     Damaged,
 }
 
-/// Takes the partitions out of the directory. Every later call on them fails with `Gone`. Gives the
-/// first error; the others leave all the same.
+/// Removes the partitions; later calls on them fail with `Gone`. Continues after an error and
+/// returns the first one.
 pub(crate) fn remove_partitions(
     shared: &DirShared,
     partitions: &[Arc<PartitionLog>],
@@ -38,10 +36,10 @@ pub(crate) fn remove_partitions(
 ) -> Result<(), LogError> {
     let store = &*shared.store;
     let mut all = partitions.to_vec();
-    // Who waits for several of these locks takes them in this order.
+    // Locks of several partitions are taken in name order.
     all.sort_by(|a, b| a.folder().dir_name().cmp(b.folder().dir_name()));
     all.dedup_by(|a, b| Arc::ptr_eq(a, b));
-    // Told before they are waited for: a recovery or compaction that is under way ends early.
+    // Mark before locking, so that a running recovery or compaction stops early.
     let first: Vec<bool> = all.iter().map(|p| p.folder().mark_deleted()).collect();
     for p in &all {
         p.syncer().wake_all();
@@ -55,8 +53,8 @@ pub(crate) fn remove_partitions(
     let have_files: Vec<bool> =
         removing.iter().map(|p| p.retire_segments() || mode == RemovalMode::Damaged).collect();
     let keys: Vec<_> = removing.iter().map(|p| (p.topic().to_owned(), p.partition())).collect();
-    // First what the checkpoints say: the void leaves a folder without its last bytes, should it
-    // come back after a power cut. On a full disk they stay until the files are gone.
+    // Checkpoints go first: if a power failure undoes the rename, the directory lacks its voided
+    // bytes. On a full disk they are updated after the files are deleted.
     let forgotten = store.checkpoints.forget(&keys);
     let mut done =
         shared.invalidate_journal(removing.iter().map(|p| p.syncer()), forgotten.is_err());
@@ -74,7 +72,7 @@ pub(crate) fn remove_partitions(
                 .sync_dir(&store.path)
                 .map_err(|e| LogError::io("syncing", &store.path, e));
             if synced.is_err() {
-                // They may come back with a power cut, and must be whole then.
+                // A power failure may undo the renames, so the files must stay intact.
                 gone.clear();
             }
             done = done.and(synced);
@@ -95,8 +93,7 @@ pub(crate) fn remove_partitions(
     done.and_then(|()| if forgotten.is_err() { store.checkpoints.forget(&keys) } else { Ok(()) })
 }
 
-/// Gives the folder of a partition another name, not durably yet. Gives that name if it is to be
-/// removed.
+/// Renames a partition directory without syncing. Returns the new path if it is to be deleted.
 fn rename_away(
     store: &Store,
     p: &PartitionDir,
@@ -113,7 +110,7 @@ fn rename_away(
         return Ok(None);
     }
     if mode == RemovalMode::Stray {
-        store.rename_stray(p.topic(), p.partition(), id, "no topic has it any more")?;
+        store.rename_stray(p.topic(), p.partition(), id, "it no longer belongs to any topic")?;
         return Ok(None);
     }
     if !p.topic_id().is_zero() && id != p.topic_id() {
@@ -121,7 +118,7 @@ fn rename_away(
             p.topic(),
             p.partition(),
             id,
-            "it is not of the topic that is deleted",
+            "it does not belong to the deleted topic",
         )?;
         return Ok(None);
     }

@@ -1,11 +1,9 @@
-//! After an unclean stop: what the commit journal says is put in its place, before anything else is
-//! read.
+//! Replays the commit journal into the segments after an unclean shutdown, before any other read.
 //!
-//! Groups are applied in their order, less what a later void takes back; then everything touched is
-//! synced and the ring is empty. The journal's end is the first group that is not whole: it was
-//! being written, and nothing in it was acknowledged. A whole group behind such a one is another
-//! matter: groups are written one after the other's sync, so the bad one was acknowledged and is
-//! damaged. That is an error for whoever runs the node, and not a silent loss.
+//! Groups are applied in order, except for voided entries; then the files are synced and the ring
+//! is emptied. The first invalid group is a torn, unacknowledged write and ends the journal. If a
+//! valid group follows it, the invalid one had been synced and acknowledged, so replay reports
+//! corruption.
 
 use crate::checkpoint as names;
 use crate::error::LogError;
@@ -26,20 +24,19 @@ use wellhead_base::TopicId;
 use wellhead_base::env::{Disk, DiskFile, OpenMode};
 use wellhead_record::crc32c;
 
-/// What a replay leaves.
+/// The empty journal after a replay.
 pub(crate) struct ReplayedJournal {
-    /// The ring's files that are there, with nothing in them.
+    /// The ring files that exist.
     pub files: [Option<Arc<dyn DiskFile>>; 2],
     /// The next group's sequence.
     pub seq: u64,
-    /// What marks groups from now on. A new one: the groups of the files that are there are old in
-    /// any case.
+    /// The new key for future groups.
     pub key: u64,
-    /// Partitions that could not take what the journal has for them, by directory name, and why.
+    /// The partitions whose replay failed, by directory name.
     pub damaged: HashMap<String, LogError>,
 }
 
-/// Where a whole group lies.
+/// The location of a valid group.
 struct GroupLocation {
     file: usize,
     /// Of the entries.
@@ -57,9 +54,8 @@ struct JournalEntry<'a> {
     bytes: &'a [u8],
 }
 
-/// Reads the journal of the data directory at `root` and empties it; groups will carry `key` from
-/// then on. After a clean stop (`was_clean`) it is not read: there is none, or somebody else has
-/// written to the directory since.
+/// Replays and empties the journal in `root`. After a clean shutdown any journal is stale, and is
+/// removed unread.
 pub(crate) fn replay(
     disk: &dyn Disk,
     lock: &dyn DiskFile,
@@ -81,7 +77,7 @@ pub(crate) fn replay(
             remove_if_exists(disk, path)?;
         }
         if !stale.is_empty() {
-            // Before the marker goes, without which they would be believed.
+            // Sync before the marker is removed, or a crash would replay them.
             disk.sync_dir(root).map_err(|e| LogError::io("syncing", root, e))?;
         }
         return Ok(out);
@@ -125,7 +121,8 @@ pub(crate) fn replay(
     target.sync(lock)?;
     if entries > 0 {
         tracing::info!(
-            "{} was not closed cleanly: the journal gave back {bytes} bytes in {entries} pieces",
+            "{} was not closed cleanly: replayed {bytes} bytes in {entries} entries from the \
+             commit journal",
             root.display()
         );
     }
@@ -158,8 +155,8 @@ pub(crate) fn abandon(disk: &dyn Disk, root: &Path, why: &LogError) -> Result<()
     disk.sync_dir(root).map_err(|e| LogError::io("syncing", root, e))
 }
 
-/// The groups that are not old, in their order, and the sequence after everything that the files
-/// ever had. An error where a group in the middle is damaged.
+/// Returns the live groups in order and the next unused sequence. Fails if a group before the last
+/// is corrupt.
 fn find_groups(
     files: &[Option<Arc<dyn DiskFile>>; 2],
     paths: &[PathBuf; 2],
@@ -185,7 +182,7 @@ fn find_groups(
     Ok((chains.into_iter().flat_map(|c| c.groups).collect(), seq_next))
 }
 
-/// The groups of one file, one behind the other, and where they end.
+/// The consecutive groups of one file, and their end position.
 struct Chain {
     groups: Vec<GroupLocation>,
     end: u64,
@@ -223,15 +220,13 @@ fn find_chain(
             chain.groups.last().map_or(header.seq, |g| g.seq + 1),
         )?
     {
-        // That it was being written is most likely, and cannot be told from damage of the very last
-        // group.
+        // Most likely a torn write, which is indistinguishable from corruption of the last group.
         tracing::warn!(
-            "the last group of {} is not whole and is left out: it was being written when the node \
-             stopped",
+            "skipping the incomplete last group of {}: it was being written when the node stopped",
             path.display()
         );
     }
-    // Behind the end lie groups of earlier laps, or nothing. A newer one says that the end is none.
+    // Only obsolete groups may follow. A newer one means that the chain is broken.
     let newest = chain.groups.last().map_or(header.seq - 1, |g| g.seq);
     let mut at = chain.end;
     while at + PAGE as u64 <= len {
@@ -281,7 +276,7 @@ fn read_file_header(f: &dyn DiskFile, path: &Path) -> Result<Option<FileHeader>,
     }
     Err(LogError::corrupt(
         path,
-        "its first page is not a commit journal's. To start without what it holds, move the \
+        "the commit journal header is invalid. To start without its records, move the \
          journal's two files away",
     ))
 }
@@ -340,7 +335,7 @@ fn each_entry(
         let Some((entry, tail)) = parse_entry(rest) else {
             return Err(LogError::corrupt(
                 path,
-                format!("an entry of group {} has a form that is not known", g.seq),
+                format!("an entry of group {} has an unknown format", g.seq),
             ));
         };
         f(entry)?;
@@ -381,11 +376,11 @@ fn u64_at(b: &[u8], at: usize) -> u64 {
     u64::from_be_bytes(b[at..at + 8].try_into().expect("eight bytes"))
 }
 
-/// Where entries are put, and what is to be synced afterwards.
+/// Writes entries to their segments and tracks the files to sync.
 struct ReplayTarget<'a> {
     disk: &'a dyn Disk,
     root: &'a Path,
-    /// By directory name: whether its files are the ones that the journal means.
+    /// Whether each directory's topic id matches the journal's.
     dirs: BTreeMap<String, bool>,
     files: BTreeMap<PathBuf, Arc<dyn DiskFile>>,
     /// Files that were written and are not open any more.
@@ -410,7 +405,7 @@ impl ReplayTarget<'_> {
             let path = self.root.join(e.name);
             self.damaged.insert(
                 e.name.to_owned(),
-                LogError::corrupt(&path, "the commit journal names a place that no segment has"),
+                LogError::corrupt(&path, "the commit journal has an invalid segment position"),
             );
             return Ok(());
         }
@@ -418,8 +413,7 @@ impl ReplayTarget<'_> {
         let file = match self.files.get(&path) {
             Some(f) => f.clone(),
             None => {
-                // Many partitions' files at once are more than a process may have open. The longest
-                // opened one is synced when it is needed again, or at the end.
+                // Bound the open descriptors. Closed files are reopened for the final sync.
                 if self.files.len() >= OPEN_MAX
                     && let Some((path, _)) = self.files.pop_first()
                 {
@@ -436,7 +430,7 @@ impl ReplayTarget<'_> {
         let len = file.len().map_err(|e| LogError::io("measuring", &path, e))?;
         if len < e.pos {
             let what =
-                format!("it ends at position {len}, and the commit journal goes on at {}", e.pos);
+                format!("it ends at position {len}, but the commit journal continues at {}", e.pos);
             let error = LogError::corrupt(&path, what);
             tracing::error!("{error}");
             self.damaged.insert(e.name.to_owned(), error);
@@ -445,7 +439,7 @@ impl ReplayTarget<'_> {
         file.write_all_at(e.bytes, e.pos).map_err(|e| LogError::io("writing", &path, e))
     }
 
-    /// Makes the partition's directory if it was lost. False: it is another topic's by now.
+    /// Recreates a lost partition directory. Returns false if it now belongs to another topic.
     fn dir(&mut self, name: &str, id: TopicId) -> Result<bool, LogError> {
         let path = self.root.join(name);
         if !self.disk.exists(&path) {
@@ -459,8 +453,7 @@ impl ReplayTarget<'_> {
         match names::read_partition_metadata(self.disk, &meta)? {
             Some(other) if other != id => {
                 tracing::warn!(
-                    "{} belongs to topic id {other}; what the commit journal has for {id} is left \
-                     out",
+                    "{} belongs to topic id {other}; skipping the commit journal entries for {id}",
                     path.display()
                 );
                 Ok(false)
@@ -512,7 +505,7 @@ impl ReplayTarget<'_> {
             self.disk.sync_dir(&path).map_err(|e| LogError::io("syncing", &path, e))?;
         }
         if !self.dirs.is_empty() {
-            // A directory that is there may be there in memory only.
+            // An existing directory entry may still be unsynced.
             self.disk.sync_dir(self.root).map_err(|e| LogError::io("syncing", self.root, e))?;
         }
         Ok(())
@@ -523,6 +516,6 @@ impl ReplayTarget<'_> {
 const OPEN_MAX: usize = 64;
 
 fn new_key() -> u64 {
-    // Std's random keys, for who has none.
+    // The standard library's random hash keys are the entropy source.
     RandomState::new().hash_one(FILE_MAGIC)
 }

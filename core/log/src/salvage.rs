@@ -1,6 +1,5 @@
-//! The way past a damaged place, for who decides that it is to be taken.
-//!
-//! Owns: what is given up by it, and that a copy of it stays. Nothing here happens by itself.
+//! Skips corrupt records at the operator's request (`wellhead doctor --skip-corrupt`), and keeps a
+//! copy of their bytes. Never runs automatically.
 
 use crate::batch::{BatchHeader, CrcScan};
 use crate::config::{CommitMode, LogConfig, LogDirOptions};
@@ -19,30 +18,27 @@ use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_base::env::{Clock, Disk, DiskFile, OpenMode};
 
-/// Offsets that were given up.
+/// A range of offsets that was skipped as corrupt or missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Passed {
-    /// From this one on.
+    /// The first skipped offset.
     pub first: i64,
-    /// Up to this one, which is there.
+    /// The offset after the last skipped one.
     pub next: i64,
-    /// Where the damaged bytes are now; None where there were none.
+    /// The copy of the corrupt bytes, or None if the records were missing.
     pub kept: Option<PathBuf>,
 }
 
-/// Makes a partition of the data directory at `path` usable that is out of service, or at whose
-/// records readers stop, because files are damaged or missing. The node must be down:
-/// `LogError::Locked` when it is not. Blocks for as long as reading the partition takes, and needs
-/// room for one segment.
+/// Makes a partition with corrupt or missing files readable again, and returns the lost offsets.
+/// Fails with `LogError::Locked` while the node runs. Reads the whole partition, and needs free
+/// space for one segment.
 ///
-/// **What is lost:** the records of each batch that is not whole, and those that are not there at
-/// all; the answer names their offsets. Everything else stays under its own offset. The damaged
-/// bytes are kept beside the log as `<segment>.log.damaged-<position>` until somebody removes them,
-/// so that an expert may still look at them. Readers pass over the lost offsets without an error.
+/// **The records of every corrupt or missing batch are lost.** All others keep their offsets, and
+/// consumers skip the gaps without an error. The corrupt bytes are saved as
+/// `<segment>.log.damaged-<position>`.
 ///
-/// A partition without a folder, or without any record, becomes an empty one that goes on behind
-/// the offsets that it had. A damaged place that is not there any more is no error: nothing is
-/// given up then.
+/// A partition without a directory or records becomes an empty log that continues after its
+/// previous offsets. An intact partition loses nothing.
 pub fn skip_corrupt(
     path: &Path,
     disk: Arc<dyn Disk>,
@@ -53,7 +49,7 @@ pub fn skip_corrupt(
     salvage(path, disk, clock, topic, partition, true)
 }
 
-/// What [`go_past`] would give up. Changes nothing and takes no lock.
+/// Returns what [`skip_corrupt`] would skip. Changes nothing and takes no lock.
 pub fn skip_corrupt_dry_run(
     path: &Path,
     disk: Arc<dyn Disk>,
@@ -78,7 +74,7 @@ fn salvage(
         ..LogDirOptions::default()
     };
     if !disk.exists(path) {
-        return Err(LogError::Invalid(format!("there is no {}", path.display()).into()));
+        return Err(LogError::Invalid(format!("{} does not exist", path.display()).into()));
     }
     let dir = LogDir::open(path, disk, clock, options)?;
     let skipped = PartitionSalvage {
@@ -99,7 +95,7 @@ struct PartitionSalvage<'a> {
     path: PathBuf,
     topic: &'a str,
     partition: i32,
-    /// Else it is only said what would be given up.
+    /// False for a dry run.
     apply: bool,
 }
 
@@ -107,8 +103,8 @@ impl PartitionSalvage<'_> {
     fn salvage(&self) -> Result<Vec<Passed>, LogError> {
         if self.topic == METADATA {
             let what = format!(
-                "nothing of {} can be given up: it says which topics there are. Restore it from a \
-                 copy",
+                "cannot skip records in {}: the metadata log defines all topics. Restore it \
+                 from a backup",
                 self.path.display()
             );
             return Err(LogError::Invalid(what.into()));
@@ -126,7 +122,7 @@ impl PartitionSalvage<'_> {
                 self.topic,
                 self.partition,
                 TopicId::ZERO,
-                "the partition's folder belongs there",
+                "it occupies the path of the partition directory",
             )?;
             self.dir.shared().remove(&format!("{}-{}", self.topic, self.partition));
         }
@@ -154,7 +150,7 @@ impl PartitionSalvage<'_> {
         for base in bases {
             segments.push(Segment::existing(&store.pool, &self.path, base, 0)?);
         }
-        // A cluster member replaces what is given up here if another replica has it.
+        // A cluster member fetches the skipped records from another replica if it can.
         let member = self.dir.meta_properties()?.get("wellhead.format").is_some_and(|f| f != "1");
         if member && self.apply {
             disk.create_dir_all(&self.path).map_err(|e| LogError::io("making", &self.path, e))?;
@@ -184,14 +180,14 @@ impl PartitionSalvage<'_> {
         if !self.apply {
             return Ok(skipped);
         }
-        // What is still wrong is said now and not at the next start.
+        // Report remaining problems now instead of at the next start.
         self.dir
             .partition(self.topic, self.partition, TopicId::ZERO, LogConfig::default())?
             .load()?;
         Ok(skipped)
     }
 
-    /// Nothing is left: an empty log that goes on where the old one was.
+    /// Creates an empty log that starts at `offset`.
     fn begin_at(&self, offset: i64, empty: &[Segment]) -> Result<Vec<Passed>, LogError> {
         let store = self.dir.store();
         let disk = &*store.disk;
@@ -213,8 +209,7 @@ impl PartitionSalvage<'_> {
         Ok(vec![Passed { first, next: offset, kept: None }])
     }
 
-    /// Puts a file in the place of a segment's that has an empty batch where it is damaged. The old
-    /// one's bytes there are kept first.
+    /// Replaces a segment's corrupt ranges with empty batches, after saving their bytes.
     fn rewrite_segment(
         &self,
         s: &Segment,
@@ -232,7 +227,7 @@ impl PartitionSalvage<'_> {
             at = copy_intact(s, &*input, from..d.from, &*output, at, &mut epoch)?;
             let mut first = d.first;
             while first < d.next {
-                // One batch takes two thousand million offsets at most.
+                // One batch spans at most `i32::MAX` offsets.
                 let next = d.next.min(first.saturating_add(i64::from(i32::MAX)));
                 let batch =
                     empty_batch(first, next, epoch).expect("offsets that rise, and not too many");

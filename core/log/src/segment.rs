@@ -1,7 +1,7 @@
-//! One segment: a log file and its two indexes, named by the first offset it may hold.
+//! A log file and its two indexes, named by the base offset (Kafka's `LogSegment`).
 //!
-//! Invariants: `size` bytes of the file are whole batches in offset order; bytes behind it are
-//! nobody's. Index entries are checked against the batch they point to before they are believed.
+//! The first `size` bytes are complete batches in offset order; later bytes are ignored. An index
+//! entry is checked against its batch before use.
 
 use crate::batch::{BatchHeader, HeaderScan, ScanError};
 use crate::error::LogError;
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{Disk, DiskFile};
 
-/// `00000000000000000042.log` and its like.
+/// A name such as `00000000000000000042.log`.
 pub(crate) fn file_name(base: i64, suffix: &str) -> String {
     format!("{base:020}.{suffix}")
 }
@@ -27,7 +27,7 @@ pub(crate) fn parse_name(name: &str, suffix: &str) -> Option<i64> {
         .then(|| digits.parse().ok())?
 }
 
-/// What a segment's batches say about time.
+/// A segment's first and largest timestamps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SegmentTimestamps {
     /// The largest timestamp and the last offset of the first batch that has it; -1 where there is
@@ -67,7 +67,7 @@ impl IndexEntries {
             seen: SegmentTimestamps::NONE,
         }
     }
-    /// Goes on from entries that are known already.
+    /// Resumes from existing entries.
     pub(crate) fn keep(&mut self, offsets: Vec<IndexEntry>, times: Vec<IndexEntry>) {
         if let Some(&max) = times.last() {
             self.seen.max = max;
@@ -102,7 +102,7 @@ static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
 #[derive(Debug)]
 pub(crate) struct Segment {
-    /// Tells this object from another one of the same name, before a compaction or truncation.
+    /// Unique per object, so it changes when compaction or truncation replaces a file.
     pub id: u64,
     pub base: i64,
     pub log: Arc<LogFile>,
@@ -111,13 +111,13 @@ pub(crate) struct Segment {
     size: AtomicU64,
     /// Bytes since the last index entry; of the active segment.
     pub since_index: AtomicU64,
-    /// The offset after the last batch; -1: not looked at yet. Of a sealed segment only.
+    /// A sealed segment's cached end offset, or -1.
     ends_at: AtomicI64,
-    /// None: found on disk and not looked at yet.
+    /// None until first read from disk.
     times: Mutex<Option<SegmentTimestamps>>,
     /// Wall clock when it was made or found, in milliseconds.
     pub created_ms: i64,
-    /// And when it was last written to: its age when its records have no timestamps.
+    /// The time of the last write, which is the segment's age if its records have no timestamps.
     written_ms: AtomicI64,
     pub verified: VerifiedRanges,
 }
@@ -157,7 +157,7 @@ impl Segment {
         if size > i64::from(i32::MAX) as u64 {
             return Err(LogError::corrupt(
                 log.path(),
-                format!("it has {size} bytes, and no segment is larger than 2 GiB"),
+                format!("its size of {size} bytes exceeds the segment limit of 2 GiB"),
             ));
         }
         Ok(Self {
@@ -206,7 +206,7 @@ impl Segment {
         let log = self.log.path();
         ["log", "index", "timeindex", "txnindex"].map(|s| log.with_extension(s))
     }
-    /// The log first: without it the others are nothing, and with it they can be made again.
+    /// Removes the log file first, since the others are derived from it.
     pub(crate) fn remove_files(&self, disk: &dyn Disk) -> Result<(), LogError> {
         for path in self.paths() {
             remove_if_exists(disk, &path)?;
@@ -220,7 +220,7 @@ impl Segment {
         self.time.file().retire();
     }
 
-    /// Takes note of a batch that was appended at `pos`.
+    /// Indexes a batch that was appended at `pos`.
     pub(crate) fn add_batch(&self, disk: &dyn Disk, interval: u64, pos: u64, h: &BatchHeader) {
         let max = {
             let mut times = self.times.lock();
@@ -240,8 +240,7 @@ impl Segment {
         }
     }
 
-    /// Takes over what a scan of the whole segment found. The files of damaged indexes are
-    /// replaced.
+    /// Replaces the indexes with the result of a full scan.
     pub(crate) fn install_indexes(&self, disk: &dyn Disk, entries: IndexEntries) {
         self.since_index.store(entries.bytes_since_entry(), Ordering::Relaxed);
         *self.times.lock() = Some(entries.seen);
@@ -302,10 +301,9 @@ impl Segment {
     pub(crate) fn scan_error(&self, e: ScanError) -> LogError {
         match e {
             ScanError::Io(e) => LogError::io("reading", self.log.path(), e),
-            ScanError::Corrupt(pos) => LogError::corrupt(
-                self.log.path(),
-                format!("no batch begins at position {pos}, where one must"),
-            ),
+            ScanError::Corrupt(pos) => {
+                LogError::corrupt(self.log.path(), format!("expected a batch at position {pos}"))
+            }
         }
     }
 
@@ -424,8 +422,7 @@ impl Segment {
         Ok(end)
     }
 
-    /// What the segment's batches say about time: remembered, or from the last (checked) time index
-    /// entry and what follows it.
+    /// Returns the cached timestamps, or computes them from the last verified time index entry on.
     pub(crate) fn times(
         &self,
         disk: &dyn Disk,

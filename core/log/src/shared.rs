@@ -1,9 +1,8 @@
-//! What the open partitions of a data directory have together: their list, the commit queue, the
-//! journal, and a checkpoint of all.
+//! State shared by a data directory's open partitions: their registry, the commit queue and the
+//! journal.
 //!
-//! Owns: that there is one object for each partition. Does not own: the thread and the directory's
-//! start and end ([`crate::dir`]).
-//! Invariant: a recovery point on disk never lies above what is durable.
+//! Each partition has exactly one object. A checkpointed recovery point never exceeds the durable
+//! offset.
 
 use crate::error::LogError;
 use crate::journal::Journal;
@@ -21,12 +20,12 @@ use wellhead_base::meter::Histogram;
 pub(crate) struct DirShared {
     pub store: Arc<Store>,
     pub queue: Arc<CommitQueue<Arc<Syncer>>>,
-    /// Held over a group commit, and over what must not happen beside one.
+    /// Held during a group commit and by operations that must exclude one.
     pub journal: Mutex<Journal>,
     pub trash: Arc<Trash>,
-    /// Of group commits.
+    /// Group commit latency.
     pub commits: Histogram,
-    /// By directory name, in an order, so that what is done to all of them repeats.
+    /// By directory name; ordered for determinism.
     partitions: Mutex<BTreeMap<String, Arc<PartitionLog>>>,
 }
 
@@ -52,8 +51,7 @@ impl DirShared {
     pub(crate) fn get(&self, name: &str) -> Option<Arc<PartitionLog>> {
         self.partitions.lock().get(name).cloned()
     }
-    /// The partition that is open under this name, or else the one that `make` gives; and whether
-    /// it is that.
+    /// Returns the open partition or creates it, and whether it was created.
     pub(crate) fn get_or_create(
         &self,
         name: &str,
@@ -87,25 +85,24 @@ impl DirShared {
         let open = self.partitions.lock();
         self.store.count(|name| !open.get(name).is_some_and(|p| p.is_loaded()))
     }
-    /// At the end: the partitions hold the directory and the directory holds them.
+    /// Breaks the reference cycle between the directory and its partitions at shutdown.
     pub(crate) fn release_partitions(&self) {
         let partitions = std::mem::take(&mut *self.partitions.lock());
         for p in partitions.values() {
             p.syncer().wake_all();
         }
-        // Also those that wait for a commit which nobody will run (`CommitMode::Manual`).
+        // Under `CommitMode::Manual`, partitions may still be queued.
         self.queue.clear();
         self.journal.lock().release_partitions();
     }
 
-    /// Voids what the journal says of the partitions; with `sync`, after it is in its own place.
+    /// Voids the partitions' journal entries. With `sync`, syncs their segments first.
     pub(crate) fn invalidate_journal<'a>(
         &self,
         partitions: impl IntoIterator<Item = &'a Arc<Syncer>>,
         sync: bool,
     ) -> Result<(), LogError> {
-        // Of one that was not written to nothing can be in the journal: the caller need not wait
-        // for a group commit that is under way.
+        // An unwritten partition has no entries, and need not wait for a running group commit.
         let written: Vec<_> = partitions.into_iter().filter(|p| p.was_written()).cloned().collect();
         if written.is_empty() {
             return Ok(());
@@ -124,7 +121,7 @@ impl DirShared {
         for p in &partitions {
             p.write_derived()?;
         }
-        // From here on no partition's state is locked: who holds one may be waiting for this lock.
+        // No state lock may be taken from here on: its holder may be waiting for this lock.
         let mut next = self.store.checkpoints.begin();
         let journal = self.journal.lock();
         for p in &partitions {

@@ -1,14 +1,15 @@
-//! A simulated disk in memory that forgets what was not synced.
+//! An in-memory disk with deterministic fault injection.
 //!
-//! Owns the model of what a power cut leaves: of a file, its synced content and any of the sectors
-//! written since (a torn write), or none; of a directory, its synced entries and the first few of
-//! the changes made since, in their order, as a journaling file system keeps them. A synced file
-//! whose entry was not synced is lost with the entry. A killed process loses nothing. Errors and
-//! the power cut itself are injected at the nth operation, so that a test can walk through all of
-//! them, or by chance ([`Chaos`]); the same seed gives the same remains. A sync that fails leaves
-//! what Linux leaves: the pages are clean and not on the disk, so that a second sync succeeds and a
-//! power cut then takes them. Does not model reordering between directories' entries, bit rot (see
-//! [`SimDisk::damage`]) or time (see [`SimDisk::set_on_sync`]).
+//! After a power failure, a file keeps its synced content and any subset of the sectors written
+//! since. A directory keeps its synced entries and a prefix of the later changes, like a journaling
+//! file system. A synced file is lost if its directory entry is. A killed process loses nothing.
+//!
+//! Errors and power failures occur at the nth operation or at random ([`Chaos`]). As on Linux, a
+//! failed sync marks the pages clean without writing them, so a retry succeeds and a power failure
+//! still loses them.
+//!
+//! Reordering across directories is not modelled. Tests inject bit rot with [`SimDisk::damage`] and
+//! latency with [`SimDisk::set_on_sync`].
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsString;

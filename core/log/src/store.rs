@@ -1,10 +1,7 @@
-//! A data directory as its partitions see it: the disk, the folders that are there, how its last
-//! life ended, and whether it may still be written.
+//! Directory-wide state that partitions use: the disk, lock file, directory names and health.
 //!
-//! Owns: the lock file, the names of folders, going offline. Knows no open partition
-//! ([`crate::shared`]), and its own locks are leaves.
-//! Invariants: once offline, always offline: nothing is appended, synced, checkpointed or
-//! acknowledged any more, and reads go on.
+//! Going offline is permanent: appends, syncs, checkpoints and acknowledgements stop, while reads
+//! continue. This module knows no open partition ([`crate::shared`]), and its locks are leaves.
 
 use crate::checkpoint as files;
 use crate::config::LogDirOptions;
@@ -45,19 +42,18 @@ pub(crate) struct Store {
     /// directory name.
     damaged: Mutex<HashMap<String, LogError>>,
     was_clean: bool,
-    /// A sync of an earlier life failed: what lies past the recovery points may be in memory only,
-    /// and its pages clean.
+    /// A sync failed in an earlier run, so data above the recovery points may exist only in clean
+    /// pages.
     had_sync_failure: bool,
     offline: OnceLock<Arc<str>>,
     on_offline: Box<dyn Fn() + Send + Sync>,
     closed: AtomicBool,
-    /// Recoveries that are not done by this time (monotonic milliseconds) are given up: a close
-    /// does not wait for them.
+    /// The monotonic time at which a close cancels unfinished recoveries.
     recover_until: AtomicI64,
     lock: Mutex<Option<Arc<dyn DiskFile>>>,
 }
 
-/// What opening the directory found.
+/// The state of a data directory when it was opened.
 pub(crate) struct OpenedDir {
     pub lock: Arc<dyn DiskFile>,
     /// The clean-shutdown marker was there.
@@ -115,11 +111,11 @@ impl Store {
         self.damaged.lock().remove(name);
         self.sole_replicas.lock().remove(name);
     }
-    /// Why a partition's files are not what the journal said they are.
+    /// The error found for a partition while opening the directory.
     pub(crate) fn damage(&self, name: &str) -> Option<LogError> {
         self.damaged.lock().get(name).cloned()
     }
-    /// How many folders have a name that `f` takes.
+    /// Counts the partition directories whose name matches `f`.
     pub(crate) fn count(&self, f: impl Fn(&str) -> bool) -> usize {
         self.on_disk.lock().iter().filter(|name| f(name)).count()
     }
@@ -143,7 +139,7 @@ impl Store {
         })
     }
 
-    /// Gives whatever has this partition's name a free one, not durably yet, and says so.
+    /// Renames the partition's path to a free `*-stray` name, without syncing, and reports it.
     pub(crate) fn rename_stray(
         &self,
         topic: &str,
@@ -162,14 +158,14 @@ impl Store {
             severity: Severity::Missing,
             partition: Some((topic.to_owned(), partition)),
             path: stray.clone(),
-            what: format!("{}{of} is put aside as {}: {why}", path.display(), stray.display()),
-            way_out: Some("remove it when nobody misses its records".into()),
+            what: format!("{}{of} was renamed to {}: {why}", path.display(), stray.display()),
+            way_out: Some("remove it if its records are not needed".into()),
             passable: false,
         });
         Ok(stray)
     }
 
-    /// A name beside the partition's own that nothing has yet.
+    /// An unused path with this suffix.
     pub(crate) fn free_name(
         &self,
         topic: &str,
@@ -181,15 +177,14 @@ impl Store {
         (1..u32::MAX).map(name).find(|path| !self.disk.exists(path)).expect("some number is free")
     }
 
-    /// Makes everything that was written so far durable at once, where that can be known. The
-    /// lock's file was opened before the first write of this life, so that no error since escapes
-    /// it.
+    /// Syncs the whole file system, and returns whether that is known to have succeeded. The lock
+    /// file was opened before any write, so it sees every write-back error.
     pub(crate) fn sync_file_system(&self) -> bool {
         let lock = self.lock.lock().clone();
         lock.is_some_and(|f| f.sync_file_system())
     }
 
-    // ---- life ----
+    // ---- lifecycle ----
 
     pub(crate) fn unclean(&self) -> bool {
         !self.was_clean
@@ -197,13 +192,12 @@ impl Store {
     pub(crate) fn had_sync_failure(&self) -> bool {
         self.had_sync_failure
     }
-    /// Whether a recovery is to be given up, since the directory closes. What it has done so far is
-    /// done again.
+    /// Whether recovery must stop because the directory is closing. The next open repeats it.
     pub(crate) fn recovery_cancelled(&self) -> bool {
         let until = self.recover_until.load(Ordering::Acquire);
         until != i64::MAX && self.clock.mono_ms() >= until
     }
-    /// Recoveries are given up from this time on (monotonic milliseconds).
+    /// Sets the monotonic deadline for recoveries.
     pub(crate) fn cancel_recovery_at(&self, mono_ms: i64) {
         self.recover_until.store(mono_ms, Ordering::Release);
     }
@@ -214,7 +208,7 @@ impl Store {
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
     }
-    /// Somebody else may have the directory from here on.
+    /// Releases the directory lock.
     pub(crate) fn unlock(&self) {
         *self.lock.lock() = None;
     }
@@ -229,15 +223,14 @@ impl Store {
             None => Ok(()),
         }
     }
-    /// The directory cannot be trusted with another byte. Whoever waits is told by the commit
-    /// thread, since the caller may hold locks.
+    /// Takes the directory offline. The commit thread notifies waiters, since the caller may hold
+    /// locks.
     pub(crate) fn go_offline(&self, why: &LogError) -> LogError {
         let why: Arc<str> = why.to_string().into();
         if self.offline.set(why.clone()).is_ok() {
             tracing::error!("the data directory {} goes offline: {why}", self.path.display());
-            // For the next life of this process on this running machine, so that it need not be
-            // durable. If it cannot be written, only a restart of the machine shows what the disk
-            // has.
+            // The marker matters only until the next reboot, so it needs no sync. If it cannot be
+            // written, only a reboot reveals what is on disk.
             let mark = self.path.join(files::SYNC_FAILED);
             match self.disk.open(&mark, OpenMode::Create) {
                 Ok(_) => {}

@@ -1,16 +1,13 @@
-//! How far one partition is written, durable and visible, and what it owes the disk for that.
+//! Tracks a partition's log end, durable offset, high watermark and pending sync work. Only this
+//! module changes the readers' view.
 //!
-//! Owns: the view that readers take, the high watermark in it, the durable offset, and what the
-//! commit thread has to do. Nobody else changes any of them. Does not own: the files' content
-//! ([`crate::state`]), how a group becomes durable ([`crate::commit`]), and where a log with other
-//! replicas has its cap (`state::replica` in the crate of that name).
-//!
-//! Invariants: the high watermark moves forward only, but for a truncation; with a cap it moves by
-//! [`Syncer::cap`] alone (a truncation takes it along). A segment is pinned open from its first
-//! unsynced byte until it is synced; what a job takes is either synced, or put back with the bytes
-//! marked that the journal holds; `durable` never passes what is synced or in the journal.
-//! The commit thread, the journal and whoever settles a partition take jobs under the journal's
-//! lock, one at a time.
+//! Invariants:
+//! - The high watermark of an unreplicated log decreases only by truncation. That of a replicated
+//!   log changes only by truncation and [`Syncer::set_high_watermark`].
+//! - A segment is pinned from its first unsynced byte until it is synced.
+//! - A job's segments are either synced, or returned with their journaled bytes marked.
+//! - `durable` never exceeds what is synced or journaled.
+//! - Jobs are taken one at a time, under the journal's lock.
 
 use crate::append::PreparedBatch;
 use crate::config::{CommitMode, Durability, LogConfig};
@@ -28,7 +25,7 @@ use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::DiskFile;
 use wellhead_base::lock::{Condvar, Mutex};
 
-/// How far a log is.
+/// A log's appended and durable end offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LogEnds {
     /// The offset after the last record that is written.
@@ -37,15 +34,14 @@ pub struct LogEnds {
     pub durable: i64,
 }
 
-/// Called when the high watermark moved or the log failed; with a cap, when something was appended
-/// or synced.
+/// Called when the high watermark advances or the log fails; for a replicated log, after each
+/// append and sync.
 pub type OnAdvance = Arc<dyn Fn() + Send + Sync>;
 
-/// A place is looked up again when its segment was replaced meanwhile; more often than this in a
-/// row does not happen.
+/// The retry limit for lookups that race with a segment replacement.
 const ATTEMPTS: usize = 8;
 
-/// All that the commit thread and the journal know of a partition.
+/// A partition's durability state, shared with the commit thread and the journal.
 pub(crate) struct Syncer {
     folder: Arc<PartitionDir>,
     queue: Arc<CommitQueue<Arc<Syncer>>>,
@@ -73,7 +69,7 @@ pub(crate) struct SegmentWrite<'a> {
     pub next: i64,
 }
 
-/// Who is to hear of a write, by [`Syncer::tell`].
+/// The notifications that [`Syncer::notify`] must send after a write.
 #[must_use]
 pub(crate) struct PendingNotify {
     pub log_start: i64,
@@ -100,7 +96,7 @@ impl Syncer {
         *self.view.write() = view;
     }
 
-    // ---- questions ----
+    // ---- queries ----
 
     pub(crate) fn folder(&self) -> &PartitionDir {
         &self.folder
@@ -118,8 +114,8 @@ impl Syncer {
     pub(crate) fn was_written(&self) -> bool {
         self.appended.load(Ordering::Acquire)
     }
-    /// What a checkpoint says of the partition; None while it has no segment. The caller holds the
-    /// journal's lock, so that no sync of the directory is under way.
+    /// The offsets to checkpoint, or None without a segment. The caller holds the journal's lock,
+    /// so no directory sync is in progress.
     pub(crate) fn checkpoint_entry(&self) -> Option<CheckpointEntry> {
         let sync = self.sync.lock();
         let view = self.view.read();
@@ -132,7 +128,7 @@ impl Syncer {
         Some(CheckpointEntry { durable, start: start_needed.then_some(view.log_start), watermark })
     }
 
-    // ---- what an append did; the caller holds the state lock ----
+    // ---- append events; the caller holds the state lock ----
 
     /// The partition's folder was made.
     pub(crate) fn on_dir_created(&self) {
@@ -165,8 +161,8 @@ impl Syncer {
     pub(crate) fn will_write(&self) {
         self.appended.store(true, Ordering::Release);
     }
-    /// A write at `at` failed and was cut off. The cut has to be durable before a later segment is,
-    /// or a recovery finds half a batch in the middle of the log.
+    /// A failed write was truncated at `at`. That must be durable before a later segment is, or
+    /// recovery finds a partial batch inside the log.
     pub(crate) fn on_failed_write(self: &Arc<Self>, segment: &Arc<Segment>, at: u64) {
         self.sync.lock().mark_dirty(segment, at);
         self.request_sync(false);
@@ -182,8 +178,8 @@ impl Syncer {
         let SegmentWrite { segment, segments, at, bytes, batches, next } = written;
         let (first, pos) = (batches[0].header.base_offset, at + bytes.len() as u64);
         let mut sync = self.sync.lock();
-        // What waits for its sync is not made visible by the next append either: that finds as many
-        // records that are not synced.
+        // A later append cannot expose records that await a sync: it sees at least as many unsynced
+        // ones.
         let at_once = (config.durability == Durability::PageCache
             && next - sync.durable < config.flush_messages)
             || bugs::on(Bug::HighWatermarkAhead);
@@ -237,7 +233,7 @@ impl Syncer {
         }
     }
 
-    // ---- what retention, compaction and truncation did; the caller holds the state lock ----
+    // ---- retention, compaction and truncation; the caller holds the state lock ----
 
     /// Readers see the list of a roll that no append follows. The end keeps its place in the sealed
     /// segment.
@@ -279,14 +275,14 @@ impl Syncer {
         }
         *segments = Arc::new(list);
     }
-    /// The log is about to be cut at `offset`. From here until the new end is installed no sync and
-    /// no checkpoint may speak of the old one.
+    /// Prepares a truncation at `offset`. Until it completes, no sync or checkpoint may use the old
+    /// end.
     pub(crate) fn freeze(&self, offset: i64) {
         let mut sync = self.sync.lock();
         sync.frozen = true;
         sync.durable = sync.durable.min(offset);
     }
-    /// After the files are cut: the parts of the state that the commit thread and readers look at.
+    /// Publishes the result of a truncation.
     pub(crate) fn install_truncated(&self, segments: Arc<Vec<Arc<Segment>>>, end: LogPos) {
         let mut sync = self.sync.lock();
         sync.truncated(&segments, end.offset);
@@ -298,7 +294,7 @@ impl Syncer {
         }
         view.log_start = view.log_start.min(end.offset);
     }
-    /// As [`Self::freeze`], where all of the log goes and it begins anew at `offset`.
+    /// Like [`Self::freeze`], for a reset of the whole log to `offset`.
     pub(crate) fn freeze_all(&self, offset: i64) {
         let mut sync = self.sync.lock();
         sync.frozen = true;
@@ -315,8 +311,7 @@ impl Syncer {
 
     // ---- a log with other replicas ----
 
-    /// From now on readers see what lies below `offset`, whatever is written and synced. True when
-    /// the high watermark moved.
+    /// Sets the high watermark and makes the log replicated. Returns whether the watermark changed.
     pub(crate) fn set_high_watermark(&self, offset: i64) -> Result<bool, LogError> {
         for _ in 0..ATTEMPTS {
             let (view, generation) = {
@@ -349,12 +344,11 @@ impl Syncer {
                 break;
             }
         }
-        // The next checkpoint says it.
         self.queue.request_checkpoint();
         Ok(true)
     }
 
-    /// The place between two batches that `offset` is at, or the last one before it.
+    /// The last batch boundary at or before `offset`.
     fn position_of(&self, view: &LogView, offset: i64) -> Result<(Arc<Segment>, LogPos), LogError> {
         let i = view.segments.partition_point(|s| s.base < offset).saturating_sub(1);
         let segment = view.segments.get(i).ok_or(LogError::Gone)?;
@@ -371,7 +365,7 @@ impl Syncer {
         Ok((segment.clone(), LogPos { offset, segment: segment.base, pos }))
     }
 
-    /// What is durable is visible again, and under class `page-cache` what is written.
+    /// Makes the high watermark follow the durable offset again, or the log end under `page-cache`.
     pub(crate) fn set_unreplicated(self: &Arc<Self>) {
         let written = self.folder.config().durability == Durability::PageCache;
         {
@@ -393,7 +387,7 @@ impl Syncer {
     pub(crate) fn raise_start(&self, offset: i64) {
         let sync = self.sync.lock();
         let mut view = self.view.write();
-        // The log start never lies above what a power cut leaves.
+        // The log start must not exceed the durable offset.
         let offset = offset.min(view.hw.offset).min(sync.durable);
         view.log_start = view.log_start.max(offset);
     }
@@ -417,7 +411,7 @@ impl Syncer {
         SyncCost { can_journal: fsync && bytes > 0 && !sync.frozen, bytes, files: files as u64 }
     }
 
-    /// Takes what is to be done, if somebody wants it done.
+    /// Takes the pending work if a sync was requested.
     pub(crate) fn take_job(&self) -> SyncJob {
         let mut sync = self.sync.lock();
         sync.queued = false;
@@ -500,7 +494,7 @@ impl Syncer {
             hook();
         }
     }
-    /// Whoever waits looks again.
+    /// Wakes all waiters.
     pub(crate) fn wake_all(&self) {
         drop(self.sync.lock());
         self.synced.notify_all();
@@ -555,7 +549,7 @@ impl Syncer {
     }
 }
 
-/// What the commit thread has to do for a partition.
+/// A partition's pending sync work.
 #[derive(Default)]
 struct SyncState {
     queued: bool,
@@ -574,7 +568,7 @@ struct SyncState {
     generation: u64,
     /// A truncation is under way.
     frozen: bool,
-    /// The log has a cap ([`Syncer::cap`]): nothing becomes visible by a sync or an append alone.
+    /// Some for a replicated log, whose appends and syncs do not advance the high watermark.
     batch_ends: Option<BatchEnds>,
 }
 
@@ -598,7 +592,7 @@ impl SyncState {
             self.dirty.push(DirtySegment { segment: segment.clone(), journaled_to: at });
         }
     }
-    /// The log was cut: these segments are left, synced by the truncation, and it ends here.
+    /// Records a truncation to `end`, which synced the segments in `left`.
     fn truncated(&mut self, left: &[Arc<Segment>], end: i64) {
         self.generation += 1;
         self.frozen = false;

@@ -1,6 +1,4 @@
-//! Whether a batch that is not whole was torn by a power cut, or written whole and damaged later.
-//!
-//! Reads only. What follows from the answer is [`crate::recover`]'s.
+//! Distinguishes a torn write from later corruption, for [`crate::recover`]. Read-only.
 
 use crate::batch::{BatchHeader, CrcScan, crcs, has_magic};
 use crate::error::LogError;
@@ -12,8 +10,7 @@ use wellhead_record::{BatchRef, HEADER_LEN, LOG_OVERHEAD};
 
 const SECTOR: usize = 512;
 
-/// Whether the bad batch at `pos` was written whole and damaged later. None: it was not written
-/// whole.
+/// Returns a reason if the invalid batch at `pos` was fully written, or None if it is torn.
 pub(crate) fn damaged_not_torn(
     segments: &[Arc<Segment>],
     file: &dyn DiskFile,
@@ -63,9 +60,8 @@ pub(crate) fn damaged_not_torn(
         // The last one may have the first bytes of the batch that follows, which are zeros anyhow:
         // those of its offset.
         let sector = &rest[at..(at + SECTOR).min(rest.len())];
-        // A sector that is cut short is the end of the file, which need not have been written. Of
-        // its last bytes a few may be zeros in a whole batch, too: then it was not written if other
-        // bytes there make the batch whole.
+        // A partial sector at the end of the file may be unwritten. A complete batch can also end
+        // in a few zeros; they count as unwritten only if other bytes would satisfy the CRC.
         let torn = sector.len() == SECTOR
             || (later.is_none() && (sector.len() >= 4 || completes(&rest[..at], sector.len())));
         if zeros(sector) && torn {
@@ -73,11 +69,10 @@ pub(crate) fn damaged_not_torn(
         }
         at += SECTOR;
     }
-    Ok(Some("is damaged, and whole batches follow it".into()))
+    Ok(Some("is damaged, and valid batches follow it".into()))
 }
 
-/// Whether the batch whose beginning is `head` and that has `missing` more bytes, at most three,
-/// has its CRC with some bytes there.
+/// Whether some `missing` bytes (at most three) after `head` would satisfy the batch's CRC.
 fn completes(head: &[u8], missing: usize) -> bool {
     let known = BatchHeader::parse(head)
         .is_some_and(|h| h.len == (head.len() + missing) as u64 && head.len() >= HEADER_LEN);
@@ -88,9 +83,8 @@ fn completes(head: &[u8], missing: usize) -> bool {
     crc32c_completes(crc, missing, wanted)
 }
 
-/// Whether `crc` becomes `wanted` by some `missing` more bytes, at most four. From the end each
-/// byte of `wanted` names the entry of the table that made it; what is left must agree with `crc`
-/// where the bytes that are not known have no say.
+/// Whether some `missing` bytes (at most four) turn `crc` into `wanted`. Runs the CRC table
+/// backwards, then compares the bits that the unknown bytes cannot affect.
 fn crc32c_completes(crc: u32, missing: usize, wanted: u32) -> bool {
     const POLYNOMIAL: u32 = 0x82f6_3b78;
     let entry =

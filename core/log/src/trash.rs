@@ -1,7 +1,6 @@
-//! Removing the folders of deleted partitions, at once or on a thread that runs while there are
-//! some.
+//! Deletes the directories of removed partitions, inline or on an on-demand thread.
 //!
-//! Invariant: nothing is removed once somebody else may have the directory.
+//! Nothing is deleted after the data directory is unlocked.
 
 use crate::config::CommitMode;
 use crate::naming::is_partition_file;
@@ -16,7 +15,7 @@ use wellhead_base::lock::{Condvar, Mutex};
 pub(crate) struct Trash {
     store: Arc<Store>,
     queue: Mutex<DeletionQueue>,
-    /// Nobody is emptying it any more.
+    /// Signalled when the thread exits.
     done: Condvar,
 }
 
@@ -39,11 +38,11 @@ impl Trash {
         if let Err(e) = remove_partition(&*self.store.disk, folder)
             && e.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!("{} stays until the next start: {e}", folder.display());
+            tracing::warn!("cannot delete {}; the next start retries: {e}", folder.display());
         }
     }
 
-    /// Has the folders removed soon.
+    /// Queues the directories for background deletion.
     pub(crate) fn schedule(self: &Arc<Self>, folders: Vec<PathBuf>) {
         if self.store.options.commit == CommitMode::Manual {
             return folders.iter().for_each(|folder| self.remove_folder(folder));
@@ -57,10 +56,10 @@ impl Trash {
         let thread = std::thread::Builder::new().name("wellhead-remove".into());
         queue.running = thread.spawn(move || this.empty()).is_ok();
         if !queue.running {
-            // No thread to be had: the next deletion tries again, or the next open.
+            // The next deletion or open retries.
             tracing::warn!(
                 folders = queue.folders.len(),
-                "files of deleted topics stay for now: no thread can be started"
+                "cannot start a thread to remove the files of deleted topics; they remain for now"
             );
         }
     }
@@ -68,7 +67,7 @@ impl Trash {
     fn empty(&self) {
         loop {
             let mut queue = self.queue.lock();
-            // The lock of the directory is given up after this; the next open removes what is left.
+            // The directory is about to be unlocked; the next open deletes the rest.
             let next = if self.store.is_closed() { None } else { queue.folders.pop_front() };
             let Some(folder) = next else {
                 queue.running = false;
@@ -89,8 +88,7 @@ impl Trash {
     }
 }
 
-/// Removes a partition's folder. Behind a link it removes what is a partition's, and leaves what
-/// else lies there.
+/// Deletes a partition directory. In a link's target, deletes only the partition's files.
 fn remove_partition(disk: &dyn Disk, folder: &Path) -> io::Result<()> {
     if disk.is_link(folder) {
         for (name, is_dir) in disk.read_dir(folder).unwrap_or_default() {

@@ -1,9 +1,7 @@
-//! Which bytes of a segment were compared with their checksums. What this process appended it has
-//! checked; what it found on the disk is checked once, when it is read first: a bit that flipped
-//! while nobody looked must not reach a consumer that does not look either.
+//! Tracks the CRC-verified byte ranges of a segment.
 //!
-//! Costs a reader of old data one more pass over bytes that the disk has just brought, and nothing
-//! from the second time on.
+//! Appends are verified when written. Data from an earlier run is verified once, on its first read,
+//! so that bit rot does not reach consumers that skip CRC checks.
 
 use crate::batch::{CrcScan, ScanError};
 use parking_lot::Mutex;
@@ -13,10 +11,9 @@ use wellhead_base::env::DiskFile;
 
 #[derive(Debug)]
 pub(crate) struct VerifiedRanges {
-    /// Bytes that were found on the disk and may have to be checked; those behind them are this
-    /// process's own.
+    /// The length of the prefix that may need verification.
     preexisting_bytes: AtomicU64,
-    /// Those of them that were, in order and apart from each other.
+    /// The verified ranges, sorted and disjoint.
     checked: Mutex<Vec<Range<u64>>>,
 }
 
@@ -28,7 +25,7 @@ impl VerifiedRanges {
         Self { preexisting_bytes: found.into(), checked: Mutex::default() }
     }
 
-    /// The file was cut, where a batch began; what comes behind it is this process's own.
+    /// Records a truncation at a batch boundary.
     pub(crate) fn truncate(&self, size: u64) {
         let mut checked = self.checked.lock();
         checked.retain(|r| r.start < size);
@@ -38,8 +35,7 @@ impl VerifiedRanges {
         self.preexisting_bytes.fetch_min(size, Ordering::Relaxed);
     }
 
-    /// How far the batches in `range`, which begins and ends between two, are what their checksums
-    /// say.
+    /// Verifies the batch-aligned `range`, and returns the end of its valid prefix.
     pub(crate) fn check(&self, file: &dyn DiskFile, range: Range<u64>) -> Result<u64, ScanError> {
         let end = range.end.min(self.preexisting_bytes.load(Ordering::Relaxed));
         let mut at = range.start;

@@ -1,8 +1,6 @@
-//! What readers see of a partition: its segments and three places among them.
+//! The readers' snapshot of a partition: segments, log start, high watermark and log end.
 //!
-//! A plain value; [`crate::sync`] holds the current one and alone changes it.
-//! Invariants: log start <= high watermark <= log end; the end is a batch boundary of the active
-//! segment.
+//! [`crate::sync`] holds and updates the current view.
 
 use crate::segment::Segment;
 use std::collections::VecDeque;
@@ -16,8 +14,7 @@ pub struct LogOffsets {
     pub log_end: i64,
 }
 
-/// A place between two batches: the offset of the one behind it, and where that would be in a
-/// segment.
+/// A batch boundary as an offset and a segment position (Kafka's `LogOffsetMetadata`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LogPos {
     pub offset: i64,
@@ -26,7 +23,7 @@ pub(crate) struct LogPos {
     pub pos: u64,
 }
 
-/// What readers see.
+/// A snapshot of a log for readers.
 #[derive(Debug, Clone)]
 pub(crate) struct LogView {
     /// In offset order; the last one is active.
@@ -56,7 +53,7 @@ pub(crate) fn visible_end(segments: &[Arc<Segment>], i: usize, limit: LogPos) ->
     }
 }
 
-/// Where the last batches end, so that the watermark finds its place without a read.
+/// The end positions of recent batches, which let the high watermark advance without a read.
 #[derive(Debug, Default)]
 pub(crate) struct BatchEnds(VecDeque<LogPos>);
 

@@ -1,4 +1,4 @@
-//! In the place of the voter, in a program without the feature `cluster`.
+//! The `Quorum` of a build without the `cluster` feature.
 
 use crate::{
     Checkpoint, CommittedBatch, Member, MetadataBatch, QuorumDamage, QuorumError, QuorumOptions,
@@ -10,18 +10,18 @@ use std::sync::Arc;
 use wellhead_base::env::Disk;
 use wellhead_log::{LogDir, PartitionLog};
 
-/// It cannot be opened, so that there is none.
+/// An uninhabited type: opening it always fails.
 pub enum Quorum {}
 
 fn missing() -> io::Error {
-    let why = "this program was compiled without clusters: give the crate `wellhead` the feature \
-               `cluster`";
+    let why = "this program was compiled without clusters: enable the `cluster` feature of the \
+         `wellhead` crate";
     io::Error::new(io::ErrorKind::Unsupported, why)
 }
 
-#[expect(clippy::unused_async, reason = "as the voter's")]
+#[expect(clippy::unused_async, reason = "matches the real implementation")]
 impl Quorum {
-    /// Whether this program can have a voter; if not, why.
+    /// Fails, because this build has no cluster support.
     pub fn check_supported() -> io::Result<()> {
         Err(missing())
     }

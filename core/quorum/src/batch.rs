@@ -1,11 +1,11 @@
-//! What is proposed, and what a proposal is answered with.
+//! A proposed metadata batch and its committed position.
 
 use bytes::Bytes;
 use std::fmt;
 use wellhead_base::limits::QUORUM_BATCH_BYTES_MAX;
 use wellhead_record::BatchRef;
 
-/// One record batch, checked: its records are what one metadata command decided.
+/// A validated record batch with the records of one metadata command.
 #[derive(Clone, PartialEq, Eq)]
 pub struct MetadataBatch {
     bytes: Bytes,
@@ -13,12 +13,12 @@ pub struct MetadataBatch {
 }
 
 impl MetadataBatch {
-    /// Refuses what is not one whole batch with a right checksum and offsets without gaps.
+    /// Accepts exactly one batch with a valid checksum and contiguous offsets.
     pub fn new(bytes: Bytes) -> Result<Self, &'static str> {
         if bytes.len() > QUORUM_BATCH_BYTES_MAX {
-            return Err("a batch of metadata is larger than a quorum takes");
+            return Err("the metadata batch exceeds the quorum's size limit");
         }
-        let Ok(batch) = BatchRef::parse(&bytes) else { return Err("it is no record batch") };
+        let Ok(batch) = BatchRef::parse(&bytes) else { return Err("not a record batch") };
         if batch.len() != bytes.len() {
             return Err("there is more than one batch");
         }

@@ -1,11 +1,10 @@
 //! Where work that blocks on the disk runs.
 
-/// A voter's disk must not hold up its timers; a simulated one must do things in an order that
-/// repeats.
+/// Where disk I/O runs. It must not delay Raft timers, but simulations need a deterministic order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Blocking {
-    /// On threads of the runtime's that may block.
+    /// On the runtime's blocking threads.
     Threads,
-    /// Here, at once.
+    /// On the calling task.
     Inline,
 }

@@ -1,17 +1,17 @@
-//! What the committed records make. The room above has it; this room says what is committed.
+//! The interface to the state machine that applies committed metadata.
 
 use bytes::Bytes;
 use wellhead_record::BatchRef;
 
-/// The state that committed batches are replayed into. Calls come one after the other, in the order
-/// of the log, and block. An error ends the voter: one that went on would serve what no other has.
+/// The Raft state machine. Calls are sequential, in log order, and may block. An error stops the
+/// member, whose state would otherwise diverge.
 pub trait ReplicatedState: Send + Sync + 'static {
-    /// Everything is as `snapshot` (what [`Self::snapshot`] gave, here or elsewhere; empty before
-    /// the first record) says, and the next record is the one at `offset`.
+    /// Replaces the state with `snapshot`, which is empty before the first record. `offset` is the
+    /// next record's.
     fn restore(&self, offset: i64, snapshot: &[u8]) -> Result<(), String>;
-    /// The next batch. Its offset and epoch are those that it has on every node.
+    /// Applies the next batch. Its offset and epoch are the same on every node.
     fn replay(&self, batch: &BatchRef<'_>) -> Result<(), String>;
-    /// All there is, as the bytes of a `.checkpoint` file.
+    /// Encodes the state as a `.checkpoint` file.
     fn snapshot(&self) -> Result<Vec<u8>, String>;
     /// Checks a snapshot that was read from the disk, before it is sent to another member.
     fn verify(&self, _snapshot: &[u8]) -> Result<(), String> {
@@ -19,8 +19,7 @@ pub trait ReplicatedState: Send + Sync + 'static {
     }
 }
 
-/// A snapshot on its way: where it ends in the metadata log, the epoch of its last record, and its
-/// bytes.
+/// A metadata snapshot with its end offset and last epoch.
 #[derive(Debug, Clone)]
 pub struct Checkpoint {
     pub offset: i64,

@@ -1,14 +1,13 @@
-//! The metadata quorum of a cluster. Its voters keep one log of metadata commands of which a
-//! majority has synced each one before anybody hears of it; every other node is a learner and gets
-//! the same log.
+//! The Raft metadata quorum, the counterpart of KRaft (KIP-595). A metadata batch is committed once
+//! a majority of the voters has synced it. All other nodes replicate the log as learners.
 //!
-//! Owns the quorum's log `__cluster_quorum-0`, the voter's state file, what the committed batches
-//! add to `__cluster_metadata-0`, its snapshots, and the messages between voters. Elections,
-//! replication and membership are openraft's. Does not own what a command means ([`Image`]),
-//! connections ([`Peers`]), nor who is allowed to speak.
+//! This crate implements storage and messages: the Raft log `__cluster_quorum-0`, the state file,
+//! appends to `__cluster_metadata-0`, and snapshots. openraft implements elections, replication and
+//! membership. The caller provides the state machine ([`ReplicatedState`]) and authenticated
+//! connections ([`Peers`]).
 //!
-//! openraft brings as many crates as all the rest of a broker. So the voter is there with the
-//! feature `cluster` alone; without it nothing else changes, and [`Quorum`] cannot be opened.
+//! openraft doubles the broker's dependencies, so it is behind the `cluster` feature. Without it,
+//! [`Quorum`] cannot be opened.
 
 #[cfg(not(feature = "cluster"))]
 mod absent;
@@ -42,43 +41,43 @@ use std::fmt;
 /// The log's topic. No client sees it.
 pub const QUORUM_TOPIC: &str = "__cluster_quorum";
 
-/// The one way to change metadata: propose, then committed.
+/// Proposes metadata changes.
 pub trait Propose: Send + Sync {
-    /// Returns when the batch is committed and in the [`Image`] here. Who stops waiting takes
-    /// nothing back.
+    /// Returns once the batch is committed and applied locally. Dropping the future does not cancel
+    /// it.
     fn propose(&self, batch: MetadataBatch) -> BoxFuture<'_, Result<CommittedBatch, QuorumError>>;
 }
 
-/// Why something was not done.
+/// A failed quorum operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum QuorumError {
-    /// Nothing was done: another voter leads, if one is known; or the term that was asked for is
-    /// over.
+    /// Nothing was written: this node is not the leader of the requested term. Names the leader if
+    /// known.
     NotLeader(Option<Member>),
-    /// The lead was lost on the way. The next leader, if one is known, decides whether it counts.
+    /// Leadership was lost before the commit, so the outcome is unknown. Names the next leader if
+    /// known.
     Unknown(Option<Member>),
-    /// It cannot be done, for this reason.
+    /// The request is invalid.
     Invalid(String),
-    /// This voter has failed or is closed. What was asked may have been done.
+    /// This member has failed or is closed. The outcome is unknown.
     Stopped(String),
 }
 impl fmt::Display for QuorumError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotLeader(Some(leader)) => {
-                write!(f, "{leader} leads the cluster's metadata, and this node does not")
+                write!(f, "this node is not the controller; {leader} is")
             }
             Self::NotLeader(None) => f.write_str(
-                "no leader of the cluster's metadata is known to this node; a majority of the \
-                 voters must be up",
+                "the metadata quorum has no known leader; a majority of the voters must be up",
             ),
             Self::Unknown(_) => f.write_str(
-                "the lead changed before this was committed; look whether it was done before \
-                 asking again",
+                "the controller changed before the commit; check whether the change was \
+                 applied before you retry",
             ),
             Self::Invalid(why) => f.write_str(why),
             Self::Stopped(why) => {
-                write!(f, "this node's part in the cluster's metadata has stopped: {why}")
+                write!(f, "the metadata quorum has stopped on this node: {why}")
             }
         }
     }

@@ -1,6 +1,5 @@
-//! Who is in the cluster. A voter is numbered by its directory and not by its node: one whose disk
-//! was wiped has another directory id and is another voter, whose vote does not count for the old
-//! one's.
+//! Quorum members. As in KIP-853, the directory id identifies a voter, so a node with a wiped disk
+//! is a new voter and cannot vote in its predecessor's place.
 
 use std::fmt;
 use wellhead_base::TopicId;
@@ -27,7 +26,7 @@ pub struct Address {
 }
 
 impl Member {
-    /// The number under which it votes. Directory ids are random, so that no two are the same.
+    /// The Raft node id, derived from the random directory id.
     pub fn number(&self) -> u64 {
         if bugs::on(Bug::VoterKeepsNumber) {
             return self.node_id as u64;

@@ -1,4 +1,4 @@
-//! What a voter gets from outside, and whether a directory is one's.
+//! A quorum member's dependencies and timeouts.
 
 use crate::blocking::Blocking;
 use crate::image::ReplicatedState;
@@ -12,13 +12,13 @@ use wellhead_log::{LogDir, PartitionLog};
 /// The state file of a voter or learner.
 pub(crate) const FILE: &str = "cluster-quorum.state";
 
-/// What a voter gets from outside.
+/// The parameters for opening a quorum member.
 pub struct QuorumOptions {
     pub me: Member,
     pub disk: Arc<dyn Disk>,
     pub clock: Arc<dyn Clock>,
     pub blocking: Blocking,
-    /// Of the random numbers of this life. Voters with the same one ask for votes at the same time.
+    /// Seeds the election jitter. Voters with equal seeds campaign simultaneously.
     pub seed: u64,
     /// The open data directory, and in it the log `__cluster_metadata-0`.
     pub dir: LogDir,
@@ -28,28 +28,26 @@ pub struct QuorumOptions {
     pub times: QuorumTiming,
 }
 
-/// When voters act, in milliseconds; and after how many entries.
+/// Raft timeouts and snapshot thresholds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QuorumTiming {
-    /// A leader is heard at least so often, and an answer to it may take as long. Each voter also
-    /// wakes five times within it to look at its own clocks, which is most of what an idle one
-    /// does.
+    /// The heartbeat interval and response timeout. Each voter checks its timers five times per
+    /// interval, which is most of its idle cost.
     pub heartbeat_ms: u64,
-    /// A leader that a majority has not answered for the longer time takes no proposals. A voter
-    /// asks for votes when it has heard no leader for that time, and then for one between these
-    /// two. The shorter one is also what a vote may take, with the syncs on both sides and a
-    /// connection that has to be made: half a second on a busy machine. Nobody waits so long where
-    /// it is known that the leader has ended ([`crate::Quorum::gone`]).
+    /// The election timeout range. The maximum is also the leader lease; a follower campaigns after
+    /// the lease plus a random timeout. The minimum bounds a vote, including both syncs and a
+    /// connect, which can take half a second under load. [`crate::Quorum::on_leader_exit`] skips
+    /// the wait.
     pub election_ms_min: u64,
     pub election_ms_max: u64,
     /// How often a follower probes its leader; at most a third of `election_ms_max` is used.
     pub probe_ms: u64,
-    /// Entries that are sent may take so long, the other side's sync included; and a leader whose
-    /// own disk has owed a sync for so long hands over.
+    /// The AppendEntries timeout, including the follower's sync. A leader whose own sync takes
+    /// longer transfers the leadership.
     pub disk_ms: u64,
-    /// One piece of a snapshot may take so long.
+    /// The timeout for one snapshot chunk.
     pub snapshot_piece_ms: u64,
-    /// A snapshot is taken after so many entries, and as many stay in the log for voters that lag.
+    /// The number of entries between snapshots, and the number retained for lagging members.
     pub snapshot_entries: u64,
     /// A snapshot is also taken after this many bytes of metadata batches.
     pub snapshot_bytes: u64,

@@ -1,4 +1,4 @@
-//! Whatever carries bytes between voters.
+//! The transport between quorum members.
 
 use crate::members::Member;
 use bytes::Bytes;
@@ -6,13 +6,12 @@ use futures_core::future::BoxFuture;
 use std::io;
 use std::time::Duration;
 
-/// How a voter reaches the others. The other side gives the bytes to [`crate::Quorum::receive`],
-/// once it knows that a node of this cluster sent them, and sends back what that gives.
+/// Sends requests to other members. The receiver authenticates the sender, calls
+/// [`crate::Quorum::receive`] and returns its result.
 pub trait Peers: Send + Sync + 'static {
-    /// `to` is what the members' list says of it; whoever knows a newer address may take that one.
-    /// `waits`: the answer waits for the other side's disk. Others must not wait behind it. An
-    /// error of the kind `ConnectionRefused` or `NotConnected` has the voter wait longer before it
-    /// tries again. An answer that comes after `within` is of no use.
+    /// Sends a request with the timeout `within`. The transport may use a newer address than `to`
+    /// has. `waits` marks a request that waits for the peer's disk and must not delay others.
+    /// `ConnectionRefused` and `NotConnected` cause a longer backoff.
     fn send(
         &self,
         to: &Member,

@@ -1,18 +1,18 @@
-//! What a voter knows of the quorum, for those outside.
+//! The quorum's status, as seen by one member.
 
 use crate::members::Member;
 use std::collections::BTreeMap;
 
-/// What a node knows of the quorum. It may be late: another voter may lead already.
+/// A member's view of the quorum, which may be stale.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumStatus {
     /// Kafka's controller epoch.
     pub term: u64,
     pub leader: Option<Member>,
-    /// This node leads, as far as it knows. Who decides something asks [`crate::Quorum::leads`].
+    /// This node believes that it leads. Use [`crate::Quorum::leader_term`] for decisions.
     pub is_leader: bool,
     pub voters: Vec<Member>,
-    /// Those of the voters that are becoming it: until then the former ones are needed as before.
+    /// Voters whose promotion is incomplete. The previous majority is still required.
     pub pending_voters: Vec<Member>,
     /// The other nodes of the cluster: they get the log and do not vote.
     pub learners: Vec<Member>,

@@ -1,12 +1,12 @@
-//! A batch borrowed from a buffer.
+//! Zero-copy access to record batches (Kafka's `DefaultRecordBatch`).
 
 use crate::codec::{self, Codec};
 use crate::layout::*;
 use crate::records::{BatchMeta, Records, TimestampType};
 use crate::{BatchError, crc32c};
 
-/// One whole batch at the start of a slice, borrowed. Its length, counts and flags fit each other
-/// and its bytes; its CRC and its records have not been looked at.
+/// A borrowed batch whose length, counts and flags are consistent. Its CRC and records are not
+/// verified.
 #[derive(Clone, Copy)]
 pub struct BatchRef<'a> {
     head: &'a [u8; HEADER_LEN],
@@ -14,8 +14,7 @@ pub struct BatchRef<'a> {
 }
 
 impl<'a> BatchRef<'a> {
-    /// Reads the header of the batch that `buf` begins with; `buf` may go on behind it. Nothing is
-    /// copied.
+    /// Parses the batch at the start of `buf`, without copying. More bytes may follow it.
     pub fn parse(buf: &'a [u8]) -> Result<Self, BatchError> {
         // The magic is looked at first: the fields behind it, and what the length means, depend on
         // it.
@@ -53,7 +52,7 @@ impl<'a> BatchRef<'a> {
         if codec == Codec::None && records as usize > batch.body().len() / RECORD_LEN_MIN {
             return Err(bad_count);
         }
-        // The next offset must be one too.
+        // The next offset must not overflow either.
         if batch.base_offset().checked_add(i64::from(last_offset_delta) + 1).is_none() {
             return Err(BatchError::BadHeader("the offsets overflow"));
         }
@@ -214,9 +213,8 @@ impl std::fmt::Debug for BatchRef<'_> {
     }
 }
 
-/// The batches that follow each other in a buffer: a fetch response's records, or a piece of a
-/// segment. It ends at a batch that is cut off at the buffer's end (a broker may cut there), and
-/// after the first error.
+/// Iterates the batches of a fetch response or segment range. Ends at a truncated final batch,
+/// which brokers may send, or after the first error.
 #[derive(Clone, Debug)]
 pub struct Batches<'a> {
     buf: &'a [u8],
@@ -227,11 +225,11 @@ impl<'a> Batches<'a> {
     pub fn new(buf: &'a [u8]) -> Self {
         Self { buf, consumed: 0, failed: false }
     }
-    /// Bytes of the batches given so far.
+    /// The size of the batches returned so far.
     pub fn consumed(&self) -> usize {
         self.consumed
     }
-    /// What has not been given: at the end, the batch that is cut off, or nothing.
+    /// The unconsumed bytes; at the end, a truncated batch or nothing.
     pub fn rest(&self) -> &'a [u8] {
         &self.buf[self.consumed..]
     }

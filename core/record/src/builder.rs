@@ -1,12 +1,12 @@
-//! Builds a batch: records are encoded straight into the buffer that goes out, so that `append` is
-//! the only copy of a record's bytes when nothing is compressed.
+//! Builds a batch (Kafka's `MemoryRecordsBuilder`). Without compression, `append` makes the only
+//! copy of a record's bytes.
 
 use crate::codec::{self, Codec, LEVEL_DEFAULT};
 use crate::layout::*;
 use crate::records::{RecordRef, TimestampType};
 use crate::{BatchError, crc32c, varint};
 
-/// What a batch's header says beside its records.
+/// The header fields of a new batch.
 #[derive(Clone, Debug)]
 pub struct BuilderOptions {
     pub codec: Codec,
@@ -71,7 +71,7 @@ pub struct BatchBuilder {
     max_timestamp: i64,
     /// -1 before the first record.
     last_offset_delta: i32,
-    /// What the last buffer given away held, to allocate the next one at once.
+    /// The size of the previous batch, used to preallocate the next.
     capacity: usize,
 }
 
@@ -105,7 +105,7 @@ impl BatchBuilder {
         self.options.producer_epoch = producer_epoch;
         self.options.base_sequence = base_sequence;
     }
-    /// Makes room for `bytes` more at once.
+    /// Reserves capacity for `bytes` more.
     pub fn reserve(&mut self, bytes: usize) {
         self.start();
         self.buf.reserve(bytes);
@@ -126,8 +126,7 @@ impl BatchBuilder {
         self.max_timestamp
     }
 
-    /// Adds a record behind the last one and gives its offset delta. The headers are walked twice,
-    /// hence `Clone`.
+    /// Appends a record and returns its offset delta. Iterates the headers twice.
     #[inline]
     pub fn append<'h>(
         &mut self,
@@ -268,7 +267,7 @@ impl BatchBuilder {
         Ok(out)
     }
 
-    /// As [`Self::finish`], behind what `out` holds already; the builder keeps its buffer.
+    /// Like [`Self::finish`], but appends to `out` and keeps the builder's buffer.
     pub fn finish_into(&mut self, out: &mut Vec<u8>) -> Result<(), BatchError> {
         self.start();
         self.check_finish()?;

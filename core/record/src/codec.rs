@@ -1,5 +1,4 @@
-//! The codecs of Kafka's batches. Decompression is bounded by its caller: what claims or yields
-//! more is an error before it is memory.
+//! Kafka's compression codecs. Decompression fails before it allocates beyond the caller's limit.
 
 use crate::BatchError;
 use flate2::bufread::GzDecoder;
@@ -55,10 +54,9 @@ impl Codec {
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const XERIAL_HEADER_LEN: usize = 16;
 const XERIAL_BLOCK: usize = 32 * 1024;
-/// No snappy element yields more than 64 bytes from 2, so that a claim beyond this is a lie.
+/// A snappy element expands at most 2 bytes to 64, so a larger declared ratio is invalid.
 const SNAPPY_RATIO_MAX: usize = 32;
-/// zstd claims beyond this are not believed in advance: such a frame is decompressed piece by
-/// piece.
+/// A zstd frame that declares a higher ratio is decompressed incrementally.
 const ZSTD_PREALLOCATE_RATIO_MAX: usize = 64;
 const CHUNK_BYTES: usize = 64 * 1024;
 
@@ -133,8 +131,8 @@ pub fn decompress(
     }
 }
 
-/// Gzip as Java's clients and librdkafka read it: one member after the other, and what follows the
-/// last one is no matter. Some producers fill up with zeros.
+/// Reads concatenated gzip members and ignores trailing bytes, like Java and librdkafka. Some
+/// producers pad with zeros.
 struct Gzip<'i>(Option<GzDecoder<&'i [u8]>>);
 impl<'i> Gzip<'i> {
     const MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -156,8 +154,7 @@ impl Read for Gzip<'_> {
     }
 }
 
-/// Whether an lz4 frame has its end mark. Our decoder does not miss it, and Java's stops there with
-/// an error.
+/// Whether an lz4 frame has its end mark. Java's decoder requires it; ours does not.
 pub(crate) fn lz4_ends(frame: &[u8]) -> bool {
     let Some(&flags) = frame.get(4) else { return false };
     let (size, dictionary, block_sums) = (flags & 8 != 0, flags & 1 != 0, flags & 16 != 0);
@@ -173,8 +170,7 @@ pub(crate) fn lz4_ends(frame: &[u8]) -> bool {
     false
 }
 
-/// The decompressed bytes one after the other, for what would take much memory at once. None: the
-/// codec cannot do that; what it gives is at most some ten times its input, so that it need not.
+/// A streaming decompressor. Returns None for snappy, whose expansion is small enough to buffer.
 pub(crate) fn reader<'i>(
     codec: Codec,
     input: &'i [u8],

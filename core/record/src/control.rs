@@ -1,9 +1,8 @@
-//! Control records: what the log writes for itself. Only the transaction markers are written here;
-//! the others are recognised.
+//! Control records. All types are recognized; only transaction markers can be built.
 
 use crate::{BatchBuilder, BatchError, BuilderOptions, NO_HEADERS};
 
-/// The kinds that Kafka has.
+/// Kafka's `ControlRecordType`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ControlType {
     Abort,
@@ -13,14 +12,14 @@ pub enum ControlType {
     SnapshotFooter,
     KRaftVersion,
     KRaftVoters,
-    /// One that came after this was written; a reader skips it.
+    /// A newer type, which readers skip.
     Unknown(i16),
 }
 impl ControlType {
     /// Reads a control record's key: version (i16), type (i16), and whatever later versions add.
     pub fn parse(key: Option<&[u8]>) -> Result<Self, BatchError> {
         let Some(&[v0, v1, t0, t1]) = key.and_then(|k| k.first_chunk::<4>()) else {
-            return Err(BatchError::BadRecord("a control record's key is cut off"));
+            return Err(BatchError::BadRecord("a control record's key is truncated"));
         };
         if i16::from_be_bytes([v0, v1]) < 0 {
             return Err(BatchError::BadRecord("a control record's version is negative"));
@@ -53,7 +52,7 @@ impl EndTxnMarker {
             _ => return Ok(None),
         };
         let Some(&[v0, v1, e0, e1, e2, e3]) = value.and_then(|v| v.first_chunk::<6>()) else {
-            return Err(BatchError::BadRecord("a transaction marker's value is cut off"));
+            return Err(BatchError::BadRecord("a transaction marker's value is truncated"));
         };
         if i16::from_be_bytes([v0, v1]) < 0 {
             return Err(BatchError::BadRecord("a transaction marker's version is negative"));

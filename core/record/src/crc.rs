@@ -7,7 +7,7 @@ pub fn crc32c(data: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(data)
 }
 
-/// The same over bytes that come in pieces.
+/// An incremental CRC-32C.
 #[derive(Clone)]
 pub struct Crc32c(crc_fast::Digest);
 impl Default for Crc32c {

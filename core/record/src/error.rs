@@ -1,18 +1,17 @@
-//! What can be wrong with a batch.
+//! Batch errors and their Kafka error codes.
 
 use std::fmt;
 use wellhead_base::Code;
 
-/// Why bytes are not a batch that may be used, or why a batch cannot be built.
+/// An error in parsing, validating or building a batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BatchError {
-    /// The bytes end before the batch does; with `need` bytes in all the next step can be taken
-    /// (the header, or the whole batch).
+    /// The input is truncated. `need` is the total size of the header or batch.
     Incomplete { need: usize },
     /// Not format 2: 0 and 1 are the message sets of before Kafka 0.11, which only clients read;
     /// others do not exist.
     BadMagic(i8),
-    /// The length field is below a header's rest or beyond what a batch may have.
+    /// The length field is out of range.
     BadLength(i32),
     /// The stored CRC-32C is not that of the bytes.
     BadCrc { stored: u32, computed: u32 },
@@ -24,9 +23,9 @@ pub enum BatchError {
     TooManyRecords { records: i32, max: i32 },
     /// The header's fields contradict each other.
     BadHeader(&'static str),
-    /// A record is not what its lengths say, or breaks the rule named.
+    /// A record is malformed.
     BadRecord(&'static str),
-    /// The compressed bytes are not what their codec writes.
+    /// The compressed data is invalid.
     BadCompression(&'static str),
     /// More bytes than the caller, or the format, allows.
     TooLarge { max: usize },
@@ -56,16 +55,16 @@ impl fmt::Display for BatchError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Incomplete { need } => {
-                write!(f, "the record batch is cut off: {need} bytes are needed")
+                write!(f, "the record batch is truncated: {need} bytes are needed")
             }
             Self::BadMagic(m @ (0 | 1)) => {
                 write!(
                     f,
-                    "message format {m} of before Kafka 0.11 is not supported; only record batches \
-                     of format 2 are"
+                    "message format {m} (before Kafka 0.11) is not supported; use record \
+                     batches of format 2"
                 )
             }
-            Self::BadMagic(m) => write!(f, "{m} is no message format"),
+            Self::BadMagic(m) => write!(f, "unknown message format {m}"),
             Self::BadLength(n) => write!(f, "a record batch cannot have the length {n}"),
             Self::BadCrc { stored, computed } => {
                 write!(
@@ -74,7 +73,7 @@ impl fmt::Display for BatchError {
                      is stored"
                 )
             }
-            Self::UnknownCodec(c) => write!(f, "{c} is no compression codec"),
+            Self::UnknownCodec(c) => write!(f, "unknown compression codec {c}"),
             Self::BadCount { records, last_offset_delta } => {
                 write!(
                     f,
@@ -82,12 +81,11 @@ impl fmt::Display for BatchError {
                      delta {last_offset_delta}"
                 )
             }
-            Self::TooManyRecords { records, max } => write!(
-                f,
-                "the batch has {records} records, and no reader takes more than {max} in one"
-            ),
-            Self::BadHeader(what) => write!(f, "the record batch's header is wrong: {what}"),
-            Self::BadRecord(what) => write!(f, "a record is wrong: {what}"),
+            Self::TooManyRecords { records, max } => {
+                write!(f, "the batch has {records} records; the maximum is {max}")
+            }
+            Self::BadHeader(what) => write!(f, "invalid record batch header: {what}"),
+            Self::BadRecord(what) => write!(f, "invalid record: {what}"),
             Self::BadCompression(codec) => {
                 write!(f, "the {codec} data of the record batch is damaged")
             }

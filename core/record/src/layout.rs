@@ -1,5 +1,5 @@
-//! Where the fields of a batch's header stand, and what its bits mean: here and nowhere else. All
-//! integers are big-endian. It is public for the log, which reads a header without its batch.
+//! The field positions and attribute bits of a batch header. Integers are big-endian. Public for
+//! the log, which reads headers without their batches.
 
 /// Bytes of a batch before its records.
 pub const HEADER_LEN: usize = 61;

@@ -1,11 +1,9 @@
-//! Messages of before Kafka 0.11 (formats 0 and 1), which brokers up to 3.x hand out as they stored
-//! them. Read only: nobody writes them here, and no log of ours holds them.
+//! Reads message formats 0 and 1 (before Kafka 0.11), which brokers up to 3.x may return. Wellhead
+//! never writes or stores them.
 //!
-//! A message is its own set, or a wrapper: then its value is a compressed set, whose offsets count
-//! from the wrapper's first (format 1) or stand as they are (format 0). A wrapper's own offset is
-//! that of its last message.
-//!
-//! Does not own: how much may be opened in all, and how deep (who reads counts that).
+//! A message is a record, or a wrapper whose value is a compressed message set. Inner offsets are
+//! relative in format 1 and absolute in format 0. A wrapper has the offset of its last message. The
+//! caller limits the total size and nesting depth.
 
 use crate::layout::{AT_MAGIC, LOG_OVERHEAD, MAGIC};
 use crate::{BatchError, BatchRef, Codec, TimestampType, codec};
@@ -19,16 +17,16 @@ const AT_REST: usize = AT_ATTRIBUTES + 1;
 /// The least a message takes behind its length, in format 0: with a key and a value that are null.
 const LENGTH_MIN: usize = AT_REST - LOG_OVERHEAD + 8;
 
-const TRUNCATED: BatchError = BatchError::BadRecord("it is cut off");
+const TRUNCATED: BatchError = BatchError::BadRecord("it is truncated");
 
-/// One message, borrowed. Its parts fit its length; its CRC has not been looked at.
+/// A borrowed message with consistent lengths. Its CRC is not verified.
 #[derive(Clone, Copy, Debug)]
 pub struct LegacyMessage<'a> {
-    /// As it stands there: of a message within a wrapper it may count from the wrapper's first.
+    /// The stored offset, which may be relative inside a wrapper.
     pub offset: i64,
     /// Milliseconds since the epoch; -1 where there is none, as always in format 0.
     pub timestamp: i64,
-    /// Whose clock that was; None in format 0.
+    /// None in format 0.
     pub timestamp_type: Option<TimestampType>,
     /// Of the set that is the value; `None` for a message that is a record.
     pub codec: Codec,
@@ -68,9 +66,9 @@ impl<'a> LegacyMessage<'a> {
         let codec = Codec::from_bits(attributes & 7)
             .filter(|c| *c != Codec::Zstd)
             .ok_or(BatchError::UnknownCodec(attributes & 7))?;
-        // The next offset must be one too.
+        // The next offset must not overflow either.
         if !(0..i64::MAX).contains(&offset) {
-            return Err(BatchError::BadHeader("its offset is none"));
+            return Err(BatchError::BadHeader("its offset is out of range"));
         }
         Ok(Self { offset, timestamp, timestamp_type, codec, key, value, bytes })
     }
@@ -132,7 +130,7 @@ impl<'a> LegacyMessage<'a> {
             rest = m.as_ref().map_or(&[], |m| &rest[m.len()..]);
             Some(m.map(|mut m| {
                 m.offset += base;
-                // The broker's time is the wrapper's alone.
+                // Only the wrapper carries the LogAppendTime.
                 if let (Some(ms), Some(_)) = (appended, m.timestamp_type) {
                     (m.timestamp, m.timestamp_type) = (ms, Some(TimestampType::LogAppendTime));
                 }
@@ -142,7 +140,7 @@ impl<'a> LegacyMessage<'a> {
     }
 }
 
-/// A batch of today's format, or a message of before it: both may lie in one answer.
+/// A v2 batch or a legacy message. A fetch response may contain both.
 #[derive(Clone, Copy, Debug)]
 pub enum StoredBatch<'a> {
     Batch(BatchRef<'a>),
@@ -245,8 +243,7 @@ fn take_nullable<'a>(buf: &mut &'a [u8]) -> Result<Option<&'a [u8]>, BatchError>
     Ok(Some(bytes))
 }
 
-/// Writers of format 0 summed an lz4 frame's header together with the frame's magic number in front
-/// of it. The frame with the sum that its format asks for.
+/// Corrects the lz4 header checksum, in which format 0 wrongly included the magic number (KIP-57).
 fn with_lz4_checksum(frame: &[u8]) -> Result<Vec<u8>, BatchError> {
     const BAD: BatchError = BatchError::BadCompression("lz4");
     let flags = *frame.get(4).ok_or(BAD)?;

@@ -1,14 +1,10 @@
-//! Record batch v2, the unit that Kafka's protocol carries and Kafka's segments hold: build,
-//! borrow, iterate, validate, compress. What stood there before is read too (`old`). Which
-//! partition a key belongs to is here as well ([`partitioner`]), since producers and streams have
-//! to agree on it.
+//! Kafka's record batch format v2: building, parsing, validation and compression
+//! (docs/internals/format.md, "Record batches"). Also reads the legacy formats, and provides the
+//! [`partitioner`] that producers and streams share.
 //!
-//! Owns the layout of a batch and of its records (docs/internals/format.md, "Record batches"), CRC-32C and
-//! the codecs. Does not own offsets, files or sockets: who assigns an offset patches it in place
-//! with the functions of [`patch`]. Invariants: every length and count that came from outside is
-//! checked against the bytes that remain before anything is allocated or indexed; decompression is
-//! bounded by the caller; no input panics. Pure: no clock, no files, no threads (codecs keep their
-//! contexts per thread).
+//! Lengths and counts are checked before allocating or indexing, the caller bounds decompression,
+//! and no input causes a panic. The crate does no I/O; codec contexts are thread-local. [`patch`]
+//! assigns offsets in place.
 // The hot loops are measured (benches/batch.rs); without it the varint readers stay calls.
 #![allow(clippy::inline_always)]
 

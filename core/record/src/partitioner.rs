@@ -1,11 +1,10 @@
-//! Which partition a record goes to. Pure; the names are librdkafka's `partitioner` values, and so
-//! are the choices: the same key goes to the same partition whichever client wrote it (`murmur2*`
-//! agrees with Java's).
+//! Maps record keys to partitions. Names and results match librdkafka's `partitioner` values;
+//! `murmur2*` also matches the Java client.
 
 use wellhead_base::env::Rng;
 
-/// A strategy. Records without a key go where the producer's sticky choice is, unless the strategy
-/// hashes them too.
+/// A partitioning strategy. Records without a key use the sticky partition, unless the strategy
+/// hashes them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Partitioner {
     /// A random partition for every record.

@@ -1,8 +1,6 @@
-//! Changes to a batch where it lies: what a broker assigns on append and an idempotent producer
-//! just before it sends.
+//! In-place updates of the header fields that a broker or an idempotent producer assigns.
 //!
-//! Each takes exactly one batch that [`crate::BatchRef::parse`] accepted, as long as its length
-//! field says; anything else is an error of the caller and panics.
+//! Each function panics unless given exactly one batch that [`crate::BatchRef::parse`] accepted.
 
 use crate::layout::*;
 use crate::{TimestampType, crc32c};

@@ -4,7 +4,7 @@
 use crate::layout::RECORD_LEN_MIN;
 use crate::{BatchError, varint};
 
-/// Whose clock made the timestamps.
+/// The source of a batch's timestamps.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Hash)]
 pub enum TimestampType {
     /// The producer's, record by record.
@@ -14,8 +14,7 @@ pub enum TimestampType {
     LogAppendTime,
 }
 
-/// What of a batch's header its records need: keep it beside the decompressed bytes to iterate
-/// again later.
+/// The header fields needed to decode a batch's records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BatchMeta {
     pub base_offset: i64,
@@ -121,14 +120,14 @@ impl<'a> Records<'a> {
         })
     }
 
-    /// The same records with the offsets that their places give them, whatever they say themselves.
+    /// Iterates with consecutive offsets, ignoring the stored deltas.
     pub(crate) fn renumbered(mut self) -> impl Iterator<Item = Result<RecordRef<'a>, BatchError>> {
         std::iter::from_fn(move || self.step::<true>())
     }
 
     #[inline(always)]
     fn decode<const BY_PLACE: bool>(&mut self) -> Result<RecordRef<'a>, BatchError> {
-        const CUT: BatchError = BatchError::BadRecord("it is cut off");
+        const CUT: BatchError = BatchError::BadRecord("it is truncated");
         let mut rest = self.rest;
         let len = varint::take_i32(&mut rest).ok_or(CUT)?;
         let Some((mut r, rest)) = usize::try_from(len).ok().and_then(|n| rest.split_at_checked(n))
@@ -206,7 +205,7 @@ impl std::iter::FusedIterator for Records<'_> {}
 /// and so does this.
 #[inline(always)]
 fn take_nullable<'a>(buf: &mut &'a [u8]) -> Result<Option<&'a [u8]>, BatchError> {
-    let len = varint::take_i32(buf).ok_or(BatchError::BadRecord("it is cut off"))?;
+    let len = varint::take_i32(buf).ok_or(BatchError::BadRecord("it is truncated"))?;
     if len < 0 {
         return Ok(None);
     }

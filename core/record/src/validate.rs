@@ -1,9 +1,8 @@
-//! What a broker asks of a producer's batch before it appends it: the rules of Kafka's
-//! `LogValidator`, and that every reader of ours can read what is acknowledged.
+//! Validates a produced batch by the rules of Kafka's `LogValidator`, and ensures that consumers
+//! can decode it.
 //!
-//! The batch is opened, and each of its records walked once by its lengths ([`crate::walk`]), in
-//! the same pass over memory as the checksum. Invariants: nothing is allocated for a record that is
-//! right; a batch that decompresses to much takes little memory.
+//! Records are checked ([`crate::walk`]) in the same pass over memory as the checksum. Valid
+//! records cause no allocation, and large batches are decompressed in bounded memory.
 
 use crate::codec::{self, Codec};
 use crate::layout::*;
@@ -14,7 +13,7 @@ use wellhead_base::limits::{
     BUFFERED_VALIDATION_BYTES_MAX, DECOMPRESSED_BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX,
 };
 
-/// What a topic asks of the records, beyond being well formed.
+/// A topic's constraints on records.
 #[derive(Clone, Copy, Debug)]
 pub struct ValidationRules {
     /// Every record has a key: the topic compacts.
@@ -23,18 +22,18 @@ pub struct ValidationRules {
     /// passes.
     pub timestamp_min: i64,
     pub timestamp_max: i64,
-    /// What the records may decompress to.
+    /// The maximum decompressed size.
     pub bytes_max: usize,
 }
 
-/// What is wrong with a record that can be read.
+/// A topic constraint that a well-formed record violates.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RecordViolation {
     NoKey,
     Timestamp(i64),
 }
 
-/// What the records of a produced batch are together.
+/// The result of validating a batch's records.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ValidatedBatch {
     /// The greatest of the records' own times; -1 where none is above it. The header may say
@@ -42,21 +41,21 @@ pub struct ValidatedBatch {
     pub max_timestamp: i64,
     /// Bytes of the records uncompressed.
     pub plain_bytes: u64,
-    /// The batch can be read but has to be written anew, by [`BatchRef::rewritten`]: offsets that
-    /// are not 0, 1, 2..., nulls or flags that some reader would stumble over.
+    /// The batch needs [`BatchRef::rewritten`]: some clients cannot read its offsets, nulls or
+    /// flags.
     pub needs_rewrite: bool,
-    /// Records that break a rule, by their places in the batch; the first of them.
+    /// The first violations, with their record indexes.
     pub violations: Vec<(u32, RecordViolation)>,
 }
 
-/// No more records of a batch are named than this.
+/// The maximum number of violations reported per batch.
 const VIOLATIONS_MAX: usize = 100;
 /// The checksum goes ahead of the walk by so much, so that the walk finds the bytes in a near
 /// cache.
 const CHUNK_BYTES: usize = 128 * 1024;
 
 thread_local! {
-    /// Where compressed records are opened.
+    /// The decompression buffer.
     static SCRATCH: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -88,8 +87,7 @@ impl BatchRef<'_> {
         Ok(())
     }
 
-    /// Checks the CRC and every record. An error comes with the place of the record that it is
-    /// about, where it is about one.
+    /// Checks the CRC and every record. An error includes the record's index if it concerns one.
     pub fn validate_produced(
         &self,
         rules: &ValidationRules,
@@ -127,8 +125,7 @@ impl BatchRef<'_> {
         }
     }
 
-    /// The checksum and the walk in turns, a piece at a time. What is damaged is called that,
-    /// whatever the walk made of it.
+    /// Alternates checksum and record checks by chunk. A CRC mismatch takes precedence.
     fn validate_plain(
         &self,
         walk: &mut RecordWalker,
@@ -209,8 +206,7 @@ impl BatchRef<'_> {
         })
     }
 
-    /// Whether every record of a stored batch can be read, as far as a consumer of ours goes. Takes
-    /// as much memory as one.
+    /// Whether a consumer can decode every record. Decompresses the whole batch.
     pub fn is_readable(&self) -> bool {
         let records = |scratch: &mut Vec<u8>| {
             self.records(scratch, DECOMPRESSED_BATCH_BYTES_MAX)?.try_for_each(|r| r.map(drop))
@@ -218,9 +214,9 @@ impl BatchRef<'_> {
         self.record_count() <= RECORDS_PER_BATCH_MAX && records(&mut Vec::new()).is_ok()
     }
 
-    /// The same records in a batch as a producer should have sent it: offsets by their places,
-    /// their own times. For a batch that [`Self::check_produced_header`] and
-    /// [`Self::open_produced`] accepted; `bytes_max` bounds what its records decompress to.
+    /// Re-encodes a batch with consecutive offsets and CreateTime. It must have passed
+    /// [`Self::check_produced_header`] and [`Self::validate_produced`]. `bytes_max` limits
+    /// decompression.
     pub fn rewritten(
         &self,
         codec: Codec,

@@ -1,17 +1,15 @@
-//! Walks a batch's records by their lengths alone: what a broker has to know of records that it
-//! only passes on. Nothing is given out, copied or allocated; the bytes of keys, values and headers
-//! are stepped over.
+//! Checks the structure of a batch's records without copying or allocating, skipping over keys,
+//! values and headers.
 //!
-//! One set of rules for records that lie in memory ([`Slice`]) and for those that a codec gives
-//! piece by piece ([`Pieces`]), so that a small batch of much content is checked in little memory.
-//! What passes here is read by [`crate::Records`], but for offsets that are not in order: these are
-//! counted and not refused.
+//! The same rules apply to a buffer ([`SliceSource`]) and a decompression stream
+//! ([`StreamSource`]). [`crate::Records`] can decode whatever passes, except that out-of-order
+//! offsets are flagged instead of rejected.
 
 use crate::varint;
 use crate::{BatchError, BatchMeta};
 use std::io::Read;
 
-const TRUNCATED: BatchError = BatchError::BadRecord("it is cut off");
+const TRUNCATED: BatchError = BatchError::BadRecord("it is truncated");
 
 /// Where the bytes of records come from.
 pub(crate) trait Source {
@@ -21,9 +19,8 @@ pub(crate) trait Source {
     fn take_i64(&mut self) -> Result<i64, BatchError>;
     fn skip(&mut self, n: usize) -> Result<(), BatchError>;
     fn ended(&mut self) -> Result<bool, BatchError>;
-    /// Takes the next record if it is as most are: short lengths, no headers, its offset its place.
-    /// Gives its timestamp delta and whether it has no key. None takes nothing, and the long way
-    /// finds out what there is.
+    /// The fast path for a record with short lengths, no headers and the expected offset. Returns
+    /// its timestamp delta and whether its key is null. None consumes nothing.
     #[inline(always)]
     fn take_fast(&mut self, _place: u32) -> Option<(i64, bool)> {
         None
@@ -101,7 +98,7 @@ impl Source for SliceSource<'_> {
     }
 }
 
-/// Bytes that a codec gives, a piece of them in memory at a time.
+/// A decompression stream with a bounded buffer.
 pub(crate) struct StreamSource<R> {
     from: R,
     codec: &'static str,
@@ -191,23 +188,22 @@ impl<R: Read> Source for StreamSource<R> {
     }
 }
 
-/// What a walk saw of one record.
+/// The fields of a record that validation needs.
 #[derive(Clone, Copy)]
 pub(crate) struct RecordSummary {
-    /// Its place in the batch, from 0.
+    /// The record's index in the batch.
     pub index: u32,
     /// The record's own time, whatever type the batch says.
     pub timestamp: i64,
     pub keyless: bool,
-    /// It can be read, but not by every client: its offset is not its place, or a null is written
-    /// as another length than -1.
+    /// The offset delta differs from the index, or a null has a length other than -1.
     pub needs_rewrite: bool,
 }
 
-/// A walk that can stop between two records and go on.
+/// A resumable scan over a batch's records.
 pub(crate) struct RecordWalker {
     count: u32,
-    /// Records seen, the one that is wrong not counted: its place when a step failed.
+    /// The number of valid records, which after an error is the invalid record's index.
     pub seen: u32,
     base_timestamp: i64,
 }
@@ -258,7 +254,7 @@ impl RecordWalker {
                 needs_rewrite |= walk_headers(s, headers)?;
             }
             if s.position() != end {
-                return Err(BatchError::BadRecord("its length is not that of its parts"));
+                return Err(BatchError::BadRecord("its length does not match its fields"));
             }
             each(RecordSummary { index: self.seen, timestamp, keyless: key < 0, needs_rewrite });
             self.seen += 1;
@@ -266,7 +262,7 @@ impl RecordWalker {
         Ok(())
     }
 
-    /// After the last record: whether it was that.
+    /// Checks that the record count and the input end together.
     pub(crate) fn finish<S: Source>(&self, s: &mut S) -> Result<(), BatchError> {
         if self.seen < self.count {
             return Err(BatchError::BadRecord("the batch has fewer records than its header says"));

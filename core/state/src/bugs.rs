@@ -1,6 +1,5 @@
-//! Deliberate bugs of the machines of a cluster, which show that the simulations would find such
-//! ones. In this crate's tests one is switched on for the thread that runs a seed; everywhere else
-//! as the others are ([`wellhead_base::bugs`]).
+//! Injected bugs that prove the simulations' sensitivity. This crate's tests enable them per
+//! thread; other builds use [`wellhead_base::bugs`].
 
 pub(crate) use wellhead_base::bugs::Bug;
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! Replayable machines: what the cluster is made of (`image`), who decides about it (`controller`),
-//! how a partition's replicas agree (`replica`) and who reads what together (`group`). A machine
-//! decides from its state, the time and the request it is given, and answers with records to append
-//! and responses to send; it changes by replaying records. No clock, no files, no tasks: the
-//! broker's shell brings the time in and carries the effects out.
+//! The broker's deterministic state machines: cluster metadata (`image`), the `controller`,
+//! partition replication (`replica`) and the group coordinator (`group`).
+//!
+//! Each takes a request and the time, and returns records to append and responses to send. The
+//! broker supplies the clock and does all I/O.
 
 mod bugs;
 pub mod controller;
@@ -14,7 +14,7 @@ pub mod replica;
 #[cfg(test)]
 mod simulation;
 
-/// The first `max` bytes of `s`, or as many less as keep a character whole.
+/// Truncates `s` to at most `max` bytes, at a character boundary.
 fn clip(s: &str, max: usize) -> &str {
     let mut end = max.min(s.len());
     while !s.is_char_boundary(end) {

@@ -1,14 +1,12 @@
-//! Compaction by key, by Kafka's rules: of each key the last record stays, a tombstone stays for
-//! `delete.retention.ms` after the first compaction that met it (its batch then carries that delete
-//! horizon), offsets never change, and the last batch of an idempotent producer stays as an empty
-//! one so that its sequence is not lost.
+//! Log compaction (Kafka's `LogCleaner`). The last record of each key is kept, and offsets never
+//! change. A tombstone stays for `delete.retention.ms` after its first compaction (the delete
+//! horizon, KIP-534). An idempotent producer's last batch stays, if necessary empty, to preserve
+//! its sequence.
 //!
-//! Sealed, visible, durable segments only. A group of them becomes one new file: written as
-//! `.log.cleaned`, synced, renamed to `.log.swap` (from here on it counts), then put in the place
-//! of the old ones. A crash before that leaves the old segments, one after it is finished by the
-//! next load ([`crate::state::load`]). The recovery point is on disk first, so that no recovery
-//! scans a compacted segment. The map of keys has a bound; what does not fit waits for the next
-//! run.
+//! Only sealed, committed and durable segments are compacted. A group of them is written to
+//! `.log.cleaned`, synced, and renamed to `.log.swap`, which is the commit point. After a crash,
+//! [`crate::state::load`] completes the swap. The recovery point is checkpointed first, so recovery
+//! never scans a compacted segment. Keys that do not fit the bounded map wait for the next run.
 
 use super::PartitionLog;
 use crate::append::options_of;
@@ -28,7 +26,7 @@ use wellhead_record::{
     BatchBuilder, BatchError, BatchRef, BuilderOptions, Codec, set_max_timestamp,
 };
 
-/// What a compaction run did.
+/// The result of a compaction run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct CompactionStats {
     /// False: the log was not due (or its policy does not compact).
@@ -47,8 +45,8 @@ const ENTRY_BYTES: usize = 64;
 /// Output is written in pieces of about this size.
 const WRITE_BYTES: usize = 1 << 20;
 
-/// Of each key the last offset. Keys are known by 128 bits of two keyed hashes: equal ones by
-/// accident do not happen, and whoever picks the keys does not know the hashes'.
+/// The last offset of each key (Kafka's `OffsetMap`). Keys are stored as 128-bit randomly keyed
+/// hashes, so collisions are negligible and cannot be crafted.
 struct KeyOffsetMap {
     hashers: [RandomState; 2],
     last: HashMap<u128, i64>,
@@ -67,7 +65,7 @@ impl KeyOffsetMap {
     }
 }
 
-/// The segments to look at and where the part begins that was not compacted yet.
+/// The cleanable segments and the first dirty offset.
 struct CompactionPlan {
     cleanable: Vec<Arc<Segment>>,
     /// The offset after the last of them.
@@ -118,8 +116,7 @@ impl PartitionLog {
         for group in groups(&segments, &config) {
             match self.clean_group(group, &map, &producers, &config, now_ms, &mut done) {
                 Ok(removed) => done.records_removed += removed,
-                // Told when it was found. The segments stay as they are, and the others are
-                // compacted.
+                // Already reported. Skip this group and compact the others.
                 Err(LogError::Corrupt { .. }) if self.folder.writable().is_ok() => {}
                 Err(e) => return Err(e),
             }
@@ -131,8 +128,8 @@ impl PartitionLog {
         )?;
         if done.keyless_removed > 0 {
             tracing::warn!(
-                "{}-{}: compaction removed {} records that have no key; cleanup.policy=compact \
-                 keeps the last record of each key, and theirs were written before it was set",
+                "{}-{}: compaction removed {} records that have no key; they were written \
+                 before cleanup.policy=compact was set",
                 self.topic(),
                 self.partition(),
                 done.keyless_removed,
@@ -175,7 +172,7 @@ impl PartitionLog {
             let (s, next) = (&pair[0], pair[1].base);
             let times = match s.times(disk, interval, true) {
                 Ok(times) => times,
-                // It is left as it is when its turn comes, and the others are compacted.
+                // The corrupt segment is skipped later; the others are compacted.
                 Err(e @ LogError::Corrupt { .. }) => {
                     drop(self.folder.damaged_in(s, e));
                     SegmentTimestamps::NONE
@@ -222,8 +219,7 @@ impl PartitionLog {
                 let (pos, h) = match batches.next() {
                     Ok(Some(found)) => found,
                     Ok(None) => break,
-                    // The keys behind the damage are not known, so that none of their older records
-                    // goes.
+                    // Keys after the corruption are unknown, so their older records are kept.
                     Err(LogError::Corrupt { .. }) => break,
                     Err(e) => return Err(e),
                 };
@@ -235,8 +231,7 @@ impl PartitionLog {
                     map.end = h.base_offset.max(map.end);
                     return Ok(map);
                 }
-                // All of its keys or none: a batch that nobody can read to its end must not take
-                // older records with it.
+                // All keys or none: an unreadable batch must not supersede older records.
                 keys.clear();
                 let read = batch.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX).and_then(
                     |mut records| {
@@ -262,7 +257,7 @@ impl PartitionLog {
         Ok(map)
     }
 
-    /// Writes the group anew and swaps it in. Returns how many records went.
+    /// Compacts the group and swaps it in. Returns the number of removed records.
     fn clean_group(
         &self,
         group: &[Arc<Segment>],
@@ -305,7 +300,7 @@ impl PartitionLog {
                     &mut keyless,
                 );
                 let cleaned = cleaned.unwrap_or_else(|e| {
-                    // It stays as it is, for whoever can make something of it.
+                    // Keep the unreadable batch for manual recovery.
                     drop(self.folder.damaged_at(h.base_offset, bad_batch(s, pos, e)));
                     keyless = 0;
                     CleanedBatch::Same
@@ -372,7 +367,7 @@ impl PartitionLog {
         let replaced: Vec<i64> = group[1..].iter().map(|s| s.base).collect();
         let segment = install_swap(&self.folder, base, &replaced)
             .and_then(|()| Segment::existing(&self.folder.store.pool, self.path(), base, now_ms))
-            // Between old and new there is no going on; the next start finishes it.
+            // A half-done swap fails the partition; the next start completes it.
             .map_err(|e| self.folder.fail(e))?;
         segment.install_indexes(disk, entries);
         if self.folder.store.options.mmap_indexes {
@@ -410,8 +405,8 @@ fn groups<'s>(segments: &'s [Arc<Segment>], config: &LogConfig) -> Vec<&'s [Arc<
     out
 }
 
-/// The batches of a segment with their checksums looked at. One that is damaged between sound
-/// headers is told and passed by.
+/// Iterates a segment's batches and verifies their CRCs. A corrupt batch between valid headers is
+/// reported, and iteration continues.
 struct VerifiedBatches<'a> {
     folder: &'a PartitionDir,
     segment: &'a Segment,
@@ -425,8 +420,7 @@ impl<'a> VerifiedBatches<'a> {
         Self { folder, segment, file, scan: CrcScan::new(file, 0, segment.size()), damaged: None }
     }
 
-    /// The next batch, damaged or not. An error of the kind `Corrupt` when nobody can tell where
-    /// the one after it begins.
+    /// The next batch, valid or not. Returns `Corrupt` if its end cannot be determined.
     fn next(&mut self) -> Result<Option<(u64, BatchHeader)>, LogError> {
         self.damaged = None;
         let s = self.segment;
@@ -438,10 +432,7 @@ impl<'a> VerifiedBatches<'a> {
         let mut headers = HeaderScan::new(self.file, pos, s.size(), s.base);
         let found = headers.next();
         let (Ok(Some((_, h))), Ok(_)) = (found, headers.next()) else {
-            let e = LogError::corrupt(
-                s.log.path(),
-                format!("no batch begins at position {pos}, where one must"),
-            );
+            let e = LogError::corrupt(s.log.path(), format!("expected a batch at position {pos}"));
             return Err(self.folder.damaged_in(s, e));
         };
         let e = LogError::corrupt(
@@ -534,7 +525,7 @@ fn clean_batch(
     }
     let set_horizon = tombstones && horizon.is_none();
     if kept == batch.record_count() as u64 && !set_horizon {
-        // Also an empty batch that an earlier run left: it goes once its producer has gone on.
+        // An empty batch from an earlier run is dropped once its producer has written a newer one.
         let needed = batch.record_count() > 0
             || producers.get(&batch.producer_id()) == Some(&batch.last_offset());
         return Ok(if needed { CleanedBatch::Same } else { CleanedBatch::Gone });
@@ -562,7 +553,7 @@ fn clean_batch(
     builder.set_last_offset_delta(batch.last_offset_delta())?;
     let mut bytes = builder.finish()?;
     if kept == 0 {
-        // An empty batch still says when its producer was last there.
+        // The empty batch preserves its producer's last timestamp.
         set_max_timestamp(&mut bytes, batch.timestamp_type(), batch.max_timestamp());
     }
     Ok(CleanedBatch::Rewritten(bytes, kept))

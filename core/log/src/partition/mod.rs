@@ -1,16 +1,12 @@
-//! One partition's log as the broker calls it.
+//! The API of a partition's log (Kafka's `UnifiedLog`).
 //!
-//! Owns: the two locks that order what is done to a partition, `cleaning` and `state`, and that its
-//! files are read before the first use. All else it asks of four parts, none of which knows this
-//! one:
+//! [`PartitionLog`] holds the `cleaning` and `state` locks, loads the files on first use, and
+//! delegates to:
 //!
-//! - [`Folder`]: names, configuration, whether it is in service
-//! - [`Log`]: what changes under the state lock
-//! - [`Syncer`]: what is durable and what is visible
-//! - [`Reader`]: where in the files an offset or a time is
-//!
-//! The files beside this one are the calls by their purpose: `read`, `replica`, `retain`,
-//! `compact`, `scrub`, `repair`.
+//! - [`PartitionDir`]: identity, configuration and health
+//! - [`LogState`]: changes under the state lock
+//! - [`Syncer`]: the durable offset and the high watermark
+//! - [`LogReader`]: lookups by offset and timestamp
 
 pub(crate) mod compact;
 mod read;
@@ -39,10 +35,9 @@ use std::sync::{Arc, Weak};
 use warn_once::WarnOnce;
 use wellhead_base::TopicId;
 
-/// All that a partition asks of the directory which holds it: what concerns the other partitions
-/// too.
+/// The operations that a partition needs from its data directory.
 pub(crate) trait Directory: Send + Sync {
-    /// Voids what the journal says of the partition; with `sync`, after it is in its own place.
+    /// Voids the partition's journal entries. With `sync`, syncs its segments first.
     fn invalidate_journal(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError>;
     /// Runs one group commit, where there is no commit thread.
     fn commit_now(&self) -> Result<usize, LogError>;
@@ -70,7 +65,7 @@ pub struct PartitionLog {
     state: Mutex<Option<Box<LogState>>>,
     loaded: AtomicBool,
     future_timestamp_warnings: WarnOnce,
-    /// What the directory is given to delete.
+    /// Passed to the directory on deletion.
     this: Weak<PartitionLog>,
 }
 
@@ -119,9 +114,9 @@ impl PartitionLog {
             self.syncer.request_sync(false);
         }
     }
-    /// Called after the high watermark moved or the log failed, with no lock of this crate held:
-    /// from the commit thread, or under class `page-cache` by who appends. It must be quick and
-    /// must not block; it may call this log. Replaces the one set before.
+    /// Sets the hook that runs after the high watermark advances or the log fails. It is called
+    /// with no lock held, from the commit thread or, under `page-cache`, the appending thread. It
+    /// must not block, and may call this log.
     pub fn set_on_advance(&self, hook: OnAdvance) {
         self.syncer.set_hook(hook);
     }
@@ -138,12 +133,11 @@ impl PartitionLog {
     pub(crate) fn is_loaded(&self) -> bool {
         self.loaded.load(Ordering::Acquire)
     }
-    /// Why the partition (or its whole data directory) takes no appends any more, if it does not.
+    /// The error that blocks appends to the partition or its data directory, if any.
     pub fn failed(&self) -> Option<LogError> {
         self.folder.writable().err()
     }
-    /// Says that the partition cannot be read or written, and why. Only the first time: whoever
-    /// meets the same error again may call this again.
+    /// Reports a read or write failure to the operator. Duplicates are ignored.
     pub fn report(&self, e: &LogError) {
         self.folder.report(e);
     }
@@ -228,26 +222,24 @@ impl PartitionLog {
         self.syncer.flush_to(target, || self.dir.commit_now())
     }
 
-    /// Before segments change in place or go: what the journal says of them is void from here on,
-    /// and with `sync` in its own place. The caller holds the state lock, so that nothing is
-    /// appended before it is done.
+    /// Voids the journal entries before segments change; with `sync`, syncs the segments first. The
+    /// caller holds the state lock to exclude appends.
     fn invalidate_journal(&self, sync: bool) -> Result<(), LogError> {
         self.dir.invalidate_journal(&self.syncer, sync)
     }
 
-    /// Writes what is known of producers now, durably. Compaction is about to take away batches
-    /// from which it could be replayed.
+    /// Durably snapshots the producer state before batches needed to rebuild it are removed.
     fn take_durable_snapshot(&self) -> Result<(), LogError> {
         let mut log = self.log()?;
         let end = log.write_durable_snapshot(&self.folder)?;
         drop(log);
-        // A power cut must not leave a log that ends before it, for which it would say nothing.
+        // The snapshot would be discarded if a power failure left a shorter log.
         self.flush_to(end)?;
         self.log()?.rely_on_snapshot(end);
         Ok(())
     }
 
-    // ---- questions ----
+    // ---- queries ----
 
     fn offset(&self, f: impl Fn(&LogView) -> i64) -> i64 {
         match self.load() {
@@ -349,8 +341,7 @@ impl PartitionLog {
     pub(crate) fn future_timestamp_warnings(&self) -> &WarnOnce {
         &self.future_timestamp_warnings
     }
-    /// What a checkpoint says of this partition; None while there is nothing to say. Does not take
-    /// the state lock.
+    /// The partition's offsets for a checkpoint, if it has any. Does not take the state lock.
     pub(crate) fn checkpoint_entry(&self) -> Option<CheckpointEntry> {
         if !self.is_loaded() || self.folder.is_deleted() {
             return None;
@@ -358,8 +349,7 @@ impl PartitionLog {
         self.syncer.checkpoint_entry()
     }
 
-    /// Brings the derived files up to date, before a checkpoint says how far recovery need not
-    /// look.
+    /// Updates the derived files before a checkpoint advances the recovery point.
     pub(crate) fn write_derived(&self) -> Result<(), LogError> {
         if !self.is_loaded() || self.folder.is_deleted() {
             return Ok(());
@@ -396,12 +386,11 @@ impl PartitionLog {
         self.folder.damage().map_or(Ok(()), Err)
     }
 
-    /// Waits for a compaction, retention or truncation that is under way, and keeps the next one
-    /// away.
+    /// Excludes compaction, retention and truncation.
     pub(crate) fn lock_cleaning(&self) -> MutexGuard<'_, ()> {
         self.cleaning.lock()
     }
-    /// Waits for whoever is at the log. Whether it has files.
+    /// Waits for the current writer and retires all segments. Returns whether the log has files.
     pub(crate) fn retire_segments(&self) -> bool {
         let state = self.state.lock();
         for s in self.syncer.view().segments.iter() {

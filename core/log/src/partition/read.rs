@@ -1,7 +1,6 @@
-//! A partition's reads and lookups: each takes a view, and has [`crate::read`] work on it.
+//! A partition's reads and lookups, which run [`crate::read`] on a snapshot of the log.
 //!
-//! When retention or compaction replaced a file under it, the file says so (it is retired) and the
-//! read begins again with a new view.
+//! If retention or compaction retires a file meanwhile, the read is retried on a new snapshot.
 
 use super::PartitionLog;
 use crate::batch::BatchHeader;
@@ -10,7 +9,7 @@ use crate::read::{ReadSlice, ReadUpTo, TimestampMatch, TimestampOffset};
 use crate::view::LogView;
 use wellhead_record::HEADER_LEN;
 
-/// A read begins again when its files were replaced; more often than this in a row does not happen.
+/// The retry limit for reads that race with a segment replacement.
 const ATTEMPTS: usize = 8;
 
 impl PartitionLog {

@@ -1,10 +1,9 @@
-//! A log that is one of several replicas: what its readers may see, whose appends it takes, where a
-//! leader's epoch begins, and beginning anew where the leader's log starts higher.
+//! The log operations for replication: setting the high watermark, epoch fencing, follower appends
+//! and truncation.
 //!
-//! Does not own: what is visible and who leads, which `state::replica` in the crate of that name
-//! decides. The cap is kept by [`crate::sync`] and the fence by [`crate::state`], where it is
-//! looked at under the state lock. A log without other replicas never comes here: what is durable
-//! is visible.
+//! `wellhead_state::replica` makes the decisions. [`crate::sync`] stores the high watermark, and
+//! [`crate::state`] checks the fence under the state lock. An unreplicated log does not use this
+//! module.
 
 use super::PartitionLog;
 use crate::append::{AppendInfo, AppendOrigin, AppendResult};
@@ -14,33 +13,30 @@ use crate::sync::LogEnds;
 use std::collections::BTreeMap;
 
 impl PartitionLog {
-    /// How far it is written, and how far synced. Loads the log.
+    /// The appended and durable end offsets. Loads the log.
     pub fn ends(&self) -> Result<LogEnds, LogError> {
         self.load()?;
         Ok(self.syncer.ends())
     }
 
-    /// From now on readers see what lies below `offset`, whatever is written and synced, and the
-    /// hook (`set_on_advance`) is called after each append and each sync. True when the high
-    /// watermark moved.
+    /// Sets the high watermark, and returns whether it changed. From now on only this call advances
+    /// it, and the `set_on_advance` hook runs after each append and sync.
     pub fn set_high_watermark(&self, offset: i64) -> Result<bool, LogError> {
         self.load()?;
         self.syncer.set_high_watermark(offset)
     }
 
-    /// There are no other replicas: what is durable is visible again, and under class `page-cache`
-    /// what is written.
+    /// Makes the high watermark follow the durable offset again, or the log end under `page-cache`.
     pub fn set_unreplicated(&self) {
         self.syncer.set_unreplicated();
     }
 
-    /// The high watermark that the last checkpoint noted, which after a restart is what was
-    /// visible; 0 where it noted none.
+    /// The high watermark in the last checkpoint, or 0.
     pub fn checkpointed_watermark(&self) -> i64 {
         self.folder.store.checkpoints.watermark(self.topic(), self.partition())
     }
 
-    /// Refuses appends and cuts of leaders before `epoch` from now on.
+    /// Rejects appends and truncations from leader epochs below `epoch`.
     pub fn fence(&self, epoch: i32) -> Result<(), LogError> {
         self.log()?.fence(epoch);
         Ok(())
@@ -52,8 +48,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// As a follower of the leader of `epoch`: drops everything from `offset` on, where the two
-    /// logs part.
+    /// Truncates at `offset`, where this log diverges from that of the leader of `epoch`.
     pub fn truncate_as_follower(&self, offset: i64, epoch: i32) -> Result<(), AppendError> {
         let _cleaning = self.cleaning.lock();
         self.folder.writable()?;
@@ -64,8 +59,7 @@ impl PartitionLog {
         }
         Ok(self.truncate(&mut log, offset)?)
     }
-    /// As a follower of the leader of `epoch`: drops everything and goes on at `offset`, where the
-    /// leader's log begins.
+    /// Deletes all records and restarts at `offset`, the log start of the leader of `epoch`.
     pub fn truncate_fully_and_start_at(&self, offset: i64, epoch: i32) -> Result<(), AppendError> {
         let _cleaning = self.cleaning.lock();
         self.folder.writable()?;

@@ -1,5 +1,5 @@
-//! What leaves the log at its beginning: retention by time and size, and DeleteRecords. Segments
-//! leave whole; the log start moves in between. Only what is visible leaves.
+//! Retention by time and size, and DeleteRecords (KIP-107). Only whole segments below the high
+//! watermark are deleted; the log start offset may lie within a segment.
 
 use super::PartitionLog;
 use crate::config::LogConfig;
@@ -9,10 +9,10 @@ use parking_lot::MappedMutexGuard;
 use std::ops::Range;
 use wellhead_base::bugs::{self, Bug};
 
-/// Clocks differ; a record that is dated ahead by more than this is worth a word.
+/// Timestamps further in the future than this cause a warning.
 const CLOCK_SKEW_MS: i64 = 3_600_000;
 
-/// What a retention run removed.
+/// The result of a retention run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct RetentionStats {
     pub segments_deleted: usize,
@@ -20,9 +20,8 @@ pub struct RetentionStats {
 }
 
 impl PartitionLog {
-    /// Drops segments past `retention.ms` and `retention.bytes` and forgets expired producers; does
-    /// nothing on a partition that was never used, or whose configuration keeps everything and that
-    /// nobody uses. For a background thread.
+    /// Deletes segments past `retention.ms` or `retention.bytes`, and expires producers. Skips an
+    /// unloaded partition without retention limits. For a background thread.
     pub fn retain(&self, now_ms: i64) -> Result<RetentionStats, LogError> {
         let config = self.config();
         let by_policy =
@@ -49,7 +48,8 @@ impl PartitionLog {
             let below_start = next <= view.log_start && sealed;
             let max = match s.times(disk, config.index_interval_bytes, sealed) {
                 Ok(times) => times.max.0,
-                // What cannot be read has no time either, and must not keep everything behind it.
+                // A corrupt segment has no timestamp, and must not block the deletion of later
+                // ones.
                 Err(e @ LogError::Corrupt { .. }) => {
                     drop(self.folder.damaged_in(s, e));
                     -1
@@ -89,14 +89,13 @@ impl PartitionLog {
             }
         }
         if drop_count == self.syncer.view().segments.len() {
-            // Everything is old: what comes next needs a segment to go to.
+            // All segments have expired, so roll a new active one.
             log.roll_now(&self.syncer, now_ms)?;
         }
         self.drop_segments(log, drop_count)
     }
 
-    /// A record dated ahead keeps its segment and all behind it, as in Kafka: who dates records
-    /// ahead may want them until then.
+    /// As in Kafka, a future timestamp retains its segment and all later ones.
     fn warn_future_timestamp(
         &self,
         newest: i64,
@@ -106,10 +105,11 @@ impl PartitionLog {
     ) {
         let days = |ms: i64| ms as f64 / 86_400_000.0;
         tracing::warn!(
-            "{}-{}: a record among the offsets {} to {} is dated {:.1} days ahead (timestamp \
-             {newest}), and retention.ms deletes neither it nor anything behind it for {:.1} days. \
-             To free the disk sooner set retention.bytes, or delete the records before offset {}; \
-             message.timestamp.after.max.ms, now {}, refuses such records (said once)",
+            "{}-{}: a record in offsets {} to {} is dated {:.1} days ahead (timestamp \
+             {newest}), so retention.ms deletes neither it nor later records for {:.1} days. \
+             To free space sooner, set retention.bytes or delete the records before offset \
+             {}. Lower message.timestamp.after.max.ms (now {}) to reject such records. This \
+             is logged once",
             self.topic(),
             self.partition(),
             offsets.start,
@@ -128,7 +128,7 @@ impl PartitionLog {
         if let Some(e) = self.failed() {
             return Err(e);
         }
-        // The log start never lies above what a power cut leaves.
+        // The log start must not exceed the durable offset.
         self.flush_to(self.offsets()?.high_watermark)?;
         let log = self.log()?;
         let view = self.syncer.view().clone();
@@ -146,9 +146,8 @@ impl PartitionLog {
             self.record_start(before)?;
             return Ok(view.log_start);
         }
-        // On disk before the answer: records that somebody was told are gone must not come back.
-        // And before readers see it: if it cannot be written, the next attempt must not find it
-        // done.
+        // Persist before responding, so that deleted records never reappear. Persist before
+        // updating the view, so that a retry after a failed write does not skip it.
         if !bugs::on(Bug::LogStartNotKept) {
             self.folder.store.checkpoints.set_log_start(self.topic(), self.partition(), before)?;
         }
@@ -162,19 +161,18 @@ impl PartitionLog {
         Ok(before)
     }
 
-    /// Batches are about to go from which the state of producers could be replayed, so it is made
-    /// durable. On a full disk they go nevertheless: that makes room.
+    /// Snapshots the producer state before segments are deleted. A failure does not stop the
+    /// deletion, which frees space on a full disk.
     fn persist_producers(&self) {
         if self.log().is_ok_and(|log| !log.producers().is_empty())
             && let Err(e) = self.take_durable_snapshot()
         {
-            tracing::warn!("the producers of {} are not kept durably: {e}", self.path().display());
+            tracing::warn!("cannot write the producer snapshot of {}: {e}", self.path().display());
         }
     }
 
-    /// Takes the first `count` segments out of the log; their files go once the lock is free. Files
-    /// that cannot be removed are tried again before others go, oldest first: a hole among the
-    /// segments would look like lost records to the next recovery.
+    /// Deletes the first `count` segments, removing their files after the lock is released. Failed
+    /// removals are retried oldest first, because recovery would treat a hole as data loss.
     fn drop_segments(
         &self,
         mut log: MappedMutexGuard<'_, LogState>,

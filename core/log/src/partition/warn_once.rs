@@ -1,15 +1,15 @@
-//! What was said of a partition, so that a background task does not say it in every round.
+//! Suppresses repeated warnings from a partition's background tasks.
 
 use parking_lot::Mutex;
 
-/// Offsets that were spoken of; the oldest is forgotten for a new one.
+/// The most recent offsets that caused a warning.
 #[derive(Debug, Default)]
 pub(crate) struct WarnOnce(Mutex<Vec<i64>>);
 
 impl WarnOnce {
     const KEPT_MAX: usize = 64;
 
-    /// Whether it has to be told: false from the second time on.
+    /// Returns true only the first time for an offset.
     pub(crate) fn is_first(&self, offset: i64) -> bool {
         let mut warned = self.0.lock();
         if warned.contains(&offset) {

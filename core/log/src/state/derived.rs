@@ -1,5 +1,5 @@
-//! What is derived from the log and written beside it: producer snapshots, the epoch checkpoint,
-//! indexes. None of it is evidence about the log, and all of it can be made again.
+//! Writes the files that can be rebuilt from the log: producer snapshots, the leader epoch
+//! checkpoint and indexes.
 
 use super::LogState;
 use crate::checkpoint as names;
@@ -10,18 +10,17 @@ use crate::segment::file_name;
 use crate::sync::Syncer;
 
 impl LogState {
-    /// What is known of producers now, as a snapshot.
+    /// Encodes the current producer state.
     fn producers_now(&self, p: &PartitionDir) -> Vec<u8> {
         self.producers.to_snapshot(p.store.clock.wall_ms(), p.config().producer_id_expiration_ms)
     }
 
-    /// Writes what is known of producers at `offset`; the newest two snapshots are kept, and the
-    /// newest durable one. These are not synced: a snapshot proves itself by its CRC, and without
-    /// it the state is replayed from an older one.
+    /// Writes a producer snapshot at `offset`, and keeps the newest two and the newest durable one.
+    /// It is not synced: if its CRC fails, loading falls back to an older one.
     pub(super) fn take_snapshot(&mut self, p: &PartitionDir, offset: i64) {
         let disk = &*p.store.disk;
         if self.snapshot_durable == Some(offset) {
-            // It says the same, and durably.
+            // An identical durable snapshot exists.
             return;
         }
         let path = p.path().join(file_name(offset, "snapshot"));
@@ -55,7 +54,7 @@ impl LogState {
         Ok(())
     }
 
-    /// Writes what is known of producers now and syncs it. Gives the snapshot's offset.
+    /// Writes and syncs a producer snapshot, and returns its offset.
     pub(crate) fn write_durable_snapshot(&mut self, p: &PartitionDir) -> Result<i64, LogError> {
         let end = self.end;
         let bytes = self.producers_now(p);
@@ -92,7 +91,7 @@ impl LogState {
         Ok(())
     }
 
-    /// Completes them for a clean close. Gives the log's end.
+    /// Completes the derived files for a clean shutdown. Returns the log end offset.
     pub(crate) fn seal(&mut self, syncer: &Syncer) -> Result<i64, LogError> {
         let p = syncer.folder();
         let end = self.end;

@@ -1,9 +1,8 @@
-//! From files to a log: what is read when a partition is used for the first time.
+//! Loads a partition on first use (Kafka's `LogLoader`).
 //!
-//! After a clean stop the names, the last index entries and the headers behind them say everything.
-//! After an unclean one [`crate::recover`] reads what lies past the recovery point first. Derived
-//! files (indexes, snapshots, epochs) are believed as far as they fit the log, and made again where
-//! they do not.
+//! After a clean shutdown it reads only file names, the last index entries and the headers after
+//! them. Otherwise [`crate::recover`] runs first. Indexes, snapshots and epochs are rebuilt if they
+//! disagree with the log.
 
 use super::LogState;
 use crate::batch::{BatchHeader, HeaderScan};
@@ -30,8 +29,7 @@ const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 /// snapshot does not hold all of.
 const REFILL_BYTES: u64 = 256 << 10;
 
-/// Reads the partition's directory. Gives the state, what readers see, and how far the log is
-/// durable.
+/// Loads the partition. Returns its state, its view and its durable offset.
 pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogError> {
     let disk = &*p.store.disk;
     let entries = match disk.read_dir(p.path()) {
@@ -47,7 +45,7 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
     if p.store.options.replicated
         && let Some(from) = marker::read(disk, p.path())?
     {
-        let what = format!("records from offset {from} on are missing or were given up");
+        let what = format!("records from offset {from} on are missing or were skipped");
         p.mark_defect(LogError::corrupt(p.path(), what), Some(from));
     }
     let listing: Vec<String> = entries
@@ -69,8 +67,8 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
                 ),
             ));
         }
-        // Whoever made the directory may have died before it wrote the topic id: the first append
-        // does all of it again.
+        // A crash may have preceded the write of the topic id, so the first append repeats the
+        // setup.
         let mut log = fresh();
         log.0.dir_checked = true;
         return Ok(log);
@@ -102,7 +100,7 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
     }
     let mut log = LogState { end, dir_created: true, ..LogState::default() };
     let first_epoch_start = load_epochs(p, &mut log, &segments, last.as_ref(), recovered.as_ref())?;
-    // Snapshots of later days know of batches that are not there.
+    // Snapshots beyond this offset describe missing batches.
     let end_on_disk = end;
     if end < recovery_point {
         if end == segments[0].base {
@@ -188,13 +186,13 @@ fn snapshots_up_to(p: &PartitionDir, listing: &[String], end: i64) -> Result<Vec
     }
     snapshots.retain(|&s| s <= end);
     if cut_snapshots {
-        // A snapshot of a future that did not happen must not come back.
+        // Snapshots of truncated records must not reappear.
         disk.sync_dir(p.path()).map_err(|e| LogError::io("syncing", p.path(), e))?;
     }
     Ok(snapshots)
 }
 
-/// Why a partition without a folder is not an empty one: records of it were durable.
+/// The error for a partition that has no directory although it had durable records.
 pub(crate) fn missing_dir_error(p: &PartitionDir) -> Option<LogError> {
     let below = p
         .store
@@ -205,7 +203,7 @@ pub(crate) fn missing_dir_error(p: &PartitionDir) -> Option<LogError> {
         LogError::corrupt(
             p.path(),
             format!(
-                "the folder is not there, though records below {below} were durable{}",
+                "the directory is missing, though records below {below} were durable{}",
                 advice(p)
             ),
         )
@@ -225,7 +223,7 @@ fn topic_id_matches(p: &PartitionDir) -> Result<bool, LogError> {
     match names::read_partition_metadata(disk, &path)? {
         Some(id) if mine.is_zero() => p.set_topic_id(id),
         Some(id) if id != mine => {
-            // First what the checkpoints say: without the folder they would say that it was lost.
+            // Checkpoints go first: without the directory they would indicate data loss.
             p.store.checkpoints.forget(&[(p.topic().to_owned(), p.partition())])?;
             p.store.rename_stray(
                 p.topic(),
@@ -244,8 +242,7 @@ fn topic_id_matches(p: &PartitionDir) -> Result<bool, LogError> {
         }
     }
     if p.store.unclean() && !p.topic_id().is_zero() {
-        // The process that made it may have died before its first commit. Without its id the
-        // directory would pass for any topic's.
+        // The file may never have been synced. Without it, the directory would match any topic id.
         if p.store.had_sync_failure() {
             replace(disk, &path, names::partition_metadata(p.topic_id()).as_bytes(), true)?;
         } else {
@@ -314,8 +311,8 @@ pub(crate) fn install_swap(p: &PartitionDir, base: i64, replaced: &[i64]) -> Res
     sync()
 }
 
-/// After a clean stop: the log end and the last header, from the last index entry on. None when the
-/// last segment is not whole, against what the marker says.
+/// Finds the log end and last header after a clean shutdown. Returns None if the last segment is
+/// invalid despite the marker.
 fn clean_end(
     p: &PartitionDir,
     segments: &[Arc<Segment>],
@@ -344,7 +341,7 @@ fn clean_end(
             Ok(None) => break,
             Err(crate::batch::ScanError::Corrupt(pos)) => {
                 tracing::warn!(
-                    "{} is not whole at position {pos} after a clean stop; it is recovered",
+                    "{} is invalid at position {pos} after a clean shutdown; recovering it",
                     active.log.path().display()
                 );
                 return Ok(None);
@@ -353,7 +350,7 @@ fn clean_end(
         }
     }
     active.since_index.store(active.size() - from, std::sync::atomic::Ordering::Relaxed);
-    // Appends go on from these.
+    // Load the timestamps, which appends update.
     active.times(disk, interval, false)?;
     Ok(Some((end, last)))
 }
@@ -401,9 +398,8 @@ fn load_epochs(
                 for &(epoch, offset) in &r.epochs {
                     log.epochs_dirty |= e.assign(epoch, offset);
                 }
-                // A power cut may leave the file of another time, which says something else of
-                // records that were cut and written anew. Replicas find by it where their logs
-                // part; who is alone needs it for nothing.
+                // A power failure may leave a stale checkpoint that describes truncated records.
+                // Replicas need exact epochs to detect divergence; a standalone node does not.
                 if log.end > segments[0].base && p.store.options.replicated {
                     (e, log.epochs_dirty) = (all()?, true);
                 }

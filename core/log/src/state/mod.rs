@@ -1,12 +1,8 @@
-//! What changes under a partition's state lock, and the files that change with it.
+//! The state behind a partition's state lock: log end offset, epoch fence, leader epochs and
+//! producers. Each submodule implements one kind of change and publishes it to [`crate::sync`].
 //!
-//! Owns: the next offset, the fence, leader epochs, producers and their snapshots. The fields are
-//! this module's, and each file here is one way in which they change: `load`, `write` with `roll`,
-//! `cut`, and `derived` for the files that keep them. Does not own: the lock
-//! ([`crate::partition`]); what is durable and visible ([`crate::sync`]), which is told of each
-//! change.
-//! Invariants: whenever the lock is free, epochs and producers are those of the batches below
-//! `end`; nothing of a leader before the fence is appended or cut.
+//! Whenever the lock is free, the epochs and producers match the batches below `end`. Leaders below
+//! the fence can neither append nor truncate.
 
 mod derived;
 pub(crate) mod load;
@@ -21,14 +17,14 @@ use crate::segment::Segment;
 use std::sync::Arc;
 use wellhead_base::Code;
 
-/// What changes under the state lock.
+/// The mutable state of a loaded log.
 #[derive(Debug, Default)]
 pub(crate) struct LogState {
     end: i64,
-    /// Leaders of earlier epochs have no say any more.
+    /// The lowest leader epoch that may write.
     fence: i32,
     dir_created: bool,
-    /// Whether something else was in its place was looked at.
+    /// The path was checked for a leftover directory.
     dir_checked: bool,
     epochs: LeaderEpochCache,
     epochs_dirty: bool,
@@ -66,18 +62,17 @@ impl LogState {
     pub(crate) fn begin_epoch(&mut self, epoch: i32) {
         self.epochs_dirty |= self.epochs.assign(epoch, self.end);
     }
-    /// Leaders before `epoch` have no say from now on.
+    /// Fences leader epochs below `epoch`.
     pub(crate) fn fence(&mut self, epoch: i32) {
         self.fence = self.fence.max(epoch);
     }
-    /// Whether the leader of `epoch` still has a say.
+    /// Fails if `epoch` is fenced.
     pub(crate) fn check_fence(&self, epoch: i32) -> Result<(), AppendError> {
         if epoch.max(0) >= self.fence {
             return Ok(());
         }
         let message = format!(
-            "the leader epoch {epoch} is over: the partition's leader was elected anew, in \
-             epoch {}",
+            "leader epoch {epoch} is fenced: the partition has a new leader in epoch {}",
             self.fence
         );
         Err(AppendError::new(Code::NOT_LEADER_FOR_PARTITION, message))

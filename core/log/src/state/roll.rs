@@ -1,5 +1,4 @@
-//! Which segment takes an append: the active one, or a new one when that is full or old. The state
-//! lock is held.
+//! Segment rolling by size, age and index size. The caller holds the state lock.
 
 use super::LogState;
 use crate::append::{self, AppendInfo};
@@ -13,9 +12,8 @@ use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_base::env::OpenMode;
 
-/// A segment begins where the log ended, which recovery relies on, and the first one where the log
-/// does. A leader's gap (of a compacted topic, say) lies within it, unless it is too wide for the
-/// relative offsets.
+/// A new segment starts at the log end, which recovery relies on. A gap from the leader's
+/// compaction lies inside it, unless the gap overflows the relative offsets.
 fn base_for(end: i64, first: i64, next: i64) -> i64 {
     if next - 1 - end > i64::from(i32::MAX) { first } else { end }
 }
@@ -42,7 +40,7 @@ impl LogState {
                 return Ok((active.clone(), None));
             }
             let base = base_for(self.end, first, next);
-            // An empty segment takes what it is given.
+            // An empty segment is never rolled.
             if base > active.base {
                 let list = self.roll(syncer, base, info.now_ms)?;
                 return Ok((list.last().expect("just rolled").clone(), Some(list)));
@@ -65,23 +63,17 @@ impl LogState {
             return Ok(());
         }
         let disk = &*p.store.disk;
-        // What checkpoints of an earlier partition of this name say would be taken for ours after a
-        // crash.
+        // After a crash, stale checkpoints of a previous partition with this name would apply to
+        // this one.
         p.store.checkpoints.forget(&[(p.topic().to_owned(), p.partition())])?;
         if !std::mem::replace(&mut self.dir_checked, true) && disk.exists(p.path()) {
-            // Of a deleted topic whose files could not be removed: its segments must not be taken
-            // for ours.
+            // Do not adopt the leftover segments of a deleted topic.
             let id =
                 names::read_partition_metadata(disk, &p.path().join(names::PARTITION_METADATA))
                     .ok()
                     .flatten()
                     .unwrap_or(TopicId::ZERO);
-            p.store.rename_stray(
-                p.topic(),
-                p.partition(),
-                id,
-                "it was to be deleted, and could not be",
-            )?;
+            p.store.rename_stray(p.topic(), p.partition(), id, "an earlier deletion failed")?;
             disk.sync_dir(&p.store.path).map_err(|e| LogError::io("syncing", &p.store.path, e))?;
         }
         disk.create_dir_all(p.path()).map_err(|e| LogError::io("making", p.path(), e))?;
@@ -102,7 +94,7 @@ impl LogState {
         Ok(())
     }
 
-    /// Begins a new segment at the log's end, where no append asks for one.
+    /// Rolls a new segment at the log end, outside an append.
     pub(crate) fn roll_now(&mut self, syncer: &Syncer, now_ms: i64) -> Result<(), LogError> {
         let list = self.roll(syncer, self.end, now_ms)?;
         syncer.set_segments(list);

@@ -1,7 +1,6 @@
-//! What takes batches out of the log: a truncation at its end, segments that go at its beginning,
-//! and beginning anew.
+//! Truncates a log's tail, drops its first segments, or resets it.
 //!
-//! The caller has settled the partition, so that the journal says nothing of the bytes that go.
+//! The caller has invalidated the partition's journal entries.
 
 use super::LogState;
 use super::load::load_producers;
@@ -16,7 +15,7 @@ use crate::view::{LogPos, LogView};
 use std::sync::Arc;
 
 impl LogState {
-    /// Cuts the log at `offset`, which lies between log start and log end. The syncer is frozen.
+    /// Truncates at `offset`, between the log start and end. The syncer must be frozen.
     pub(crate) fn truncate(
         &mut self,
         syncer: &Syncer,
@@ -41,7 +40,7 @@ impl LogState {
                 keep.push(s.clone());
             }
         }
-        // A cut within a batch removes all of it.
+        // Truncating within a batch removes the whole batch.
         syncer.freeze(end);
         p.store.checkpoints.lower_recovery_point(p.topic(), p.partition(), end)?;
         for s in view.segments.iter().rev().filter(|s| !keep.iter().any(|k| Arc::ptr_eq(k, s))) {
@@ -69,7 +68,7 @@ impl LogState {
             keep.push(Arc::new(s));
         } else {
             let s = Segment::create(&p.store.pool, p.path(), end, now)
-                .map_err(|e| LogError::io("making a segment in", p.path(), e))?;
+                .map_err(|e| LogError::io("creating a segment in", p.path(), e))?;
             keep.push(Arc::new(s));
         }
         for &s in self.snapshots.iter().filter(|&&s| s > end) {
@@ -92,8 +91,8 @@ impl LogState {
         Ok(())
     }
 
-    /// Takes the first `count` segments out of the log and gives them: the caller removes their
-    /// files once the lock is free. Before that the files go that an earlier call left.
+    /// Detaches and returns the first `count` segments; the caller deletes their files after
+    /// unlocking. First deletes the leftovers of earlier calls.
     pub(crate) fn drop_first(
         &mut self,
         syncer: &Syncer,
@@ -122,8 +121,8 @@ impl LogState {
         self.leftovers.extend_from_slice(segments);
     }
 
-    /// Drops `old`, which are all segments, and goes on at `offset`. If there are any, the syncer
-    /// is frozen.
+    /// Drops all segments (`old`) and restarts at `offset`. The syncer must be frozen if there are
+    /// any.
     pub(crate) fn truncate_fully(
         &mut self,
         syncer: &Syncer,
@@ -145,8 +144,8 @@ impl LogState {
         Ok(())
     }
 
-    /// An empty segment in the place of all others. Whenever the power goes, what is left is a
-    /// beginning of the old log or an empty one.
+    /// Replaces all segments with an empty one. A crash leaves a prefix of the old log, or an empty
+    /// log.
     fn replace_all(
         &mut self,
         p: &PartitionDir,
@@ -175,7 +174,7 @@ impl LogState {
         self.snapshot_durable = None;
         sync_dir()?;
         let made = Segment::create(&p.store.pool, p.path(), offset, p.store.clock.wall_ms());
-        let segment = made.map_err(|e| LogError::io("making a segment in", p.path(), e))?;
+        let segment = made.map_err(|e| LogError::io("creating a segment in", p.path(), e))?;
         segment
             .log
             .open()?

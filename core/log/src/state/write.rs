@@ -1,5 +1,4 @@
-//! An append under the state lock: fence and sequences, offsets, the one write, and what follows
-//! from it.
+//! The locked part of an append: fence and sequence checks, offset assignment and the write.
 
 use super::LogState;
 use crate::append::{self, AppendInfo, AppendOrigin, AppendResult, PreparedAppend};
@@ -14,8 +13,8 @@ use std::io;
 use std::sync::Arc;
 
 impl LogState {
-    /// Writes batches that were prepared. Unless they were in the log already, the caller has to
-    /// [`Syncer::tell`] of it once the lock is free.
+    /// Writes prepared batches. Unless they are duplicates, the caller must call [`Syncer::notify`]
+    /// after unlocking.
     pub(crate) fn append(
         &mut self,
         syncer: &Arc<Syncer>,
@@ -54,9 +53,8 @@ impl LogState {
         if segment.base == self.end
             && let Some(list) = segments.take()
         {
-            // The new segment is there from now on, also when the write fails: a smaller batch must
-            // not go to the one before it, behind which a file with a lower offset would then
-            // stand.
+            // Publish the new segment even if the write fails. Otherwise a smaller batch could go
+            // to the previous segment and overlap the new file's base offset.
             syncer.begin_segment(list, segment.base);
         }
         let at = segment.size();
@@ -98,8 +96,8 @@ impl LogState {
     }
 }
 
-/// One write at the segment's end. When it fails nothing of it stays: a full disk is an error to
-/// try again, anything else takes the directory offline.
+/// Writes at the segment's end, and rolls back on failure. Lack of space or resources is retriable;
+/// any other error takes the directory offline.
 fn write(
     syncer: &Arc<Syncer>,
     segment: &Arc<Segment>,
@@ -132,7 +130,7 @@ fn write(
         }
         Ok(()) => Err(store.go_offline(&e)),
         Err(cut) => {
-            let cut = LogError::io("cutting off a failed write of", segment.log.path(), cut);
+            let cut = LogError::io("truncating a failed write of", segment.log.path(), cut);
             Err(store.go_offline(&cut))
         }
     }

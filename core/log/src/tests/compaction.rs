@@ -1,4 +1,4 @@
-//! Compaction by key: what stays, what goes and when, and power cuts at every step of it.
+//! Compaction: retained and removed records, and power failures at every step.
 
 use super::util::*;
 use crate::sim::SimDisk;

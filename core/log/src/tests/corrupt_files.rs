@@ -1,5 +1,5 @@
-//! Files that say nonsense. Derived ones (indexes, snapshots, epochs) are made again and every
-//! answer stays the same; the log itself is never believed where it is not whole.
+//! Corrupt files. Indexes, snapshots and epochs are rebuilt with identical results; invalid log
+//! data is never trusted.
 
 use super::util::*;
 use crate::*;

@@ -1,6 +1,5 @@
-//! Power cuts at every step of everything that writes, on the simulated disk. What was visible
-//! under class `fsync` is there afterwards, what is served is a prefix of what was appended, and
-//! the log goes on from there.
+//! Power failures at every step of every write path. Records visible under `fsync` survive, the log
+//! is a prefix of what was appended, and appends continue.
 
 use super::util::*;
 use crate::sim::SimDisk;

@@ -1,8 +1,7 @@
-//! What directories go through: copies, losses, damage, other users' files, leftovers of tools.
+//! Data directories after copies, lost files, corruption, wrong permissions and tool leftovers.
 //!
-//! One table: what was done to a data directory, and what is still true of it. For each kind
-//! nothing is removed, nothing that is missing passes for empty, the other topic goes on, and
-//! `inspect` says beforehand what opening it will say, without changing a byte.
+//! In each case nothing is deleted, missing data is never treated as empty, other topics keep
+//! working, and `inspect` predicts the result without changing anything.
 
 use super::util::*;
 use crate::sim::{Access, SimDisk};

@@ -1,4 +1,4 @@
-//! Errors of the disk: full, failing writes and syncs.
+//! Disk errors: no space, failed writes and failed syncs.
 
 use super::util::*;
 use crate::sim::{Fault, Op, SimDisk};

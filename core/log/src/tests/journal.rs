@@ -1,6 +1,5 @@
-//! The commit journal: many partitions, every operation that changes segments under it, a ring that
-//! comes round often, and the power going at every step. And what the journal's files say when they
-//! are damaged.
+//! The commit journal: many partitions, segment changes, ring wraparound, power failures at every
+//! step, and corrupt journal files.
 
 use super::util::*;
 use crate::journal::{FILES, PAGE, cheaper};

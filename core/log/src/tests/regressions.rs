@@ -1,5 +1,4 @@
-//! Bugs that the seeded simulation (tests/sim) or a second reading found, each told again in a few
-//! steps.
+//! Regression tests for bugs found by the simulation (tests/sim) and by code review.
 
 use super::util::*;
 use crate::batch::BatchHeader;

@@ -1,5 +1,4 @@
-//! A log as one of several replicas: its cap, the fence, beginnings of epochs, beginning anew, what
-//! a checkpoint notes of the watermark.
+//! Replicated logs: the high watermark and its checkpoint, epoch fencing, epoch starts and resets.
 
 use super::util::*;
 use crate::sim::SimDisk;

@@ -1,4 +1,4 @@
-//! What the tests share: batches, a log on a temporary directory, and reading everything back.
+//! Test helpers: batches, a log in a temporary directory, and reading all records.
 
 use crate::*;
 use std::path::{Path, PathBuf};

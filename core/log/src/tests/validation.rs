@@ -1,5 +1,5 @@
-//! Batches as strange clients send them, and damaged ones that lie on the disk: what is taken can
-//! be read, and what cannot be read is told and gone round.
+//! Unusual client batches and corrupt stored ones. Accepted batches are readable; unreadable ones
+//! are reported and skipped.
 
 use super::util::*;
 use crate::*;

@@ -1,11 +1,10 @@
-//! openraft's state machine: committed batches go to the metadata log `__cluster_metadata-0` and to
-//! the [`Image`]. The bytes are the same on every node: offset and epoch are made of the entries
-//! alone.
+//! openraft's state machine: applies committed batches to `__cluster_metadata-0` and the
+//! [`ReplicatedState`]. Offsets and epochs derive from the entries, so all nodes write identical
+//! bytes.
 //!
-//! The metadata log is synced when its turn comes and nobody waits for it: what a power cut takes
-//! off its end is in the quorum's log, which is cleared only up to a durable snapshot. So that
-//! after a start the two logs are compared, from the newest snapshot on, and the image is made of
-//! what both say.
+//! Applying does not wait for a sync. A lost tail is still in the Raft log, which is purged only up
+//! to a durable snapshot. At startup, the state is rebuilt from the snapshot and the batches that
+//! both logs contain.
 
 use super::checkpoint::Checkpoints;
 use super::codec::Payload;
@@ -30,7 +29,7 @@ use wellhead_record::{BatchRef, Batches, crc32c, set_base_offset, set_leader_epo
 /// Entries read at a time after a start.
 const REPLAY_BYTES: usize = 4 * 1024 * 1024;
 
-/// How far this voter has come.
+/// The last applied entry and the matching end of the metadata log.
 #[derive(Clone, Default)]
 struct AppliedPosition {
     applied: Option<LogId>,
@@ -43,7 +42,7 @@ struct AppliedPosition {
 /// What `monitor` needs to know about the applied batches.
 #[derive(Default)]
 pub(crate) struct Progress {
-    /// See [`super::message::Position::fingerprints`].
+    /// See [`super::message::PeerStatus::fingerprints`].
     pub fingerprints: BTreeMap<u64, u32>,
     pub bytes_since_snapshot: u64,
 }
@@ -64,7 +63,7 @@ fn image_error(what: &str, e: String) -> io::Error {
 }
 
 impl Applier {
-    /// Brings metadata log, quorum's log and image together. Blocks on the disk.
+    /// Reconciles the metadata log, the Raft log and the image. Blocks on the disk.
     pub fn open(
         checkpoints: Arc<Checkpoints>,
         entries: &RaftLog,
@@ -101,7 +100,7 @@ impl Applier {
 
     /// Replays the records that are in both logs. Gives the offset behind the last one.
     fn replay(&mut self, entries: &RaftLog, log: &PartitionLog) -> io::Result<i64> {
-        // What has no records is committed for sure only if something behind it is in the metadata
+        // An entry without records is known to be committed only if a later one is in the metadata
         // log.
         let mut maybe = self.at.clone();
         loop {
@@ -257,10 +256,10 @@ impl RaftStateMachine<Types> for Applier {
         };
         let (checkpoints, image) = (self.checkpoints.clone(), self.image.clone());
         let work = move || {
-            // First the image: what it does not take must not become what this voter begins with.
+            // Restore first, so that an invalid snapshot is never persisted.
             image
                 .restore(snapshot.offset, &snapshot.bytes)
-                .map_err(|e| image_error("a snapshot of the leader's", e))?;
+                .map_err(|e| image_error("the leader's snapshot", e))?;
             checkpoints.install(base, &snapshot.bytes)
         };
         self.blocking.run(work).await
@@ -298,7 +297,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotWriter {
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let bytes =
-            self.bytes.clone().map_err(|e| image_error("the image gives no snapshot", e))?;
+            self.bytes.clone().map_err(|e| image_error("cannot create a metadata snapshot", e))?;
         let last = self
             .at
             .applied

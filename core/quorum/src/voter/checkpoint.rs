@@ -1,10 +1,9 @@
-//! Snapshots on the disk: Kafka's `<offset>-<epoch>.checkpoint` in the folder of the metadata log,
-//! and the order in which one replaces what came before it.
+//! Metadata snapshots, stored as Kafka's `<offset>-<epoch>.checkpoint` (KIP-630).
 //!
-//! That order: the snapshot is whole and synced, the state file names it, the metadata log begins
-//! behind it, older ones go. Each step can be done again, and an open does again what a crash left
-//! undone. openraft clears its own log after all of them. A voter that has no metadata yet has no
-//! folder for them either: its first snapshot waits in the data directory until there is one.
+//! Installing one takes four idempotent steps, which an open completes after a crash: sync the
+//! snapshot, record it in the state file, advance the metadata log's start, and delete older
+//! snapshots. openraft then purges its log. A new member's first snapshot stays in the data
+//! directory until the metadata log has a directory.
 
 use super::raft_log::{begin_at, io};
 use super::state_file::{PersistentState, SnapshotBase, StateFile, replace};
@@ -26,7 +25,7 @@ pub(crate) struct Checkpoints {
     pub log: Arc<PartitionLog>,
     /// The data directory.
     pub dir: PathBuf,
-    /// One snapshot at a time is put in its place or read.
+    /// Serializes snapshot installs and reads.
     pub install_lock: Mutex<()>,
     /// The next snapshot is written even if it ends where the current one does.
     pub damaged: AtomicBool,
@@ -43,7 +42,7 @@ impl Checkpoints {
         self.install_with(base, bytes, |_| {})
     }
 
-    /// As [`Self::place`], with a further change of the state file in the same atomic write.
+    /// Like [`Self::install`], with a further change of the state file in the same atomic write.
     pub fn install_with(
         &self,
         base: SnapshotBase,
@@ -77,7 +76,7 @@ impl Checkpoints {
         self.finish_install()
     }
 
-    /// Does what is left to be done for the newest snapshot.
+    /// Completes the installation of the newest snapshot.
     fn finish_install(&self) -> io::Result<()> {
         let Some(base) = self.state_file.get().base.filter(|b| b.offset > 0) else { return Ok(()) };
         begin_at(&self.log, base.offset, base.epoch, self.clock.wall_ms()).map_err(io)?;

@@ -1,7 +1,6 @@
-//! Bytes to openraft's values and back, for messages, the quorum's log and the state file alike.
-//! All numbers are big-endian. No length is trusted: it is compared with its bound and with what is
-//! there before anything is allocated, and a value that openraft would stumble over is refused
-//! here.
+//! Big-endian encoding of openraft's types for messages, the Raft log and the state file. The
+//! decoder checks lengths before it allocates, and rejects values that would violate openraft's
+//! assertions.
 
 use super::types::{LogId, Membership, StoredMembership, Vote, log_id};
 use crate::batch::MetadataBatch;
@@ -24,7 +23,7 @@ const VOTER_SETS_MAX: usize = 2;
 
 pub(crate) type Payload = EntryPayload<MetadataBatch, u64, Member>;
 
-/// What is wrong with the bytes.
+/// A decoding error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Malformed(pub &'static str);
 impl fmt::Display for Malformed {
@@ -41,8 +40,7 @@ impl From<Malformed> for std::io::Error {
 
 pub(crate) type Read<T> = Result<T, Malformed>;
 
-/// What has not been read yet. The bytes are shared, so that a batch is not copied out of a
-/// message.
+/// A cursor over shared bytes, so that batches are not copied.
 pub(crate) struct Reader {
     rest: Bytes,
 }
@@ -93,7 +91,7 @@ impl Reader {
         let bytes = self.bytes(NAME_BYTES_MAX)?;
         std::str::from_utf8(&bytes).map(str::to_owned).map_err(|_| Malformed("a name is not UTF-8"))
     }
-    /// A number of things that follow.
+    /// An element count.
     pub fn count(&mut self, max: usize) -> Read<usize> {
         let n = self.u32()? as usize;
         if n > max || n > self.rest.len() {
@@ -116,7 +114,7 @@ impl Reader {
         if epoch < 0 { Err(Malformed("an epoch is negative")) } else { Ok(epoch) }
     }
     pub fn end(&self) -> Read<()> {
-        if self.rest.is_empty() { Ok(()) } else { Err(Malformed("there are bytes behind its end")) }
+        if self.rest.is_empty() { Ok(()) } else { Err(Malformed("it has trailing bytes")) }
     }
 
     fn term(&mut self) -> Read<u64> {
@@ -155,7 +153,7 @@ impl Reader {
             nodes.insert(member.number(), member);
         }
         // It refuses an empty set of voters, and a voter that is no member.
-        Membership::new(configs, nodes).map_err(|_| Malformed("the members do not fit each other"))
+        Membership::new(configs, nodes).map_err(|_| Malformed("the membership is inconsistent"))
     }
     pub fn stored(&mut self) -> Read<StoredMembership> {
         Ok(StoredMembership::new(self.option(Self::log_id)?, self.membership()?))
@@ -262,11 +260,11 @@ impl Writer {
     }
 }
 
-/// Whether a member can be written so that the others read it.
+/// Checks a member against the decoder's limits.
 pub(crate) fn check_member(member: &Member) -> Result<(), String> {
     if member.addresses.len() > QUORUM_ADDRESSES_MAX {
         return Err(format!(
-            "{member} has {} addresses, and {QUORUM_ADDRESSES_MAX} are the most",
+            "{member} has {} addresses; the maximum is {QUORUM_ADDRESSES_MAX}",
             member.addresses.len()
         ));
     }

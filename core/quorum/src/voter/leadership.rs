@@ -1,5 +1,4 @@
-//! What a leader does beside leading: it changes who is in the cluster and who votes, one change at
-//! a time, and gives the lead away when another one should have it.
+//! Membership changes, one at a time, and leadership transfer.
 
 use super::apply::Applier;
 use super::codec::check_member;
@@ -21,9 +20,9 @@ type Change = ChangeMembers<u64, Member>;
 
 pub(crate) struct Leadership {
     pub raft: Raft<Types, Applier>,
-    /// Who was not heard for so long is not given the lead.
+    /// A voter that was silent for this long is not a transfer target.
     pub contact_timeout: Duration,
-    /// A leader whose disk has owed a sync for so long gives it away.
+    /// A leader whose sync takes this long transfers the leadership.
     pub sync_timeout: Duration,
     /// Changes have several steps, and no other one may come between them.
     pub change_lock: tokio::sync::Mutex<()>,
@@ -38,7 +37,7 @@ impl Leadership {
     async fn until<T>(&self, mut f: impl FnMut(&Metrics) -> Option<T>) -> Result<T, QuorumError> {
         let mut metrics = self.raft.metrics();
         loop {
-            // Marked as seen with the look itself, so that no change falls between the two.
+            // Read and mark as seen atomically, so that no change is missed.
             let found = {
                 let m = metrics.borrow_and_update();
                 m.running_state
@@ -51,12 +50,12 @@ impl Leadership {
                 None => metrics
                     .changed()
                     .await
-                    .map_err(|_| QuorumError::Stopped("the voter has ended".into()))?,
+                    .map_err(|_| QuorumError::Stopped("the voter has stopped".into()))?,
             }
         }
     }
 
-    /// The metrics of a leader whose members are committed; for another one, who leads.
+    /// Waits until this leader's membership is committed. Fails on a follower.
     async fn membership_committed(&self) -> Result<Metrics, QuorumError> {
         let m = self
             .until(|m| (membership_committed(m) || !m.state.is_leader()).then(|| m.clone()))
@@ -97,7 +96,7 @@ impl Leadership {
         }
         if known.is_none() && members.nodes().count() >= QUORUM_MEMBERS_MAX {
             return Err(QuorumError::Invalid(format!(
-                "a cluster has at most {QUORUM_MEMBERS_MAX} nodes, and {member} would be one more"
+                "cannot add {member}: a cluster has at most {QUORUM_MEMBERS_MAX} nodes"
             )));
         }
         let same_node = |id: &u64| {
@@ -111,7 +110,7 @@ impl Leadership {
         self.write(Change::Batch(changes), true).await
     }
 
-    /// See [`crate::Quorum::change`].
+    /// See [`crate::Quorum::set_voters`].
     pub async fn change(&self, new: &[Member]) -> Result<(), QuorumError> {
         let _one = self.change_lock.lock().await;
         let now = self.membership_committed().await?;
@@ -126,7 +125,7 @@ impl Leadership {
         }
         let voters: BTreeSet<u64> = new.iter().map(Member::number).collect();
         if *members.get_joint_config() != std::slice::from_ref(&voters) {
-            // Who votes before it has the log holds up what it votes for.
+            // A voter that has not caught up would delay commits.
             let old: BTreeSet<u64> = members.voter_ids().collect();
             let caught_up = |m: &Metrics, id: &u64| {
                 m.replication.as_ref().is_some_and(|r| {
@@ -162,7 +161,7 @@ impl Leadership {
         }
         if members.voter_ids().all(|v| v != number) {
             if number == now.id {
-                // A leader that does not vote gives the lead away; it is removed by the next one.
+                // A non-voting leader transfers the leadership, and its successor removes it.
                 self.transfer_leadership().await?;
                 return Err(QuorumError::NotLeader(None));
             }
@@ -170,7 +169,7 @@ impl Leadership {
         }
         if members.voter_ids().all(|v| v == number) {
             return Err(QuorumError::Invalid(
-                "the only voter cannot leave: let another node vote first".into(),
+                "the only voter cannot leave: promote another node first".into(),
             ));
         }
         // At once, so that a leader that removes itself leads until that is committed.
@@ -181,7 +180,7 @@ impl Leadership {
         Ok(())
     }
 
-    /// See [`crate::Quorum::hand_over`].
+    /// See [`crate::Quorum::transfer_leadership`].
     pub async fn transfer_leadership(&self) -> Result<(), QuorumError> {
         let m = self.raft.metrics().borrow_watched().clone();
         let heard = |id: &u64| {
@@ -208,7 +207,7 @@ impl Leadership {
         }
     }
 
-    /// See [`crate::Quorum::gone`].
+    /// See [`crate::Quorum::on_leader_exit`].
     pub async fn on_leader_exit(&self, leader: u64) -> Result<(), QuorumError> {
         let follows = || {
             let metrics = self.raft.metrics();
@@ -217,12 +216,12 @@ impl Leadership {
             let turn = others.position(|v| v == m.id)?;
             (m.current_leader == Some(leader)).then_some((turn as u32, m.vote, m.id))
         };
-        // Two at once would take each other's votes.
+        // Voters campaign in turn, to avoid a split vote.
         let Some((turn, ..)) = follows() else { return Ok(()) };
         tokio::time::sleep(turn * self.contact_timeout / 3).await;
         let Some((_, vote, me)) = follows() else { return Ok(()) };
-        // As if the leader had named this voter as the next one: the others do not wait until they
-        // miss it themselves.
+        // Act as if the leader had transferred to this voter, so the others do not wait for its
+        // lease.
         let named = TransferLeaderRequest::new(vote, me, None);
         self.raft
             .handle_transfer_leader(named)
@@ -240,16 +239,16 @@ impl Leadership {
             if !self.raft.is_leader() {
                 continue;
             }
-            // Its heartbeats need no disk, so that it would go on for ever.
-            // Where all disks are slow a change of the lead helps nobody: not again and again.
+            // Heartbeats need no disk, so a stalled leader would never be replaced. Transfers are
+            // rate-limited in case all disks are slow.
             let now = clock.mono_ms();
             let stuck = entries.oldest_unflushed_ms().is_some_and(|since| now - since > timeout_ms)
                 && now - transferred_at > 4 * timeout_ms;
             if stuck {
                 transferred_at = now;
                 tracing::warn!(
-                    "the disk has not synced for {timeout_ms} ms: this node hands over the lead of \
-                     the cluster's metadata"
+                    "the disk has not synced for {timeout_ms} ms: this node transfers the \
+                     leadership of the metadata quorum"
                 );
             }
             let (votes, joint) = {
@@ -271,7 +270,7 @@ impl Leadership {
             };
             match done {
                 Err(QuorumError::Stopped(_)) => return,
-                Err(e) => tracing::debug!("a leader's care: {e}"),
+                Err(e) => tracing::debug!("quorum leader maintenance failed: {e}"),
                 Ok(()) => {}
             }
         }

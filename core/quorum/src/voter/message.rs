@@ -1,14 +1,10 @@
-//! What voters say to each other. A frame is version, kind, sender, receiver and body; see
-//! [`codec`] for how values lie in it. The receiver's number is part of the frame: a message that
-//! reaches another voter than the one it was meant for (an address that somebody else has now) is
-//! refused.
+//! The quorum's wire protocol. A frame has a version, kind, sender, receiver and body, encoded by
+//! [`super::codec`]. The receiver id lets a node reject messages for a previous owner of its
+//! address.
 //!
-//! Owns what openraft takes for granted of its peers as far as a message shows it by itself: that
-//! the sender speaks for itself, that entries follow each other, that no term is above the
-//! sender's. A frame that breaks it is malformed, since openraft asserts some of it. What takes a
-//! look at this voter's own log is in `trust`.
-//!
-//! [`codec`]: super::codec
+//! Decoding enforces the stateless assumptions of openraft: the vote is the sender's own, entries
+//! are consecutive, and no term exceeds the sender's. `validate` has the checks against the local
+//! log.
 
 use super::codec::{Malformed, Read, Reader, Writer};
 use super::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types, Vote, fit_one_log};
@@ -22,15 +18,14 @@ use wellhead_base::limits::{
     METADATA_SNAPSHOT_BYTES_MAX, QUORUM_ENTRIES_MAX, QUORUM_MESSAGE_BYTES_MAX,
 };
 
-/// Raised when a frame of the old version would be misread. A voter refuses what it does not know
-/// by [`Answer::Refused`], which every version can read.
+/// The protocol version, raised on incompatible changes. Every version can decode a rejection.
 pub const VERSION: u8 = 1;
 /// Bytes of a snapshot that one message carries.
 pub(crate) const CHUNK_BYTES: usize = 1024 * 1024;
-/// The number of recent terms that a [`Position`] has a fingerprint of.
+/// The number of recent terms that a [`PeerStatus`] has a fingerprint of.
 pub(crate) const FINGERPRINTS_MAX: usize = 32;
 
-/// One voter to another.
+/// A request from one member to another.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Request {
     pub from: u64,
@@ -45,7 +40,7 @@ pub(crate) enum RequestBody {
     PreVote(VoteRequest<Types>),
     SnapshotChunk(SnapshotChunk),
     TransferLeader(TransferLeaderRequest<Types>),
-    /// The sender's membership. Sent only in reply to [`Refusal::NeedsMembers`].
+    /// The sender's membership. Sent only in reply to [`Rejection::NeedsMembers`].
     Members(Vote, StoredMembership),
 }
 impl PartialEq for RequestBody {
@@ -57,7 +52,7 @@ impl PartialEq for RequestBody {
     }
 }
 
-/// A part of a snapshot, the first one at position 0; the last one makes it whole and installs it.
+/// A chunk of a snapshot. The last one triggers the installation.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SnapshotChunk {
     pub vote: Vote,
@@ -100,7 +95,7 @@ pub(crate) enum Response {
     Rejected(Rejection),
 }
 
-/// Why a request was not looked at.
+/// The reason why a request was not processed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rejection {
     /// It is not for this voter.
@@ -130,7 +125,7 @@ impl Request {
         w.out.into()
     }
 
-    /// Err: what to answer with.
+    /// The error is the rejection to send back.
     pub fn decode(bytes: Bytes) -> Result<Self, Rejection> {
         if bytes.len() > QUORUM_MESSAGE_BYTES_MAX {
             return Err(Rejection::Malformed);
@@ -162,9 +157,9 @@ impl Request {
             _ => return Err(Malformed("a request is of a kind that this version does not know")),
         };
         r.end()?;
-        // A vote for somebody else would make that one the leader here, unasked.
+        // A vote for a third node would make that node the leader here.
         if body.vote().leader_id.voted_for != from {
-            return Err(Malformed("the sender speaks for another voter"));
+            return Err(Malformed("the vote is not the sender's own"));
         }
         Ok(Self { from, to, body })
     }
@@ -222,11 +217,7 @@ fn write_body(w: &mut Writer, body: &RequestBody) {
 
 /// Only a leader, whom a majority voted for, sends this.
 fn leader(vote: Vote) -> Read<Vote> {
-    if vote.committed {
-        Ok(vote)
-    } else {
-        Err(Malformed("who is no leader sends what only a leader does"))
-    }
+    if vote.committed { Ok(vote) } else { Err(Malformed("a non-leader sent a leader's request")) }
 }
 
 fn read_append(r: &mut Reader) -> Read<AppendEntriesRequest<Types>> {
@@ -255,7 +246,7 @@ fn read_append(r: &mut Reader) -> Read<AppendEntriesRequest<Types>> {
     }
     let ids = prev_log_id.into_iter().chain(entries.iter().map(|e| e.log_id));
     if leader_commit.is_some_and(|commit| ids.into_iter().any(|id| !fit_one_log(&commit, &id))) {
-        return Err(Malformed("what is committed is not in the leader's log"));
+        return Err(Malformed("the commit index is not in the leader's log"));
     }
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
@@ -286,12 +277,12 @@ fn read_chunk(r: &mut Reader) -> Read<SnapshotChunk> {
         .log_id()
         .is_some_and(|m| meta.last_log_id.is_none_or(|l| m.index > l.index || !fit_one_log(&m, &l)))
     {
-        return Err(Malformed("a snapshot has members of a time after it"));
+        return Err(Malformed("a snapshot's membership is newer than its last entry"));
     }
     let fits = total <= METADATA_SNAPSHOT_BYTES_MAX
         && position.checked_add(bytes.len() as u64).is_some_and(|end| end <= total);
     if !fits || (bytes.is_empty() && total > 0) {
-        return Err(Malformed("a piece of a snapshot does not fit the whole"));
+        return Err(Malformed("a snapshot chunk is out of range"));
     }
     Ok(SnapshotChunk { vote, meta, offset, epoch, total, position, bytes })
 }
@@ -336,13 +327,13 @@ impl Response {
 
     pub fn decode(bytes: Bytes) -> Read<Self> {
         if bytes.len() > QUORUM_MESSAGE_BYTES_MAX {
-            return Err(Malformed("an answer is too large"));
+            return Err(Malformed("the response is too large"));
         }
         let r = &mut Reader::new(bytes);
         let version = r.u8()?;
         let kind = r.u8()?;
         if version != VERSION && kind != 255 {
-            return Err(Malformed("an answer has a version that is not known here"));
+            return Err(Malformed("the response has an unknown version"));
         }
         let response = match kind {
             0 => Self::Append(AppendEntriesResponse::Success),
@@ -380,10 +371,10 @@ impl Response {
                 1 => Rejection::Version(r.u8()?),
                 2 => Rejection::Malformed,
                 4 => Rejection::NeedsMembers,
-                // Also what a later version calls otherwise.
+                // Includes reasons added by later versions.
                 _ => Rejection::Stopped,
             }),
-            _ => return Err(Malformed("an answer is of a kind that this version does not know")),
+            _ => return Err(Malformed("the response has an unknown type")),
         };
         if version == VERSION {
             r.end()?;

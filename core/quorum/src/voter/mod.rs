@@ -1,4 +1,4 @@
-//! A running voter: openraft over this house's log, disk and messages.
+//! A running quorum member: openraft with Wellhead's storage and network.
 
 mod apply;
 mod checkpoint;
@@ -26,7 +26,7 @@ use crate::blocking::Blocking;
 use std::io;
 
 impl Blocking {
-    /// Runs `f` to its end, also when nobody waits for it any more.
+    /// Runs `f` to completion, even if the future is dropped.
     async fn run<T: Send + 'static>(
         self,
         f: impl FnOnce() -> io::Result<T> + Send + 'static,

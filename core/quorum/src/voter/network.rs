@@ -1,6 +1,5 @@
-//! openraft's network over whatever carries bytes between nodes: the side that asks. Owns which
-//! answer fits which request, and the pieces that a snapshot is sent in. Does not own connections
-//! ([`Peers`]), nor the side that is asked (`receiver`).
+//! The client side of openraft's network: sends requests and snapshot chunks over [`Peers`], and
+//! validates the responses. `receiver` is the server side.
 
 use super::message::{CHUNK_BYTES, Rejection, Request, RequestBody, Response, SnapshotChunk};
 use super::monitor::WarnLimit;
@@ -29,7 +28,7 @@ use wellhead_base::bugs::{self, Bug};
 pub(crate) struct NetworkFactory {
     pub me: u64,
     pub peers: Arc<dyn Peers>,
-    /// How long entries may be under way, the other side's sync included.
+    /// The AppendEntries timeout, including the follower's sync.
     pub append_timeout: Duration,
     /// Empty until openraft has started.
     pub metrics: Arc<OnceLock<MetricsReceiver>>,
@@ -56,14 +55,14 @@ impl RaftNetworkFactory<Types> for NetworkFactory {
     }
 }
 
-/// The way to one other voter.
+/// The RPC client for one peer.
 pub(crate) struct PeerClient {
     me: u64,
     to: u64,
     member: Member,
     peers: Arc<dyn Peers>,
-    /// openraft gives entries as long as a heartbeat: on a slower disk or line it would send the
-    /// same ones for ever. None: it is for heartbeats.
+    /// Overrides openraft's heartbeat timeout, under which a slow peer would get the same entries
+    /// forever. None for the heartbeat client.
     append_timeout: Option<Duration>,
     metrics: Arc<OnceLock<MetricsReceiver>>,
     warnings: WarnLimit,
@@ -76,7 +75,7 @@ fn network(why: &str) -> RPCError<Types> {
 }
 
 impl PeerClient {
-    /// The other one as it is known now: openraft keeps a link when an address changes.
+    /// The peer's current addresses. openraft keeps a client when they change.
     fn member(&self) -> Member {
         let known = self.metrics.get().and_then(|m| {
             m.borrow_watched().membership_config.membership().get_node(&self.to).cloned()
@@ -97,13 +96,15 @@ impl PeerClient {
                 _ => RPCError::Network(NetworkError::new(&e)),
             })?;
         let response = Response::decode(bytes)
-            .map_err(|e| network(&format!("{to} answers what cannot be read: {e}")))?;
+            .map_err(|e| network(&format!("cannot decode the response from {to}: {e}")))?;
         let peer_vote = match &response {
             Response::Rejected(why) => {
                 let text = match why {
-                    Rejection::WrongRecipient => format!("another voter is where {to} was"),
+                    Rejection::WrongRecipient => {
+                        format!("a different voter now has the address of {to}")
+                    }
                     Rejection::Version(v) => {
-                        format!("{to} speaks version {v} of the voters' messages and no later one")
+                        format!("{to} supports the quorum protocol only up to version {v}")
                     }
                     Rejection::Malformed => {
                         format!("{to} rejects this voter's messages: see its log")
@@ -143,14 +144,14 @@ impl PeerClient {
         Request { from: self.me, to: self.to, body }
     }
     fn invalid_response(&self, why: &str) -> RPCError<Types> {
-        let text = format!("the metadata quorum ignores an answer of {}: {why}", self.member());
+        let text = format!("the metadata quorum ignores a response from {}: {why}", self.member());
         if self.warnings.due() {
             tracing::warn!("{text}");
         }
         network(&text)
     }
     fn unexpected_response(&self) -> RPCError<Types> {
-        self.invalid_response("it was asked something else")
+        self.invalid_response("it does not match the request")
     }
     async fn request_vote(
         &self,
@@ -273,7 +274,7 @@ impl PeerClient {
             match self.call(&self.request(RequestBody::SnapshotChunk(chunk)), within).await? {
                 Response::Installed(vote) => return Ok(vote),
                 Response::Next(next) if next == end as u64 && end < total => position = end,
-                // It has lost what came before, or a piece came twice.
+                // The peer lost earlier chunks or received a duplicate.
                 Response::Next(_) => {
                     return Err(network(&format!("{} lost a part of the snapshot", self.member())));
                 }

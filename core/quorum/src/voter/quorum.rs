@@ -1,5 +1,4 @@
-//! A voter or learner: openraft over this room's storage and network. Owns its start and end, and
-//! its times.
+//! The public API, startup and shutdown of a voter or learner.
 
 use super::apply::Applier;
 use super::checkpoint::Checkpoints;
@@ -70,15 +69,14 @@ fn checkpoints(o: &QuorumOptions, state_file: &Arc<StateFile>) -> Arc<Checkpoint
 }
 
 impl Quorum {
-    /// Whether this program can have a voter; if not, why.
+    /// Succeeds, because this build has cluster support.
     pub fn check_supported() -> io::Result<()> {
         Ok(())
     }
 
-    /// Makes the directory's metadata the beginning of a quorum whose only voter this is, durably;
-    /// `image` has replayed them. The first leader epoch follows the log's latest. Where others
-    /// kept the metadata until now, `from` is the offset of their next record and their last epoch.
-    /// Does nothing where that was done already. Blocks on the disk.
+    /// Durably bootstraps a single-voter quorum from the metadata that `image` has replayed. The
+    /// first term follows the log's latest epoch. When taking over from other controllers, `from`
+    /// is their next offset and last epoch. Idempotent. Blocks on the disk.
     pub fn begin(o: &QuorumOptions, from: Option<(i64, i32)>) -> io::Result<()> {
         let state_file = Arc::new(StateFile::open(o.disk.clone(), o.dir.path())?);
         let persisted = state_file.get();
@@ -91,7 +89,7 @@ impl Quorum {
         Self::bootstrap(o, &state_file, from, &o.image.snapshot().map_err(io::Error::other)?)
     }
 
-    /// Begins a new quorum from a snapshot, after [`Self::set_aside`]. Blocks on the disk.
+    /// Begins a new quorum from a snapshot, after [`Self::quarantine`]. Blocks on the disk.
     pub fn begin_recovered(o: &QuorumOptions, from: (i64, i32), snapshot: &[u8]) -> io::Result<()> {
         let state_file = Arc::new(StateFile::open(o.disk.clone(), o.dir.path())?);
         Self::bootstrap(o, &state_file, Some(from), snapshot)?;
@@ -124,14 +122,14 @@ impl Quorum {
             offset,
             epoch,
         };
-        // There is no entry 0 in the log, so that whoever joins gets the snapshot first.
+        // Entry 0 is purged, so a joining node gets the snapshot first.
         checkpoints(o, state_file).install_with(base, snapshot, |k| {
             (k.purged, k.vote) = (Some(first), Some(Vote::new(epoch as u64, number)));
         })
     }
 
-    /// Starts the voter on what its directory says: a voter of before, the only one after
-    /// [`Self::begin`], or one that waits until a leader admits it ([`Self::add`]).
+    /// Starts the member from its directory. Without prior state or [`Self::begin`], it waits until
+    /// a leader adds it ([`Self::add`]).
     pub async fn open(o: QuorumOptions) -> io::Result<Self> {
         let me = o.me.number();
         let state_file = Arc::new(StateFile::open(o.disk.clone(), o.dir.path())?);
@@ -197,8 +195,7 @@ impl Quorum {
         })
     }
 
-    /// Answers another voter. What it gives goes back to that one. It must run to its end, also
-    /// when the connection is gone: run it as a task of its own.
+    /// Handles a peer's request and returns the response. Not cancel-safe: spawn it as a task.
     pub async fn receive(&self, request: Bytes) -> Bytes {
         self.receiver.receive(request).await
     }
@@ -211,8 +208,7 @@ impl Quorum {
         self.status_of(&mut self.raft.metrics())
     }
 
-    /// Returns when something that [`Self::status`] tells is not as it was `seen`; Err when the
-    /// voter has ended.
+    /// Waits until [`Self::status`] differs from `seen`. Fails if the member has stopped.
     pub async fn changed(&self, seen: &QuorumStatus) -> Result<QuorumStatus, QuorumError> {
         let mut metrics = self.raft.metrics();
         loop {
@@ -231,9 +227,8 @@ impl Quorum {
         m.membership_config.membership().get_node(&m.current_leader?).cloned()
     }
 
-    /// The term in which this voter leads, from when on the [`Image`] here has everything that was
-    /// committed before. Who decides on the image asks this first and has the decision committed by
-    /// [`Self::propose_in`], one after the other.
+    /// The term that this voter leads, once it has applied all earlier commits. Read it before
+    /// deciding on the image, and pass it to [`Self::propose_in`], one decision at a time.
     pub fn leader_term(&self) -> Option<u64> {
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();
@@ -243,8 +238,7 @@ impl Quorum {
         (m.state.is_leader() && all_here && m.running_state.is_ok()).then_some(m.current_term)
     }
 
-    /// Returns when [`Self::leads`] gives something else than `seen`, with that; Err when the voter
-    /// has ended.
+    /// Waits until [`Self::leader_term`] differs from `seen`. Fails if the member has stopped.
     pub async fn leader_term_changed(&self, seen: Option<u64>) -> Result<Option<u64>, QuorumError> {
         let mut metrics = self.raft.metrics();
         loop {
@@ -257,9 +251,9 @@ impl Quorum {
         }
     }
 
-    /// As [`Propose::propose`], but only as the leader of this term. [`Refused::NotLeader`] when it
-    /// is over, also where this voter leads again: what was decided in it is of no use any more.
-    /// Who stops waiting takes nothing back, and must not decide again before it is in the image.
+    /// Like [`Propose::propose`], but fails with [`QuorumError::NotLeader`] once `term` is over,
+    /// even after re-election. Dropping the future does not cancel the proposal; make no further
+    /// decision until it is applied.
     pub async fn propose_in(
         &self,
         term: u64,
@@ -283,7 +277,7 @@ impl Quorum {
             request.await.map_err(|e| QuorumError::Stopped(e.to_string()))?;
             match response.await.map_err(|_| ended())? {
                 Ok(written) => return Ok(written.data),
-                // Nothing was done, and most often a majority is heard again in a moment.
+                // Nothing was written, and the lease is usually renewed soon.
                 Err(ClientWriteError::ForwardToLeader(f))
                     if f.reason == ForwardReason::LeaseExpired && Instant::now() < patience =>
                 {
@@ -294,10 +288,8 @@ impl Quorum {
         }
     }
 
-    /// Makes this node a member of the cluster with these addresses. A newcomer becomes a learner,
-    /// and the learner that it was with another directory goes; one that is known keeps its part.
-    /// Returns when it is committed. To be asked of the leader, like the other changes of members;
-    /// each may be asked again.
+    /// Adds a learner, replacing one with the same node id, or updates a member's addresses.
+    /// Returns once committed. All membership changes are idempotent and must run on the leader.
     pub async fn add(&self, member: Member) -> Result<(), QuorumError> {
         self.leadership.add(member).await
     }
@@ -309,21 +301,18 @@ impl Quorum {
         self.leadership.change(&voters).await
     }
 
-    /// Removes this member, whose directory it is by, from the cluster. It is told nothing: it
-    /// hears no more of the others.
+    /// Removes the member with this directory id. The member is not notified.
     pub async fn remove(&self, member: &Member) -> Result<(), QuorumError> {
         self.leadership.remove(member.number()).await
     }
 
-    /// Gives the lead to the voter that has most of the log, if there is another one. For an
-    /// orderly stop.
+    /// Transfers the leadership to the most up-to-date voter, if any, for a graceful shutdown.
     pub async fn transfer_leadership(&self) -> Result<(), QuorumError> {
         self.leadership.transfer_leadership().await
     }
 
-    /// To be told where it is certain that the process of this leader has ended, as its port
-    /// refuses connections: the others elect now and not when they miss it. If it was wrong, that
-    /// costs an election.
+    /// Starts failover immediately, because the leader's port refuses connections. A false alarm
+    /// costs one election.
     pub async fn on_leader_exit(&self, leader: &Member) -> Result<(), QuorumError> {
         if !self.monitor.may_campaign() {
             return Ok(());
@@ -331,14 +320,14 @@ impl Quorum {
         self.leadership.on_leader_exit(leader.number()).await
     }
 
-    /// Whether this leader can decide anything: a majority has lately answered it and reached it,
-    /// or it needs nobody. One that is cut off goes on leading as far as it knows.
+    /// Whether this leader has recent two-way contact with a majority. A leader isolated by a
+    /// network partition still believes that it leads.
     pub fn has_quorum(&self) -> bool {
         let leased = self.monitor.has_lease(&self.raft.metrics().borrow_watched());
         leased && self.monitor.reachable()
     }
 
-    /// Whether a majority has reached this leader within three times [`Times::probe_ms`].
+    /// Whether a majority has reached this leader within three times [`QuorumTiming::probe_ms`].
     pub fn probed_by_majority(&self) -> bool {
         self.monitor.probed_by_majority()
     }
@@ -354,7 +343,7 @@ impl Quorum {
     }
 
     fn status_of(&self, metrics: &mut MetricsReceiver) -> QuorumStatus {
-        // Marked as seen with the look itself, so that no change falls between the two.
+        // Read and mark as seen atomically, so that no change is missed.
         let status = status(&metrics.borrow_and_update());
         QuorumStatus { failed: self.monitor.diverged().or(status.failed), ..status }
     }
@@ -379,12 +368,12 @@ impl Quorum {
         self.raft.trigger().snapshot().await.map_err(|e| QuorumError::Stopped(e.to_string()))
     }
 
-    /// Ends the voter; what it was asked and has not answered is refused.
+    /// Stops the member and fails its pending requests.
     pub async fn close(&self) {
         self.reserve.close();
         self.tasks.iter().for_each(JoinHandle::abort);
         if let Err(e) = self.raft.shutdown().await {
-            tracing::warn!("the voter did not end as it should: {e}");
+            tracing::warn!("the voter did not shut down cleanly: {e}");
         }
     }
 }
@@ -445,5 +434,5 @@ fn config(times: &QuorumTiming) -> io::Result<Config> {
 }
 
 fn ended() -> QuorumError {
-    QuorumError::Stopped("the voter has ended".into())
+    QuorumError::Stopped("the voter has stopped".into())
 }

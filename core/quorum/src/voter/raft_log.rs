@@ -1,10 +1,8 @@
-//! openraft's log: the partition log `__cluster_quorum-0` with one record a batch, so that an
-//! entry's index is its offset and its term is its batch's leader epoch. The vote is in the state
-//! file (`keep`).
+//! openraft's log storage: the partition `__cluster_quorum-0`, with one entry per batch. An entry's
+//! index is its offset, and its term is the leader epoch. The vote is in `state_file`.
 //!
-//! Invariants: openraft hears that an entry is flushed when the log's high watermark has passed it,
-//! and not before; entries up to `Kept::purged` do not exist, whatever is left of them on the disk.
-//! openraft makes one change at a time, so that nothing here is written by two.
+//! An entry is reported as flushed only once the high watermark has passed it. Entries up to
+//! `PersistentState::purged` are ignored even if still on disk. openraft serializes all writes.
 
 use super::codec::{Payload, Reader, TERM_MAX, Writer};
 use super::reserve::DiskReserve;
@@ -36,7 +34,7 @@ const QUORUM_ID: TopicId = TopicId([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
 const READ_BYTES: usize = 1024 * 1024;
 const SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
 
-/// The log; clones are the same one.
+/// A shared handle to the Raft log.
 #[derive(Clone)]
 pub(crate) struct RaftLog {
     shared: Arc<Shared>,
@@ -48,7 +46,7 @@ struct Shared {
     clock: Arc<dyn Clock>,
     blocking: Blocking,
     reserve: Arc<DiskReserve>,
-    /// Appends that are not durable: their ends, since when (monotonic milliseconds), whom to tell.
+    /// Unflushed appends: end offset, monotonic start time and callback.
     waiting: Mutex<VecDeque<(i64, i64, IOFlushed<Types>)>>,
 }
 
@@ -100,7 +98,7 @@ impl RaftLog {
         Ok(Self { shared })
     }
 
-    /// Since when the disk has owed a sync, in monotonic milliseconds.
+    /// The monotonic time of the oldest unflushed append.
     pub fn oldest_unflushed_ms(&self) -> Option<i64> {
         self.shared.waiting.lock().front().map(|w| w.1)
     }
@@ -131,7 +129,7 @@ impl RaftLog {
         let shared = self.shared.clone();
         self.shared.blocking.run(move || f(&shared)).await
     }
-    /// The same of a write, which is tried until the disk has room for it.
+    /// Like `run`, but retries while the disk is full.
     async fn write<T: Send + 'static>(
         &self,
         f: impl Fn(&Shared) -> io::Result<T> + Send + Clone + 'static,
@@ -149,7 +147,7 @@ impl RaftLog {
 }
 
 impl Shared {
-    /// Tells openraft of what has become durable, or that nothing will any more.
+    /// Completes the callbacks of durable appends, or of all appends if the log has failed.
     fn complete_flushes(&self) {
         let failed = self.log.failed();
         let durable = self.log.high_watermark();
@@ -213,14 +211,14 @@ impl Shared {
         .map_err(io)
     }
 
-    /// Gives the log's end behind them.
+    /// Appends the entries and returns the new log end.
     fn append(&self, entries: &[Entry]) -> io::Result<i64> {
         let now = self.clock.wall_ms();
         let mut bytes = Vec::new();
         let mut epoch = 0;
         for entry in entries {
             if entry.log_id.leader_id.term > TERM_MAX {
-                return Err(io::Error::other("the terms of this cluster are used up"));
+                return Err(io::Error::other("the cluster's Raft terms are exhausted"));
             }
             epoch = entry.log_id.leader_id.term as i32;
             encode(entry, now, &mut bytes)?;
@@ -232,7 +230,7 @@ impl Shared {
         Ok(appended.last_offset + 1)
     }
 
-    /// To be told when all before `end` is durable.
+    /// Calls `flushed` once the log is durable up to `end`.
     fn await_flush(&self, end: i64, flushed: IOFlushed<Types>) {
         if bugs::on(Bug::EntryBeforeDurable) {
             return flushed.io_completed(Ok(()));
@@ -243,8 +241,8 @@ impl Shared {
     }
 }
 
-/// Moves a log's start to `at`, durably. Where the log ends before it, one record that nobody will
-/// read is put below it: a log's offsets go on from its last record.
+/// Durably moves a log's start to `at`. A shorter log first gets a filler record at `at - 1`,
+/// because offsets continue from the last record.
 pub(crate) fn begin_at(
     log: &PartitionLog,
     at: i64,
@@ -369,7 +367,7 @@ impl RaftLogStorage<Types> for RaftLog {
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         self.run(move |s| {
-            // Whoever waits for what goes is told the truth first: it was durable for a moment.
+            // Complete the pending flush callbacks before their entries are removed.
             s.log.flush().map_err(io)?;
             s.complete_flushes();
             s.log.truncate_to(last_log_id.map_or(0, |l| l.index as i64 + 1)).map_err(io)
@@ -382,12 +380,12 @@ impl RaftLogStorage<Types> for RaftLog {
             let kept = s.state_file.get();
             if kept.base.is_none_or(|b| b.last.index < log_id.index) {
                 return Err(io::Error::other(format!(
-                    "entries up to {log_id} are in no snapshot and cannot go"
+                    "cannot purge entries up to {log_id}: no snapshot covers them"
                 )));
             }
             if kept.purged.is_none_or(|p| p.index < log_id.index) {
-                // First what the file says: entries that it calls purged may still be there, and
-                // not the other way.
+                // The state file goes first: purged entries may remain on disk, but live ones must
+                // not be missing.
                 s.state_file.change(|k| k.purged = Some(log_id))?;
             }
             s.drop_below(&log_id)

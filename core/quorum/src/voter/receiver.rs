@@ -1,5 +1,4 @@
-//! openraft's network: the side that is asked. Owns what openraft is given of what others send, and
-//! the pieces of a snapshot until it is whole.
+//! The server side of openraft's network: validates requests and reassembles snapshots.
 
 use super::apply::Applier;
 use super::message::{Rejection, Request, RequestBody, Response, SnapshotChunk};
@@ -24,7 +23,7 @@ struct IncomingSnapshot {
     bytes: BytesMut,
 }
 
-/// The side that is asked.
+/// Handles requests from peers.
 pub(crate) struct Receiver {
     me: u64,
     raft: Raft<Types, Applier>,
@@ -34,8 +33,8 @@ pub(crate) struct Receiver {
     /// See [`crate::Quorum::leader_messages`].
     pub leader_messages: AtomicU64,
     incoming: Mutex<Option<IncomingSnapshot>>,
-    /// Entries share it, and a snapshot has it alone: openraft stumbles over one that it does not
-    /// need.
+    /// Appends share this lock and a snapshot takes it exclusively, because openraft cannot handle
+    /// a redundant snapshot.
     order: tokio::sync::RwLock<()>,
 }
 
@@ -137,8 +136,8 @@ impl Receiver {
         })
     }
 
-    /// Puts a piece behind those that are here. Err: the position that is wanted next. Memory is
-    /// taken for what has come, not for what was announced.
+    /// Appends a chunk. Until the snapshot is complete, returns the next expected position as the
+    /// error. Allocates for received bytes only.
     fn add_chunk(&self, from: u64, chunk: SnapshotChunk) -> Result<(SnapshotMeta, Bytes), u64> {
         let mut incoming = self.incoming.lock();
         if chunk.position == 0 {

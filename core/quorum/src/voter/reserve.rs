@@ -1,7 +1,7 @@
-//! Room for the cluster's metadata on a disk that is full. A voter that cannot write would have to
-//! end, and its node with it; but metadata are small. So a file keeps some room for them, and is
-//! given back piece by piece. When that is used up a write waits until somebody makes room, and the
-//! others go on without this voter.
+//! Reserves disk space for metadata, so that a full disk does not stop the node.
+//!
+//! A reserve file shrinks whenever a write needs space. Once it is empty, writes wait for free
+//! space and the quorum continues without this voter.
 
 use crate::blocking::Blocking;
 use parking_lot::Mutex;
@@ -16,7 +16,7 @@ use wellhead_log::{AppendError, LogDir, LogError};
 const FILE: &str = "cluster-quorum.reserve";
 const RESERVE: u64 = 1 << 20;
 const CHUNK_BYTES: u64 = 1 << 16;
-/// How often a write is tried again that found no room at all.
+/// The retry interval once the reserve is exhausted.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct DiskReserve {
@@ -30,7 +30,7 @@ pub(crate) struct DiskReserve {
     closed: AtomicBool,
 }
 
-/// Whether something was not written for want of room.
+/// Whether a write failed for lack of space.
 fn is_full(e: &io::Error) -> bool {
     let kind = |e: &io::Error| {
         matches!(e.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
@@ -45,7 +45,7 @@ fn is_full(e: &io::Error) -> bool {
 }
 
 impl DiskReserve {
-    /// Blocks on the disk. A simulated one is as full as its seed says, and has no such file.
+    /// Blocks on the disk. Simulations have no reserve file.
     pub fn open(disk: Arc<dyn Disk>, dir: &LogDir, blocking: Blocking) -> Arc<Self> {
         let reserve = Self {
             path: dir.path().join(FILE),
@@ -60,7 +60,7 @@ impl DiskReserve {
         Arc::new(reserve)
     }
 
-    /// Keeps as much room as there shall be, or as there is. Blocks on the disk.
+    /// Refills the reserve as far as space allows. Blocks on the disk.
     pub fn fill(&self) {
         let mut left = self.left.lock();
         if *left >= self.wanted || self.dir.full().is_some() || self.dir.offline().is_some() {
@@ -78,11 +78,11 @@ impl DiskReserve {
         })();
         match filled {
             Ok(bytes) => *left = bytes,
-            Err(e) => tracing::debug!("no room can be kept for the cluster's metadata: {e}"),
+            Err(e) => tracing::debug!("cannot reserve disk space for the cluster metadata: {e}"),
         }
     }
 
-    /// Gives a piece back; false when there is none.
+    /// Frees one chunk. Returns false if the reserve is empty.
     fn release_chunk(&self) -> bool {
         let mut left = self.left.lock();
         let less = left.saturating_sub(CHUNK_BYTES);
@@ -90,8 +90,7 @@ impl DiskReserve {
         *left > 0 && cut().is_ok_and(|()| std::mem::replace(&mut *left, less) > less)
     }
 
-    /// Whether a write that failed is to be tried again: for want of room, and there may be some by
-    /// now.
+    /// If `e` means a full disk, frees a chunk or waits, and returns true.
     pub async fn should_retry(&self, e: &io::Error) -> bool {
         if !is_full(e) || self.closed.load(Ordering::Acquire) {
             return false;
@@ -99,22 +98,21 @@ impl DiskReserve {
         if !self.release_chunk() {
             if !self.waits.swap(true, Ordering::AcqRel) {
                 tracing::error!(
-                    "this node's part in the cluster's metadata waits until there is room on its \
-                     disk: {e}"
+                    "metadata writes on this node are blocked until disk space is freed: {e}"
                 );
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
         true
     }
-    /// A write went well.
+    /// Records a successful write.
     pub fn on_write(&self) {
         if self.waits.load(Ordering::Relaxed) && self.waits.swap(false, Ordering::AcqRel) {
-            tracing::info!("there is room again for the cluster's metadata");
+            tracing::info!("disk space is available again; metadata writes resume");
         }
     }
 
-    /// Nobody waits any longer.
+    /// Stops all retries.
     pub fn close(&self) {
         self.closed.store(true, Ordering::Release);
     }

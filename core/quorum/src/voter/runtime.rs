@@ -1,6 +1,5 @@
-//! openraft's tasks and timers on tokio, in an order that repeats. Tokio's own watch channel wakes
-//! those who wait for it in an order that it draws by lot; here they are woken in the order in
-//! which they began to wait.
+//! A deterministic tokio runtime for openraft. Tokio's watch channel wakes its waiters in random
+//! order; this one wakes them in FIFO order.
 
 use futures::FutureExt;
 use openraft_rt::watch::{self, RecvError, SendError};
@@ -73,7 +72,7 @@ impl AsyncRuntime for Tokio {
     }
 }
 
-/// A value, and those who wait for it to change.
+/// A watch channel with FIFO wake-ups.
 pub struct InOrder;
 
 pub struct Sender<T> {
@@ -98,7 +97,7 @@ impl<T> Clone for Sender<T> {
 }
 impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
-        // The last one to go closes the channel, which those who wait must hear of.
+        // Dropping the last sender closes the channel, which must wake the receivers.
         drop(self.value.take());
         self.waiting.notify_waiters();
     }
@@ -150,10 +149,10 @@ impl<T: OptionalSend + OptionalSync> watch::WatchSender<InOrder, T> for Sender<T
 impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<InOrder, T> for Receiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
-            // In the queue before the look, so that no change falls between the two.
+            // Register before checking, so that no change is missed.
             let mut woken = pin!(self.waiting.notified());
             woken.as_mut().enable();
-            // Out of tokio's budget, which would have it say "not yet" and wake nobody.
+            // An exhausted cooperative budget would return Pending here and lose the wake-up.
             if let Some(changed) =
                 tokio::task::coop::unconstrained(self.value.changed()).now_or_never()
             {

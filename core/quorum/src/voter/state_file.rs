@@ -1,8 +1,7 @@
-//! The state file `cluster-quorum.state`: a voter's vote, where its log begins, and what its newest
-//! snapshot covers. It is replaced as a whole and durably before anything is said that rests on it.
+//! `cluster-quorum.state`: the vote, the purge point and the newest snapshot. The file is replaced
+//! atomically and durably before any message depends on it.
 //!
-//! Invariant: after a change that failed nothing more is changed. The file on the disk may then be
-//! the old one or the new one, and a voter that does not know what it promised must not go on.
+//! After a failed replacement either version may be on disk, so all further changes fail.
 
 use super::codec::{Malformed, Reader, Writer};
 use super::types::{LogId, StoredMembership, Vote};
@@ -20,7 +19,7 @@ const MAGIC: &[u8; 4] = b"WhQ1";
 /// A membership of as many voters as there may be fits in a fraction of it.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// What the file says.
+/// The content of the state file.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct PersistentState {
     pub vote: Option<Vote>,
@@ -29,7 +28,7 @@ pub(crate) struct PersistentState {
     pub base: Option<SnapshotBase>,
 }
 
-/// The newest snapshot, and with it the place from which indexes and metadata offsets are counted.
+/// The newest snapshot's position in the Raft log and the metadata log.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SnapshotBase {
     /// The last entry in it.
@@ -93,7 +92,7 @@ impl StateFile {
         }
         let only_vote = new.purged == state.0.purged && new.base == state.0.base;
         if !(only_vote && bugs::on(Bug::VoteNotSynced)) {
-            // Nothing has changed as long as the new file has no name.
+            // A failure before the rename leaves the old state valid.
             let part = write_part(&*self.disk, &self.dir, FILE, &encode(&new))?;
             state.1 = true;
             commit_part(&*self.disk, &self.dir, FILE, &part)?;
@@ -109,7 +108,7 @@ fn damaged(path: &Path, what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-/// Writes a file beside its place, syncs it, gives it its name, and makes that durable.
+/// Replaces a file atomically and durably.
 pub(crate) fn replace(disk: &dyn Disk, dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let part = write_part(disk, dir, name, bytes)?;
     commit_part(disk, dir, name, &part)
@@ -148,7 +147,7 @@ fn encode(persisted: &PersistentState) -> Vec<u8> {
 fn decode(bytes: Bytes) -> Result<PersistentState, Malformed> {
     let r = &mut Reader::new(bytes.clone());
     if r.take(4)? != MAGIC[..] {
-        return Err(Malformed("it is of another kind or version"));
+        return Err(Malformed("its format or version is unknown"));
     }
     if r.u32()? != crc32c(&bytes[8..]) {
         return Err(Malformed("its checksum is wrong"));

@@ -1,5 +1,5 @@
-//! The messages under bytes of all kinds, and one voter on the disk and the threads of the
-//! operating system. Several voters, and disks and networks that fail, are in tests/quorum.
+//! Message decoding with arbitrary bytes, and a single voter on a real disk. tests/quorum covers
+//! several voters and faults.
 
 use super::message::{PeerStatus, Rejection, Request, RequestBody, Response, SnapshotChunk};
 use super::types::{

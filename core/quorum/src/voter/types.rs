@@ -1,6 +1,5 @@
-//! What openraft is told about us: how a voter is numbered, what an entry carries, what a proposal
-//! is answered or refused with. Random numbers come from a seed that the caller gives ([`Seeded`]),
-//! so that a simulated cluster repeats and no room but the rim asks the operating system for any.
+//! The openraft type configuration and error conversion. Randomness comes from the caller's seed
+//! ([`Seeded`]), so simulations are deterministic.
 
 use super::runtime::Tokio;
 use crate::QuorumError;
@@ -35,7 +34,7 @@ pub(crate) type Entry = EntryOf<Types>;
 pub(crate) type Membership = openraft::Membership<u64, Member>;
 pub(crate) type StoredMembership = StoredMembershipOf<Types>;
 pub(crate) type SnapshotMeta = SnapshotMetaOf<Types>;
-/// What openraft tells of itself, and how it is watched.
+/// openraft's metrics.
 pub(crate) type Metrics = openraft::RaftMetrics<Types>;
 pub(crate) type MetricsReceiver = WatchReceiverOf<Types, Metrics>;
 
@@ -52,7 +51,7 @@ pub(crate) fn fit_one_log(a: &LogId, b: &LogId) -> bool {
     }
 }
 
-/// What a caller is told when openraft does not take what he proposes.
+/// Converts the error of a failed proposal.
 pub(crate) fn to_quorum_error(e: RaftError<Types, ClientWriteError<Types>>) -> QuorumError {
     match e {
         RaftError::Fatal(e) => QuorumError::Stopped(e.to_string()),

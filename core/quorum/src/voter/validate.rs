@@ -1,9 +1,8 @@
-//! What openraft takes for granted of its peers and asserts, as far as it takes a look at this
-//! voter's own log: a leader's log has everything that is committed, and nobody else makes this
-//! voter the leader. Peers are nodes of the cluster, so that this is about disks that lost what
-//! they had synced, and about other versions.
+//! Checks messages against the local log before openraft asserts on them: a leader has all
+//! committed entries, and no peer can make this voter the leader. Peers are authenticated, so
+//! violations come from lost disk writes or other versions.
 //!
-//! Pure. What a message shows by itself `message` looks at.
+//! No I/O. `message` has the stateless checks.
 
 use super::message::{PeerStatus, RequestBody};
 use super::types::{LogId, Metrics, Types, Vote, fit_one_log};
@@ -11,8 +10,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 type Append = AppendEntriesRequest<Types>;
 
-/// Whether openraft can be given this request. A leader of an earlier term may have what it likes:
-/// openraft refuses it by its term.
+/// Checks that a request is safe for openraft, which itself rejects those of earlier terms.
 pub(crate) fn check_request(request: &RequestBody, mine: &Metrics) -> Result<(), &'static str> {
     if request.vote().leader_id.term < mine.current_term {
         return Ok(());
@@ -20,7 +18,7 @@ pub(crate) fn check_request(request: &RequestBody, mine: &Metrics) -> Result<(),
     if two_leaders(&request.vote(), &mine.vote) {
         return Err("another leader was elected in the same term");
     }
-    // Members are committed once there are newer ones, also when that was not said yet.
+    // A newer membership implies that the previous one is committed.
     let committed = [mine.local_committed, *mine.committed_membership_config.log_id()];
     let fits = |id: &LogId| committed.iter().flatten().all(|c| fit_one_log(id, c));
     let all_fit = match request {
@@ -39,7 +37,7 @@ pub(crate) fn check_request(request: &RequestBody, mine: &Metrics) -> Result<(),
     if all_fit {
         Ok(())
     } else {
-        Err("a leader's log has something else where this voter's has a committed entry")
+        Err("the leader's log conflicts with an entry committed on this voter")
     }
 }
 
@@ -48,7 +46,7 @@ fn two_leaders(a: &Vote, b: &Vote) -> bool {
 }
 
 /// Whether a peer is the current leader although it lacks entries that were committed here before
-/// it was probed. `contradicted`: [`may_ask`] has refused its entries.
+/// it was probed. `contradicted`: [`check_request`] has rejected its entries.
 pub(crate) fn diverged(mine: &PeerStatus, theirs: &PeerStatus, contradicted: bool) -> bool {
     let differs = |(term, sum)| theirs.fingerprints.get(term).is_some_and(|other| other != sum);
     let lacks = |committed: LogId| {
@@ -71,7 +69,7 @@ pub(crate) fn reverted(sent: &Append, to: u64, mine: &Metrics) -> bool {
     sent.prev_log_id.zip(acknowledged).is_some_and(|(prev, acked)| prev.index <= acked.index)
 }
 
-/// Whether openraft can be given this answer to the entries that were sent.
+/// Checks that an AppendEntries response is safe for openraft.
 pub(crate) fn check_response(
     sent: &Append,
     response: &AppendEntriesResponse<Types>,
@@ -84,7 +82,7 @@ pub(crate) fn check_response(
             if there { Ok(()) } else { Err("it confirms entries that it was not sent") }
         }
         AppendEntriesResponse::Conflict => {
-            sent.prev_log_id.map(drop).ok_or("it misses an entry before the first")
+            sent.prev_log_id.map(drop).ok_or("it reports a conflict before the first entry")
         }
         AppendEntriesResponse::HigherVote(vote) if two_leaders(vote, &sent.vote) => {
             Err("it follows another leader of the same term")
@@ -93,12 +91,11 @@ pub(crate) fn check_response(
     }
 }
 
-/// Whether openraft can be told of this vote, which another one answers with. Votes for this voter
-/// are those that it has asked for.
+/// Checks that a peer votes for this voter only in a term that it requested.
 pub(crate) fn check_vote(vote: &Vote, asked: &Vote) -> Result<(), &'static str> {
     let (vote, asked) = (&vote.leader_id, &asked.leader_id);
     if vote.voted_for == asked.voted_for && vote.term > asked.term {
-        Err("it votes for a term that nobody has asked for")
+        Err("it votes in a term that was not requested")
     } else {
         Ok(())
     }

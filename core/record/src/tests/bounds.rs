@@ -1,5 +1,4 @@
-//! Bytes from outside: cut off, flipped, lying, bombs. Nothing panics, nothing allocates on a
-//! claim.
+//! Truncated, corrupt and oversized input must neither panic nor allocate its declared size.
 
 use super::{Owned, build, read};
 use crate::*;

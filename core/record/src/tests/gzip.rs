@@ -1,4 +1,4 @@
-//! What other clients' gzip may look like: members one after the other, and bytes behind the last.
+//! Gzip from other clients: concatenated members and trailing bytes.
 
 use super::*;
 

@@ -1,5 +1,4 @@
-//! Batches as producers send them: opened in one piece and in many, and written anew where a reader
-//! would stumble.
+//! Buffered and streaming validation of produced batches, and rewriting of nonstandard ones.
 
 use super::bounds::ANY;
 use super::{Owned, build, read};

@@ -1,4 +1,4 @@
-//! What is built is what is read, for any records; and the patches change what they say.
+//! Round trips of arbitrary records, and header patches.
 
 use super::{Owned, build, read};
 use crate::*;

@@ -1,9 +1,8 @@
-//! Data directories of brokers (KIP-858): which one holds a replica where a broker has several, and
-//! what follows when one fails.
+//! Log directory assignment and failure (JBOD, KIP-858).
 //!
-//! A replica in a directory that has failed leads nothing and is in no ISR until its broker
-//! registers the directory again. It keeps what it has synced, so that it may stay eligible for
-//! then; whether pages were lost the next registration says.
+//! A replica in a failed directory cannot lead or join the ISR until its broker registers the
+//! directory again. It keeps its synced data and may stay eligible; the next registration shows
+//! whether unsynced data was lost.
 
 use super::isr::find;
 use super::{Controller, fence, registered_broker, with_partition_changes};
@@ -13,10 +12,10 @@ use crate::image::{
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, TopicId};
 
-/// Kafka's word for a directory that is gone with all that was in it (`DirectoryId.LOST`).
+/// Kafka's `DirectoryId.LOST`.
 const LOST_DIR: TopicId = TopicId([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
-/// A replica of the broker that asks, and the directory that holds it.
+/// The directory of one replica on the requesting broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DirAssignment {
     pub topic: TopicId,
@@ -25,7 +24,7 @@ pub struct DirAssignment {
 }
 
 impl DirAssignment {
-    /// The replica is in no directory any more and will begin anew.
+    /// A replica whose data is lost and that restarts empty.
     pub fn lost(topic: TopicId, partition: i32) -> Self {
         Self { topic, partition, directory: LOST_DIR }
     }
@@ -60,13 +59,13 @@ impl Controller {
     }
 }
 
-/// Whether a broker can serve something though these directories are out of service.
+/// Whether the broker has a directory that is not in `failed`.
 pub(super) fn has_online_dir(broker: &Broker, failed: &[TopicId]) -> bool {
     broker.directories.is_empty() || broker.directories.iter().any(|d| !failed.contains(d))
 }
 
-/// What follows from these directories of an active broker having failed; nothing where that is
-/// known. One without any other directory is fenced: the second value.
+/// Returns the records for newly failed directories, and whether the broker is fenced because none
+/// remains.
 pub(super) fn failed(
     image: &MetadataImage,
     broker: &Broker,
@@ -141,7 +140,7 @@ fn assign(
         directories: Some(directories),
         ..PartitionChange::default()
     };
-    // Whoever may lead now is decided on the partition as it is with this.
+    // The election must see the new assignment.
     let mut after = p.clone();
     after.change(&only);
     let next = PartitionTarget {

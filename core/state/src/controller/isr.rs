@@ -1,13 +1,11 @@
-//! AlterPartition: a leader asks for another ISR, or a member asks to leave it.
+//! AlterPartition: the controller validates and commits an ISR shrink or expansion (KIP-497).
 //!
-//! The checks are what makes the ISR worth something. A leader counts everybody that it asks for
-//! until it reads the answer in the metadata log, and a request may arrive late, twice or from a
-//! leader that no longer is one; so the epochs of leader, partition and each member must be those
-//! of this very moment (KIP-841, KIP-903).
+//! A request can be late, duplicated or from a deposed leader, so the leader, partition and broker
+//! epochs must all be current (KIP-841, KIP-903). The leader waits for every proposed member until
+//! the metadata log shows the outcome.
 //!
-//! A member that can take no records, as its disk is full, asks for the ISR without itself. That is
-//! as if it were fenced for this partition alone: whoever counts on it waits a little longer than
-//! needed, and no promise is weaker.
+//! A replica with a full disk may remove itself from the ISR. That acts like fencing for one
+//! partition: the leader may wait longer than necessary, but no guarantee is weakened.
 
 use super::{Controller, registered_broker};
 use crate::bugs::{self, Bug};
@@ -24,14 +22,13 @@ pub struct AlterPartition {
     pub partition: i32,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
-    /// The members with the broker epochs under which the leader knows them; -1 from those who do
-    /// not know any.
+    /// The members and their broker epochs, or -1 where unknown.
     pub isr: Vec<(i32, i64)>,
     /// The leader is still recovering from an unclean election.
     pub recovering: bool,
 }
 
-/// How the partition is afterwards.
+/// The partition's state after the change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlteredPartition {
     pub leader: i32,
@@ -64,13 +61,13 @@ impl Controller {
             let (update, altered) = alter(image, id, request)?;
             records.push(Record::PartitionChange(update));
             let leaves = request.isr.iter().all(|(b, _)| *b != id);
-            // The end of a move may hand the partition to another leader.
+            // Completing a reassignment may change the leader.
             if altered.leader == id || leaves {
                 Ok(altered)
             } else {
                 Err(api_error(
                     Code::NEW_LEADER_ELECTED,
-                    "The move has ended, and another broker leads.",
+                    "The reassignment has completed, and another broker is the leader.",
                 ))
             }
         };
@@ -107,20 +104,20 @@ fn alter(
         ))
     };
     if request.leader_epoch > p.leader_epoch || request.partition_epoch > p.partition_epoch {
-        return reject(Code::NOT_CONTROLLER, "The request knows more than this controller.");
+        return reject(Code::NOT_CONTROLLER, "The request has a newer epoch than this controller.");
     }
     if request.leader_epoch < p.leader_epoch {
-        return reject(Code::FENCED_LEADER_EPOCH, "The request is of an earlier leader epoch.");
+        return reject(Code::FENCED_LEADER_EPOCH, "The request has a stale leader epoch.");
     }
     let members: BTreeSet<i32> = request.isr.iter().map(|(b, _)| *b).collect();
     let leaves = p.isr.contains(&sender)
         && members.len() + 1 == p.isr.len()
         && p.isr.iter().all(|b| (*b == sender) != members.contains(b));
     if sender != p.leader && !leaves {
-        return reject(Code::INVALID_REQUEST, "Only the leader may ask for another ISR.");
+        return reject(Code::INVALID_REQUEST, "Only the leader may change the ISR.");
     }
     if request.partition_epoch < p.partition_epoch {
-        return reject(Code::INVALID_UPDATE_VERSION, "The partition has changed since.");
+        return reject(Code::INVALID_UPDATE_VERSION, "The request has a stale partition epoch.");
     }
     if members.len() != request.isr.len()
         || members.is_empty()
@@ -129,13 +126,14 @@ fn alter(
     {
         return reject(
             Code::INVALID_REQUEST,
-            "An ISR has the leader and other replicas of the partition, each once.",
+            "The ISR must consist of distinct replicas and include the leader.",
         );
     }
     if request.recovering && (!p.recovering || members.len() > 1) {
         return reject(
             Code::INVALID_REQUEST,
-            "A leader that recovers is alone in the ISR, and recovers once.",
+            "A recovering leader must be the only ISR member, and a recovered one cannot \
+             return to recovery.",
         );
     }
     let ineligible = |(b, epoch): &&(i32, i64)| {
@@ -150,8 +148,8 @@ fn alter(
         return reject(
             Code::INELIGIBLE_REPLICA,
             &format!(
-                "Broker {b} is fenced, stopping, in another life, or has it in a directory that \
-                 failed."
+                "Broker {b} is fenced or shutting down, has a different broker epoch, or has \
+                 this replica in a failed directory."
             ),
         );
     }
@@ -165,8 +163,7 @@ fn alter(
         next,
     ) {
         Some(Record::PartitionChange(update)) => update,
-        // The leader takes a request back. The new partition epoch makes sure that no copy of it
-        // counts any more.
+        // The leader retracts a proposal. The new partition epoch invalidates delayed copies of it.
         _ => PartitionChange {
             topic: request.topic,
             partition: request.partition,

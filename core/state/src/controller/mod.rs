@@ -1,20 +1,16 @@
-//! The controller of a cluster: what only the quorum's leader knows, and what it decides about
-//! brokers and partitions.
+//! The controller: broker registration, heartbeats, fencing and failover (Kafka's
+//! `ClusterControlManager` and `BrokerHeartbeatManager`, KIP-631).
 //!
-//! Owns: when each broker was heard, how far it has read the metadata log, who may stop. Does not
-//! own: what was decided (`image`, the same on every node), how a leader follows from a change
-//! (`image::election`), the quorum, connections.
+//! [`Controller`] holds the quorum leader's soft state; a new leader gives every broker a full
+//! session. Replicated state is in `image`, and leader election in `image::election`.
 //!
-//! As with the image's own commands nothing changes but by replay: a [`Decision`] holds the records
-//! of one batch and the answer to give once they are committed, and the shell decides the next
-//! command on the image after it. A new leader begins with [`Controller::new`] and gives every
-//! broker a full session. Which partitions a broker holds is read from the image each time: that
-//! costs a few nanoseconds for each partition, where an index would be a second truth.
+//! Each command returns a [`Decision`]: a batch of records, and the response to send once it is
+//! committed. The caller replays it before the next command. A broker's partitions are found by
+//! scanning the image, which costs nanoseconds per partition and needs no index.
 //!
-//! A broker's life: it registers (fenced) → heartbeats until it has read its own registration →
-//! active → it asks to stop: its leaders move, and it goes when the others know → fenced. Silence
-//! for a session, or proof of death, fences it at any time; it is active again when it has read
-//! what was decided meanwhile.
+//! A broker registers as fenced, and becomes active once it has replayed its registration. In a
+//! controlled shutdown its leaderships move, and it may exit when the other brokers have seen that.
+//! A session timeout or a confirmed exit fences it until it has caught up again.
 
 mod directories;
 mod isr;
@@ -35,27 +31,27 @@ pub use isr::{AlterPartition, AlteredPartition};
 pub use reassignment::PartitionReassignment;
 pub use recovery::{DamageReport, LogReport, ReplicaReportResult};
 
-/// Apache Kafka's brokers give signs of life every 2 s, and may be silent for so long (Kafka:
+/// The session timeout for Apache Kafka's brokers, which send a heartbeat every 2 s (Kafka's
 /// `broker.session.timeout.ms`).
 const KAFKA_SESSION_MS: i64 = 9_000;
-/// Whose last heartbeat is older than this is looked after, and again after as long.
+/// A broker without a heartbeat for this long is probed, at the same interval.
 const SILENCE_MS: i64 = 1_000;
-/// A shorter gap between two ticks is their usual pace and no pause, however short a session is.
+/// A shorter gap between ticks never counts as a process pause.
 const PAUSE_MIN_MS: i64 = 400;
-/// What one registration may name of each kind, and how long a name may be: all nodes keep it.
+/// Limits on list and string lengths in a registration, which every node stores.
 const ITEMS_MAX: usize = 256;
 const TEXT_MAX: usize = 1_000;
 
-/// When and where a command is decided.
+/// The time and metadata offset at which a command is decided.
 #[derive(Debug, Clone, Copy)]
 pub struct DecisionContext {
-    /// A clock that never goes back.
+    /// Monotonic time.
     pub now_ms: i64,
     /// The offset that the next record of the metadata log gets.
     pub offset: i64,
 }
 
-/// A broker's request to take part.
+/// A BrokerRegistration request.
 #[derive(Debug, Clone)]
 pub struct BrokerRegistration {
     pub cluster_id: String,
@@ -65,11 +61,11 @@ pub struct BrokerRegistration {
     pub features: Vec<FeatureRange>,
     pub rack: Option<String>,
     pub directories: Vec<TopicId>,
-    /// The broker epoch of its last life, if that ended in order; -1 otherwise.
+    /// The previous broker epoch after a clean shutdown, otherwise -1.
     pub previous_epoch: i64,
 }
 
-/// A broker's sign of life.
+/// A BrokerHeartbeat request.
 #[derive(Debug, Clone, Copy)]
 pub struct BrokerHeartbeat {
     pub id: i32,
@@ -80,7 +76,7 @@ pub struct BrokerHeartbeat {
     pub want_stop: bool,
 }
 
-/// How a broker stands after its heartbeat.
+/// The response to a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeartbeatResult {
     pub fenced: bool,
@@ -93,14 +89,13 @@ pub struct HeartbeatResult {
 #[derive(Debug, Clone, Copy)]
 struct BrokerSession {
     last_heartbeat_ms: i64,
-    /// When it was last looked after.
     last_probe_ms: i64,
     offset: i64,
-    /// While it is fenced: it is active when it has read the log up to here.
+    /// The metadata offset that a fenced broker must reach to be unfenced.
     unfence_offset: Option<i64>,
-    /// It stops when the others have read the log up to here.
+    /// The metadata offset that the other brokers must reach before this one may exit.
     shutdown_offset: Option<i64>,
-    /// Its process has ended or was told to.
+    /// The process has exited or has permission to.
     exited: bool,
 }
 
@@ -117,7 +112,7 @@ impl BrokerSession {
     }
 }
 
-/// What the quorum's leader knows beyond the image.
+/// The active controller's unreplicated state.
 #[derive(Debug)]
 pub struct Controller {
     session_ms: i64,
@@ -126,7 +121,7 @@ pub struct Controller {
     /// What the convergence step remembers between ticks.
     reconciler: reconcile::Reconciler,
     recovery: recovery::Recovery,
-    /// Why a broker was refused last.
+    /// Each broker's last registration error.
     last_rejections: BTreeMap<i32, Error>,
 }
 
@@ -153,7 +148,7 @@ impl Controller {
         }
     }
 
-    /// BrokerRegistration: the answer is the broker epoch.
+    /// Handles BrokerRegistration and responds with the broker epoch.
     pub fn register(
         &mut self,
         at: DecisionContext,
@@ -172,13 +167,13 @@ impl Controller {
             endpoints: new.endpoints,
             features: new.features,
             rack: new.rack,
-            // The first node leads everything already and goes on.
+            // The first node already leads all partitions and stays unfenced.
             fenced: !image.is_standalone() || new.id != image.settings().node_id,
             stopping: false,
             directories: new.directories,
         };
         if let Some(b) = known.filter(|b| b.incarnation == new.incarnation) {
-            // The same process again: the answer was lost, or it listens elsewhere now.
+            // The same process retries, or has new listeners.
             let amended =
                 Broker { epoch: b.epoch, fenced: b.fenced, stopping: b.stopping, ..broker };
             let records = if amended == *b {
@@ -210,15 +205,15 @@ impl Controller {
         Decision { records, response: Ok(at.offset) }
     }
 
-    /// Whether this is another refusal than the broker's last one: it asks several times a second,
-    /// and that is one line of a log.
+    /// Whether this rejection differs from the broker's previous one, so that retries are logged
+    /// once.
     pub fn is_new_rejection(&mut self, id: i32, why: &Error) -> bool {
         self.last_rejections
             .insert(id, why.clone())
             .is_none_or(|last| (last.code, last.message()) != (why.code, why.message()))
     }
 
-    /// Whether this node may take part, and what to do if not.
+    /// Validates a registration.
     fn check(
         &self,
         at: DecisionContext,
@@ -229,8 +224,8 @@ impl Controller {
         let id = new.id;
         if new.cluster_id != image.cluster_id() {
             let why = format!(
-                "This is cluster {}, and broker {id} belongs to {}. Start it with the address of \
-                 its own.",
+                "This is cluster {}, and broker {id} belongs to {}. Start it with the address \
+                 of its own cluster.",
                 image.cluster_id(),
                 new.cluster_id
             );
@@ -239,14 +234,14 @@ impl Controller {
         if id < 0 {
             return reject(
                 Code::INVALID_REGISTRATION,
-                format!("A broker's id is 0 or above, not {id}."),
+                format!("A broker id must not be negative: {id}."),
             );
         }
         if image.is_standalone() && id != image.settings().node_id && image.partition_count() > 0 {
             let first = image.settings().node_id;
             return reject(
                 Code::INVALID_REGISTRATION,
-                format!("Node {first} holds all partitions and registers before any other."),
+                format!("Node {first} holds all partitions and must register first."),
             );
         }
         let texts = new
@@ -284,8 +279,7 @@ impl Controller {
         let Some(known) = image.node(id).filter(|b| b.incarnation != new.incarnation) else {
             return Ok(());
         };
-        // A directory is open in one process at a time, and an address is one process's: the one of
-        // before has ended.
+        // Directories and addresses are exclusive, so the previous process has exited.
         let follows = known.endpoints == new.endpoints
             && known.directories.iter().any(|d| new.directories.contains(d));
         if !follows
@@ -294,8 +288,8 @@ impl Controller {
             })
         {
             let why = format!(
-                "Another broker with id {id} is alive. Give this one an id of its own (node.id); \
-                 if the other was killed, this works {} ms after its last sign of life.",
+                "Another broker with id {id} is alive. Give this one a unique node.id. If the \
+                 other was killed, registration succeeds {} ms after its last heartbeat.",
                 self.session_timeout_ms(known)
             );
             return reject(Code::DUPLICATE_BROKER_REGISTRATION, why);
@@ -303,8 +297,8 @@ impl Controller {
         if known.epoch >= at.offset {
             // A log that Kafka once took over from ZooKeeper may hold such epochs.
             let why = format!(
-                "Broker {id} had epoch {}, and the metadata log is at offset {}: its lives cannot \
-                 be told apart.",
+                "Broker {id} had epoch {}, but the metadata log is at offset {}, so a higher \
+                 broker epoch cannot be assigned.",
                 known.epoch, at.offset
             );
             return reject(Code::INVALID_REGISTRATION, why);
@@ -312,8 +306,7 @@ impl Controller {
         Ok(())
     }
 
-    /// BrokerHeartbeat. `failed` are the broker's data directories that are out of service, as each
-    /// of its heartbeats says.
+    /// Handles BrokerHeartbeat. `failed` lists the broker's offline data directories.
     pub fn heartbeat(
         &mut self,
         at: DecisionContext,
@@ -328,7 +321,7 @@ impl Controller {
         let session = self.sessions.entry(beat.id).or_insert(BrokerSession::new(at.now_ms));
         (session.last_heartbeat_ms, session.offset, session.exited) =
             (at.now_ms, beat.offset, false);
-        // Who was cut off takes itself for the leader that it was until it has read otherwise.
+        // A broker that was isolated acts as a leader until it has replayed its fencing.
         let back = broker.fenced && !broker.is_apache_kafka();
         session.unfence_offset = back.then(|| session.unfence_offset.unwrap_or(at.offset - 1));
         let caught_up = beat.offset >= session.unfence_offset.unwrap_or(0).max(broker.epoch);
@@ -366,7 +359,7 @@ impl Controller {
             records = with_partition_changes(image, vec![change(None, true)], DataLoss::Nothing);
             session.shutdown_offset = Some(at.offset + records.len() as i64 - 1);
         } else if beat.want_stop {
-            // A controller that took over does not know since when: from now on.
+            // A new controller does not know when the shutdown began, and uses the current offset.
             let stop_at =
                 session.shutdown_offset.filter(|o| *o < i64::MAX).unwrap_or(at.offset - 1);
             session.shutdown_offset = Some(stop_at);
@@ -402,8 +395,7 @@ impl Controller {
         }
     }
 
-    /// The process of this life of a broker has ended: its port refuses connections. It is fenced
-    /// without waiting for its session.
+    /// Fences a broker whose port refuses connections, without waiting for its session timeout.
     pub fn on_broker_exit(&mut self, image: &MetadataImage, id: i32, epoch: i64) -> Decision<()> {
         let alive = image.node(id).filter(|b| b.epoch == epoch);
         if alive.is_some() {
@@ -412,8 +404,7 @@ impl Controller {
         Decision { records: fence(image, alive.into_iter()), response: () }
     }
 
-    /// Brokers that take part and have been silent for a moment: it is worth a look whether their
-    /// processes are there.
+    /// The unfenced brokers with a late heartbeat, whose ports should be probed.
     pub fn brokers_to_probe(&mut self, now_ms: i64, image: &MetadataImage) -> Vec<i32> {
         let silent =
             |c: &BrokerSession| now_ms - c.last_heartbeat_ms.max(c.last_probe_ms) > SILENCE_MS;
@@ -441,15 +432,14 @@ impl Controller {
         }
     }
 
-    /// When [`Self::on_time`] is to be called next. Silence counts only while somebody listened, so
-    /// that this is often.
+    /// When [`Self::on_time`] is due. Ticks are frequent so that controller pauses can be detected.
     pub fn wake_at(&self) -> i64 {
         self.last_tick_ms + self.session_ms / 4
     }
 
     /// Fences brokers whose sessions are over, and updates the feature level and agreed defaults.
     pub fn on_time(&mut self, at: DecisionContext, image: &MetadataImage) -> Decision<()> {
-        // This process stood still: what was sent meanwhile has not been read yet.
+        // After a controller pause, heartbeats may still be unread. Extend the sessions.
         let gap = at.now_ms - self.last_tick_ms;
         if gap > (self.session_ms / 2).max(PAUSE_MIN_MS) {
             for c in self.sessions.values_mut() {
@@ -474,7 +464,7 @@ impl Controller {
         Decision { records, response: () }
     }
 
-    /// UnregisterBroker: takes out a broker that has ended and holds nothing.
+    /// Handles UnregisterBroker for a fenced broker without replicas.
     pub fn remove(&mut self, image: &MetadataImage, id: i32) -> Decision<Result<(), Error>> {
         let reject = |code, why: String| Decision {
             records: Vec::new(),
@@ -505,7 +495,7 @@ impl Controller {
     }
 }
 
-/// Whether the broker that asks is in the life that the image knows.
+/// Returns the broker if it is registered with this epoch.
 fn registered_broker(image: &MetadataImage, (id, epoch): (i32, i64)) -> Result<&Broker, Error> {
     match image.node(id) {
         None => Err(api_error(
@@ -520,7 +510,7 @@ fn registered_broker(image: &MetadataImage, (id, epoch): (i32, i64)) -> Result<&
     }
 }
 
-/// `records` about brokers, and what follows from them for every partition: one batch.
+/// Extends broker records with the resulting ISR and leader changes, as one batch.
 fn with_partition_changes(
     image: &MetadataImage,
     mut records: Vec<Record>,

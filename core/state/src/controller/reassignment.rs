@@ -1,8 +1,7 @@
-//! Other leaders and other replicas where a person or the balance asks for them: ElectLeaders,
-//! preferred leaders, reassignment (KIP-455).
+//! Partition reassignment (KIP-455), ElectLeaders and preferred leader election.
 //!
-//! A move adds replicas first and lets go of old ones last: `replicas` holds both meanwhile, and
-//! the AlterPartition with everybody who stays in the ISR ends it (`image::election`).
+//! During a reassignment, `replicas` holds both the old and the new replicas. It completes when all
+//! target replicas are in the ISR (`image::election`).
 
 use super::Controller;
 use crate::image::{
@@ -17,7 +16,7 @@ use wellhead_base::{Code, Error};
 pub struct PartitionReassignment {
     pub topic: String,
     pub partition: i32,
-    /// None takes a move back.
+    /// None cancels the reassignment.
     pub replicas: Option<Vec<i32>>,
 }
 
@@ -56,7 +55,7 @@ impl Controller {
                 )),
                 _ if leader < 0 => Err(api_error(
                     Code::ELIGIBLE_LEADERS_NOT_AVAILABLE,
-                    "No replica that may lead is there.",
+                    "No eligible leader is available.",
                 )),
                 _ => Ok(record),
             }
@@ -134,8 +133,8 @@ fn leader_after(p: &Partition, record: Option<&Record>) -> i32 {
     }
 }
 
-/// Towards `target`. A replica that an earlier move was adding and this one does not want stays
-/// until the end, as it may hold the only full copy.
+/// Starts a reassignment to `target`. A replica added by a superseded one stays until completion,
+/// as it may hold the only full copy.
 pub(super) fn begin(p: &Partition, target: &[i32]) -> PartitionTarget {
     let before = |b: &&i32| p.replicas.contains(b) && !p.adding.contains(b);
     let removing: Vec<i32> = p.replicas.iter().copied().filter(|b| !target.contains(b)).collect();
@@ -154,14 +153,14 @@ fn cancel(p: &Partition) -> Result<PartitionTarget, Error> {
             "No partition reassignment is in progress.",
         ));
     }
-    // The best that there is: in the ISR, else eligible, else the last leader.
+    // The most complete replicas: the ISR, else the ELR, else the last leader.
     let full = [&*p.isr, &p.eligible, &p.last_known]
         .into_iter()
         .find(|l| !l.is_empty())
         .unwrap_or_default();
     if !full.is_empty() && full.iter().all(|b| p.adding.contains(b)) {
-        let why = "Only replicas that this move has added hold all records. Bring one of the \
-                   earlier ones back first.";
+        let why = "Only replicas added by this reassignment have all records. Bring an original \
+             replica back first.";
         return Err(api_error(Code::INVALID_REPLICA_ASSIGNMENT, why));
     }
     let replicas = p.replicas.iter().copied().filter(|b| !p.adding.contains(b)).collect();

@@ -1,5 +1,4 @@
-//! The controller, by small scripts: what it refuses, and what follows from brokers that come and
-//! go.
+//! Controller tests: rejected requests, and brokers that join, fail and leave.
 
 mod recovery;
 

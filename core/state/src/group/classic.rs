@@ -1,5 +1,4 @@
-//! One group: the classic protocol's joins, syncs, heartbeats and leaves. The parent's header has
-//! the states.
+//! Joins and rebalances of the classic group protocol.
 
 use super::{
     AfterAppend, Append, Effects, GroupConfig, JoinContext, JoinDelay, MemberClient, Now,
@@ -98,7 +97,7 @@ impl Member {
     }
 }
 
-/// The time an initial rebalance may still be stretched while members keep coming.
+/// The remaining delay of a first rebalance, which is extended while members keep joining.
 #[derive(Debug)]
 pub(super) struct InitialDelay {
     pub(super) step_ms: i32,
@@ -112,7 +111,7 @@ pub struct Group {
     pub id: Arc<str>,
     pub(super) incarnation: u64,
     pub(super) state: GroupState,
-    /// Wall clock of the last transition; -1 where a log of old did not say.
+    /// The wall-clock time of the last transition; -1 if an old record omits it.
     pub(super) state_since_ms: i64,
     pub(super) protocol_type: Option<String>,
     pub(super) protocol: Option<String>,
@@ -121,7 +120,7 @@ pub struct Group {
     pub(super) members: BTreeMap<String, Member>,
     /// Instance id to member id.
     pub(super) static_members: BTreeMap<String, String>,
-    /// Members that were told their id and have not come back, with their deadlines.
+    /// Members that received an id and have not rejoined, with their deadlines.
     pub(super) pending: BTreeMap<String, i64>,
     /// Members of this generation that have not synced.
     pub(super) unsynced: BTreeSet<String>,
@@ -310,8 +309,7 @@ impl Group {
         let same = self.members.get(id).is_some_and(|m| m.matches(&request.protocols));
         match self.state {
             GroupState::PreparingRebalance => self.rejoin(now, j, config, fx),
-            // The same again: the first answer was lost, or a follower asks for the present
-            // generation before it syncs.
+            // A retry after a lost response, or a follower that asks for the current generation.
             GroupState::CompletingRebalance if same => {
                 let r = self.join_response(id);
                 fx.reply(token, Reply::Join(r));
@@ -320,14 +318,13 @@ impl Group {
                 let r = self.join_response(id);
                 fx.reply(token, Reply::Join(r));
             }
-            // The leader joins anew to make others be assigned anew.
+            // Changed metadata, or any join by the leader, triggers a rebalance.
             GroupState::CompletingRebalance | GroupState::Stable => self.rejoin(now, j, config, fx),
             GroupState::Empty | GroupState::Dead => refuse(Code::UNKNOWN_MEMBER_ID, id, fx),
         }
     }
 
-    /// While members gather, those who wait count, so that the last to come are turned away;
-    /// otherwise those who are in.
+    /// During a rebalance only joined members count, so the last to arrive are rejected.
     fn has_capacity_for(&self, id: &str, size_max: usize) -> bool {
         match self.state {
             GroupState::Empty | GroupState::Dead => true,
@@ -419,8 +416,8 @@ impl Group {
         self.rebalance_or_complete(now, delay, fx);
     }
 
-    /// A static member comes back under a new member id: it takes its predecessor's place and
-    /// assignment, and the predecessor is fenced. In a stable group nobody else notices.
+    /// Gives a returning static member its predecessor's assignment, and fences the old member id
+    /// (KIP-345). A stable group does not rebalance.
     fn replace_static_member(
         &mut self,
         now: Now,
@@ -504,15 +501,15 @@ impl Group {
         if skip {
             r.skip_assignment = self.leader() == Some(id);
         } else {
-            // An old client must not think that it leads, or it would assign; its predecessor's id
-            // says so.
+            // An old client would reassign if it saw itself as the leader, so report the previous
+            // id.
             r.members = Vec::new();
             leader_before.clone_into(&mut r.leader);
         }
         fx.reply(token, Reply::Join(r));
     }
 
-    /// The present generation, as this member is told of it.
+    /// This member's JoinGroup response for the current generation.
     fn join_response(&self, id: &str) -> JoinGroupResponse {
         let is_leader = self.leader() == Some(id);
         JoinGroupResponse {
@@ -566,7 +563,7 @@ impl Group {
                     Some(InitialDelay { step_ms: delay.step_ms, left_ms, member_added: false });
                 self.set_join_deadline(now.mono_ms + i64::from(delay.step_ms));
             } else {
-                // The first member need not wait for those who were only told their id.
+                // The first member does not wait for pending members.
                 self.complete_join(now, fx);
             }
             return;
@@ -587,7 +584,7 @@ impl Group {
         }
     }
 
-    /// Ends the gathering: dynamic members that did not come are out, the rest are the next
+    /// Ends the join phase: removes dynamic members that did not rejoin and starts the next
     /// generation.
     pub(super) fn complete_join(&mut self, now: Now, fx: &mut Effects) {
         self.join_deadline = NEVER;
@@ -602,7 +599,7 @@ impl Group {
             self.remove(&id);
         }
         if !self.members.is_empty() && !self.elect_joined_leader() {
-            // Only static members are left and none of them came; their sessions decide.
+            // Only static members remain and none has rejoined. Wait for their sessions to expire.
             self.set_join_deadline(now.mono_ms + self.rebalance_ms());
             return;
         }
@@ -641,8 +638,8 @@ impl Group {
         self.wake_by(self.sync_deadline);
     }
 
-    /// Keeps the leader if it has joined, else the longest-standing member that has. False when
-    /// nobody has.
+    /// Keeps the leader if it has joined, or picks the oldest joined member. Returns false if there
+    /// is none.
     fn elect_joined_leader(&mut self) -> bool {
         let joined = |id: &String| self.members.get(id).is_some_and(|m| m.join.is_some());
         if self.leader.as_ref().is_some_and(joined) {
@@ -699,7 +696,7 @@ impl Group {
         Some(topics)
     }
 
-    /// Takes a member out, waiting requests unanswered; another becomes leader if it led.
+    /// Removes a member without responding to its requests, and replaces it as the leader.
     fn remove(&mut self, id: &str) -> Option<Member> {
         self.pending.remove(id);
         self.unsynced.remove(id);
@@ -715,7 +712,7 @@ impl Group {
         Some(member)
     }
 
-    /// Takes a member out and tells its waiting requests that it is no more.
+    /// Removes a member and fails its pending requests.
     pub(super) fn evict(&mut self, id: &str, fx: &mut Effects) {
         if let Some(m) = self.remove(id) {
             if let Some(t) = m.join {
@@ -752,7 +749,7 @@ fn update(m: &mut Member, j: &JoinContext<'_>, fx: &mut Effects) {
     m.session_ms = request.session_timeout_ms;
     m.rebalance_ms = rebalance_timeout(request, j.version);
     if let Some(earlier) = m.join.replace(j.token) {
-        // The request was sent again; nobody reads the first answer any more.
+        // A retry supersedes the earlier request.
         fx.reply(earlier, Reply::Join(join_error(&request.member_id, Code::REBALANCE_IN_PROGRESS)));
     }
 }

@@ -12,7 +12,7 @@ use wellhead_wire::{DecodeError, Message, Reader, Writer};
 /// The version in which a group is written: the newest that is not flexible, as Kafka writes it.
 const GROUP_VALUE_VERSION: i16 = 3;
 
-/// One record of the log, read.
+/// A decoded record of `__consumer_offsets`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum GroupRecord {
     Offset {
@@ -25,7 +25,7 @@ pub enum GroupRecord {
         group: String,
         value: Option<GroupMetadataValue>,
     },
-    /// Of a kind that this machine does not keep (groups of newer protocols).
+    /// An unsupported record type, such as those of newer group protocols.
     Other,
 }
 

@@ -1,4 +1,4 @@
-//! A group as the log keeps it and as DescribeGroups shows it.
+//! Converts a classic group to and from its metadata record, and describes it for DescribeGroups.
 
 use super::classic::{Group, GroupState, Member, NEVER, detach};
 use super::codec::{group_key, group_value};
@@ -132,7 +132,7 @@ impl Group {
                     client_id: m.client.id.clone(),
                     client_host: m.client.host.clone(),
                     member_metadata: if stable { m.metadata(protocol) } else { Bytes::new() },
-                    // Also while they join anew: until then it is what they read.
+                    // Members keep consuming their assignment until they rejoin.
                     member_assignment: m.assignment.clone(),
                 })
                 .collect(),

@@ -56,14 +56,14 @@ pub use committed::OffsetAndMetadata;
 pub use offsets::{NewOffset, OffsetCommit};
 pub use wellhead_wire::messages::describe_groups_response::DescribedGroup;
 
-/// What Kafka's `authorized operations` are for a group when nobody is refused: read, delete,
-/// describe, and its configs.
+/// A group's authorized operations without ACLs: read, delete, describe, and describe and alter
+/// configs.
 pub const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
-/// Of an id that a client chose, what goes into a message or a member's id.
+/// The maximum length of a client-supplied id within a message or member id.
 const ID_SHOWN_LEN_MAX: usize = 1_000;
 
-/// Both times of one moment.
+/// The current monotonic and wall-clock time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
     /// For sessions and timeouts; never goes back. Milliseconds.
@@ -72,7 +72,7 @@ pub struct Now {
     pub wall_ms: i64,
 }
 
-/// A request that waits; the shell's number for it.
+/// The caller's id for a pending request.
 pub type Token = u64;
 
 /// The broker's settings for groups.
@@ -86,8 +86,8 @@ pub struct GroupConfig {
     pub size_max: usize,
     /// `group.initial.rebalance.delay.ms`
     pub initial_delay_ms: i32,
-    /// `wellhead.group.gather.ms`: where there is no initial delay, a new group waits this long
-    /// after each member that came, if others seem to be on their way.
+    /// `wellhead.group.gather.ms`: without an initial delay, how long a new group waits after each
+    /// join if other clients appear to be starting.
     pub gather_ms: i32,
     /// A new member's first join is given up after this (Kafka's fixed five minutes).
     pub new_member_join_ms: i32,
@@ -112,7 +112,7 @@ impl Default for GroupConfig {
 }
 
 impl GroupConfig {
-    /// How a group that begins with this join waits for more members.
+    /// The delay of a first rebalance.
     fn join_delay(&self, others_starting: bool, rebalance_ms: i64) -> JoinDelay {
         if self.initial_delay_ms > 0 {
             return JoinDelay {
@@ -125,19 +125,17 @@ impl GroupConfig {
     }
 }
 
-/// How long a group that begins waits: `step_ms` after each member that came, and `most_ms` in all.
-/// 0: not at all.
+/// A first rebalance waits `step_ms` after each join, up to `max_ms` in total.
 #[derive(Debug, Clone, Copy, Default)]
 struct JoinDelay {
     step_ms: i32,
     max_ms: i32,
 }
 
-/// A group that gathers is not kept from its records for longer than so many steps, however many
-/// members keep coming.
+/// The maximum total delay, in multiples of `gather_ms`.
 const JOIN_DELAY_STEPS_MAX: i32 = 4;
 
-/// Who sends a request.
+/// The client id and host of a member.
 #[derive(Debug, Clone, Default)]
 pub struct MemberClient {
     pub id: String,
@@ -145,7 +143,7 @@ pub struct MemberClient {
     pub host: String,
 }
 
-/// A JoinGroup and who sends it.
+/// A JoinGroup request and its sender.
 #[derive(Debug, Clone, Copy)]
 pub struct JoinContext<'a> {
     pub token: Token,
@@ -156,7 +154,7 @@ pub struct JoinContext<'a> {
     pub others_starting: bool,
 }
 
-/// The answer of a request that waited.
+/// The response to a pending request.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reply {
     Join(JoinGroupResponse),
@@ -171,7 +169,7 @@ pub enum Reply {
 /// A key and its value in the log; a value of None is a tombstone.
 pub type KeyValue = (Bytes, Option<Bytes>);
 
-/// Records that belong together, and what is to be done when they are durable.
+/// Records to append atomically, and their completion.
 #[derive(Debug)]
 pub struct Append {
     pub group: Arc<str>,
@@ -179,7 +177,7 @@ pub struct Append {
     pub after: AfterAppend,
 }
 
-/// What follows an append; opaque to the shell.
+/// The action that completes an append. Opaque to the caller.
 #[derive(Debug)]
 pub enum AfterAppend {
     Nothing,
@@ -209,7 +207,7 @@ pub enum AfterAppend {
     },
 }
 
-/// What a call asks the shell to do: send the replies, append the records.
+/// The replies that the caller must send and the records that it must append.
 #[derive(Debug, Default)]
 pub struct Effects {
     pub replies: Vec<(Token, Reply)>,
@@ -233,7 +231,7 @@ pub struct GroupOverview {
 #[derive(Debug)]
 pub struct GroupMetadataManager {
     config: GroupConfig,
-    /// In an order, so that what is done to all of them repeats.
+    /// Ordered for determinism.
     groups: BTreeMap<Arc<str>, Group>,
     incarnations: u64,
 }
@@ -326,8 +324,7 @@ impl GroupMetadataManager {
         }
         match self.groups.get_mut(request.group_id.as_str()) {
             Some(group) => group.leave(now, token, request, fx),
-            // Each has left already: a consumer that closes after its group was deleted hears no
-            // failure of the whole.
+            // Only per-member errors, so that a consumer can close after its group was deleted.
             None => {
                 let gone = |m: &MemberIdentity| MemberResponse {
                     member_id: m.member_id.clone(),
@@ -344,7 +341,7 @@ impl GroupMetadataManager {
         self.forget_if_blank(&request.group_id);
     }
 
-    /// OffsetCommit. The offsets' topics must exist; the shell has answered for those that do not.
+    /// OffsetCommit. The caller has already rejected unknown topics.
     pub fn commit(&mut self, now: Now, token: Token, request: &OffsetCommit<'_>, fx: &mut Effects) {
         let metadata_bytes_max = self.config.metadata_bytes_max;
         if request.generation < 0 {
@@ -404,8 +401,7 @@ impl GroupMetadataManager {
         Code::NO_ERROR
     }
 
-    /// Takes a group out at once; its tombstones go to the log, and a failure of that brings it
-    /// back.
+    /// Removes a group and appends its tombstones. A failed append restores it.
     fn remove(&mut self, id: &str, token: Option<Token>, fx: &mut Effects) {
         let Some(mut group) = self.groups.remove(id) else { return };
         let records = group.tombstones();
@@ -446,7 +442,7 @@ impl GroupMetadataManager {
         }
     }
 
-    /// All groups, in no order.
+    /// All groups.
     pub fn list(&self) -> impl Iterator<Item = GroupOverview> + '_ {
         self.groups.values().map(|g| GroupOverview {
             group: g.id.clone(),
@@ -455,7 +451,7 @@ impl GroupMetadataManager {
         })
     }
 
-    /// The topics are gone: their offsets go too, in every group.
+    /// Deletes every group's offsets for deleted topics.
     pub fn topics_deleted(&mut self, topics: &[&str], fx: &mut Effects) {
         for group in self.groups.values_mut() {
             group.drop_topics(topics, fx);
@@ -481,7 +477,7 @@ impl GroupMetadataManager {
         self.groups.get(group).and_then(Group::wake_at)
     }
 
-    /// Lets the sessions, joins and syncs of one group that are due run out.
+    /// Handles a group's expired session, join and sync timeouts.
     pub fn on_time(&mut self, now: Now, group: &str, fx: &mut Effects) {
         if let Some(g) = self.groups.get_mut(group) {
             g.on_time(now, fx);
@@ -489,7 +485,7 @@ impl GroupMetadataManager {
         self.forget_if_blank(group);
     }
 
-    /// An append of `group` is durable, or failed with a code. In the order of the appends.
+    /// Completes an append that is durable or has failed. Must be called in append order.
     pub fn on_appended(
         &mut self,
         now: Now,
@@ -571,7 +567,7 @@ impl GroupMetadataManager {
         }
     }
 
-    /// The log is read to its end: sessions of the members begin anew.
+    /// Restarts the members' sessions after the log is replayed.
     pub fn loaded(&mut self, now: Now, fx: &mut Effects) {
         let config = self.config.clone();
         for group in self.groups.values_mut() {
@@ -579,16 +575,15 @@ impl GroupMetadataManager {
         }
     }
 
-    /// Takes out the members that came from `host`, of which it is known that nobody there is
-    /// alive; the others of their groups share what they had. Static members too: nobody comes back
-    /// as one of them without joining.
+    /// Evicts all members on `host`, which are known to be dead, and rebalances their groups. This
+    /// includes static members, which must rejoin anyway.
     pub fn evict_host(&mut self, host: &str, now: Now, fx: &mut Effects) {
         for group in self.groups.values_mut() {
             group.evict_host(host, now, fx);
         }
     }
 
-    /// Answers everyone who waits with `code`: the coordinator stops.
+    /// Fails all pending joins and syncs when the coordinator stops.
     pub fn fail_pending(&mut self, code: Code, fx: &mut Effects) {
         for group in self.groups.values_mut() {
             group.fail_pending(code, fx);
@@ -596,7 +591,7 @@ impl GroupMetadataManager {
     }
 }
 
-/// What a request is told whose append failed (Kafka: `appendGroupMetadataErrorToResponseError`).
+/// Maps an append error to a response code (Kafka's `appendGroupMetadataErrorToResponseError`).
 pub fn append_failure(code: Code) -> Code {
     match code {
         Code::UNKNOWN_TOPIC_OR_PART

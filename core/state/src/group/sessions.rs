@@ -1,4 +1,4 @@
-//! A group's syncs, and the sessions of its members: heartbeats, leaves, timeouts.
+//! SyncGroup, Heartbeat, LeaveGroup and timeouts of the classic group protocol.
 
 use super::classic::{Group, GroupState, NEVER, detach, join_error, sync_error};
 use super::{AfterAppend, Append, Effects, JoinDelay, Now, Reply, Token, append_failure};
@@ -54,13 +54,13 @@ impl Group {
         if let Some(m) = self.members.get_mut(id)
             && let Some(earlier) = m.sync.replace(token)
         {
-            // The request was sent again; nobody reads the first answer any more.
+            // A retry supersedes the earlier request.
             fx.reply(earlier, Reply::Sync(sync_error(Code::REBALANCE_IN_PROGRESS)));
         }
         if !is_leader || self.storing {
             return;
         }
-        // Members that the leader forgot get nothing; assignments for those it made up are dropped.
+        // Omitted members get an empty assignment, and unknown members are ignored.
         let mut assignments: BTreeMap<String, Bytes> =
             self.members.keys().map(|id| (id.clone(), Bytes::new())).collect();
         for a in &request.assignments {
@@ -123,7 +123,7 @@ impl Group {
         }
     }
 
-    /// Nobody has an assignment; those who wait for one are told why.
+    /// Clears all assignments and fails the pending syncs with `code`.
     pub(super) fn reset_assignment(&mut self, now: Now, code: Code, fx: &mut Effects) {
         let mut kept = Vec::new();
         for (id, m) in &mut self.members {
@@ -240,8 +240,8 @@ impl Group {
         for id in due {
             let m = self.members.get_mut(&id).expect("the ids are those of the members");
             if !m.is_new && (m.join.is_some() || m.sync.is_some()) {
-                // It waits for others and cannot send heartbeats; its session begins anew with the
-                // answer.
+                // A member cannot send heartbeats while it waits. The response restarts its
+                // session.
                 m.deadline = NEVER;
             } else {
                 self.evict(&id, fx);
@@ -293,7 +293,7 @@ impl Group {
             .unwrap_or(NEVER);
     }
 
-    /// Answers everyone who waits.
+    /// Fails all pending joins and syncs.
     pub(super) fn fail_pending(&mut self, code: Code, fx: &mut Effects) {
         for (id, m) in &mut self.members {
             if let Some(t) = m.join.take() {

@@ -1,5 +1,5 @@
-//! Users with their SCRAM credentials, and who may do what. Owns: the commands that change them,
-//! with Kafka's answers. Does not own: what they mean (`auth`).
+//! The commands that change SCRAM credentials and ACLs. `wellhead_auth` implements authentication
+//! and authorization.
 
 use super::{Decision, MetadataImage, Record, ReplayError, api_error};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use wellhead_base::env::Rng;
 use wellhead_base::limits::METADATA_RECORDS_PER_REQUEST_MAX;
 use wellhead_base::{Code, Error, TopicId};
 
-/// By this name the owner of a data directory logs in.
+/// The user name with which the data directory's owner authenticates.
 pub const OWNER: &str = "wellhead-owner";
 /// More iterations only cost the clients' time (Kafka's bound).
 const ITERATIONS_MAX: u32 = 16_384;
@@ -26,7 +26,7 @@ pub struct AlterUser {
     pub new: Option<NewPassword>,
 }
 
-/// What the client made of a password.
+/// A salted password, computed by the client.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewPassword {
     pub salt: Vec<u8>,
@@ -43,7 +43,7 @@ impl MetadataImage {
     pub fn acls(&self) -> &Acls {
         &self.acls
     }
-    /// What is kept of a user's password.
+    /// A user's stored SCRAM credential.
     pub fn credential(&self, mechanism: Mechanism, user: &str) -> Option<&Credential> {
         self.users.get(user)?.get(&mechanism)
     }
@@ -54,8 +54,7 @@ impl MetadataImage {
         self.users.iter().map(|(name, all)| (name.as_str(), all.iter().map(|(m, c)| (*m, c))))
     }
 
-    /// Adds entries; who has failed his own check comes with his error. One that is there already
-    /// is left as it is.
+    /// Creates ACLs, ignoring duplicates. Errors in the input are passed through.
     pub fn create_acls(
         &self,
         requests: Vec<Result<Acl, Error>>,
@@ -78,7 +77,7 @@ impl MetadataImage {
             let why = || {
                 api_error(
                     Code::POLICY_VIOLATION,
-                    format!("more than {METADATA_RECORDS_PER_REQUEST_MAX} entries in one request"),
+                    format!("more than {METADATA_RECORDS_PER_REQUEST_MAX} ACLs in one request"),
                 )
             };
             return Decision {
@@ -126,7 +125,7 @@ impl MetadataImage {
         Decision { records, response: Ok(deleted) }
     }
 
-    /// The outcomes are by user, each once, in the order of the first time that he is named.
+    /// Returns one result per user, in order of first appearance.
     pub fn alter_users(
         &self,
         requests: &[AlterUser],
@@ -157,7 +156,7 @@ impl MetadataImage {
                 (Some(_), _) => {}
             }
         }
-        // Of a user whose request failed nothing is changed.
+        // A user's changes are applied together or not at all.
         records.retain(|r| {
             let (Record::User { name, .. } | Record::RemoveUser { name, .. }) = r else {
                 return true;
@@ -193,7 +192,7 @@ impl MetadataImage {
             return bad("Username must not be empty");
         }
         if one.name == OWNER {
-            return bad("This name is the data directory's owner's");
+            return bad("This name is reserved for the owner of the data directory");
         }
         let Some(mechanism) = Mechanism::from_id(one.mechanism) else {
             return Err(api_error(Code::UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"));
@@ -230,7 +229,7 @@ impl MetadataImage {
                 return if new {
                     Ok(())
                 } else {
-                    Err(ReplayError(format!("there are two access control entries of the id {id}")))
+                    Err(ReplayError(format!("duplicate ACL id {id}")))
                 };
             }
             Record::RemoveAcl { id } => {
@@ -270,7 +269,7 @@ impl MetadataImage {
     }
 }
 
-/// Kafka's rules for a new entry, beyond its numbers.
+/// Kafka's validation of an ACL's resource name and principal.
 fn check(a: &Acl) -> Result<(), Error> {
     let bad = |why: String| Err(api_error(Code::INVALID_REQUEST, why));
     if a.name.is_empty() {

@@ -1,4 +1,4 @@
-//! Commands on users, entries and quotas: Kafka's answers, and that nothing half done is kept.
+//! User, ACL and quota commands: Kafka's responses, and atomicity.
 
 use super::tests::settings;
 use super::*;

@@ -1,5 +1,5 @@
-//! Which brokers may hold new partitions, and what a manual assignment must fulfil. The choice
-//! among those brokers is `crate::placement`'s.
+//! Replica assignment for new partitions, and validation of manual assignments. `crate::placement`
+//! chooses among the candidate brokers.
 
 use super::{Broker, MetadataImage, Partition, api_error};
 use crate::placement::Placer;
@@ -8,15 +8,13 @@ use std::sync::Arc;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error};
 
-/// Replicas that one broker may hold through automatic placement. Each costs files and memory; a
-/// slip of a program must not fill them.
+/// The per-broker limit for automatic placement, which protects file descriptors and memory.
 pub const REPLICAS_PER_BROKER_MAX: usize = 20_000;
 
 impl MetadataImage {
-    /// The replicas of `count` new partitions. Brokers that are fenced get some only where the
-    /// others are too few; also those that were stopped in order, so that topics can be made while
-    /// a node restarts. Kafka takes a killed one and refuses a stopped one. `existing` are the
-    /// topic's other partitions.
+    /// Assigns `count` new partitions of a topic that has `existing` ones. Fenced brokers are used
+    /// only if necessary. Unlike in Kafka, that includes cleanly stopped ones, so topics can be
+    /// created during a rolling restart.
     pub(super) fn assign_replicas(
         &self,
         factor: i16,
@@ -76,9 +74,9 @@ impl MetadataImage {
             Some((b, n)) => Err(api_error(
                 Code::POLICY_VIOLATION,
                 format!(
-                    "Broker {b} would hold {n} replicas, and at most {REPLICAS_PER_BROKER_MAX} are \
-                     placed on one. Add a broker, make fewer partitions or name the brokers of \
-                     each partition."
+                    "Broker {b} would hold {n} replicas, and at most \
+                     {REPLICAS_PER_BROKER_MAX} are placed on one. Add a broker, create fewer \
+                     partitions or assign the replicas manually."
                 ),
             )),
         }
@@ -142,7 +140,7 @@ impl MetadataImage {
         }
     }
 
-    /// A manual choice that nobody could lead now.
+    /// Rejects a manual assignment without an active broker.
     pub(super) fn check_has_leader(&self, partition: i32, replicas: &[i32]) -> Result<(), Error> {
         if self.is_standalone() || replicas.iter().any(|b| self.active(*b)) {
             return Ok(());

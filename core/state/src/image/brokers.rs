@@ -1,19 +1,14 @@
-//! The brokers of a cluster as its metadata log knows them: who is registered, where, and whether
-//! it takes part. A node that is alone has none, and everything that reads this room then does what
-//! it does for one node.
+//! Broker registrations (Kafka's `ClusterImage`). A standalone node has none.
 //!
-//! Owns: registrations and their replay. Does not own: when a broker was heard last (`controller`),
-//! its dynamic configs (`configs`).
-//!
-//! States of a registration: fenced (it holds replicas and is in no ISR) → active → stopping (its
-//! leaders move) → fenced. A new incarnation begins fenced, with a higher epoch.
+//! A broker goes from fenced (in no ISR) to active, to stopping (controlled shutdown), and back to
+//! fenced. A new incarnation starts fenced with a higher epoch. `controller` tracks the heartbeats.
 
 use super::features::WELLHEAD_VERSION;
 use super::{MetadataImage, Partition, Record, ReplayError};
 use std::sync::Arc;
 use wellhead_base::TopicId;
 
-/// Where a broker listens, as it told the controller.
+/// A broker's registered listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
     pub listener: String,
@@ -31,24 +26,23 @@ pub struct FeatureRange {
     pub max: i16,
 }
 
-/// The name of a level that the controller notes with the registration of Apache Kafka's brokers,
-/// which acknowledge what they have not synced. It is no feature of Kafka's, whose readers pass
-/// over it.
+/// A pseudo-feature that marks Apache Kafka's brokers, which acknowledge unsynced data. Kafka
+/// ignores it.
 const APACHE_KAFKA_MARKER: &str = "wellhead.kafka";
 
 /// One registered broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broker {
     pub id: i32,
-    /// Made anew at each start of its process.
+    /// Unique per process start.
     pub incarnation: TopicId,
-    /// The offset of the record that registered this incarnation: it tells a broker's lives apart.
+    /// The broker epoch: the offset of this incarnation's registration.
     pub epoch: i64,
     pub endpoints: Vec<Endpoint>,
     pub features: Vec<FeatureRange>,
     pub rack: Option<String>,
     pub fenced: bool,
-    /// It wants to stop: it keeps its replicas and leads nothing.
+    /// In controlled shutdown: it keeps its replicas and leads none.
     pub stopping: bool,
     /// The ids of its data directories, but for those that have failed.
     pub directories: Vec<TopicId>,
@@ -59,13 +53,11 @@ impl Broker {
     pub fn active(&self) -> bool {
         !self.fenced && !self.stopping
     }
-    /// Whether it is Apache Kafka's: a power cut may take what it acknowledged, whatever the
-    /// topic's class.
+    /// Whether it runs Apache Kafka, and so can lose acknowledged data in a power failure.
     pub fn is_apache_kafka(&self) -> bool {
         self.features.iter().any(|l| l.feature == APACHE_KAFKA_MARKER)
     }
-    /// Whether a partition that is noted to lie in this directory, or nowhere (zero), can be served
-    /// by it.
+    /// Whether this directory is online on the broker. Zero means unassigned.
     pub fn serves(&self, directory: TopicId) -> bool {
         directory.is_zero() || self.directories.is_empty() || self.directories.contains(&directory)
     }
@@ -80,28 +72,28 @@ impl Broker {
 }
 
 impl FeatureRange {
-    /// What is noted with a broker of Apache Kafka's.
+    /// The feature that marks an Apache Kafka broker.
     pub fn apache_kafka_marker() -> FeatureRange {
         FeatureRange { feature: APACHE_KAFKA_MARKER.to_owned(), min: 1, max: 1 }
     }
 }
 
 impl Record {
-    /// Whether it speaks of a broker and not of topics or settings.
+    /// Whether this record changes a broker registration.
     pub(super) fn is_broker_record(&self) -> bool {
         matches!(self, Self::Broker(_) | Self::BrokerChange { .. } | Self::RemoveBroker { .. })
     }
 }
 
 impl MetadataImage {
-    /// The registered brokers in the order of their ids; none on a node that is alone.
+    /// The registered brokers in id order; none on a standalone node.
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = &Broker> {
         self.nodes.values().map(|b| &**b)
     }
     pub fn node(&self, id: i32) -> Option<&Broker> {
         self.nodes.get(&id).map(|b| &**b)
     }
-    /// A finalised feature that a node of these levels could not take part in, with its level.
+    /// A finalized feature and level that `levels` does not support.
     pub fn unsupported_feature(&self, levels: &[FeatureRange]) -> Option<(&str, i16)> {
         let known = |name: &str, level: i16| {
             levels.iter().any(|l| l.feature == name && (l.min..=l.max).contains(&level))

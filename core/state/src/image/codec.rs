@@ -27,27 +27,25 @@ const NO_LEADER_CHANGE: i32 = -2;
 #[derive(Debug, Clone, PartialEq)]
 pub enum MetadataEntry {
     Record(Record),
-    /// What lies between `Begin` and `End` counts together; `Abort` instead of `End` says that it
-    /// does not.
+    /// Starts a metadata transaction (KIP-868), which `End` commits and `Abort` discards.
     Begin,
     End,
     Abort,
-    /// What must not be ignored: a broker that does not know it would let somebody in, or lack
-    /// records. `there: false` takes it back.
+    /// An unsupported record that is unsafe to ignore. `present: false` is its removal.
     Unsupported {
         what: &'static str,
         key: String,
         present: bool,
     },
-    /// It says nothing about the image: settings without a meaning here.
+    /// A record without effect on the image.
     Ignored,
 }
 
-pub(super) const ACLS: &str = "access control lists of a kind that is not known here: without them \
-                               the wrong ones would be let in";
-const SCRAM: &str = "SCRAM users of a mechanism that is not known here";
+pub(super) const ACLS: &str =
+    "access control lists of an unsupported type; ignoring them could grant unauthorized access";
+const SCRAM: &str = "SCRAM users with an unsupported mechanism";
 
-/// Why a value of the metadata log is not a record of the image.
+/// A metadata record that cannot be decoded or applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CodecError(pub String);
 impl std::fmt::Display for CodecError {
@@ -77,7 +75,7 @@ fn encode(record: &Record) -> Vec<u8> {
             adding_replicas: state.adding.clone(),
             removing_replicas: state.removing.clone(),
             leader_recovery_state: i8::from(state.recovering),
-            // Absent where empty: the bytes of a node that is alone stay as they are.
+            // Omitted when empty, which keeps a standalone node's encoding unchanged.
             eligible_leader_replicas: (!state.eligible.is_empty()).then(|| state.eligible.clone()),
             last_known_elr: (!state.last_known.is_empty()).then(|| state.last_known.clone()),
         }
@@ -246,14 +244,13 @@ fn registered(b: RegisterBrokerRecord) -> Broker {
     }
 }
 
-/// The directories of a partition's replicas. Kafka keeps the first hundred ids for what is none
-/// (`DirectoryId.RESERVED`).
+/// Maps Kafka's 100 reserved directory ids (`DirectoryId.RESERVED`) to zero.
 fn directories(of: Vec<TopicId>) -> Vec<TopicId> {
     let reserved = |d: &TopicId| u128::from_be_bytes(d.0) < 100;
     of.into_iter().map(|d| if reserved(&d) { TopicId::ZERO } else { d }).collect()
 }
 
-/// None: one of its numbers is of a later Kafka.
+/// Returns None if a field has a value from a newer Kafka version.
 fn acl(a: &AccessControlEntryRecord) -> Option<Acl> {
     Some(Acl {
         kind: Kind::of_id(a.resource_type)?,

@@ -166,7 +166,7 @@ fn value_message(row: &Property, value: &str) -> String {
     format!("Invalid value {value} for configuration {}: {why}", row.name)
 }
 
-/// What two configs say about each other.
+/// Checks constraints between configs.
 fn check_together(configs: &BTreeMap<String, String>) -> Result<(), Error> {
     let number = |name: &str| -> Option<i64> {
         configs
@@ -260,7 +260,7 @@ impl MetadataImage {
                 for change in configs {
                     let given = change.value.as_deref().unwrap_or_default();
                     let text = match change.op {
-                        // Also of a name that nobody knows: it is not set afterwards.
+                        // Deleting an unknown config succeeds.
                         AlterOp::Delete => {
                             next.remove(&change.name);
                             continue;
@@ -329,8 +329,8 @@ impl MetadataImage {
         Decision { records, response }
     }
 
-    /// What a change of settings does to elections: where `min.insync.replicas` falls, the
-    /// watermark may move from now on, and who is outside the ISR is no longer eligible.
+    /// The partition changes caused by new configs. For example, a lower `min.insync.replicas` lets
+    /// the high watermark advance, so the ELR must be cleared.
     fn elections_after_config_change(&self, records: &[Record]) -> Vec<Record> {
         let rules =
             ["min.insync.replicas", "unclean.leader.election.enable", "wellhead.durability"];
@@ -342,7 +342,7 @@ impl MetadataImage {
             return Vec::new();
         }
         let mut next = self.clone();
-        // What does not fit is said where the records are replayed in earnest.
+        // The actual replay reports any error.
         if records.iter().try_for_each(|r| next.replay(r)).is_err() {
             Vec::new()
         } else {

@@ -1,6 +1,5 @@
-//! The wanted state that replica lists cannot express: which nodes are being decommissioned, and
-//! the replication factor of partitions that have too few nodes. `controller::reconcile` acts on
-//! it.
+//! Desired state that replica lists cannot express: decommissioning nodes, and the replication
+//! factor of partitions with too few nodes. `controller::reconcile` acts on it.
 //!
 //! Both are keys of the controller's state. A partition has a key only while it lacks replicas.
 

@@ -1,33 +1,31 @@
-//! Who leads a partition, who is in its ISR and who else might lead: the one place where that is
-//! decided, whatever was the reason.
+//! Leader election, ISR and eligible leader replicas (ELR, KIP-966); Kafka's
+//! `PartitionChangeBuilder`. Every failover and ISR change is decided here, from a
+//! [`PartitionTarget`].
 //!
-//! Owns: the step from how a partition is and how it shall be ([`Next`]) to the one record that
-//! makes it so, and the rules of a topic that elections and replicas go by. Does not own: why
-//! something shall change (`controller`), new partitions (`spread`).
+//! After each change:
+//! - the ISR has only active brokers with an online directory, and includes the leader;
+//! - the ELR is disjoint from the ISR, and empty while the ISR has `min.insync.replicas` members;
+//! - a reassignment is complete only if all target replicas are in the ISR.
 //!
-//! Invariants of every record that leaves here: the ISR holds active brokers only, whose directory
-//! of the partition is in service, and the leader is one of it; who is eligible is in no ISR, and
-//! nobody is eligible while the ISR is large enough for the watermark to move; a move ends only
-//! when all that stay are in the ISR. So every member of the ISR and everybody eligible has all
-//! that was acknowledged. The other half of that promise is kept by the leader's machine
-//! (`replica::leader`).
+//! Together with `replica::leader`, this ensures that every ISR and ELR member has all acknowledged
+//! records.
 
 use super::{Broker, MetadataImage, Partition, PartitionChange, Record, Topic};
 use crate::bugs::{self, Bug};
 use wellhead_base::TopicId;
 
-/// Which leader is wanted.
+/// The type of a leader election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Election {
-    /// The one that leads, as long as it can.
+    /// Keep the current leader if possible.
     Any,
-    /// The first replica, if it can.
+    /// Elect the first replica if possible.
     Preferred,
-    /// Whoever is there, though records may be missing, if nobody else can.
+    /// As a last resort, elect a replica that may lack records.
     Unclean,
 }
 
-/// What a topic's settings say to its elections and replicas.
+/// A topic's settings for replication and elections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicationRules {
     /// `min.insync.replicas`.
@@ -38,7 +36,7 @@ pub struct ReplicationRules {
     pub unclean: bool,
 }
 
-/// How a partition shall be. It begins as it is; what the change is about is then set.
+/// The requested state of a partition, initialized from its current state.
 #[derive(Debug, Clone)]
 pub struct PartitionTarget {
     pub replicas: Vec<i32>,
@@ -47,15 +45,15 @@ pub struct PartitionTarget {
     pub isr: Vec<i32>,
     pub recovering: bool,
     pub election: Election,
-    /// Whose records may be gone: it is neither in the ISR nor eligible afterwards.
+    /// A broker that may have lost records, and must leave the ISR and ELR.
     pub lost: Option<i32>,
-    /// Its files are gone, too: it is not even the last resort.
+    /// That broker has lost files, so it is also dropped as the last known leader.
     pub damaged: bool,
     /// The replica with the most complete log, from `controller::recovery`.
     pub candidate: Option<i32>,
 }
 
-/// What a broker may have lost, as far as its own word or its registration says it.
+/// The data that a broker may have lost, according to its registration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DataLoss {
     Nothing,
@@ -67,7 +65,7 @@ pub enum DataLoss {
     Restored(i32),
 }
 
-/// What a node must know of a partition to lead or to follow, as of one offset of the metadata log.
+/// The partition state that a leader or follower needs, at one metadata offset.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionRole {
     pub leader: i32,
@@ -75,7 +73,7 @@ pub struct PartitionRole {
     pub partition_epoch: i32,
     pub replicas: Vec<i32>,
     pub isr: Vec<i32>,
-    /// How many in the ISR let the watermark move.
+    /// The minimum ISR size at which the high watermark advances.
     pub min_isr: usize,
     pub page_cache: bool,
     pub recovering: bool,
@@ -87,8 +85,8 @@ pub struct PartitionRole {
 }
 
 impl ReplicationRules {
-    /// A partition with fewer replicas than `min.insync.replicas` asks for needs all of them. Those
-    /// that a move adds do not count yet: a topic that gets more copies takes writes meanwhile.
+    /// `min.insync.replicas`, capped at the replica count. Replicas being added do not count, so
+    /// writes continue during a reassignment.
     pub fn min_isr_of(&self, replicas: &[i32], adding: &[i32]) -> usize {
         let settled = replicas.iter().filter(|b| !adding.contains(b)).count();
         self.min_isr.min(settled).max(1)
@@ -110,7 +108,7 @@ impl PartitionTarget {
         }
     }
 
-    /// Ends a move when everybody who stays is in the ISR.
+    /// Completes a reassignment once all target replicas are in the ISR.
     fn complete_reassignment(&mut self) {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
@@ -148,7 +146,7 @@ impl MetadataImage {
             && !bugs::on(Bug::ElectionIgnoresLogs)
     }
 
-    /// What this partition's replicas must know.
+    /// The state that this partition's replicas act on.
     pub fn role(&self, topic: &Topic, partition: i32) -> Option<PartitionRole> {
         self.role_under(topic, partition, &self.rules(topic))
     }
@@ -182,8 +180,7 @@ impl MetadataImage {
         })
     }
 
-    /// The record that brings a partition from how it is to `next`, with the leader that follows
-    /// from it; None where nothing changes.
+    /// Elects a leader for `next` and returns the change record, or None if nothing changes.
     pub fn partition_change(
         &self,
         topic: TopicId,
@@ -205,8 +202,7 @@ impl MetadataImage {
         let mut isr: Vec<i32> =
             next.replicas.iter().copied().filter(|b| next.isr.contains(b)).collect();
         let min_isr = rules.min_isr_of(&next.replicas, &next.adding);
-        // The watermark stands still from here on, so that who leaves keeps all that was
-        // acknowledged.
+        // Below the minimum ISR the high watermark stops, so departing replicas stay complete.
         let eligible_beside = |isr: &[i32]| -> Vec<i32> {
             let held = |b: &i32| p.eligible.contains(b) || p.isr.contains(b);
             let may = |b: &i32| held(b) && !isr.contains(b) && Some(*b) != lost;
@@ -234,7 +230,7 @@ impl MetadataImage {
             Some(p.leader)
         };
         let clean = wanted.filter(can).or(Some(p.leader).filter(can)).or(first);
-        // With everything synced the last leader is always eligible: who is not has lost its files.
+        // Under `fsync` the last leader is eligible unless it has lost its files.
         let no_candidates = isr.is_empty() && eligible.is_empty();
         let last = p.last_known.first().copied().filter(|b| {
             no_candidates
@@ -269,12 +265,12 @@ impl MetadataImage {
         };
         last_known.retain(|b| !next.damaged || Some(*b) != lost);
 
-        // Who no longer holds the partition learns it by the epoch.
+        // A new leader epoch informs the removed replicas.
         let fewer = p.replicas.iter().any(|b| !next.replicas.contains(b));
         // The leader must forget how far a damaged replica had fetched, or it proposes it again.
         let forgets = next.damaged && leader >= 0;
         let changed = |new: Vec<i32>, old: &[i32]| (new != old).then_some(new);
-        // Who stays has it where it was; the record names the directory of each replica.
+        // Remaining replicas keep their directories.
         let directories = (*next.replicas != *p.replicas)
             .then(|| next.replicas.iter().map(|b| p.directory_of(*b)).collect());
         let update = PartitionChange {
@@ -294,12 +290,12 @@ impl MetadataImage {
         (update != nothing).then_some(Record::PartitionChange(update))
     }
 
-    /// Whether a power cut may take from this broker what it acknowledged.
+    /// Whether a power failure can lose records that this broker acknowledged.
     fn may_lose_unsynced(&self, rules: &ReplicationRules, broker: i32) -> bool {
         rules.page_cache || self.node(broker).is_some_and(Broker::is_apache_kafka)
     }
 
-    /// The records that settle every partition after brokers or settings changed in this image.
+    /// The ISR and leader changes of all partitions after a broker or config change.
     pub fn partition_changes(&self, lost: DataLoss) -> Vec<Record> {
         let mut records = Vec::new();
         for topic in self.topics() {
@@ -328,7 +324,7 @@ impl MetadataImage {
         records
     }
 
-    /// Whether a partition needs no look: the most of them, each time.
+    /// A fast check that a partition needs no change.
     fn is_healthy(&self, p: &Partition) -> bool {
         let plain = p.eligible.is_empty() && p.adding.is_empty() && p.removing.is_empty();
         plain && p.isr.contains(&p.leader) && p.isr.iter().all(|b| self.replica_available(p, *b))

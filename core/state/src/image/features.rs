@@ -1,6 +1,5 @@
-//! Features: what Kafka agrees on within a cluster. Owns: which of them are known here and in which
-//! levels, and UpdateFeatures. The one that is known is `metadata.version`; others that Kafka wrote
-//! into a directory are kept (`Record::Feature`) and not offered.
+//! Feature levels and UpdateFeatures (KIP-584). `metadata.version` and `wellhead.version` are
+//! supported; other features written by Kafka are preserved but not advertised.
 
 use super::{Broker, Decision, FeatureRange, METADATA_VERSION, MetadataImage, Record, api_error};
 use wellhead_base::{Code, Error};
@@ -9,7 +8,7 @@ use wellhead_base::{Code, Error};
 /// it; older nodes cannot register after that. Apache Kafka's brokers are exempt.
 pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 1);
 
-/// Kafka's features that are not here: they can be switched off, as they are.
+/// Unsupported Kafka features, which can only be set to level 0.
 const SWITCHED_OFF: [&str; 5] = [
     "group.version",
     "transaction.version",
@@ -18,9 +17,8 @@ const SWITCHED_OFF: [&str; 5] = [
     "eligible.leader.replicas.version",
 ];
 
-/// What a node of this version says at its registration that it can read and write. Kafka's
-/// features that are switched off mean nothing here, at any level: a directory that Kafka wrote may
-/// have them.
+/// The ranges that this node registers. Unsupported features are accepted at any level and ignored,
+/// since a directory from Kafka may have them.
 pub fn levels() -> Vec<FeatureRange> {
     let (name, newest) = METADATA_VERSION;
     let off = SWITCHED_OFF.iter().map(|name| FeatureRange {
@@ -36,8 +34,8 @@ pub fn levels() -> Vec<FeatureRange> {
         .collect()
 }
 
-/// What it says to Apache Kafka's controllers. Groups of KIP-848 and transactions would be led
-/// here, too, so that a cluster that has them does not let this node in.
+/// The ranges registered with Apache Kafka's controllers. A cluster that uses KIP-848 groups or
+/// transaction versions must reject this node, which would otherwise coordinate them.
 pub fn levels_under_kafka() -> Vec<FeatureRange> {
     let mut levels = levels();
     levels
@@ -96,8 +94,7 @@ impl MetadataImage {
     pub fn features(&self) -> Vec<Feature> {
         let (name, newest) = METADATA_VERSION;
         let level = self.features.get(name).copied().unwrap_or(newest);
-        // What a directory of Kafka's says is not lowered, and raised only when an administrator
-        // asks for it.
+        // A level written by Kafka is never lowered, and raised only on request.
         let metadata = Feature { name, min: level.min(newest), max: level.max(newest), level };
         let ((name, max), level) = (WELLHEAD_VERSION, self.feature_level());
         let ours = (level > 0).then_some(Feature { name, min: level, max: max.max(level), level });
@@ -142,7 +139,7 @@ impl MetadataImage {
             return Err("A feature version cannot be less than 0.".into());
         }
         let Some(feature) = self.features().into_iter().find(|f| f.name == update.name) else {
-            // Level 0 is "not there", which is so.
+            // An absent feature is already at level 0.
             return if update.level == 0 && SWITCHED_OFF.contains(&update.name.as_str()) {
                 Ok(None)
             } else {

@@ -1,19 +1,12 @@
-//! The cluster metadata machine: topics, partitions, dynamic configs and the allocation of producer
-//! ids.
+//! The cluster metadata state machine (Kafka's `MetadataImage`): brokers, topics, partitions,
+//! dynamic configs, users, ACLs, quotas and producer ids.
 //!
-//! Owns: names and ids of topics, who leads and holds each partition, what was configured on topics
-//! and brokers, who may do what and how much (`access`, `quotas`), the next producer id. Does not
-//! own: the metadata log (the broker's `metadata` writes and reads it), the partitions' data,
-//! defaults of configs (the property table).
+//! A command returns a [`Decision`] and leaves the image unchanged. Only [`MetadataImage::replay`]
+//! modifies it. The broker appends and replays each decision before it runs the next command.
 //!
-//! A command never changes the image: it returns a [`Decision`], the records to append as one batch
-//! and the response to give once they are durable. [`Image::replay`] is the one way the image
-//! changes, live and after a restart. Commands must not overlap: the shell decides, appends and
-//! replays one command before it decides the next.
-//!
-//! Invariants: every topic has at least one partition and partitions are numbered from 0 without a
-//! gap; a topic's name and id map to each other; no two topics differ only in `.` and `_`;
-//! `next_producer_id` never goes back.
+//! Invariants: a topic's partitions are numbered consecutively from 0, and there is at least one;
+//! topic names and ids map one to one; no two names differ only in `.` and `_`; `next_producer_id`
+//! never decreases.
 
 mod access;
 mod assignment;
@@ -59,8 +52,7 @@ pub use topics::{
     TopicCreated,
 };
 
-/// Kafka's name of the metadata log's topic; it exists apart from the image and nobody may create
-/// or delete it.
+/// The metadata log's topic. It is not in the image and cannot be created or deleted.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// Where committed offsets and groups live.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -110,9 +102,9 @@ pub enum Record {
         state: Partition,
     },
     PartitionChange(PartitionChange),
-    /// A broker begins a life.
+    /// Registers a broker incarnation.
     Broker(Broker),
-    /// What is None or empty stays; `stopping: false` does, too.
+    /// None, an empty list and `stopping: false` mean no change.
     BrokerChange {
         id: i32,
         epoch: i64,
@@ -124,13 +116,11 @@ pub enum Record {
         id: i32,
         epoch: i64,
     },
-    /// Nobody outside the ISR may lead the topic's partitions, or anybody's where `topic` is None.
-    /// Kafka's controllers write it.
+    /// Clears the ELR of one topic, or of all. Written by Kafka's controllers.
     ClearEligible {
         topic: Option<String>,
     },
-    /// What Kafka has agreed on within a cluster; level 0 is none. It changes nothing here: it is
-    /// kept so that Kafka can open the directory.
+    /// Finalizes a feature level; 0 removes it. Kafka needs these records to open the directory.
     Feature {
         name: String,
         level: i16,
@@ -151,7 +141,7 @@ pub enum Record {
     RemoveAcl {
         id: TopicId,
     },
-    /// What a user's password is known by.
+    /// A SCRAM credential.
     User {
         name: String,
         mechanism: Mechanism,
@@ -183,8 +173,8 @@ pub enum Record {
     },
 }
 
-/// A change of one partition: what is None stays. `leader` begins a leader epoch, also when it
-/// names the one that leads already or none (-1). A node that is alone writes it for the directory.
+/// A partition update in which None means no change. Any `leader`, even the current one or -1,
+/// starts a new leader epoch. A standalone node writes this only to assign a directory.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionChange {
     pub topic: TopicId,
@@ -211,7 +201,7 @@ impl std::fmt::Display for ReplayError {
 }
 impl std::error::Error for ReplayError {}
 
-/// Who holds and who leads one partition. On a node that is alone the lists after `directories` are
+/// A partition's replicas, leader and ISR. On a standalone node the lists after `directories` are
 /// empty.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Partition {
@@ -221,29 +211,27 @@ pub struct Partition {
     pub leader: i32,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
-    /// For each replica the id of the data directory that holds it on its broker; zero where nobody
-    /// noted that. Empty where that is so of all of them, as with brokers of one directory.
+    /// Each replica's directory id, or zero if unassigned. Empty if all are unassigned.
     pub directories: Arc<[TopicId]>,
-    /// Left the ISR while it was too small for the watermark to move, so that they hold all that
-    /// was acknowledged (KIP-966).
+    /// The ELR: replicas outside the ISR that have all acknowledged records (KIP-966).
     pub eligible: Vec<i32>,
-    /// Who led last, while nobody does.
+    /// The last leader of an offline partition.
     pub last_known: Vec<i32>,
-    /// A move under way: those of `replicas` that are new, and those that go when it ends.
+    /// The replicas that a reassignment adds and removes.
     pub adding: Vec<i32>,
     pub removing: Vec<i32>,
-    /// Its leader was elected though records may be missing, and has not yet said that it is ready.
+    /// The leader has not yet recovered from an unclean election (KIP-704).
     pub recovering: bool,
 }
 
-/// Directories of so many replicas, in the one form that is kept of them.
+/// Returns the canonical form of [`Partition::directories`].
 fn normalize_directories(directories: Vec<TopicId>, replicas: usize) -> Arc<[TopicId]> {
     let any = directories.len() == replicas && directories.iter().any(|d| !d.is_zero());
     if any { directories.into() } else { Arc::default() }
 }
 
 impl Partition {
-    /// The id of the directory that has this broker's replica; zero where nobody noted it.
+    /// The directory id of this broker's replica, or zero if unassigned.
     pub fn directory_of(&self, broker: i32) -> TopicId {
         if self.directories.is_empty() {
             return TopicId::ZERO;
@@ -261,7 +249,7 @@ impl Partition {
             || [&*self.isr, &self.eligible, &self.last_known].iter().any(|l| l.contains(&broker))
     }
 
-    /// Takes on what the record says.
+    /// Applies a change record.
     pub fn change(&mut self, change: &PartitionChange) {
         let shared = |new: &Option<Vec<i32>>, now: &mut Arc<[i32]>| {
             if let Some(new) = new {
@@ -269,7 +257,7 @@ impl Partition {
             }
         };
         if let Some(new) = &change.replicas {
-            // Who stays has it where it was.
+            // Remaining replicas keep their directories.
             self.directories = normalize_directories(
                 new.iter().map(|b| self.directory_of(*b)).collect(),
                 new.len(),
@@ -309,7 +297,7 @@ pub struct Topic {
     pub configs: BTreeMap<String, String>,
 }
 
-/// What the machine must know of the node it runs on.
+/// The local node's settings that commands depend on.
 #[derive(Debug, Clone)]
 pub struct ImageSettings {
     pub cluster_id: String,
@@ -320,8 +308,7 @@ pub struct ImageSettings {
     pub default_replication_factor: i16,
 }
 
-/// The cluster's metadata. A clone is cheap per topic (one `Arc` each), so that the shell may
-/// publish copies to readers.
+/// The cluster's metadata. Clones share their topics, so publishing a copy to readers is cheap.
 #[derive(Debug, Clone)]
 pub struct MetadataImage {
     settings: Arc<ImageSettings>,
@@ -335,7 +322,7 @@ pub struct MetadataImage {
     next_producer_id: i64,
     features: BTreeMap<String, i16>,
     partition_count: usize,
-    /// Shared with who looks at it for a while.
+    /// Shared between clones.
     acls: Arc<Acls>,
     users: BTreeMap<String, BTreeMap<Mechanism, Credential>>,
     /// Delegation tokens by id.
@@ -428,16 +415,15 @@ impl MetadataImage {
         }
     }
 
-    /// Applies one record. Replaying a log from its start, or a snapshot, gives the same image as
-    /// living through it.
+    /// Applies one record, during both recovery and normal operation.
     pub fn replay(&mut self, record: &Record) -> Result<(), ReplayError> {
         match record {
             Record::Topic { name, id } => {
                 if !topic_name_valid(name) {
-                    return Err(ReplayError(format!("{name:?} is no name of a topic")));
+                    return Err(ReplayError(format!("invalid topic name {name:?}")));
                 }
                 if self.topics.contains_key(name.as_str()) || self.by_id.contains_key(id) {
-                    return Err(ReplayError(format!("topic {name} ({id}) is there already")));
+                    return Err(ReplayError(format!("topic {name} ({id}) already exists")));
                 }
                 let name: Arc<str> = name.as_str().into();
                 if names::has_collision_chars(&name) {
@@ -593,9 +579,8 @@ impl MetadataImage {
         Ok(image)
     }
 
-    /// Makes this node the leader of every partition, in the leader epoch that follows where
-    /// somebody else led or nobody did: Kafka's controller takes the leadership from a broker that
-    /// stops. The error names a partition that is held elsewhere too.
+    /// Makes this node the leader of every partition, with a new epoch where it was not; Kafka
+    /// removes the leadership of a stopped broker. Fails if a partition has other replicas.
     pub fn lead_all(&mut self) -> Result<(), String> {
         let me = self.settings.node_id;
         for topic in self.topics.values_mut() {
@@ -615,7 +600,7 @@ impl MetadataImage {
                 continue;
             }
             for p in &mut Arc::make_mut(topic).partitions {
-                // What Kafka's controller noted for elections says nothing where there are none.
+                // A standalone node holds no elections.
                 (p.eligible, p.last_known, p.adding, p.removing) = Default::default();
                 p.recovering = false;
                 if p.leader != me {
@@ -676,8 +661,7 @@ impl MetadataImage {
     }
 }
 
-/// A refusal with a message for a person, which may quote what the client sent, but not so much of
-/// it that the answer has no room.
+/// Builds an error, truncating a message that quotes long client input so that it fits a response.
 pub(crate) fn api_error(code: Code, message: impl Into<String>) -> Error {
     let mut message = message.into();
     if message.len() > MESSAGE_LEN_MAX {

@@ -1,4 +1,4 @@
-//! Names of topics: which are none, in Kafka's words, and which would be taken for each other.
+//! Topic name validation, with Kafka's messages, and name collisions.
 
 use super::api_error;
 use wellhead_base::ids::topic_name_valid;

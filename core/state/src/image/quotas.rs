@@ -1,6 +1,5 @@
-//! What clients may take of a node: by user, by client id, by both, by address, and their defaults.
-//! Owns: the commands that change it, with Kafka's answers, and which quota counts for whom. Does
-//! not own: how it is kept (the broker's `quotas`).
+//! Client quotas by user, client id and IP address (KIP-546): commands and lookup. The broker
+//! enforces them.
 
 use super::{Decision, MetadataImage, Record, api_error};
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,8 +7,7 @@ use wellhead_auth::host;
 use wellhead_base::limits::METADATA_RECORDS_PER_REQUEST_MAX;
 use wellhead_base::{Code, Error};
 
-/// Whom a quota is for: types of Kafka's (`user`, `client-id`, `ip`) with a name, or None for
-/// everybody without one of his own.
+/// Maps entity types (`user`, `client-id`, `ip`) to a name, or to None for the default.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
 /// A number that is compared by its bits.
@@ -55,7 +53,7 @@ impl MetadataImage {
                 if !seen.insert(entity.clone()) {
                     return Err(api_error(
                         Code::INVALID_REQUEST,
-                        "An entity comes twice in the request.",
+                        "Duplicate entity in the request.",
                     ));
                 }
                 let mut own = Vec::new();
@@ -130,8 +128,8 @@ impl MetadataImage {
         of(Some(ip.to_owned())).or_else(other_spelling).or_else(|| of(None))
     }
 
-    /// The quota of a user and his client, the most special first as Kafka orders them, with whom
-    /// it is shared: all connections that come to the same entity.
+    /// The most specific quota for a user and client id, in Kafka's precedence, and the key under
+    /// which connections share it.
     pub fn quota_of(
         &self,
         key: &str,
@@ -160,7 +158,7 @@ impl MetadataImage {
             let entity: QuotaEntity =
                 part("user", u).into_iter().chain(part("client-id", c)).collect();
             let rate = self.quotas.get(&entity)?.get(key)?.0;
-            // Each user has a default for himself.
+            // A default quota applies to each user separately.
             let shared = [u.map(|_| user.to_owned()), c.map(|_| client.to_owned())];
             Some((shared.to_vec(), rate))
         })
@@ -178,7 +176,7 @@ fn entity(parts: &[(String, Option<String>)]) -> Result<QuotaEntity, Error> {
             return bad(format!("Empty {kind} not supported"));
         }
         if entity.insert(kind.clone(), name.clone()).is_some() {
-            return bad(format!("The entity type {kind} comes twice."));
+            return bad(format!("Duplicate entity type {kind}."));
         }
     }
     if entity.is_empty() {

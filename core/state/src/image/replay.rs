@@ -1,21 +1,15 @@
-//! Reading a metadata log from its snapshot to its end: ours, or one that a Kafka controller of one
-//! node wrote.
+//! Builds an image from a snapshot and metadata log, written by Wellhead or a single-node Kafka,
+//! including metadata transactions.
 //!
-//! Owns: what counts (transactions of metadata records), and whether this node may serve what the
-//! log describes. Does not own: the batches around the values (the broker's `metadata`).
-//!
-//! Kafka's log is read as it is, since its records are ours. Registrations say nothing where the
-//! node is alone. What keeps clients out and is not known here (kinds of entries that a later Kafka
-//! has) must not be ignored, so such a directory is refused. So is one of several nodes: its
-//! partitions are elsewhere too. Several directories of one node are for who opens them. A member
-//! of a cluster reads its log with [`Replay::of_cluster`]: then registrations count, and leaders
-//! are whom the log names.
+//! Unknown ACL types and SCRAM mechanisms are rejected, since ignoring them could grant access. A
+//! standalone node ignores registrations, and rejects partitions with replicas on other nodes. A
+//! cluster member uses [`ImageLoader::for_cluster`], which keeps registrations and leaders.
 
 use super::{CodecError, MetadataEntry, MetadataImage, Record, codec, decode};
 use std::collections::BTreeSet;
 use wellhead_base::TopicId;
 
-/// Why an image cannot be served although its log can be read.
+/// Readable metadata that this node cannot serve.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnsupportedMetadata(pub String);
 impl std::fmt::Display for UnsupportedMetadata {
@@ -25,12 +19,12 @@ impl std::fmt::Display for UnsupportedMetadata {
 }
 impl std::error::Error for UnsupportedMetadata {}
 
-/// An image in the making.
+/// Replays metadata records into an image.
 pub struct ImageLoader {
     image: MetadataImage,
     /// The records of a transaction that has begun.
     pending: Option<Vec<Record>>,
-    /// What must not be ignored, by kind and key.
+    /// Unsupported records by kind and key.
     unsupported: BTreeSet<(&'static str, String)>,
     written_by_kafka: bool,
     directories: BTreeSet<TopicId>,
@@ -38,7 +32,7 @@ pub struct ImageLoader {
 }
 
 impl ImageLoader {
-    /// For a node that is alone, from an image that is empty.
+    /// For a standalone node. `image` must be empty.
     pub fn new(image: MetadataImage) -> Self {
         Self {
             image,
@@ -106,8 +100,8 @@ impl ImageLoader {
         &self.directories
     }
 
-    /// The image that the log comes to; on a node that is alone with this node as the leader of
-    /// every partition. A transaction without an end did not happen.
+    /// Returns the image, discarding an unfinished transaction. A standalone node becomes the
+    /// leader of every partition.
     pub fn finish(mut self) -> Result<MetadataImage, UnsupportedMetadata> {
         if let Some((what, _)) = self.unsupported.first() {
             return Err(UnsupportedMetadata(format!("Kafka's metadata holds {what}")));

@@ -1,14 +1,12 @@
-//! Who leads and who holds a partition, where a client wants that to be otherwise: elections and
-//! reassignments. With one node every partition is led and held by it, so that nothing ever
-//! changes; what is asked for is checked as Kafka's controller does. The messages do not repeat the
-//! topic's name, as Kafka's do: a request may name 250,000 partitions of a topic with a long name.
+//! ElectLeaders and AlterPartitionReassignments on a standalone node, which validates them but has
+//! nothing to change. Unlike Kafka's, the messages omit the topic name: a request may list 250,000
+//! partitions.
 
 use super::{MetadataImage, api_error};
 use wellhead_base::{Code, Error};
 
 impl MetadataImage {
-    /// ElectLeaders for one partition: the error says that there is no such partition, or that it
-    /// has the leader that it should have.
+    /// ElectLeaders for one partition. Always fails: it is unknown or needs no election.
     pub fn elect_leader(&self, topic: &str, partition: i32) -> Error {
         if self.topic(topic).is_none() {
             return api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such topic.");
@@ -22,8 +20,8 @@ impl MetadataImage {
         }
     }
 
-    /// AlterPartitionReassignments for one partition; `replicas` None takes a reassignment back.
-    /// What may be asked for is what is.
+    /// AlterPartitionReassignments for one partition; None cancels. Only the current assignment is
+    /// valid.
     pub fn reassign(
         &self,
         topic: &str,

@@ -1,5 +1,4 @@
-//! Scripts over the image: what a command answers, what it records, and that a replay of the
-//! records is the same image.
+//! Metadata commands: their responses, their records, and replay to an identical image.
 
 use super::*;
 use wellhead_base::Code;

@@ -1,6 +1,5 @@
-//! Delegation tokens: passwords that a user gives to programs which act for him, for a while. Owns:
-//! the commands that change them, with Kafka's answers. Does not own: what a token's password is
-//! made of (`auth::scram`), the secret in it and the login (the broker).
+//! The commands for delegation tokens (KIP-48). `auth::scram` derives their passwords, and the
+//! broker holds the secret and authenticates clients.
 
 use super::{Decision, MetadataImage, Record, ReplayError};
 use wellhead_auth::constant_time_eq;
@@ -8,16 +7,16 @@ use wellhead_auth::scram::token_password;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, TopicId};
 
-/// Of one owner at a time.
+/// The maximum number of live tokens per owner.
 const TOKENS_MAX: usize = 10_000;
 
-/// What is kept of a token. The principals are written out.
+/// A stored delegation token. Principals are in text form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Token {
     pub owner: String,
-    /// Who asked for it.
+    /// The principal that created it.
     pub requester: String,
-    /// Who else may prolong and end it.
+    /// Other principals that may renew and expire it.
     pub renewers: Vec<String>,
     pub issued_ms: i64,
     /// It cannot be renewed beyond this.
@@ -36,13 +35,13 @@ impl Token {
     }
 }
 
-/// Who wants a token for whom.
+/// A CreateDelegationToken request.
 #[derive(Debug, Clone)]
 pub struct NewToken {
     pub owner: String,
     pub requester: String,
     pub renewers: Vec<String>,
-    /// Not above zero: as long as may be.
+    /// Zero or negative for the maximum.
     pub lifetime_ms: i64,
 }
 
@@ -53,30 +52,30 @@ pub struct TokenLifetimes {
     pub default_ms: i64,
 }
 
-/// Who says what of which token.
+/// A request to renew or expire a token.
 #[derive(Debug, Clone)]
 pub struct TokenRequest {
-    /// What all tokens' passwords are made with.
+    /// The secret from which all token passwords are derived.
     pub secret: Vec<u8>,
-    /// The token's own.
+    /// The token's HMAC.
     pub password: Vec<u8>,
     /// None for the cluster's owner, who may renew and expire every token.
     pub principal: Option<String>,
-    /// Below zero: the usual time to renew it, and at once to end it.
+    /// If negative, renews for the default period or expires immediately.
     pub period_ms: i64,
 }
 
 impl MetadataImage {
-    /// One that is still good.
+    /// Returns the token unless it has expired.
     pub fn token(&self, id: &str, now_ms: i64) -> Option<&Token> {
         self.tokens.get(id).filter(|t| t.is_valid(now_ms))
     }
-    /// Those that are still good.
+    /// The unexpired tokens.
     pub fn tokens(&self, now_ms: i64) -> impl Iterator<Item = (&str, &Token)> {
         self.tokens.iter().filter(move |(_, t)| t.is_valid(now_ms)).map(|(id, t)| (id.as_str(), t))
     }
 
-    /// Makes a token, and forgets those that have ended.
+    /// Creates a token and removes expired ones.
     pub fn create_token(
         &self,
         new: NewToken,
@@ -125,7 +124,7 @@ impl MetadataImage {
         }
     }
 
-    /// Says until when it is good now.
+    /// Renews a token and returns its expiry time.
     pub fn renew_token(
         &self,
         request: &TokenRequest,
@@ -136,7 +135,7 @@ impl MetadataImage {
             if request.period_ms < 0 { lifetimes.default_ms } else { request.period_ms };
         self.set_expiry(request, period_ms, now_ms)
     }
-    /// Ends it at once, or after a while; says when.
+    /// Expires a token now or after a period, and returns its expiry time.
     pub fn expire_token(&self, request: &TokenRequest, now_ms: i64) -> Decision<Result<i64, Code>> {
         if request.period_ms >= 0 {
             return self.set_expiry(request, request.period_ms, now_ms);

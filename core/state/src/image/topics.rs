@@ -1,4 +1,4 @@
-//! Creating, deleting and growing topics: the checks, in Kafka's order and words, and the records.
+//! CreateTopics, DeleteTopics and CreatePartitions, with Kafka's validation order and messages.
 
 use super::configs::check_topic_configs;
 use super::names::{has_collision_chars, name_error, unify};
@@ -9,7 +9,7 @@ use wellhead_base::env::Rng;
 use wellhead_base::limits::METADATA_RECORDS_PER_REQUEST_MAX;
 use wellhead_base::{Code, Error, TopicId};
 
-/// A topic to be made, as a client asks for it.
+/// A topic in a CreateTopics request.
 #[derive(Debug, Clone, Default)]
 pub struct NewTopic {
     pub name: String,
@@ -81,9 +81,9 @@ pub struct GrownTopic {
 /// `size` is what the request comes to, in records of the metadata log.
 fn too_many(size: usize) -> Error {
     let why = format!(
-        "Excessively large number of partitions per request: its topics, their settings and \
-         partitions come to {size}, and a request may make {METADATA_RECORDS_PER_REQUEST_MAX}. \
-         Several requests can make more."
+        "Excessively large number of partitions per request: its topics, configs and \
+         partitions total {size}, and the limit is {METADATA_RECORDS_PER_REQUEST_MAX}. Use \
+         several requests."
     );
     api_error(Code::POLICY_VIOLATION, why)
 }
@@ -352,8 +352,8 @@ impl MetadataImage {
         }
     }
 
-    /// Decides a DeleteTopics: one result per distinct topic. What the request names twice, by
-    /// name, by id or by both, stays: one of the two may be a slip for another topic.
+    /// Decides a DeleteTopics, with one result per distinct topic. A topic listed twice is not
+    /// deleted, since one entry may be a mistake.
     pub fn delete_topics(&self, topics: &[DeleteTopic]) -> Decision<Vec<DeletedTopic>> {
         let (mut records, mut response) = (Vec::new(), Vec::new());
         let (mut asked, mut found): (HashMap<&DeleteTopic, usize>, HashMap<TopicId, usize>) =
@@ -462,16 +462,16 @@ impl MetadataImage {
         let more = grow.count - have;
         if more > *left {
             let why = format!(
-                "Excessively large number of partitions per request: {more} more for this topic, \
-                 where a request may make {METADATA_RECORDS_PER_REQUEST_MAX} and {left} of them \
-                 are left. Several requests can make more."
+                "Excessively large number of partitions per request: {more} more for this \
+                 topic, but only {left} of the limit of {METADATA_RECORDS_PER_REQUEST_MAX} \
+                 remain. Use several requests."
             );
             return Err(api_error(Code::POLICY_VIOLATION, why));
         }
         let factor = topic.partitions.first().map_or(1, |p| p.target().len());
         let placement = match &grow.assignments {
             None => {
-                // The topic's id is as good as drawn, and the same command comes to the same.
+                // The topic id is a random seed that keeps the command deterministic.
                 let mut rng = Rng::seeded(
                     topic.id.0.iter().fold(have as u64, |n, b| n.rotate_left(8) ^ u64::from(*b)),
                 );

@@ -1,21 +1,22 @@
-//! A follower of one partition: from where it asks, where it cuts its log, what it may show.
+//! A partition follower's fetch offset, truncation and high watermark (the decisions of Kafka's
+//! `ReplicaFetcherThread`).
 //!
-//! Invariants: it asks only from what it holds, so that its fetch is an acknowledgement; it cuts
-//! where the epochs part and nowhere else (KIP-101, KIP-279), before it takes a watermark; its
-//! watermark goes back only by such a cut.
+//! A fetch acknowledges everything below its offset. The follower truncates only where the leader
+//! epochs diverge (KIP-101, KIP-279), and before it accepts a high watermark. Only truncation
+//! lowers its high watermark.
 
 use super::{EpochEnd, LogMatch, ReplicaEnds};
 use crate::bugs::{self, Bug};
 use crate::image::PartitionRole;
 
-/// What the shell does with the leader's answer.
+/// The caller's next action after a fetch response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FollowerStep {
     /// Append the records, then call [`Follower::appended`].
     Append,
-    /// Cut the log at this offset and ask again.
+    /// Truncate the log at this offset and fetch again.
     Truncate(i64),
-    /// The answer is of another leader epoch, or does not fit this log: ask again.
+    /// The response is stale or does not apply to this log. Fetch again.
     Ignore,
     /// The leader lacks committed records from this offset on, though its election was clean.
     /// The log stays as it is.
@@ -44,7 +45,7 @@ impl Follower {
             protected_from_epoch: role.protected_from_epoch,
         }
     }
-    /// Another state of the partition within the same leader epoch: its class may have changed.
+    /// Applies a metadata change within the same leader epoch.
     pub fn assign(&mut self, role: &PartitionRole) {
         self.page_cache = role.page_cache;
         self.protected_from_epoch = role.protected_from_epoch;
@@ -59,22 +60,20 @@ impl Follower {
         self.watermark
     }
 
-    /// Up to where readers may be served here (KIP-392); None, which is OFFSET_NOT_AVAILABLE, until
-    /// the leader has compared the logs: what was visible before an unclean election may have to
-    /// go.
+    /// The limit for consumer reads (KIP-392). None (OFFSET_NOT_AVAILABLE) until the leader has
+    /// matched this log, which an unclean election may have invalidated.
     pub fn readable(&self) -> Option<i64> {
         self.matched.then_some(self.watermark)
     }
 
-    /// The offset to ask from; None while the last records are not synced under class `fsync`.
+    /// The next fetch offset, or None while records await their sync under `fsync`.
     pub fn fetch_offset(&self, ends: ReplicaEnds) -> Option<i64> {
         let waits =
             !self.page_cache && ends.durable < ends.appended && !bugs::on(Bug::FetchBeforeSync);
         (!waits).then_some(ends.appended)
     }
 
-    /// The answer of the leader of `leader_epoch`. `end_of` asks this replica's own log where an
-    /// epoch ended.
+    /// Handles a fetch response. `end_of` looks up an epoch's end in the local log.
     pub fn on_fetch_response(
         &mut self,
         leader_epoch: i32,
@@ -107,7 +106,7 @@ impl Follower {
         FollowerStep::Truncate(truncate_at)
     }
 
-    /// The records of an answer are written up to `end`; the leader's watermark came with them.
+    /// Applies the leader's high watermark after appending up to `end`.
     pub fn appended(&mut self, watermark: i64, end: i64) {
         self.watermark = self.watermark.max(watermark.min(end));
     }

@@ -1,9 +1,10 @@
-//! The leader of one partition: it counts who holds what, moves the watermark and proposes the ISR.
+//! A partition leader: tracks follower progress, advances the high watermark, and decides when to
+//! shrink or expand the ISR (Kafka's `Partition`).
 //!
-//! Invariants: the watermark never goes back; it moves only while the ISR has `min.insync.replicas`
-//! members, and never beyond what each of them holds and each that was proposed for it. So whoever
-//! the controller may elect has everything below it, also when a request for another ISR arrives
-//! late or its answer never does.
+//! The high watermark never decreases. It advances only while the ISR has `min.insync.replicas`
+//! members, and only as far as all current and proposed members have acknowledged. So every
+//! electable replica has all committed records, even if an AlterPartition request is delayed or its
+//! response is lost.
 
 use super::{EpochEnd, ReplicaEnds};
 use crate::bugs::{self, Bug};
@@ -11,18 +12,17 @@ use crate::image::PartitionRole;
 use std::collections::BTreeMap;
 use wellhead_base::Code;
 
-/// After this time without an answer a proposal is made anew, and after a refusal nobody new is
-/// proposed for as long.
+/// The AlterPartition retry interval, and the backoff for ISR expansion after a rejection.
 const RETRY_MS: i64 = 1_000;
 
-/// A follower's request, as far as the leader's machine goes by it.
+/// The fields of a follower's fetch that the leader tracks.
 #[derive(Debug, Clone, Copy)]
 pub struct ReplicaFetch {
     pub from: i32,
-    /// The life of the follower's broker; -1 from brokers that do not say it.
+    /// -1 if the follower does not send it.
     pub broker_epoch: i64,
     pub leader_epoch: i32,
-    /// All before it is held there.
+    /// The follower has all records below this offset.
     pub offset: i64,
     /// The epoch of the last record before `offset`; -1 where there is none.
     pub last_epoch: i32,
@@ -34,11 +34,11 @@ pub struct ReplicaFetch {
 pub enum LogMatch {
     /// The logs are equal up to the offset: records follow from there.
     Matches,
-    /// They part after this epoch's end; the follower cuts its log and asks again.
+    /// The logs diverge after this epoch's end, and the follower must truncate.
     Diverges(EpochEnd),
 }
 
-/// What to ask of the controller by AlterPartition.
+/// An ISR change to request with AlterPartition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IsrProposal {
     pub leader_epoch: i32,
@@ -50,13 +50,13 @@ pub struct IsrProposal {
 #[derive(Debug, Clone, Copy)]
 struct FollowerProgress {
     broker_epoch: i64,
-    /// -1 until it is heard.
+    /// -1 before the first fetch.
     end: i64,
     log_start: i64,
-    /// When it had all that there was.
+    /// When the follower last had the whole log.
     caught_up_ms: i64,
-    /// The last fetch, and the log's end then: who has that by the next one was caught up at the
-    /// last.
+    /// The time of the last fetch and the log end then. A follower that reaches that end by its
+    /// next fetch counts as caught up at that time.
     fetch_ms: i64,
     fetch_end: i64,
 }
@@ -70,11 +70,11 @@ pub struct Leader {
     ends: ReplicaEnds,
     watermark: i64,
     followers: BTreeMap<i32, FollowerProgress>,
-    /// Everybody who was proposed under this partition epoch: the controller may have agreed
-    /// already.
+    /// All replicas proposed in this partition epoch. The controller may already have accepted
+    /// them.
     proposed: Vec<i32>,
     proposed_at_ms: Option<i64>,
-    /// A refusal: the ISR is asked for as it is, so that no late copy of the proposal counts.
+    /// After a rejection, propose the current ISR to invalidate delayed copies of the request.
     retract: bool,
     backoff_until_ms: i64,
     /// A follower joins the ISR only when it has deleted the records below this offset, too.
@@ -118,7 +118,7 @@ impl Leader {
         &self.role
     }
 
-    /// Another state of the partition within the same leader epoch.
+    /// Applies a metadata change within the same leader epoch.
     pub fn assign(&mut self, now_ms: i64, role: PartitionRole) {
         if role.partition_epoch != self.role.partition_epoch {
             self.proposed.clear();
@@ -160,7 +160,7 @@ impl Leader {
             && electable.all(|b| self.followers.get(b).is_none_or(|f| f.log_start >= offset))
     }
 
-    /// Whether acks=all can be promised for new records; if not, nothing is to be appended for it.
+    /// Fails if the ISR is too small for an acks=all append.
     pub fn writable(&self) -> Result<(), Code> {
         if self.role.isr.len() >= self.role.min_isr {
             Ok(())
@@ -169,8 +169,8 @@ impl Leader {
         }
     }
 
-    /// Whether acks=all may be answered for what ends at `end`. A leader that is replaced before
-    /// answers NOT_LEADER_OR_FOLLOWER.
+    /// Whether the records below `end` are committed. A leader that is deposed first responds with
+    /// NOT_LEADER_OR_FOLLOWER.
     pub fn acknowledged(&self, end: i64) -> bool {
         self.watermark >= end
     }
@@ -185,8 +185,8 @@ impl Leader {
         }
     }
 
-    /// Which of these replicas serves a reader who goes on at `offset`: one in sync that holds all
-    /// before it, and of several the one that has the most (KIP-392).
+    /// The most advanced in-sync replica in `among` that can serve a consumer at `offset`
+    /// (KIP-392).
     pub fn preferred_read_replica(&self, among: &[i32], offset: i64) -> Option<i32> {
         let in_sync = among.iter().filter(|b| self.role.isr.contains(b));
         let follower = in_sync.filter_map(|b| self.followers.get(b).map(|follower| (*b, follower)));
@@ -196,7 +196,7 @@ impl Leader {
         can.min_by_key(|(b, follower)| (std::cmp::Reverse(follower.end), *b)).map(|(b, _)| b)
     }
 
-    /// A follower asks for records. `end_of` asks the log where an epoch ended.
+    /// Handles a follower's fetch. `end_of` looks up an epoch's end in the local log.
     pub fn fetch(
         &mut self,
         now_ms: i64,
@@ -250,15 +250,16 @@ impl Leader {
         self.watermark = self.watermark.max(all);
     }
 
-    /// The ISR that this leader wants, if it is another; to be asked for now and then, and after
-    /// each fetch that may matter. `lag_ms` is `replica.lag.time.max.ms`.
+    /// Proposes to shrink the ISR by followers that lag more than `lag_ms`
+    /// (`replica.lag.time.max.ms`), and to expand it by those that have caught up. Call it
+    /// periodically and after fetches.
     pub fn shrink_or_expand_isr(&mut self, now_ms: i64, lag_ms: i64) -> Option<IsrProposal> {
         if self.proposed_at_ms.is_some_and(|since| now_ms - since < RETRY_MS) {
             return None;
         }
         let available =
             |b: i32| self.role.available.iter().find(|(id, _)| *id == b).map(|(_, epoch)| *epoch);
-        // The same for both ways, else who joined would leave again at once.
+        // Joining and staying use the same lag test, so that a new member is not removed at once.
         let keeps_up = |follower: &FollowerProgress| now_ms - follower.caught_up_ms <= lag_ms;
         let joins = |b: i32, follower: &FollowerProgress| {
             let begun = follower.end >= self.epoch_start_offset || bugs::on(Bug::JoinsBeforeEpoch);
@@ -285,7 +286,7 @@ impl Leader {
             return None;
         }
         let epoch = |b: i32| match self.followers.get(&b) {
-            // One who stays in the ISR and was not heard yet is known by its registration.
+            // Before a member's first fetch, use its registered epoch.
             Some(follower) if follower.broker_epoch >= 0 => follower.broker_epoch,
             _ => available(b).unwrap_or(-1),
         };
@@ -299,8 +300,7 @@ impl Leader {
         })
     }
 
-    /// The controller's answer to a proposal of `partition_epoch`. What it agreed to is read in the
-    /// metadata log.
+    /// Handles the controller's response. An accepted ISR takes effect through the metadata log.
     pub fn on_alter_partition_response(
         &mut self,
         now_ms: i64,
@@ -315,7 +315,7 @@ impl Leader {
         if code == Code::INELIGIBLE_REPLICA || code == Code::INVALID_REQUEST {
             self.retract = !self.proposed.is_empty();
             self.backoff_until_ms = now_ms + RETRY_MS;
-            // Nothing to take back: the metadata log will say what this leader does not know yet.
+            // With nothing to retract, wait for newer metadata.
             self.proposed_at_ms = (!self.retract).then_some(now_ms);
         }
     }

@@ -1,16 +1,11 @@
-//! How the replicas of one partition agree: its leader and its followers as machines without a log,
-//! a socket or a clock.
+//! The replication protocol of one partition as leader and follower state machines, without I/O.
+//! They decide the high watermark, ISR proposals and truncation.
 //!
-//! Owns: what is visible and acknowledged, who is proposed for the ISR, where a follower cuts its
-//! log. Does not own: the log (the shell says how far it is written and synced, and asks it where
-//! epochs end), who leads (`image`), the connections.
+//! A replica acknowledges its synced offset under `fsync`, and its appended offset under
+//! `page-cache`. That is the only difference between the durability classes.
 //!
-//! The two classes of durability differ in one number: a replica *holds* what it has synced under
-//! `fsync`, and what it has written under `page-cache`. A follower's fetch asks from what it holds,
-//! which is the acknowledgement.
-//!
-//! Roles come from the metadata log alone and in its order, also the ISR that a leader itself asked
-//! for. So nobody acts on an ISR without the settings and elections that were decided before it.
+//! Roles and ISRs come only from the metadata log, even those that the leader proposed. So a
+//! replica never acts on an ISR without the config changes and elections that preceded it.
 
 mod follower;
 mod leader;
@@ -24,7 +19,7 @@ pub use follower::{Follower, FollowerStep};
 pub use leader::{IsrProposal, Leader, LogMatch, ReplicaFetch};
 pub use repair::{Repair, RepairInput, RepairStep, damaged_leader_resigns};
 
-/// How far a replica's log is.
+/// A replica's appended and durable end offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ReplicaEnds {
     /// The offset after the last record that is written.
@@ -34,7 +29,7 @@ pub struct ReplicaEnds {
 }
 
 impl ReplicaEnds {
-    /// The offset after the last record that counts.
+    /// The end offset that this replica may acknowledge.
     pub fn acknowledged(self, page_cache: bool) -> i64 {
         if page_cache { self.appended } else { self.durable }
     }
@@ -53,7 +48,7 @@ pub struct EpochEnd {
 pub enum Replica {
     Leader(Leader),
     Follower(Follower),
-    /// Nobody leads.
+    /// The partition has no leader.
     Idle {
         watermark: i64,
     },
@@ -69,9 +64,8 @@ impl Replica {
         }
     }
 
-    /// Takes on what the metadata log says now. True when a leader epoch of this broker began: the
-    /// log notes it at its end before the next record (Kafka's `leader-epoch-checkpoint`), so that
-    /// it can say where every earlier epoch ended.
+    /// Applies the current metadata. Returns true if this broker has started a leader epoch, which
+    /// the caller must record in the log before the next append.
     #[must_use]
     pub fn assign(&mut self, now_ms: i64, me: i32, role: PartitionRole, ends: ReplicaEnds) -> bool {
         let watermark = self.watermark();

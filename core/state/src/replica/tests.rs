@@ -1,4 +1,4 @@
-//! The replica machines, by small scripts.
+//! Unit tests of the leader and follower state machines.
 
 use super::*;
 use wellhead_base::Code;

@@ -1,4 +1,4 @@
-//! What must hold after each step, and what must be whole when all faults are over.
+//! Safety checks after each step, and liveness checks after the last fault.
 
 use super::network::Key;
 use super::oracle::same_visible;

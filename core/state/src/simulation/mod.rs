@@ -1,14 +1,11 @@
-//! The machines of a cluster from a seed: a controller over a committed metadata log, model brokers
-//! that run the replica machines over a model of a log, and a network that loses, doubles and
-//! delays every message.
+//! A seeded simulation of `controller`, `image` and `replica` over a network that drops, duplicates
+//! and delays messages. The quorum, logs, disks and clients are models.
 //!
-//! What is real: `controller`, `image` with its codec, `replica`. What is a model: the metadata
-//! quorum (what is decided is committed), the partitions' logs, the disks, the clients. After each
-//! step `check` looks at what the design promises; at the end all faults stop, and within 30
-//! virtual seconds everything is whole again.
+//! `check` verifies the guarantees after each step. After the last fault, the cluster must recover
+//! within 30 virtual seconds.
 //!
-//! `WELLHEAD_SEEDS=FROM..TO` runs other seeds, `WELLHEAD_BUG=NAME` looks for one planted bug alone;
-//! a failing seed is run again and prints its last events.
+//! `WELLHEAD_SEEDS=FROM..TO` selects seeds, and `WELLHEAD_BUG=NAME` one injected bug. A failing
+//! seed is rerun and prints its last events.
 
 mod check;
 mod network;

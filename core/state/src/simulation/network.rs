@@ -1,4 +1,4 @@
-//! The messages between the model's nodes, and what becomes of them on the way.
+//! The simulated messages and network faults.
 
 use crate::controller::{
     AlterPartition, BrokerHeartbeat, BrokerRegistration, DirAssignment, HeartbeatResult,

@@ -1,4 +1,4 @@
-//! What readers have seen, against which everything that a broker shows is held.
+//! The records that consumers have seen, against which every broker is checked.
 
 use super::network::Key;
 use super::node::Node;

@@ -1,4 +1,4 @@
-//! One seed's course of events: brokers, the controller, clients and what befalls them.
+//! One seed's run: brokers, controller, clients and faults.
 
 use super::network::{CONTROLLER, Key, Message, Network};
 use super::node::{HEARTBEAT_MS, Node};

@@ -1,5 +1,4 @@
-//! Scripts over the machine, with a clock moved by hand and a log that becomes durable when the
-//! script says so.
+//! Group coordinator tests, with a manual clock and manually completed appends.
 
 mod classic;
 mod embedded_members;

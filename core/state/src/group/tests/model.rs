@@ -1,4 +1,4 @@
-//! Random calls against what must always hold.
+//! Property test of the coordinator's invariants under random requests.
 
 use super::*;
 use proptest::prelude::*;
