@@ -281,7 +281,7 @@ fn check_size(has: &str, len: usize, config: &LogConfig) -> Result<(), AppendErr
         "the record batch {has} {len} bytes, and the topic's max.message.bytes is {}",
         config.max_message_bytes
     );
-    Err(AppendError::new(Code::MSG_SIZE_TOO_LARGE, message))
+    Err(AppendError::new(Code::MESSAGE_TOO_LARGE, message))
 }
 
 /// Builds the per-record errors. As in Kafka, an invalid timestamp determines the error code.

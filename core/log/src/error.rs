@@ -33,7 +33,7 @@ impl LogError {
         match self {
             Self::OutOfRange { .. } => Code::OFFSET_OUT_OF_RANGE,
             Self::Invalid(_) => Code::INVALID_REQUEST,
-            Self::Gone => Code::UNKNOWN_TOPIC_OR_PART,
+            Self::Gone => Code::UNKNOWN_TOPIC_OR_PARTITION,
             Self::Locked(_) | Self::Offline(_) | Self::Corrupt { .. } | Self::Io { .. } => {
                 Code::KAFKA_STORAGE_ERROR
             }

@@ -40,13 +40,13 @@ impl BatchError {
             Self::Incomplete { .. }
             | Self::BadLength(_)
             | Self::BadCrc { .. }
-            | Self::BadCompression(_) => Code::INVALID_MSG,
+            | Self::BadCompression(_) => Code::CORRUPT_MESSAGE,
             Self::BadMagic(_) => Code::UNSUPPORTED_FOR_MESSAGE_FORMAT,
             Self::UnknownCodec(_) => Code::UNSUPPORTED_COMPRESSION_TYPE,
             Self::BadCount { .. } | Self::BadHeader(_) | Self::BadRecord(_) | Self::Empty => {
                 Code::INVALID_RECORD
             }
-            Self::TooLarge { .. } | Self::TooManyRecords { .. } => Code::MSG_SIZE_TOO_LARGE,
+            Self::TooLarge { .. } | Self::TooManyRecords { .. } => Code::MESSAGE_TOO_LARGE,
         }
     }
 }

@@ -75,6 +75,6 @@ impl LogState {
             "leader epoch {epoch} is fenced: the partition has a new leader in epoch {}",
             self.fence
         );
-        Err(AppendError::new(Code::NOT_LEADER_FOR_PARTITION, message))
+        Err(AppendError::new(Code::NOT_LEADER_OR_FOLLOWER, message))
     }
 }

@@ -146,15 +146,15 @@ fn batches_are_checked() {
         b
     };
     assert_eq!(code(&mut Vec::new()), Code::INVALID_RECORD);
-    assert_eq!(code(&mut with(66, 1)), Code::INVALID_MSG, "CRC");
+    assert_eq!(code(&mut with(66, 1)), Code::CORRUPT_MESSAGE, "CRC");
     assert_eq!(code(&mut with(16, 3)), Code::UNSUPPORTED_FOR_MESSAGE_FORMAT, "magic 1");
-    assert_eq!(code(&mut good[..good.len() - 1].to_vec()), Code::INVALID_MSG, "cut off");
+    assert_eq!(code(&mut good[..good.len() - 1].to_vec()), Code::CORRUPT_MESSAGE, "cut off");
     assert_eq!(
         code(&mut [&good[..], &[1, 2, 3]].concat()),
-        Code::INVALID_MSG,
+        Code::CORRUPT_MESSAGE,
         "something behind it"
     );
-    assert_eq!(code(&mut batch(&[&"x".repeat(1000)])), Code::MSG_SIZE_TOO_LARGE);
+    assert_eq!(code(&mut batch(&[&"x".repeat(1000)])), Code::MESSAGE_TOO_LARGE);
     let big = batch(&[&"x".repeat(900)]);
     assert_eq!(code(&mut [&big[..], &big, &big].concat()), Code::RECORD_LIST_TOO_LARGE);
     let transactional = BuilderOptions {
@@ -375,7 +375,10 @@ fn a_partition_is_deleted_and_made_again() {
     dir.checkpoint().unwrap();
     let slice = p.read(0, 1000, ReadUpTo::HighWatermark, true).unwrap();
     p.delete().unwrap();
-    assert_eq!(p.append(&mut batch(&["x"]), info()).unwrap_err().code, Code::UNKNOWN_TOPIC_OR_PART);
+    assert_eq!(
+        p.append(&mut batch(&["x"]), info()).unwrap_err().code,
+        Code::UNKNOWN_TOPIC_OR_PARTITION
+    );
     assert!(matches!(p.read(0, 1, ReadUpTo::LogEnd, true), Err(ReadError::Log(LogError::Gone))));
     assert!(!slice.to_bytes().unwrap().is_empty(), "who reads goes on reading");
     assert!(listing(&*f.disk, &f.path).iter().all(|n| !n.starts_with("t-0")));

@@ -104,16 +104,13 @@ fn who_led_before_the_last_election_has_no_say() {
     assert_eq!(as_leader(3).unwrap().leader_epoch, 3);
     p.fence(5).unwrap();
     p.fence(4).unwrap();
-    assert_eq!(as_leader(3).unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
+    assert_eq!(as_leader(3).unwrap_err().code, Code::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(
         p.append_as_follower(&mut led(1, 1, 4), 4).unwrap_err().code,
-        Code::NOT_LEADER_FOR_PARTITION
+        Code::NOT_LEADER_OR_FOLLOWER
     );
-    assert_eq!(p.truncate_as_follower(0, 4).unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
-    assert_eq!(
-        p.truncate_fully_and_start_at(7, 4).unwrap_err().code,
-        Code::NOT_LEADER_FOR_PARTITION
-    );
+    assert_eq!(p.truncate_as_follower(0, 4).unwrap_err().code, Code::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(p.truncate_fully_and_start_at(7, 4).unwrap_err().code, Code::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(p.offsets().unwrap().log_end, 1);
     assert_eq!(
         p.append_as_follower(&mut led(1, 2, 4), 5).unwrap().last_offset,

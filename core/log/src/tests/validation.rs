@@ -101,7 +101,7 @@ fn what_is_written_anew_keeps_to_the_topics_limit() {
         },
     );
     let e = p.append(&mut compressed(Codec::Gzip, &[&text]), info()).unwrap_err();
-    assert_eq!(e.code, Code::MSG_SIZE_TOO_LARGE);
+    assert_eq!(e.code, Code::MESSAGE_TOO_LARGE);
     assert!(
         e.message.contains("max.message.bytes is 2000") && e.message.contains("compression.type"),
         "{e}"

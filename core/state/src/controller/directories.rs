@@ -119,7 +119,7 @@ fn assign(
     let (topic, p) = find(image, placed.topic, placed.partition)?;
     if !p.replicas.contains(&broker) {
         return Err(api_error(
-            Code::NOT_LEADER_FOR_PARTITION,
+            Code::NOT_LEADER_OR_FOLLOWER,
             format!("Broker {broker} holds no replica of this partition."),
         ));
     }

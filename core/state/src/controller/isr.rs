@@ -85,7 +85,7 @@ pub(super) fn find(
         .topic_by_id(topic)
         .ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_ID, "There is no topic with this id."))?;
     let p = usize::try_from(partition).ok().and_then(|i| t.partitions.get(i));
-    Ok((t, p.ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."))?))
+    Ok((t, p.ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_OR_PARTITION, "No such partition."))?))
 }
 
 fn alter(

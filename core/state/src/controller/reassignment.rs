@@ -109,10 +109,10 @@ fn each<'a, R: IntoIterator<Item = Record>>(
     let one = |(i, (name, at)): (usize, (&'a str, i32))| {
         let topic = image
             .topic(name)
-            .ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such topic."))?;
+            .ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_OR_PARTITION, "No such topic."))?;
         let p = image
             .partition(name, at)
-            .ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."))?;
+            .ok_or_else(|| api_error(Code::UNKNOWN_TOPIC_OR_PARTITION, "No such partition."))?;
         if !seen.insert((name, at)) {
             return Err(api_error(
                 Code::INVALID_REQUEST,

@@ -402,7 +402,7 @@ fn an_isr_is_taken_from_its_leader_of_this_moment_only() {
         (
             1,
             AlterPartition { partition: 1, ..good.clone() },
-            Code::UNKNOWN_TOPIC_OR_PART,
+            Code::UNKNOWN_TOPIC_OR_PARTITION,
             "no such partition",
         ),
         (

@@ -391,14 +391,14 @@ impl GroupMetadataManager {
     }
 
     /// Deletes an empty group with its offsets. The reply `Done` follows under `token` when the
-    /// code is NO_ERROR.
+    /// code is NONE.
     pub fn delete_group(&mut self, token: Token, group: &str, fx: &mut Effects) -> Code {
         let Some(found) = self.groups.get(group) else { return Code::GROUP_ID_NOT_FOUND };
         if found.state() != GroupState::Empty {
             return Code::NON_EMPTY_GROUP;
         }
         self.remove(group, Some(token), fx);
-        Code::NO_ERROR
+        Code::NONE
     }
 
     /// Removes a group and appends its tombstones. A failed append restores it.
@@ -494,7 +494,7 @@ impl GroupMetadataManager {
         result: Result<(), Code>,
         fx: &mut Effects,
     ) {
-        let code = result.err().unwrap_or(Code::NO_ERROR);
+        let code = result.err().unwrap_or(Code::NONE);
         match stored {
             AfterAppend::Nothing => {}
             AfterAppend::Reply { token, reply } => {
@@ -594,13 +594,13 @@ impl GroupMetadataManager {
 /// Maps an append error to a response code (Kafka's `appendGroupMetadataErrorToResponseError`).
 pub fn append_failure(code: Code) -> Code {
     match code {
-        Code::UNKNOWN_TOPIC_OR_PART
+        Code::UNKNOWN_TOPIC_OR_PARTITION
         | Code::NOT_ENOUGH_REPLICAS
         | Code::NOT_ENOUGH_REPLICAS_AFTER_APPEND
         | Code::REQUEST_TIMED_OUT => Code::COORDINATOR_NOT_AVAILABLE,
-        Code::NOT_LEADER_FOR_PARTITION | Code::KAFKA_STORAGE_ERROR => Code::NOT_COORDINATOR,
-        Code::RECORD_LIST_TOO_LARGE | Code::MSG_SIZE_TOO_LARGE | Code::INVALID_MSG_SIZE => {
-            Code::UNKNOWN
+        Code::NOT_LEADER_OR_FOLLOWER | Code::KAFKA_STORAGE_ERROR => Code::NOT_COORDINATOR,
+        Code::RECORD_LIST_TOO_LARGE | Code::MESSAGE_TOO_LARGE | Code::INVALID_FETCH_SIZE => {
+            Code::UNKNOWN_SERVER_ERROR
         }
         other => other,
     }

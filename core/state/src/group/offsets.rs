@@ -74,7 +74,7 @@ impl Group {
                 codes.push(Code::OFFSET_METADATA_TOO_LARGE);
                 continue;
             }
-            codes.push(Code::NO_ERROR);
+            codes.push(Code::NONE);
             let c = OffsetAndMetadata {
                 offset: new.offset,
                 leader_epoch: new.leader_epoch,
@@ -209,7 +209,7 @@ impl Group {
                 codes.push(Code::GROUP_SUBSCRIBED_TO_TOPIC);
                 continue;
             }
-            codes.push(Code::NO_ERROR);
+            codes.push(Code::NONE);
             if self.has_offset(topic, *partition) {
                 gone.push((Arc::from(*topic), *partition));
             }

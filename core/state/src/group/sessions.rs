@@ -39,7 +39,7 @@ impl Group {
             (Ok(()), GroupState::Empty) => Code::UNKNOWN_MEMBER_ID,
             (Ok(()), GroupState::Dead) => Code::COORDINATOR_NOT_AVAILABLE,
             (Ok(()), GroupState::PreparingRebalance) => Code::REBALANCE_IN_PROGRESS,
-            (Ok(()), GroupState::CompletingRebalance | GroupState::Stable) => Code::NO_ERROR,
+            (Ok(()), GroupState::CompletingRebalance | GroupState::Stable) => Code::NONE,
         };
         if !code.is_ok() {
             return fx.reply(token, Reply::Sync(sync_error(code)));
@@ -165,7 +165,7 @@ impl Group {
             }
             GroupState::CompletingRebalance | GroupState::Stable => {
                 self.renew_session(now, id);
-                Code::NO_ERROR
+                Code::NONE
             }
         }
     }
@@ -186,7 +186,7 @@ impl Group {
             response.members.push(MemberResponse {
                 member_id: requested.member_id.clone(),
                 group_instance_id: requested.group_instance_id.clone(),
-                error_code: left.err().unwrap_or(Code::NO_ERROR).get(),
+                error_code: left.err().unwrap_or(Code::NONE).get(),
             });
         }
         if gone {

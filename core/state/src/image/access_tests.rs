@@ -31,9 +31,9 @@ fn entries_are_made_once_and_deleted_by_filter() {
     ];
     let made = image.create_acls(asked, &mut rng);
     let codes = |r: Vec<Result<(), Error>>| {
-        r.into_iter().map(|r| r.err().map_or(Code::NO_ERROR, |e| e.code)).collect::<Vec<_>>()
+        r.into_iter().map(|r| r.err().map_or(Code::NONE, |e| e.code)).collect::<Vec<_>>()
     };
-    let (ok, bad) = (Code::NO_ERROR, Code::INVALID_REQUEST);
+    let (ok, bad) = (Code::NONE, Code::INVALID_REQUEST);
     assert_eq!(codes(replayed(&mut image, made)), [ok, ok, bad, bad, ok]);
     assert_eq!(image.acls().iter().count(), 2);
     let filter = |principal: Option<&str>| Filter {

@@ -366,7 +366,7 @@ impl MetadataImage {
             Resource::Topic(name) if self.topic(name).is_none() => Err(name_error(name)
                 .unwrap_or_else(|| {
                     api_error(
-                        Code::UNKNOWN_TOPIC_OR_PART,
+                        Code::UNKNOWN_TOPIC_OR_PARTITION,
                         format!("The topic '{name}' does not exist."),
                     )
                 })),

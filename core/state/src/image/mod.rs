@@ -410,7 +410,7 @@ impl MetadataImage {
             },
             None => Decision {
                 records: Vec::new(),
-                response: Err(api_error(Code::UNKNOWN, "Exhausted all producerIds")),
+                response: Err(api_error(Code::UNKNOWN_SERVER_ERROR, "Exhausted all producerIds")),
             },
         }
     }

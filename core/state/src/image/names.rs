@@ -29,5 +29,5 @@ pub(super) fn name_error(name: &str) -> Option<Error> {
              '-'"
         ),
     };
-    Some(api_error(Code::TOPIC_EXCEPTION, format!("Topic name is invalid: {why}")))
+    Some(api_error(Code::INVALID_TOPIC_EXCEPTION, format!("Topic name is invalid: {why}")))
 }

@@ -9,10 +9,10 @@ impl MetadataImage {
     /// ElectLeaders for one partition. Always fails: it is unknown or needs no election.
     pub fn elect_leader(&self, topic: &str, partition: i32) -> Error {
         if self.topic(topic).is_none() {
-            return api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such topic.");
+            return api_error(Code::UNKNOWN_TOPIC_OR_PARTITION, "No such topic.");
         }
         match self.partition(topic, partition) {
-            None => api_error(Code::UNKNOWN_TOPIC_OR_PART, "No such partition."),
+            None => api_error(Code::UNKNOWN_TOPIC_OR_PARTITION, "No such partition."),
             Some(_) => api_error(
                 Code::ELECTION_NOT_NEEDED,
                 "Leader election not needed for topic partition.",
@@ -29,10 +29,13 @@ impl MetadataImage {
         replicas: Option<&[i32]>,
     ) -> Result<(), Error> {
         if self.topic(topic).is_none() {
-            return Err(api_error(Code::UNKNOWN_TOPIC_OR_PART, "Unable to find the topic."));
+            return Err(api_error(Code::UNKNOWN_TOPIC_OR_PARTITION, "Unable to find the topic."));
         }
         if self.partition(topic, partition).is_none() {
-            return Err(api_error(Code::UNKNOWN_TOPIC_OR_PART, "Unable to find the partition."));
+            return Err(api_error(
+                Code::UNKNOWN_TOPIC_OR_PARTITION,
+                "Unable to find the partition.",
+            ));
         }
         match replicas {
             None => Err(api_error(

@@ -70,21 +70,25 @@ fn create_answers_in_kafkas_words() {
         (topic("a", 1), Code::TOPIC_ALREADY_EXISTS, "Topic 'a' already exists."),
         (
             topic("", 1),
-            Code::TOPIC_EXCEPTION,
+            Code::INVALID_TOPIC_EXCEPTION,
             "Topic name is invalid: the empty string is not allowed",
         ),
         (
             topic("..", 1),
-            Code::TOPIC_EXCEPTION,
+            Code::INVALID_TOPIC_EXCEPTION,
             "Topic name is invalid: '.' or '..' is not allowed",
         ),
         (
             topic("a b", 1),
-            Code::TOPIC_EXCEPTION,
+            Code::INVALID_TOPIC_EXCEPTION,
             "Topic name is invalid: 'a b' contains one or more characters other than ASCII \
              alphanumerics, '.', '_' and '-'",
         ),
-        (topic("x_y", 1), Code::TOPIC_EXCEPTION, "Topic 'x_y' collides with existing topic: x.y"),
+        (
+            topic("x_y", 1),
+            Code::INVALID_TOPIC_EXCEPTION,
+            "Topic 'x_y' collides with existing topic: x.y",
+        ),
         (
             topic("b", 0),
             Code::INVALID_PARTITIONS,
@@ -208,7 +212,7 @@ fn two_colliding_topics_of_one_request_do_not_both_come() {
     let mut w = World::new(2);
     let r = w.create(vec![topic("p.q", 1), topic("p_q", 1)]);
     assert!(r[0].is_ok());
-    assert_eq!(r[1].as_ref().unwrap_err().0, Code::TOPIC_EXCEPTION);
+    assert_eq!(r[1].as_ref().unwrap_err().0, Code::INVALID_TOPIC_EXCEPTION);
 }
 
 #[test]
@@ -276,12 +280,12 @@ fn a_topic_grows_and_goes_by_name_or_id() {
     ];
     let d = w.image.delete_topics(&asked);
     let codes: Vec<Code> =
-        w.apply(d).into_iter().map(|r| r.result.err().map_or(Code::NO_ERROR, |e| e.code)).collect();
+        w.apply(d).into_iter().map(|r| r.result.err().map_or(Code::NONE, |e| e.code)).collect();
     assert_eq!(
         codes,
         [
-            Code::NO_ERROR,
-            Code::UNKNOWN_TOPIC_OR_PART,
+            Code::NONE,
+            Code::UNKNOWN_TOPIC_OR_PARTITION,
             Code::INVALID_REQUEST,
             Code::UNKNOWN_TOPIC_ID,
             Code::INVALID_REQUEST
@@ -332,7 +336,7 @@ fn configs_are_checked_and_changed_one_by_one_or_all() {
     let nope = Resource::Topic("nope".into());
     assert_eq!(
         change(&mut w, &nope, "retention.ms", AlterOp::Set, Some("1")).unwrap_err(),
-        (Code::UNKNOWN_TOPIC_OR_PART, "The topic 'nope' does not exist.".into())
+        (Code::UNKNOWN_TOPIC_OR_PARTITION, "The topic 'nope' does not exist.".into())
     );
     w.check();
 

@@ -89,7 +89,7 @@ fn too_many(size: usize) -> Error {
 }
 
 fn unknown_topic() -> Error {
-    api_error(Code::UNKNOWN_TOPIC_OR_PART, "This server does not host this topic-partition.")
+    api_error(Code::UNKNOWN_TOPIC_OR_PARTITION, "This server does not host this topic-partition.")
 }
 
 impl MetadataImage {
@@ -167,7 +167,7 @@ impl MetadataImage {
                 .or_else(|| taken.get(&unified).cloned());
             if let Some(other) = other {
                 return Err(api_error(
-                    Code::TOPIC_EXCEPTION,
+                    Code::INVALID_TOPIC_EXCEPTION,
                     format!("Topic '{name}' collides with existing topic: {other}"),
                 ));
             }

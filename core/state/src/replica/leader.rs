@@ -208,7 +208,7 @@ impl Leader {
             std::cmp::Ordering::Greater => return Err(Code::UNKNOWN_LEADER_EPOCH),
             std::cmp::Ordering::Equal => {}
         }
-        let follower = self.followers.get_mut(&fetch.from).ok_or(Code::NOT_LEADER_FOR_PARTITION)?;
+        let follower = self.followers.get_mut(&fetch.from).ok_or(Code::NOT_LEADER_OR_FOLLOWER)?;
         if fetch.broker_epoch != -1 && fetch.broker_epoch < follower.broker_epoch {
             return Err(Code::STALE_BROKER_EPOCH);
         }

@@ -129,7 +129,7 @@ fn a_fetch_must_be_of_this_epoch_and_of_this_log() {
         refused(&mut l, ReplicaFetch { leader_epoch: 6, ..fetch(2, 0) }),
         Code::UNKNOWN_LEADER_EPOCH
     );
-    assert_eq!(refused(&mut l, fetch(9, 0)), Code::NOT_LEADER_FOR_PARTITION);
+    assert_eq!(refused(&mut l, fetch(9, 0)), Code::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(
         refused(&mut l, ReplicaFetch { last_epoch: -1, ..fetch(2, 11) }),
         Code::OFFSET_OUT_OF_RANGE

@@ -9,7 +9,7 @@ fn three_members_join_sync_and_beat() {
     let generation = w.generation();
     assert_eq!(generation, 2, "the first member alone, then all three");
     for id in &ids {
-        assert_eq!(w.beat(id, generation), Code::NO_ERROR);
+        assert_eq!(w.beat(id, generation), Code::NONE);
         assert_eq!(w.beat(id, generation - 1), Code::ILLEGAL_GENERATION);
     }
     assert_eq!(w.beat("nobody", generation), Code::UNKNOWN_MEMBER_ID);
@@ -22,7 +22,7 @@ fn three_members_join_sync_and_beat() {
     assert_eq!(World::view(&w.restarted()), World::view(&w.groups));
 
     // While they join anew it is still told who reads what.
-    assert_eq!(w.leave(&[(&ids[0], None)]), [Code::NO_ERROR]);
+    assert_eq!(w.leave(&[(&ids[0], None)]), [Code::NONE]);
     let d = w.groups.describe(G, 6);
     assert_eq!(
         (d.group_state.as_str(), d.protocol_data.as_str(), d.members.len()),
@@ -185,7 +185,7 @@ fn the_leader_leaves_while_the_others_wait_for_its_assignment() {
     let generation = w.joined(t0).generation_id;
     assert_eq!(w.joined(t1).leader, ids[0]);
     let waiting = w.sync(&ids[1], generation, &[]);
-    assert_eq!(w.leave(&[(&ids[0], None)]), [Code::NO_ERROR]);
+    assert_eq!(w.leave(&[(&ids[0], None)]), [Code::NONE]);
     assert_eq!(w.synced(waiting), Err(Code::REBALANCE_IN_PROGRESS));
     let t1 = w.join(Join { member: &ids[1], topics: &["u"], ..Join::default() });
     let r = w.joined(t1);
@@ -284,7 +284,7 @@ fn a_static_member_returns_without_a_rebalance() {
         // An administrator removes it by its instance id.
         assert_eq!(
             w.leave(&[("", Some("i1")), ("", Some("nope"))]),
-            [Code::NO_ERROR, Code::UNKNOWN_MEMBER_ID]
+            [Code::NONE, Code::UNKNOWN_MEMBER_ID]
         );
         assert_eq!(w.state(), GroupState::PreparingRebalance);
     }

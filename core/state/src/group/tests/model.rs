@@ -119,7 +119,7 @@ proptest! {
                 prop_assert!(asked.remove(&t), "token {} was not asked, or twice", t);
                 if let (Some(m), Reply::Join(r)) = (joins.remove(&t), &r) {
                     match Code(r.error_code) {
-                        Code::NO_ERROR => ids[m] = (r.member_id.clone(), r.generation_id),
+                        Code::NONE => ids[m] = (r.member_id.clone(), r.generation_id),
                         Code::MEMBER_ID_REQUIRED => ids[m].0 = r.member_id.clone(),
                         _ => ids[m] = (String::new(), -1),
                     }

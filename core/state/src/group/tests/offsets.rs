@@ -20,7 +20,7 @@ fn commits_are_fenced_by_generation_and_visible_when_durable() {
     assert_eq!(w.offset("t"), None);
     assert!(!w.replies.contains_key(&t));
     w.durable(Ok(()));
-    assert_eq!(w.committed(t), Code::NO_ERROR);
+    assert_eq!(w.committed(t), Code::NONE);
     assert_eq!(w.offset("t"), Some(7));
     let t = w.commit(&ids[0], generation, "t", 9);
     w.durable(Err(Code::KAFKA_STORAGE_ERROR));
@@ -42,7 +42,7 @@ fn a_commit_during_the_rebalance_is_told_to_wait() {
 fn a_simple_group_commits_without_members_and_is_deleted_with_its_offsets() {
     let mut w = World::new();
     let t = w.commit("", -1, "t", 5);
-    assert_eq!(w.committed(t), Code::NO_ERROR);
+    assert_eq!(w.committed(t), Code::NONE);
     assert_eq!((w.state(), w.offset("t")), (GroupState::Empty, Some(5)));
     assert_eq!(World::view(&w.restarted()), World::view(&w.groups));
     // A commit that is on its way when the group is deleted is covered by the tombstones.
@@ -50,11 +50,11 @@ fn a_simple_group_commits_without_members_and_is_deleted_with_its_offsets() {
     let late = w.commit("", -1, "u", 6);
     let mut fx = Effects::default();
     let token = w.token();
-    assert_eq!(w.groups.delete_group(token, G, &mut fx), Code::NO_ERROR);
+    assert_eq!(w.groups.delete_group(token, G, &mut fx), Code::NONE);
     w.absorb(fx);
     w.durable(Ok(()));
-    assert_eq!(w.committed(late), Code::NO_ERROR);
-    assert_eq!(w.replies.remove(&token), Some(Reply::Done(Code::NO_ERROR)));
+    assert_eq!(w.committed(late), Code::NONE);
+    assert_eq!(w.replies.remove(&token), Some(Reply::Done(Code::NONE)));
     assert!(w.groups.is_empty() && w.restarted().is_empty());
     assert_eq!(w.groups.delete_group(token, G, &mut Effects::default()), Code::GROUP_ID_NOT_FOUND);
 }
@@ -88,7 +88,7 @@ fn offsets_of_topics_that_are_read_stay() {
     w.absorb(fx);
     assert_eq!(
         (codes, some),
-        (vec![Code::GROUP_SUBSCRIBED_TO_TOPIC, Code::NO_ERROR, Code::NO_ERROR], true)
+        (vec![Code::GROUP_SUBSCRIBED_TO_TOPIC, Code::NONE, Code::NONE], true)
     );
     assert_eq!((w.offset("t"), w.offset("old")), (Some(1), None));
     assert_eq!(w.groups.delete_group(token, G, &mut Effects::default()), Code::NON_EMPTY_GROUP);
@@ -127,7 +127,7 @@ fn metadata_has_a_limit_and_a_recreated_topic_has_no_offset() {
     let mut fx = Effects::default();
     w.groups.commit(w.now, token, &request, &mut fx);
     w.absorb(fx);
-    let (ok, too_large) = (Code::NO_ERROR, Code::OFFSET_METADATA_TOO_LARGE);
+    let (ok, too_large) = (Code::NONE, Code::OFFSET_METADATA_TOO_LARGE);
     assert_eq!(
         w.replies.remove(&token),
         Some(Reply::Commit(vec![ok, too_large, ok, ok, too_large]))
@@ -214,10 +214,10 @@ fn a_restart_goes_on_where_the_group_was() {
     w.groups.loaded(w.now, &mut fx);
     w.absorb(fx);
     for id in &ids {
-        assert_eq!(w.beat(id, generation), Code::NO_ERROR);
+        assert_eq!(w.beat(id, generation), Code::NONE);
     }
     let t = w.commit(&ids[1], generation, "t", 43);
-    assert_eq!(w.committed(t), Code::NO_ERROR);
+    assert_eq!(w.committed(t), Code::NONE);
     assert_eq!(w.offset("t"), Some(43));
     // Those who do not come back lose their session.
     w.pass(9_000);
