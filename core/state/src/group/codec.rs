@@ -1,7 +1,7 @@
 //! Groups and offsets as the records of `__consumer_offsets`, in Kafka's own form: a key begins
 //! with its type (1: offset, 2: group), a value with its version, both 16 bits big-endian.
 
-use super::committed::OffsetAndMetadata;
+use super::offsets::OffsetAndMetadata;
 use bytes::Bytes;
 use wellhead_wire::records::{
     GroupMetadataKey, GroupMetadataValue, LegacyOffsetCommitKey, LegacyOffsetCommitValue,

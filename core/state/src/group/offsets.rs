@@ -1,11 +1,25 @@
-//! A group's committed offsets: committing, deleting, expiring.
+//! One group's committed offsets (the state of Kafka's `OffsetMetadataManager`).
+//!
+//! A commit is pending until its append completes, and only durable offsets can be fetched.
 
-use super::classic::{Group, GroupState};
-use super::codec::{group_key, offset_key, offset_value};
-use super::committed::OffsetAndMetadata;
-use super::{AfterAppend, Append, Effects, KeyValue, Now, Reply, Token};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use wellhead_base::{Code, TopicId};
+use wellhead_base::TopicId;
+
+/// An offset as it was committed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OffsetAndMetadata {
+    pub offset: i64,
+    /// Of the last consumed record; -1 where the client did not say.
+    pub leader_epoch: i32,
+    pub metadata: Arc<str>,
+    /// Wall clock, milliseconds.
+    pub commit_ms: i64,
+    /// Set by clients of old versions that ask for their own retention.
+    pub expire_ms: Option<i64>,
+    /// The topic it belongs to; zero where it was not known.
+    pub topic_id: TopicId,
+}
 
 /// One offset to commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,7 +32,7 @@ pub struct NewOffset {
     pub metadata: Option<String>,
 }
 
-/// What OffsetCommit asks of the machine.
+/// An OffsetCommit request.
 #[derive(Debug, Clone)]
 pub struct OffsetCommit<'a> {
     pub group: &'a str,
@@ -32,265 +46,94 @@ pub struct OffsetCommit<'a> {
     pub offsets: Vec<NewOffset>,
 }
 
-impl Group {
-    pub(super) fn offset(
+/// A topic, a partition, and its new offset or None for a tombstone.
+pub(super) type OffsetChange = (Arc<str>, i32, Option<OffsetAndMetadata>);
+
+/// The durable offsets and pending commits of one group.
+#[derive(Debug, Default)]
+pub(super) struct OffsetStore {
+    /// No inner map is empty.
+    committed: BTreeMap<Arc<str>, BTreeMap<i32, OffsetAndMetadata>>,
+    /// The number of commits in flight for each partition.
+    pending: BTreeMap<(Arc<str>, i32), u32>,
+}
+
+impl OffsetStore {
+    /// The durable offset, unless it belongs to another topic id. A zero id matches any.
+    pub(super) fn get(
         &self,
         topic: &str,
         topic_id: TopicId,
         partition: i32,
     ) -> Option<&OffsetAndMetadata> {
-        let c = self.offsets.get(topic)?.get(&partition)?;
+        let c = self.committed.get(topic)?.get(&partition)?;
         (c.topic_id.is_zero() || topic_id.is_zero() || c.topic_id == topic_id).then_some(c)
     }
-    /// All committed and durable offsets, by topic and partition.
-    pub fn offsets(&self) -> impl Iterator<Item = (&Arc<str>, i32, &OffsetAndMetadata)> {
-        self.offsets.iter().flat_map(|(t, ps)| ps.iter().map(move |(p, c)| (t, *p, c)))
+
+    /// The durable offsets, by topic and partition.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Arc<str>, i32, &OffsetAndMetadata)> {
+        self.committed.iter().flat_map(|(t, ps)| ps.iter().map(move |(p, c)| (t, *p, c)))
     }
 
-    pub(super) fn commit(
-        &mut self,
-        now: Now,
-        token: Token,
-        request: &OffsetCommit<'_>,
-        metadata_bytes_max: usize,
-        fx: &mut Effects,
-    ) {
-        if let Err(code) = self.check_commit(request) {
-            return fx.reply(token, Reply::Commit(vec![code; request.offsets.len()]));
-        }
-        if matches!(self.state(), GroupState::Stable | GroupState::PreparingRebalance) {
-            self.renew_session(now, request.member_id);
-        }
-        let expire_ms =
-            (request.retention_ms >= 0).then(|| now.wall_ms.saturating_add(request.retention_ms));
-        let (mut records, mut offsets) = (Vec::new(), Vec::new());
-        let mut codes = Vec::with_capacity(request.offsets.len());
-        for new in &request.offsets {
-            let metadata = new.metadata.as_deref().unwrap_or_default();
-            // Kafka's "bytes" are the characters of Java.
-            if metadata.len() > metadata_bytes_max
-                && metadata.encode_utf16().count() > metadata_bytes_max
-            {
-                codes.push(Code::OFFSET_METADATA_TOO_LARGE);
-                continue;
-            }
-            codes.push(Code::NONE);
-            let c = OffsetAndMetadata {
-                offset: new.offset,
-                leader_epoch: new.leader_epoch,
-                metadata: metadata.into(),
-                commit_ms: now.wall_ms,
-                expire_ms,
-                topic_id: new.topic_id,
-            };
-            records.push((offset_key(&self.id, &new.topic, new.partition), Some(offset_value(&c))));
-            *self.commits_pending.entry((new.topic.clone(), new.partition)).or_default() += 1;
-            offsets.push((new.topic.clone(), new.partition, Some(c)));
-        }
-        if records.is_empty() {
-            return fx.reply(token, Reply::Commit(codes));
-        }
-        let after = AfterAppend::Offsets {
-            incarnation: self.incarnation,
-            offsets,
-            token: Some(token),
-            codes,
-        };
-        fx.appends.push(Append { group: self.id.clone(), records, after });
+    /// The partitions with a durable or pending offset.
+    pub(super) fn partitions(&self) -> impl Iterator<Item = (Arc<str>, i32)> {
+        let new = self.pending.keys().filter(|(t, p)| self.get(t, TopicId::ZERO, *p).is_none());
+        self.iter().map(|(t, p, _)| (t.clone(), p)).chain(new.cloned())
     }
 
-    fn check_commit(&self, request: &OffsetCommit<'_>) -> Result<(), Code> {
-        if request.generation < 0 && self.state() == GroupState::Empty {
-            return Ok(());
-        }
-        if request.generation >= 0 || !request.member_id.is_empty() || request.instance_id.is_some()
-        {
-            self.check_member(request.member_id, request.instance_id)?;
-            if request.generation != self.generation() {
-                return Err(Code::ILLEGAL_GENERATION);
-            }
-        } else {
-            // Neither member nor generation: only an empty group takes that.
-            return Err(Code::UNKNOWN_MEMBER_ID);
-        }
-        if self.state() == GroupState::CompletingRebalance {
-            return Err(Code::REBALANCE_IN_PROGRESS);
-        }
-        Ok(())
+    /// Whether the partition has a durable or pending offset.
+    pub(super) fn contains(&self, topic: &str, partition: i32) -> bool {
+        self.get(topic, TopicId::ZERO, partition).is_some()
+            || self.pending.keys().any(|(t, p)| &**t == topic && *p == partition)
     }
 
-    /// An append of offsets (Some) or tombstones (None) came through, or did not.
-    pub(super) fn offsets_stored(
-        &mut self,
-        offsets: Vec<(Arc<str>, i32, Option<OffsetAndMetadata>)>,
-        durable: bool,
-    ) {
-        for (topic, partition, value) in offsets {
+    pub(super) fn is_pending(&self, topic: &Arc<str>, partition: i32) -> bool {
+        self.pending.contains_key(&(topic.clone(), partition))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.committed.is_empty() && self.pending.is_empty()
+    }
+
+    pub(super) fn begin_commit(&mut self, topic: Arc<str>, partition: i32) {
+        *self.pending.entry((topic, partition)).or_default() += 1;
+    }
+
+    /// Completes an append, and applies its changes if it is `durable`.
+    pub(super) fn on_appended(&mut self, changes: Vec<OffsetChange>, durable: bool) {
+        for (topic, partition, value) in changes {
             let key = (topic, partition);
-            if value.is_some()
-                && let Some(n) = self.commits_pending.get_mut(&key)
-            {
-                *n -= 1;
-                if *n == 0 {
-                    self.commits_pending.remove(&key);
+            if value.is_some() {
+                debug_assert!(self.pending.contains_key(&key), "no commit of {key:?} is pending");
+                match self.pending.get_mut(&key) {
+                    Some(count) if *count > 1 => *count -= 1,
+                    _ => drop(self.pending.remove(&key)),
                 }
             }
             if durable {
-                self.set_offset(key.0, partition, value);
+                self.set(key.0, partition, value);
             }
         }
     }
 
-    fn set_offset(&mut self, topic: Arc<str>, partition: i32, value: Option<OffsetAndMetadata>) {
-        match value {
-            Some(c) => drop(self.offsets.entry(topic).or_default().insert(partition, c)),
-            None => {
-                if let Some(ps) = self.offsets.get_mut(&topic) {
-                    ps.remove(&partition);
-                    if ps.is_empty() {
-                        self.offsets.remove(&topic);
-                    }
-                }
-            }
-        }
+    pub(super) fn clear_pending(&mut self) {
+        self.pending.clear();
     }
 
-    pub(super) fn replay_offset(
+    /// Applies a durable offset record or tombstone.
+    pub(super) fn set(
         &mut self,
-        topic: String,
+        topic: Arc<str>,
         partition: i32,
         value: Option<OffsetAndMetadata>,
     ) {
-        self.set_offset(topic.into(), partition, value);
-    }
-
-    /// Whether there is, or soon will be, an offset in the log.
-    fn has_offset(&self, topic: &str, partition: i32) -> bool {
-        self.offsets.get(topic).is_some_and(|ps| ps.contains_key(&partition))
-            || self.commits_pending.keys().any(|(t, p)| &**t == topic && *p == partition)
-    }
-
-    fn tombstone(&self, topic: &Arc<str>, partition: i32) -> KeyValue {
-        (offset_key(&self.id, topic, partition), None)
-    }
-
-    fn append_tombstones(
-        &self,
-        gone: Vec<(Arc<str>, i32)>,
-        token: Option<Token>,
-        fx: &mut Effects,
-    ) {
-        let records = gone.iter().map(|(t, p)| self.tombstone(t, *p)).collect();
-        let offsets = gone.into_iter().map(|(t, p)| (t, p, None)).collect();
-        let after = AfterAppend::Offsets {
-            incarnation: self.incarnation,
-            offsets,
-            token,
-            codes: Vec::new(),
-        };
-        fx.appends.push(Append { group: self.id.clone(), records, after });
-    }
-
-    pub(super) fn delete_offsets(
-        &mut self,
-        token: Token,
-        partitions: &[(&str, i32)],
-        fx: &mut Effects,
-    ) -> Result<(Vec<Code>, bool), Code> {
-        match self.state() {
-            GroupState::Dead => return Err(Code::GROUP_ID_NOT_FOUND),
-            GroupState::Empty => {}
-            _ if self.is_consumer_group() => {}
-            _ => return Err(Code::NON_EMPTY_GROUP),
-        }
-        let (mut codes, mut gone) = (Vec::with_capacity(partitions.len()), Vec::new());
-        for (topic, partition) in partitions {
-            if self.is_subscribed(topic) {
-                codes.push(Code::GROUP_SUBSCRIBED_TO_TOPIC);
-                continue;
-            }
-            codes.push(Code::NONE);
-            if self.has_offset(topic, *partition) {
-                gone.push((Arc::from(*topic), *partition));
+        if let Some(value) = value {
+            self.committed.entry(topic).or_default().insert(partition, value);
+        } else if let Some(partitions) = self.committed.get_mut(&topic) {
+            partitions.remove(&partition);
+            if partitions.is_empty() {
+                self.committed.remove(&topic);
             }
         }
-        let some = !gone.is_empty();
-        if some {
-            self.append_tombstones(gone, Some(token), fx);
-        }
-        Ok((codes, some))
-    }
-
-    /// The offsets of topics that were deleted.
-    pub(super) fn drop_topics(&mut self, topics: &[&str], fx: &mut Effects) {
-        let gone: Vec<_> = self.offset_keys().filter(|(t, _)| topics.contains(&&**t)).collect();
-        if !gone.is_empty() {
-            self.append_tombstones(gone, None, fx);
-        }
-    }
-
-    /// Every partition that has an offset, or a commit on its way.
-    fn offset_keys(&self) -> impl Iterator<Item = (Arc<str>, i32)> + '_ {
-        let committed = self.offsets().map(|(t, p, _)| (t.clone(), p));
-        let pending = self
-            .commits_pending
-            .keys()
-            .filter(|(t, p)| !self.offsets.get(t).is_some_and(|ps| ps.contains_key(p)))
-            .cloned();
-        committed.chain(pending)
-    }
-
-    /// Tombstones for everything of this group in the log: first its offsets, then the group, so
-    /// that a crash between them leaves a group that can be deleted again.
-    pub(super) fn tombstones(&self) -> Vec<KeyValue> {
-        let mut out: Vec<KeyValue> =
-            self.offset_keys().map(|(t, p)| self.tombstone(&t, p)).collect();
-        out.push((group_key(&self.id), None));
-        out
-    }
-
-    /// Tombstones for offsets past their retention. True when the group is empty and nothing of it
-    /// is left, so that it may go.
-    pub(super) fn expire(&mut self, now: Now, retention_ms: i64, fx: &mut Effects) -> bool {
-        let since = self.state_since_ms();
-        let simple = self.protocol_type().is_empty();
-        let expired = |group: &Self, topic: &str, c: &OffsetAndMetadata| {
-            let base = match group.state() {
-                _ if simple => c.commit_ms,
-                GroupState::Empty => since.max(c.commit_ms),
-                GroupState::Stable
-                    if group.is_consumer_group()
-                        && group.knows_subscription()
-                        && !group.is_subscribed(topic) =>
-                {
-                    c.commit_ms
-                }
-                _ => return false,
-            };
-            match c.expire_ms {
-                Some(at) => now.wall_ms >= at,
-                None => now.wall_ms.saturating_sub(base) >= retention_ms,
-            }
-        };
-        let gone: Vec<_> = self
-            .offsets()
-            .filter(|(t, p, c)| {
-                !self.commits_pending.contains_key(&((*t).clone(), *p)) && expired(self, t, c)
-            })
-            .map(|(t, p, _)| (t.clone(), p))
-            .collect();
-        let left = self.offsets().count() - gone.len();
-        let may_go = self.state() == GroupState::Empty
-            && left == 0
-            && self.commits_pending.is_empty()
-            && !self.has_pending_members();
-        if may_go {
-            // The group's own tombstones cover the offsets.
-            return true;
-        }
-        if !gone.is_empty() {
-            self.append_tombstones(gone, None, fx);
-        }
-        false
     }
 }

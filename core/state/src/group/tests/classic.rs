@@ -435,3 +435,29 @@ fn who_leaves_a_group_that_is_not_there_is_told_so_one_by_one() {
     assert_eq!(w.leave(&[]), []);
     assert!(w.groups.is_empty());
 }
+
+#[test]
+fn an_inconsistent_group_record_trips_no_assertion() {
+    use wellhead_wire::records::GroupMetadataValue;
+    use wellhead_wire::records::group_metadata_value::MemberMetadata;
+    let member = |id: &str| MemberMetadata {
+        member_id: id.into(),
+        group_instance_id: Some("shared".into()),
+        session_timeout: 10_000,
+        ..MemberMetadata::default()
+    };
+    let value = GroupMetadataValue {
+        generation: 3,
+        leader: Some("absent".into()),
+        members: vec![member("a"), member("b")],
+        ..GroupMetadataValue::default()
+    };
+    let mut w = World::new();
+    w.groups.replay(w.now, GroupRecord::Group { group: G.into(), value: Some(value) });
+    w.groups.loaded(w.now, &mut Effects::default());
+    assert!(w.groups.get(G).unwrap().classic().violated_invariant().is_some());
+    assert_eq!(w.beat("a", 3), Code::NONE);
+    w.pass(20_000);
+    assert_eq!(w.state(), GroupState::Empty);
+    assert_eq!(w.groups.get(G).unwrap().classic().violated_invariant(), None);
+}

@@ -6,13 +6,19 @@ mod model;
 mod offsets;
 
 use super::*;
-use std::collections::VecDeque;
+use bytes::Bytes;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use wellhead_base::env::Rng;
+use wellhead_base::{Code, TopicId};
 use wellhead_wire::Writer;
-use wellhead_wire::messages::ConsumerProtocolSubscription;
 use wellhead_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use wellhead_wire::messages::leave_group_request::MemberIdentity;
 use wellhead_wire::messages::sync_group_request::SyncGroupRequestAssignment;
+use wellhead_wire::messages::{
+    ConsumerProtocolSubscription, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse,
+    LeaveGroupRequest, SyncGroupRequest,
+};
 
 const G: &str = "g";
 
@@ -291,7 +297,10 @@ impl World {
         groups
     }
     fn view(groups: &GroupMetadataManager) -> BTreeMap<String, String> {
-        groups.iter().map(|g| (g.id.to_string(), g.durable_view())).collect()
+        let view = |g: &Group| {
+            format!("{} {:?}", g.classic().durable_view(), g.offsets().collect::<Vec<_>>())
+        };
+        groups.iter().map(|g| (g.id.to_string(), view(g))).collect()
     }
 }
 

@@ -130,7 +130,7 @@ proptest! {
             if at_rest && !failed {
                 let mut known = World::view(&w.groups);
                 known.retain(|id, _| {
-                    let pending = w.groups.get(id).unwrap().has_pending_members();
+                    let pending = w.groups.get(id).unwrap().classic().has_pending_members();
                     !pending || w.restarted().get(id).is_some()
                 });
                 prop_assert_eq!(World::view(&w.restarted()), known);

@@ -1,15 +1,16 @@
 //! Converts a classic group to and from its metadata record, and describes it for DescribeGroups.
 
-use super::classic::{Group, GroupState, Member, NEVER, detach};
-use super::codec::{group_key, group_value};
-use super::{Effects, GROUP_OPERATIONS, GroupConfig, KeyValue, MemberClient, Now};
+use super::{ClassicGroup, GroupState, Member, MemberClient, NEVER, detach};
+use crate::group::codec::{group_key, group_value};
+use crate::group::config::{GROUP_OPERATIONS, GroupConfig, JoinDelay};
+use crate::group::effects::{Effects, KeyValue, Now};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use wellhead_wire::records::GroupMetadataValue;
 use wellhead_wire::records::group_metadata_value::MemberMetadata;
 
-impl Group {
+impl ClassicGroup {
     /// The group's record, with these assignments.
     pub(super) fn metadata_record(&mut self, assignments: &BTreeMap<String, Bytes>) -> KeyValue {
         self.persisted = true;
@@ -39,7 +40,7 @@ impl Group {
         (group_key(&self.id), Some(group_value(&value)))
     }
 
-    pub(super) fn replay_metadata(&mut self, value: GroupMetadataValue) {
+    pub(crate) fn replay_metadata(&mut self, value: GroupMetadataValue) {
         self.persisted = true;
         self.protocol_type = (!value.protocol_type.is_empty()).then_some(value.protocol_type);
         self.generation = value.generation;
@@ -83,23 +84,17 @@ impl Group {
         };
     }
 
-    pub(super) fn replay_tombstone(&mut self, wall_ms: i64) {
-        let mut blank = Self::new(self.id.clone(), self.incarnation, wall_ms);
-        blank.offsets = std::mem::take(&mut self.offsets);
-        *self = blank;
-    }
-
-    pub(super) fn loaded(&mut self, now: Now, config: &GroupConfig, fx: &mut Effects) {
+    pub(crate) fn loaded(&mut self, now: Now, config: &GroupConfig, fx: &mut Effects) {
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
             self.renew_session(now, &id);
         }
         if self.state == GroupState::Stable && self.members.len() > config.size_max {
-            self.prepare_rebalance(now, super::JoinDelay::default(), fx);
+            self.prepare_rebalance(now, JoinDelay::default(), fx);
         }
     }
 
-    pub(super) fn evict_host(&mut self, host: &str, now: Now, fx: &mut Effects) {
+    pub(crate) fn evict_host(&mut self, host: &str, now: Now, fx: &mut Effects) {
         let dead: Vec<String> = self
             .members
             .iter()
@@ -114,7 +109,7 @@ impl Group {
         }
     }
 
-    pub(super) fn describe(&self) -> DescribedGroup {
+    pub(crate) fn describe(&self) -> DescribedGroup {
         let stable = self.state == GroupState::Stable;
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let mut members: Vec<_> = self.members.iter().collect();
@@ -143,7 +138,7 @@ impl Group {
 
     /// What a restart would know of the group, for comparing.
     #[cfg(test)]
-    pub(super) fn durable_view(&self) -> String {
+    pub(crate) fn durable_view(&self) -> String {
         let mut members: Vec<_> = self.members.iter().collect();
         members.sort_by_key(|(_, m)| m.seq);
         let protocol = self.protocol.as_deref().unwrap_or_default();
@@ -161,14 +156,8 @@ impl Group {
             })
             .collect();
         format!(
-            "{:?} {} {:?} {:?} {:?} {:?} {:?}",
-            self.state,
-            self.generation,
-            self.protocol_type,
-            self.protocol,
-            self.leader,
-            members,
-            self.offsets
+            "{:?} {} {:?} {:?} {:?} {:?}",
+            self.state, self.generation, self.protocol_type, self.protocol, self.leader, members
         )
     }
 }

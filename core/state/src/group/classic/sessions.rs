@@ -1,7 +1,8 @@
 //! SyncGroup, Heartbeat, LeaveGroup and timeouts of the classic group protocol.
 
-use super::classic::{Group, GroupState, NEVER, detach, join_error, sync_error};
-use super::{AfterAppend, Append, Effects, JoinDelay, Now, Reply, Token, append_failure};
+use super::{ClassicGroup, GroupState, NEVER, detach, join_error, sync_error};
+use crate::group::config::JoinDelay;
+use crate::group::effects::{AfterAppend, Append, Effects, Now, Reply, Token, append_failure};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use wellhead_base::Code;
@@ -11,8 +12,8 @@ use wellhead_wire::messages::{
     HeartbeatRequest, LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
 };
 
-impl Group {
-    pub(super) fn sync(
+impl ClassicGroup {
+    pub(crate) fn sync(
         &mut self,
         now: Now,
         token: Token,
@@ -87,7 +88,7 @@ impl Group {
     }
 
     /// The leader's assignment is in the log: hand it out, unless the group has moved on meanwhile.
-    pub(super) fn assignment_stored(
+    pub(crate) fn assignment_stored(
         &mut self,
         now: Now,
         generation: i32,
@@ -148,7 +149,7 @@ impl Group {
         }
     }
 
-    pub(super) fn heartbeat(&mut self, now: Now, request: &HeartbeatRequest) -> Code {
+    pub(crate) fn heartbeat(&mut self, now: Now, request: &HeartbeatRequest) -> Code {
         let id = request.member_id.as_str();
         if let Err(code) = self.check_member(id, request.group_instance_id.as_deref()) {
             return code;
@@ -170,7 +171,7 @@ impl Group {
         }
     }
 
-    pub(super) fn leave(
+    pub(crate) fn leave(
         &mut self,
         now: Now,
         token: Token,
@@ -222,7 +223,7 @@ impl Group {
         Ok(())
     }
 
-    pub(super) fn on_time(&mut self, now: Now, fx: &mut Effects) {
+    pub(crate) fn on_time(&mut self, now: Now, fx: &mut Effects) {
         let at = now.mono_ms;
         if self.wake_at > at {
             return;
@@ -294,7 +295,7 @@ impl Group {
     }
 
     /// Fails all pending joins and syncs.
-    pub(super) fn fail_pending(&mut self, code: Code, fx: &mut Effects) {
+    pub(crate) fn fail_pending(&mut self, code: Code, fx: &mut Effects) {
         for (id, m) in &mut self.members {
             if let Some(t) = m.join.take() {
                 fx.reply(t, Reply::Join(join_error(id, code)));

@@ -1,271 +1,28 @@
-//! Joins and rebalances of the classic group protocol.
+//! JoinGroup and the rebalance: admits members, starts generations, and selects the leader and
+//! the protocol.
 
 use super::{
-    AfterAppend, Append, Effects, GroupConfig, JoinContext, JoinDelay, MemberClient, Now,
-    OffsetAndMetadata, Reply, Token, append_failure,
+    ClassicGroup, GroupState, InitialDelay, JoinContext, Member, NEVER, detach, join_error,
+    sync_error,
 };
+use crate::group::config::{GroupConfig, ID_SHOWN_LEN_MAX, JoinDelay};
+use crate::group::effects::{AfterAppend, Append, Effects, Now, Reply, append_failure};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use wellhead_base::Code;
 use wellhead_base::env::Rng;
 use wellhead_wire::Reader;
 use wellhead_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use wellhead_wire::messages::join_group_response::JoinGroupResponseMember;
-use wellhead_wire::messages::{
-    ConsumerProtocolSubscription, JoinGroupRequest, JoinGroupResponse, SyncGroupResponse,
-};
+use wellhead_wire::messages::{ConsumerProtocolSubscription, JoinGroupRequest, JoinGroupResponse};
 
-/// The protocol type of consumers; their subscriptions can be read.
-const CONSUMER: &str = "consumer";
 /// From this version of JoinGroup on a new dynamic member first gets its id and comes again with it
 /// (KIP-394).
 const MEMBER_ID_REQUIRED_FROM: i16 = 4;
 /// From this version on a static member's return may skip the assignment (KIP-814).
 const SKIP_ASSIGNMENT_FROM: i16 = 9;
-/// A deadline that is not set.
-pub(super) const NEVER: i64 = i64::MAX;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum GroupState {
-    Empty,
-    PreparingRebalance,
-    CompletingRebalance,
-    Stable,
-    Dead,
-}
-
-impl GroupState {
-    /// Kafka's name of it in responses.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Empty => "Empty",
-            Self::PreparingRebalance => "PreparingRebalance",
-            Self::CompletingRebalance => "CompletingRebalance",
-            Self::Stable => "Stable",
-            Self::Dead => "Dead",
-        }
-    }
-    fn can_transition_to(self, next: Self) -> bool {
-        matches!(
-            (self, next),
-            (Self::Empty | Self::CompletingRebalance | Self::Stable, Self::PreparingRebalance)
-                | (Self::PreparingRebalance, Self::CompletingRebalance | Self::Empty)
-                | (Self::CompletingRebalance, Self::Stable)
-                | (Self::Empty, Self::Dead)
-        )
-    }
-}
-
-#[derive(Debug)]
-pub(super) struct Member {
-    pub(super) instance_id: Option<String>,
-    pub(super) client: MemberClient,
-    pub(super) session_ms: i32,
-    pub(super) rebalance_ms: i32,
-    /// In the member's order of preference.
-    pub(super) protocols: Vec<(String, Bytes)>,
-    pub(super) assignment: Bytes,
-    /// When its session ends; NEVER while it waits in a join or sync.
-    pub(super) deadline: i64,
-    /// In its first join: it has no session yet, and its join is given up at the deadline.
-    pub(super) is_new: bool,
-    pub(super) join: Option<Token>,
-    pub(super) sync: Option<Token>,
-    /// The order of arrival.
-    pub(super) seq: u64,
-}
-
-impl Member {
-    fn supports(&self, protocol: &str) -> bool {
-        self.protocols.iter().any(|(n, _)| n == protocol)
-    }
-    pub(super) fn metadata(&self, protocol: &str) -> Bytes {
-        self.protocols
-            .iter()
-            .find(|(n, _)| n == protocol)
-            .map(|(_, m)| m.clone())
-            .unwrap_or_default()
-    }
-    fn matches(&self, protocols: &[JoinGroupRequestProtocol]) -> bool {
-        self.protocols.len() == protocols.len()
-            && self
-                .protocols
-                .iter()
-                .zip(protocols)
-                .all(|((n, m), p)| *n == p.name && *m == p.metadata)
-    }
-}
-
-/// The remaining delay of a first rebalance, which is extended while members keep joining.
-#[derive(Debug)]
-pub(super) struct InitialDelay {
-    pub(super) step_ms: i32,
-    pub(super) left_ms: i32,
-    pub(super) member_added: bool,
-}
-
-/// One group and its offsets.
-#[derive(Debug)]
-pub struct Group {
-    pub id: Arc<str>,
-    pub(super) incarnation: u64,
-    pub(super) state: GroupState,
-    /// The wall-clock time of the last transition; -1 if an old record omits it.
-    pub(super) state_since_ms: i64,
-    pub(super) protocol_type: Option<String>,
-    pub(super) protocol: Option<String>,
-    pub(super) generation: i32,
-    pub(super) leader: Option<String>,
-    pub(super) members: BTreeMap<String, Member>,
-    /// Instance id to member id.
-    pub(super) static_members: BTreeMap<String, String>,
-    /// Members that received an id and have not rejoined, with their deadlines.
-    pub(super) pending: BTreeMap<String, i64>,
-    /// Members of this generation that have not synced.
-    pub(super) unsynced: BTreeSet<String>,
-    pub(super) join_deadline: i64,
-    pub(super) sync_deadline: i64,
-    pub(super) initial: Option<InitialDelay>,
-    /// An assignment of this generation is on its way to the log.
-    pub(super) storing: bool,
-    /// Topics that the members read; None where that cannot be known.
-    pub(super) subscribed: Option<BTreeSet<String>>,
-    pub(super) seq_next: u64,
-    /// A metadata record of this group is in the log, or on its way.
-    pub(super) persisted: bool,
-    /// Not later than any deadline above; NEVER when there is none.
-    pub(super) wake_at: i64,
-    pub(super) offsets: BTreeMap<Arc<str>, BTreeMap<i32, OffsetAndMetadata>>,
-    /// Commits on their way to the log.
-    pub(super) commits_pending: BTreeMap<(Arc<str>, i32), u32>,
-}
-
-pub(super) fn join_error(member_id: &str, code: Code) -> JoinGroupResponse {
-    JoinGroupResponse {
-        error_code: code.get(),
-        member_id: member_id.to_owned(),
-        protocol_name: None,
-        ..JoinGroupResponse::default()
-    }
-}
-
-pub(super) fn sync_error(code: Code) -> SyncGroupResponse {
-    SyncGroupResponse { error_code: code.get(), ..SyncGroupResponse::default() }
-}
-
-/// A copy that does not keep the request's whole frame in memory.
-pub(super) fn detach(b: &Bytes) -> Bytes {
-    Bytes::copy_from_slice(b)
-}
-
-impl Group {
-    pub(super) fn new(id: Arc<str>, incarnation: u64, wall_ms: i64) -> Self {
-        Self {
-            id,
-            incarnation,
-            state: GroupState::Empty,
-            state_since_ms: wall_ms,
-            protocol_type: None,
-            protocol: None,
-            generation: 0,
-            leader: None,
-            members: BTreeMap::new(),
-            static_members: BTreeMap::new(),
-            pending: BTreeMap::new(),
-            unsynced: BTreeSet::new(),
-            join_deadline: NEVER,
-            sync_deadline: NEVER,
-            initial: None,
-            storing: false,
-            subscribed: None,
-            seq_next: 0,
-            persisted: false,
-            wake_at: NEVER,
-            offsets: BTreeMap::new(),
-            commits_pending: BTreeMap::new(),
-        }
-    }
-
-    pub fn state(&self) -> GroupState {
-        self.state
-    }
-    pub fn generation(&self) -> i32 {
-        self.generation
-    }
-    /// "" for a group that only commits offsets.
-    pub fn protocol_type(&self) -> &str {
-        self.protocol_type.as_deref().unwrap_or_default()
-    }
-    pub fn leader(&self) -> Option<&str> {
-        self.leader.as_deref()
-    }
-    pub fn member_ids(&self) -> impl Iterator<Item = &str> {
-        self.members.keys().map(String::as_str)
-    }
-    pub(super) fn state_since_ms(&self) -> i64 {
-        self.state_since_ms
-    }
-    pub(super) fn is_consumer_group(&self) -> bool {
-        self.protocol_type() == CONSUMER
-    }
-    pub(super) fn knows_subscription(&self) -> bool {
-        self.subscribed.is_some()
-    }
-    /// Where the subscription cannot be read, a consumer group with members is taken to read
-    /// everything.
-    pub(super) fn is_subscribed(&self, topic: &str) -> bool {
-        match &self.subscribed {
-            Some(topics) => topics.contains(topic),
-            None => self.is_consumer_group() && self.state != GroupState::Empty,
-        }
-    }
-    pub(super) fn has_pending_members(&self) -> bool {
-        !self.pending.is_empty()
-    }
-    /// Nothing here is worth keeping and nothing is in the log.
-    pub(super) fn is_blank(&self) -> bool {
-        self.state == GroupState::Empty
-            && !self.persisted
-            && self.pending.is_empty()
-            && self.offsets.is_empty()
-            && self.commits_pending.is_empty()
-    }
-    pub(super) fn wake_at(&self) -> Option<i64> {
-        (self.wake_at != NEVER).then_some(self.wake_at)
-    }
-    /// Taken out of the map, for its tombstones' way to the log.
-    pub(super) fn mark_dead(&mut self) {
-        self.transition_to(GroupState::Dead, self.state_since_ms);
-        self.pending.clear();
-        self.wake_at = NEVER;
-    }
-    /// The tombstones did not reach the log: the group is there after all.
-    pub(super) fn revive(&mut self) {
-        self.state = GroupState::Empty;
-        self.commits_pending.clear();
-    }
-
-    pub(super) fn transition_to(&mut self, next: GroupState, wall_ms: i64) {
-        assert!(
-            self.state.can_transition_to(next),
-            "group {} from {:?} to {next:?}",
-            self.id,
-            self.state
-        );
-        self.state = next;
-        self.state_since_ms = wall_ms;
-    }
-    pub(super) fn wake_by(&mut self, at: i64) {
-        self.wake_at = self.wake_at.min(at);
-    }
-    fn rebalance_ms(&self) -> i64 {
-        self.members.values().map(|m| i64::from(m.rebalance_ms)).max().unwrap_or(0)
-    }
-
-    // ---- joining
-
-    pub(super) fn join(
+impl ClassicGroup {
+    pub(crate) fn join(
         &mut self,
         now: Now,
         j: &JoinContext<'_>,
@@ -475,7 +232,7 @@ impl Group {
         }
     }
 
-    pub(super) fn static_join_stored(
+    pub(crate) fn static_join_stored(
         &mut self,
         id: &str,
         generation: i32,
@@ -761,7 +518,7 @@ fn member_id(prefix: &str, rng: &mut Rng) -> String {
     b[8] = b[8] & 0x3f | 0x80;
     let n = u128::from_be_bytes(b);
     // The whole must fit the protocol's and the log's strings, however long the client's name is.
-    let prefix = crate::clip(prefix, super::ID_SHOWN_LEN_MAX);
+    let prefix = crate::clip(prefix, ID_SHOWN_LEN_MAX);
     format!(
         "{prefix}-{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
         n >> 96,

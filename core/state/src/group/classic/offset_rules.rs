@@ -1,0 +1,71 @@
+//! When a classic group's offsets may be committed, deleted and expired.
+
+use super::{ClassicGroup, GroupState};
+use crate::group::codec::group_key;
+use crate::group::effects::{KeyValue, Now};
+use crate::group::membership::Membership;
+use crate::group::offsets::OffsetCommit;
+use wellhead_base::Code;
+
+impl Membership for ClassicGroup {
+    fn admit_commit(&mut self, now: Now, request: &OffsetCommit<'_>) -> Result<(), Code> {
+        if request.generation < 0 && self.state() == GroupState::Empty {
+            return Ok(());
+        }
+        if request.generation >= 0 || !request.member_id.is_empty() || request.instance_id.is_some()
+        {
+            self.check_member(request.member_id, request.instance_id)?;
+            if request.generation != self.generation() {
+                return Err(Code::ILLEGAL_GENERATION);
+            }
+        } else {
+            // Neither member nor generation: only an empty group takes that.
+            return Err(Code::UNKNOWN_MEMBER_ID);
+        }
+        if self.state() == GroupState::CompletingRebalance {
+            return Err(Code::REBALANCE_IN_PROGRESS);
+        }
+        self.renew_session(now, request.member_id);
+        Ok(())
+    }
+
+    fn validate_offset_delete(&self) -> Result<(), Code> {
+        match self.state {
+            GroupState::Dead => Err(Code::GROUP_ID_NOT_FOUND),
+            GroupState::Empty => Ok(()),
+            _ if self.is_consumer_group() => Ok(()),
+            _ => Err(Code::NON_EMPTY_GROUP),
+        }
+    }
+
+    fn is_subscribed(&self, topic: &str) -> bool {
+        match &self.subscribed {
+            Some(topics) => topics.contains(topic),
+            // Consumers with an undecodable subscription may be reading any topic.
+            None => self.is_consumer_group() && self.state != GroupState::Empty,
+        }
+    }
+
+    fn retention_start_ms(&self, topic: &str, commit_ms: i64) -> Option<i64> {
+        match self.state {
+            _ if self.protocol_type().is_empty() => Some(commit_ms),
+            GroupState::Empty => Some(self.state_since_ms.max(commit_ms)),
+            GroupState::Stable if self.is_consumer_group() && !self.is_subscribed(topic) => {
+                Some(commit_ms)
+            }
+            _ => None,
+        }
+    }
+
+    fn is_unused(&self) -> bool {
+        self.state == GroupState::Empty && !self.has_pending_members()
+    }
+
+    fn is_persisted(&self) -> bool {
+        self.persisted
+    }
+
+    fn tombstones(&self) -> Vec<KeyValue> {
+        vec![(group_key(&self.id), None)]
+    }
+}

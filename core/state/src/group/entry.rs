@@ -1,0 +1,213 @@
+//! One group: committed offsets, and a membership that decides when they may change.
+
+use super::classic::{ClassicGroup, GroupState};
+use super::codec::{offset_key, offset_value};
+use super::effects::{AfterAppend, Append, Effects, KeyValue, Now, Reply, Token};
+use super::membership::Membership;
+use super::offsets::{OffsetAndMetadata, OffsetCommit, OffsetStore};
+use std::sync::Arc;
+use wellhead_base::Code;
+
+/// A group's offsets and members. The offsets outlive a replacement of the membership.
+#[derive(Debug)]
+pub struct Group {
+    pub id: Arc<str>,
+    /// Distinguishes this group from a deleted one with the same id.
+    pub(super) incarnation: u64,
+    pub(super) offsets: OffsetStore,
+    protocol: GroupProtocol,
+}
+
+/// A group's membership state, by protocol.
+#[derive(Debug)]
+enum GroupProtocol {
+    Classic(ClassicGroup),
+}
+
+impl Group {
+    /// As in Kafka, a group without members is an empty classic group.
+    pub(super) fn new(id: Arc<str>, incarnation: u64, wall_ms: i64) -> Self {
+        let protocol = GroupProtocol::Classic(ClassicGroup::new(id.clone(), wall_ms));
+        Self { id, incarnation, offsets: OffsetStore::default(), protocol }
+    }
+
+    pub fn state(&self) -> GroupState {
+        self.classic().state()
+    }
+
+    /// Empty for a group that only commits offsets.
+    pub fn protocol_type(&self) -> &str {
+        self.classic().protocol_type()
+    }
+
+    pub fn generation(&self) -> i32 {
+        self.classic().generation()
+    }
+
+    pub fn member_ids(&self) -> impl Iterator<Item = &str> {
+        self.classic().member_ids()
+    }
+
+    /// The durable offsets, by topic and partition.
+    pub fn offsets(&self) -> impl Iterator<Item = (&Arc<str>, i32, &OffsetAndMetadata)> {
+        self.offsets.iter()
+    }
+
+    fn membership(&self) -> &dyn Membership {
+        self.classic()
+    }
+
+    pub(super) fn classic(&self) -> &ClassicGroup {
+        let GroupProtocol::Classic(classic) = &self.protocol;
+        classic
+    }
+
+    /// Runs a step of the classic protocol, which must preserve its invariants. They are not
+    /// required beforehand, because a record in the log can describe any state.
+    pub(super) fn update_classic<T>(&mut self, step: impl FnOnce(&mut ClassicGroup) -> T) -> T {
+        let GroupProtocol::Classic(classic) = &mut self.protocol;
+        let was_valid = cfg!(debug_assertions) && classic.violated_invariant().is_none();
+        let result = step(classic);
+        if was_valid {
+            debug_assert_eq!(classic.violated_invariant(), None, "{classic:?}");
+        }
+        result
+    }
+
+    /// Replaces the membership during replay.
+    pub(super) fn set_classic(&mut self, classic: ClassicGroup) {
+        self.protocol = GroupProtocol::Classic(classic);
+    }
+
+    /// Whether the group has no state in memory or in the log.
+    pub(super) fn is_blank(&self) -> bool {
+        let membership = self.membership();
+        membership.is_unused() && !membership.is_persisted() && self.offsets.is_empty()
+    }
+
+    pub(super) fn commit(
+        &mut self,
+        now: Now,
+        token: Token,
+        request: &OffsetCommit<'_>,
+        metadata_bytes_max: usize,
+        fx: &mut Effects,
+    ) {
+        if let Err(code) = self.update_classic(|c| c.admit_commit(now, request)) {
+            return fx.reply(token, Reply::Commit(vec![code; request.offsets.len()]));
+        }
+        let expire_ms =
+            (request.retention_ms >= 0).then(|| now.wall_ms.saturating_add(request.retention_ms));
+        let (mut records, mut offsets) = (Vec::new(), Vec::new());
+        let mut codes = Vec::with_capacity(request.offsets.len());
+        for new in &request.offsets {
+            let metadata = new.metadata.as_deref().unwrap_or_default();
+            // Kafka applies the byte limit to UTF-16 code units.
+            if metadata.len() > metadata_bytes_max
+                && metadata.encode_utf16().count() > metadata_bytes_max
+            {
+                codes.push(Code::OFFSET_METADATA_TOO_LARGE);
+                continue;
+            }
+            codes.push(Code::NONE);
+            let c = OffsetAndMetadata {
+                offset: new.offset,
+                leader_epoch: new.leader_epoch,
+                metadata: metadata.into(),
+                commit_ms: now.wall_ms,
+                expire_ms,
+                topic_id: new.topic_id,
+            };
+            records.push((offset_key(&self.id, &new.topic, new.partition), Some(offset_value(&c))));
+            self.offsets.begin_commit(new.topic.clone(), new.partition);
+            offsets.push((new.topic.clone(), new.partition, Some(c)));
+        }
+        if records.is_empty() {
+            return fx.reply(token, Reply::Commit(codes));
+        }
+        let after = AfterAppend::Offsets {
+            incarnation: self.incarnation,
+            offsets,
+            token: Some(token),
+            codes,
+        };
+        fx.appends.push(Append { group: self.id.clone(), records, after });
+    }
+
+    pub(super) fn delete_offsets(
+        &self,
+        token: Token,
+        partitions: &[(&str, i32)],
+        fx: &mut Effects,
+    ) -> Result<(Vec<Code>, bool), Code> {
+        self.membership().validate_offset_delete()?;
+        let (mut codes, mut deleted) = (Vec::with_capacity(partitions.len()), Vec::new());
+        for &(topic, partition) in partitions {
+            if self.membership().is_subscribed(topic) {
+                codes.push(Code::GROUP_SUBSCRIBED_TO_TOPIC);
+                continue;
+            }
+            codes.push(Code::NONE);
+            if self.offsets.contains(topic, partition) {
+                deleted.push((Arc::from(topic), partition));
+            }
+        }
+        let appends = !deleted.is_empty();
+        self.append_tombstones(deleted, Some(token), fx);
+        Ok((codes, appends))
+    }
+
+    /// Deletes the offsets of deleted topics.
+    pub(super) fn drop_topics(&self, topics: &[&str], fx: &mut Effects) {
+        let deleted = self.offsets.partitions().filter(|(t, _)| topics.contains(&&**t));
+        self.append_tombstones(deleted.collect(), None, fx);
+    }
+
+    /// Deletes expired offsets, or returns true if the caller should delete the whole group.
+    pub(super) fn expire(&self, now: Now, retention_ms: i64, fx: &mut Effects) -> bool {
+        let is_expired = |topic: &str, c: &OffsetAndMetadata| {
+            let start_ms = self.membership().retention_start_ms(topic, c.commit_ms);
+            start_ms.is_some_and(|start_ms| match c.expire_ms {
+                Some(expire_ms) => now.wall_ms >= expire_ms,
+                None => now.wall_ms.saturating_sub(start_ms) >= retention_ms,
+            })
+        };
+        let expired: Vec<_> = self
+            .offsets()
+            .filter(|(t, p, c)| !self.offsets.is_pending(t, *p) && is_expired(t, c))
+            .map(|(t, p, _)| (t.clone(), p))
+            .collect();
+        if self.membership().is_unused() && expired.len() == self.offsets.partitions().count() {
+            return true;
+        }
+        self.append_tombstones(expired, None, fx);
+        false
+    }
+
+    /// The records that delete the group. The offsets come first, so that a crash in between
+    /// leaves a group that can be deleted again.
+    pub(super) fn tombstones(&self) -> Vec<KeyValue> {
+        let offsets = self.offsets.partitions().map(|(t, p)| (offset_key(&self.id, &t, p), None));
+        offsets.chain(self.membership().tombstones()).collect()
+    }
+
+    fn append_tombstones(
+        &self,
+        partitions: Vec<(Arc<str>, i32)>,
+        token: Option<Token>,
+        fx: &mut Effects,
+    ) {
+        if partitions.is_empty() {
+            return;
+        }
+        let records = partitions.iter().map(|(t, p)| (offset_key(&self.id, t, *p), None)).collect();
+        let offsets = partitions.into_iter().map(|(t, p)| (t, p, None)).collect();
+        let after = AfterAppend::Offsets {
+            incarnation: self.incarnation,
+            offsets,
+            token,
+            codes: Vec::new(),
+        };
+        fx.appends.push(Append { group: self.id.clone(), records, after });
+    }
+}
