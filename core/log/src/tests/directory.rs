@@ -159,7 +159,7 @@ const KINDS: &[Kind] = &[
         "a lost folder",
         |sim| sim.remove_dir_all(Path::new("/data/t-0")).unwrap(),
         Left::OutOfService,
-        "the folder is not there",
+        "the directory is missing",
         Some(RECORDS),
     ),
     kind(
@@ -169,7 +169,7 @@ const KINDS: &[Kind] = &[
             write(sim, Path::new("/data/t-0"), b"x");
         },
         Left::OutOfService,
-        "it is a file, where the partition's folder belongs",
+        "it is a file instead of a partition directory",
         Some(RECORDS),
     ),
     kind(

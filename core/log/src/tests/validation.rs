@@ -117,7 +117,7 @@ fn what_is_written_anew_keeps_to_the_topics_limit() {
         ..LogConfig::default()
     });
     let done = p.append(&mut one.clone(), info());
-    assert!(done.is_ok() || done.unwrap_err().message.contains("written anew"));
+    assert!(done.is_ok() || done.unwrap_err().message.contains("after re-encoding"));
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn a_bit_that_flipped_on_the_disk_is_not_served() {
         assert!(
             text.contains("t-0/")
                 && text.contains("offset 2 cannot be read")
-                && text.contains("offset 3 is behind it"),
+                && text.contains("the next batch starts at offset 3"),
             "{text}"
         );
         assert_eq!(scan_from(&p, 3, 1 << 20).len(), 4);

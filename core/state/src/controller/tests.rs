@@ -326,7 +326,7 @@ fn a_node_that_does_not_belong_here_is_told_what_to_do() {
             BrokerRegistration { cluster_id: "d".into(), ..new.clone() },
             "This is cluster c, and broker 3 belongs to d.",
         ),
-        (BrokerRegistration { id: -3, ..new.clone() }, "A broker's id is 0 or above, not -3."),
+        (BrokerRegistration { id: -3, ..new.clone() }, "A broker id must not be negative: -3."),
         (
             BrokerRegistration { id: 4, ..new.clone() },
             "belongs to broker 3. Start it with node.id=3, or give it an empty one.",

@@ -97,9 +97,8 @@ fn create_answers_in_kafkas_words() {
         (
             topic("b", 10_000),
             Code::POLICY_VIOLATION,
-            "Excessively large number of partitions per request: its topics, their settings and \
-             partitions come to 10001, and a request may make 10000. Several requests can make \
-             more.",
+            "Excessively large number of partitions per request: its topics, configs and \
+             partitions total 10001, and the limit is 10000. Use several requests.",
         ),
         (
             NewTopic { replication_factor: 0, ..topic("b", 1) },
@@ -539,13 +538,13 @@ fn kafkas_own_metadata_makes_an_image() {
     assert!(MetadataImage::new(settings()).first_record().is_some());
 
     for (more, why) in [
-        (vec![MetadataRecord::from(entry(9, 99))], "access control lists of a kind"),
+        (vec![MetadataRecord::from(entry(9, 99))], "access control lists of an unsupported type"),
         (
             vec![
                 UserScramCredentialRecord { name: "u".into(), mechanism: 9, ..Default::default() }
                     .into(),
             ],
-            "SCRAM users of a mechanism",
+            "SCRAM users with an unsupported mechanism",
         ),
         (
             vec![EndTransactionRecord::default().into(), partition(3, &[1, 2]).into()],
