@@ -46,11 +46,6 @@ impl<'a> RecordRef<'a> {
     }
 }
 
-/// A header's key as text; Kafka's clients write UTF-8 and nothing enforces it.
-pub fn header_key_str(key: &[u8]) -> Result<&str, BatchError> {
-    std::str::from_utf8(key).map_err(|_| BatchError::BadRecord("a header's key is not UTF-8"))
-}
-
 /// The headers of one record: key and value, the value `None` where it is null.
 #[derive(Clone, Debug)]
 pub struct Headers<'a> {

@@ -1,6 +1,7 @@
 //! A running quorum member: openraft with Wellhead's storage and network.
 
 mod apply;
+mod check;
 mod checkpoint;
 mod codec;
 mod gate;

@@ -3,8 +3,8 @@
 //! snapshot supersedes the old one and both logs.
 
 use super::apply::Applier;
+use super::check;
 use super::checkpoint::Checkpoints;
-use super::quorum::Quorum;
 use super::raft_log::{io, open_log};
 use super::types::{Metrics, Types};
 use crate::{Blocking, QuorumDamage, ReplicatedState};
@@ -48,7 +48,7 @@ impl Scrubber {
     async fn check(&self) -> io::Result<Option<String>> {
         let Self { checkpoints, dir, image, .. } = self.clone();
         let check = move || {
-            Quorum::check(&checkpoints.disk, &dir, &checkpoints.log, &|bytes| image.verify(bytes))
+            check::check(&checkpoints.disk, &dir, &checkpoints.log, &|bytes| image.verify(bytes))
         };
         let damage = self.blocking.run(check).await?;
         Ok(damage.map(|(QuorumDamage::MetadataLog(why) | QuorumDamage::Quorum(why))| why))

@@ -3,7 +3,6 @@
 //! A broker goes from fenced (in no ISR) to active, to stopping (controlled shutdown), and back to
 //! fenced. A new incarnation starts fenced with a higher epoch. `controller` tracks the heartbeats.
 
-use super::features::WELLHEAD_VERSION;
 use super::{MetadataImage, Partition, Record, ReplayError};
 use std::sync::Arc;
 use wellhead_base::TopicId;
@@ -28,7 +27,7 @@ pub struct FeatureRange {
 
 /// A pseudo-feature that marks Apache Kafka's brokers, which acknowledge unsynced data. Kafka
 /// ignores it.
-const APACHE_KAFKA_MARKER: &str = "wellhead.kafka";
+pub(super) const APACHE_KAFKA_MARKER: &str = "wellhead.kafka";
 
 /// One registered broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,17 +91,6 @@ impl MetadataImage {
     }
     pub fn node(&self, id: i32) -> Option<&Broker> {
         self.nodes.get(&id).map(|b| &**b)
-    }
-    /// A finalized feature and level that `levels` does not support.
-    pub fn unsupported_feature(&self, levels: &[FeatureRange]) -> Option<(&str, i16)> {
-        let known = |name: &str, level: i16| {
-            levels.iter().any(|l| l.feature == name && (l.min..=l.max).contains(&level))
-        };
-        self.features
-            .iter()
-            .filter(|(name, _)| *name != WELLHEAD_VERSION.0 || !known(APACHE_KAFKA_MARKER, 1))
-            .find(|(name, level)| !known(name, **level))
-            .map(|(name, level)| (name.as_str(), *level))
     }
     /// Whether no broker ever registered: this node holds and leads everything.
     pub fn is_standalone(&self) -> bool {

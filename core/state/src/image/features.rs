@@ -1,6 +1,7 @@
 //! Feature levels and UpdateFeatures (KIP-584). `metadata.version` and `wellhead.version` are
 //! supported; other features written by Kafka are preserved but not advertised.
 
+use super::brokers::APACHE_KAFKA_MARKER;
 use super::{Broker, Decision, FeatureRange, METADATA_VERSION, MetadataImage, Record, api_error};
 use wellhead_base::{Code, Error};
 
@@ -77,6 +78,18 @@ impl MetadataImage {
     /// The finalized level of `wellhead.version`: 0 while a node of release 2 may be a member.
     pub fn feature_level(&self) -> i16 {
         self.features.get(WELLHEAD_VERSION.0).copied().unwrap_or(0)
+    }
+
+    /// A finalized feature and level that `levels` does not support.
+    pub fn unsupported_feature(&self, levels: &[FeatureRange]) -> Option<(&str, i16)> {
+        let known = |name: &str, level: i16| {
+            levels.iter().any(|l| l.feature == name && (l.min..=l.max).contains(&level))
+        };
+        self.features
+            .iter()
+            .filter(|(name, _)| *name != WELLHEAD_VERSION.0 || !known(APACHE_KAFKA_MARKER, 1))
+            .find(|(name, level)| !known(name, **level))
+            .map(|(name, level)| (name.as_str(), *level))
     }
 
     /// The record that raises `wellhead.version`, once all registered nodes support that.
