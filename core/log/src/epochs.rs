@@ -43,6 +43,7 @@ impl LeaderEpochCache {
             return self.entries.len() < known;
         }
         self.entries.push((epoch, offset));
+        debug_assert!(self.entries.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1), "{self:?}");
         true
     }
     pub(crate) fn recent(&self, count: usize) -> &[(i32, i64)] {

@@ -204,8 +204,9 @@ impl LogFile {
         self.pins.fetch_add(1, Ordering::AcqRel);
     }
     pub(crate) fn unpin(&self) {
-        let last = self.pins.fetch_sub(1, Ordering::AcqRel) == 1;
-        if last && self.pool.out_of_descriptors.load(Ordering::Acquire) {
+        let pins = self.pins.fetch_sub(1, Ordering::AcqRel);
+        debug_assert!(pins > 0, "{} is not pinned", self.path.display());
+        if pins == 1 && self.pool.out_of_descriptors.load(Ordering::Acquire) {
             self.pool.trim();
         }
     }

@@ -236,6 +236,7 @@ impl Journal {
 
     /// Writes and syncs the buffered group. Returns false if there is no space.
     fn commit(&mut self, store: &Store) -> Result<bool, LogError> {
+        debug_assert!(self.at > 0 && self.at.is_multiple_of(PAGE as u64), "groups share no page");
         let entries = self.buf.len() - GROUP_HEADER;
         self.buf.resize(self.buf.len().next_multiple_of(PAGE), 0);
         self.buf[..4].copy_from_slice(&GROUP_MAGIC.to_be_bytes());
@@ -304,6 +305,10 @@ impl Journal {
         if self.occupied {
             self.drain(store, usize::MAX, true)?;
         }
+        debug_assert!(
+            self.live.values().all(|l| !l.files[1 - self.current]),
+            "a file with live entries is reused"
+        );
         self.current = 1 - self.current;
         self.at = PAGE as u64;
         self.occupied = true;
@@ -372,6 +377,11 @@ impl Journal {
         if let Some(e) = store.offline() {
             return Err(e);
         }
+        debug_assert_eq!(
+            self.unsynced.len(),
+            self.live.values().filter(|l| !l.synced).count(),
+            "each unsynced partition is queued exactly once"
+        );
         self.busy_ms = store.clock.mono_ms();
         let excess = self.unsynced.len().saturating_sub(self.unsynced_max);
         if excess > 0 {

@@ -119,6 +119,7 @@ impl Syncer {
     pub(crate) fn checkpoint_entry(&self) -> Option<CheckpointEntry> {
         let sync = self.sync.lock();
         let view = self.view.read();
+        sync.assert_consistent(&view);
         let first = view.segments.first()?;
         // While the removal of segments is not synced they may come back.
         let start_needed = view.log_start > first.base || (sync.dir_entries && view.log_start > 0);
@@ -192,6 +193,12 @@ impl Syncer {
         if let Some(segments) = segments {
             view.segments = segments;
         }
+        debug_assert!(!sync.frozen, "an append during a truncation");
+        debug_assert!(view.end.offset <= first && first < next, "offsets are never reused");
+        debug_assert!(
+            view.segments.last().is_some_and(|active| Arc::ptr_eq(active, segment)),
+            "only the active segment is written"
+        );
         view.end = LogPos { offset: next, segment: segment.base, pos };
         if segment.base == first && view.segments.len() == 1 {
             // Also where a leader's gap was too wide for the segment to begin before it.
@@ -202,6 +209,7 @@ impl Syncer {
         } else if sync.batch_ends.is_none() {
             view.hw = view.end;
         }
+        sync.assert_consistent(&view);
         let log_start = view.log_start;
         drop(view);
         let replicated = sync.batch_ends.is_some();
@@ -265,6 +273,8 @@ impl Syncer {
             .iter()
             .position(|s| Arc::ptr_eq(s, &group[0]))
             .expect("nobody else takes segments out while cleaning");
+        debug_assert!(at + group.len() < segments.len(), "the active segment is never compacted");
+        debug_assert_eq!(segment.base, group[0].base, "compaction keeps the base offset");
         let mut list = Vec::clone(segments);
         list.splice(at..at + group.len(), [Arc::new(segment)]);
         // A mark at the end of the last old one is the beginning of the segment after it.
@@ -285,6 +295,7 @@ impl Syncer {
     /// Publishes the result of a truncation.
     pub(crate) fn install_truncated(&self, segments: Arc<Vec<Arc<Segment>>>, end: LogPos) {
         let mut sync = self.sync.lock();
+        debug_assert!(sync.frozen, "a truncation must exclude running syncs");
         sync.truncated(&segments, end.offset);
         let mut view = self.view.write();
         view.segments = segments;
@@ -293,6 +304,7 @@ impl Syncer {
             view.hw = end;
         }
         view.log_start = view.log_start.min(end.offset);
+        sync.assert_consistent(&view);
     }
     /// Like [`Self::freeze`], for a reset of the whole log to `offset`.
     pub(crate) fn freeze_all(&self, offset: i64) {
@@ -390,6 +402,7 @@ impl Syncer {
         // The log start must not exceed the durable offset.
         let offset = offset.min(view.hw.offset).min(sync.durable);
         view.log_start = view.log_start.max(offset);
+        sync.assert_consistent(&view);
     }
 
     // ---- jobs ----
@@ -477,6 +490,7 @@ impl Syncer {
                 if view.hw.offset < job.upto.offset {
                     view.hw = job.upto;
                 }
+                sync.assert_consistent(&view);
             }
         }
         drop(sync);
@@ -573,6 +587,18 @@ struct SyncState {
 }
 
 impl SyncState {
+    /// The order of a log's offsets, which holds whenever the locks are free.
+    fn assert_consistent(&self, view: &LogView) {
+        let end = view.end.offset;
+        debug_assert!(view.log_start <= end, "log start {} is above the end {end}", view.log_start);
+        debug_assert!(view.hw.offset <= end, "watermark {} is above the end {end}", view.hw.offset);
+        debug_assert!(
+            self.durable <= end,
+            "durable offset {} is above the end {end}",
+            self.durable
+        );
+    }
+
     /// Whether `flush.ms` asks for a sync with this append. The first append of all begins the
     /// count.
     fn overdue(&mut self, now_ms: i64, flush_ms: i64) -> bool {

@@ -2,7 +2,6 @@
 //! thread; other builds use [`wellhead_base::bugs`].
 
 pub(crate) use wellhead_base::bugs::Bug;
-#[cfg(test)]
 pub(crate) use wellhead_base::bugs::CLUSTER as ALL;
 #[cfg(not(test))]
 pub(crate) use wellhead_base::bugs::on;
@@ -10,6 +9,8 @@ pub(crate) use wellhead_base::bugs::on;
 #[cfg(test)]
 thread_local! {
     static ON: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
+    /// Keeps the invariant checks on while a bug is injected.
+    pub(crate) static ALWAYS_CHECK: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
 }
 
 /// Whether the bug is switched on.
@@ -22,4 +23,14 @@ pub(crate) fn on(bug: Bug) -> bool {
 #[cfg(test)]
 pub(crate) fn switch_on(bug: Option<Bug>) {
     ON.set(bug);
+}
+
+/// Whether to assert the replication invariants. They are off under an injected bug, which the
+/// simulations' own checks must find.
+pub(crate) fn check_invariants() -> bool {
+    #[cfg(test)]
+    if ALWAYS_CHECK.get() {
+        return true;
+    }
+    cfg!(debug_assertions) && !ALL.iter().any(|(_, bug)| on(*bug))
 }

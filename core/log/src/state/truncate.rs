@@ -83,6 +83,7 @@ impl LogState {
             .map_err(|e| p.store.go_offline(&LogError::io("syncing", active.log.path(), e)))?;
         disk.sync_dir(p.path())
             .map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
+        debug_assert!(end <= offset && offset < self.end, "a truncation only shortens the log");
         self.end = end;
         self.epochs_dirty |= self.epochs.truncate_end(end);
         load_producers(p, self, &keep)?;

@@ -47,6 +47,11 @@ impl LogState {
         }
         let next = append::assign_offsets(bytes, &mut prepared.batches, self.end, &info)?;
         let first = prepared.batches[0].header.base_offset;
+        debug_assert_eq!(self.end, syncer.view().end.offset, "readers see the current log end");
+        debug_assert!(
+            first == self.end || info.origin == AppendOrigin::Replication,
+            "a leader leaves no offset gap"
+        );
         let (segment, mut segments) = self
             .segment_for(syncer, config, &info, prepared, next)
             .map_err(|e| append_error(e, info.origin))?;

@@ -197,6 +197,7 @@ impl Controller {
         self.sessions
             .insert(new.id, BrokerSession { unfence_offset, ..BrokerSession::new(at.now_ms) });
         self.last_rejections.remove(&new.id);
+        debug_assert!(known.is_none_or(|b| b.epoch < broker.epoch), "broker epochs increase");
         let sole = known
             .filter(|_| matches!(lost, DataLoss::All(_)))
             .map(|old| directories::replaced(image, old, &broker));
@@ -528,8 +529,22 @@ fn with_partition_changes(
             records.push(r);
         }
     }
-    records.extend(next.partition_changes(lost));
+    let changes = next.partition_changes(lost);
+    if crate::bugs::check_invariants() {
+        assert_failed_over(next, &changes);
+    }
+    records.extend(changes);
     records
+}
+
+/// After `changes`, no partition depends on an unavailable replica.
+fn assert_failed_over(mut image: MetadataImage, changes: &[Record]) {
+    let replayed = changes.iter().try_for_each(|record| image.replay(record));
+    debug_assert!(replayed.is_ok(), "{replayed:?}");
+    for p in image.topics().flat_map(|topic| &topic.partitions) {
+        debug_assert!(p.isr.iter().all(|b| image.replica_available(p, *b)), "stale ISR: {p:?}");
+        debug_assert!(p.leader < 0 || p.isr.contains(&p.leader), "stale leader: {p:?}");
+    }
 }
 
 fn fence<'a>(image: &MetadataImage, brokers: impl Iterator<Item = &'a Broker>) -> Vec<Record> {

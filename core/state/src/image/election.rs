@@ -197,6 +197,7 @@ impl MetadataImage {
         };
         next.isr
             .retain(|b| next.replicas.contains(b) && (available(b) || bugs::on(Bug::FencedInIsr)));
+        let requested_isr = if bugs::check_invariants() { next.isr.clone() } else { Vec::new() };
         next.complete_reassignment();
         // In the order of the replicas, so that equal sets are equal lists.
         let mut isr: Vec<i32> =
@@ -257,6 +258,22 @@ impl MetadataImage {
         } else if leader >= 0 && isr.is_empty() {
             isr = vec![leader];
             eligible = eligible_beside(&isr);
+        }
+        if bugs::check_invariants() {
+            debug_assert!(
+                isr.contains(&leader) || leader < 0 && isr.is_empty(),
+                "leader {leader} with ISR {isr:?}"
+            );
+            for b in &isr {
+                let usable = self.replica_available(p, *b) && Some(*b) != lost;
+                debug_assert!(usable && next.replicas.contains(b), "{b} must not be in the ISR");
+                debug_assert!(!eligible.contains(b), "{b} is in both the ISR and the ELR");
+                debug_assert!(
+                    requested_isr.contains(b) || isr == [leader],
+                    "{b} enters the ISR without catching up"
+                );
+            }
+            debug_assert!(eligible.is_empty() || isr.len() < min_isr, "the ELR may become stale");
         }
         let mut last_known = match leader {
             0.. => Vec::new(),

@@ -47,6 +47,7 @@ impl Follower {
     }
     /// Applies a metadata change within the same leader epoch.
     pub fn assign(&mut self, role: &PartitionRole) {
+        debug_assert_eq!(role.leader_epoch, self.leader_epoch, "a new epoch needs a new log match");
         self.page_cache = role.page_cache;
         self.protected_from_epoch = role.protected_from_epoch;
     }
@@ -70,6 +71,10 @@ impl Follower {
     pub fn fetch_offset(&self, ends: ReplicaEnds) -> Option<i64> {
         let waits =
             !self.page_cache && ends.durable < ends.appended && !bugs::on(Bug::FetchBeforeSync);
+        if !waits && bugs::check_invariants() {
+            let safe = ends.acknowledged(self.page_cache);
+            debug_assert!(ends.appended <= safe, "a fetch acknowledges unsynced records: {ends:?}");
+        }
         (!waits).then_some(ends.appended)
     }
 

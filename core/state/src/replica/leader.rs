@@ -247,7 +247,19 @@ impl Leader {
         }
         let own = self.ends.acknowledged(self.role.page_cache);
         let all = ends.into_iter().min().unwrap_or(own).min(own);
+        if all > self.watermark && bugs::check_invariants() {
+            self.assert_replicated(all);
+        }
         self.watermark = self.watermark.max(all);
+    }
+
+    /// Every replica that the controller could elect has the records below `offset`.
+    fn assert_replicated(&self, offset: i64) {
+        debug_assert!(self.writable().is_ok(), "commit below min.insync.replicas: {self:?}");
+        for (id, follower) in &self.followers {
+            let electable = self.role.isr.contains(id) || self.proposed.contains(id);
+            debug_assert!(!electable || follower.end >= offset, "commit without {id}: {self:?}");
+        }
     }
 
     /// Proposes to shrink the ISR by followers that lag more than `lag_ms`
@@ -290,6 +302,13 @@ impl Leader {
             Some(follower) if follower.broker_epoch >= 0 => follower.broker_epoch,
             _ => available(b).unwrap_or(-1),
         };
+        if bugs::check_invariants() {
+            let required = self.watermark.max(self.epoch_start_offset);
+            for (id, follower) in &self.followers {
+                let added = isr.contains(id) && !self.role.isr.contains(id);
+                debug_assert!(!added || follower.end >= required, "{id} joins too early: {self:?}");
+            }
+        }
         let members = isr.iter().map(|b| (*b, epoch(*b))).collect();
         self.proposed.extend(isr.iter().filter(|b| !self.role.isr.contains(b)));
         self.proposed_at_ms = Some(now_ms);

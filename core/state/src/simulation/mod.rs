@@ -93,3 +93,26 @@ fn every_planted_bug_is_found() {
     assert!(missed.is_empty(), "not found within 1,000 seeds: {missed:?}");
     assert!(!bugs::on(Bug::FetchBeforeSync));
 }
+
+#[test]
+#[cfg(debug_assertions)]
+fn injected_bugs_trip_the_assertions() {
+    bugs::ALWAYS_CHECK.set(true);
+    for (bug, expected) in [
+        (Bug::WatermarkWithoutFollower, "commit without"),
+        (Bug::ProposedForgotten, "commit without"),
+        (Bug::WatermarkBelowMinIsr, "commit below min.insync.replicas"),
+        (Bug::JoinsBeforeEpoch, "joins too early"),
+        (Bug::FetchBeforeSync, "acknowledges unsynced records"),
+        (Bug::FailedDirectoryLeads, "must not be in the ISR"),
+        (Bug::MoveDropsCopies, "without catching up"),
+    ] {
+        bugs::switch_on(Some(bug));
+        let tripped = (0..1_000)
+            .filter_map(|seed| std::panic::catch_unwind(|| run(seed, false)).err())
+            .any(|panic| panic.downcast_ref::<String>().is_some_and(|m| m.contains(expected)));
+        assert!(tripped, "{bug:?} trips no assertion");
+    }
+    bugs::switch_on(None);
+    bugs::ALWAYS_CHECK.set(false);
+}
