@@ -584,7 +584,7 @@ fn a_shortage_of_files_is_over_when_there_are_some_again() {
 
 /// The producer heard "timed out" after half a minute, and nobody else heard anything.
 #[test]
-fn a_full_disk_is_told_at_once_and_is_over_by_itself() {
+fn a_full_disk_fails_fast_and_recovers() {
     let sim = SimDisk::new();
     let f = fixture(&sim);
     let dir = f.open();

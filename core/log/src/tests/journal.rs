@@ -527,7 +527,7 @@ fn a_group_that_was_refused_is_not_replayed() {
 /// A commit thread once used the pauses between the groups of a busy producer to sync what had
 /// waited for a second, and the next group waited for it.
 #[test]
-fn partitions_are_synced_in_their_own_place_when_nobody_has_written_for_a_while() {
+fn idle_journaled_partitions_are_synced() {
     let sim = SimDisk::new();
     let f = fixture(
         &sim,

@@ -495,7 +495,7 @@ fn a_segment_that_lost_durable_records_takes_no_others_with_it() {
 /// A closed segment that had lost its end, or everything, was passed over: who read in sequence got
 /// the records behind it and no word.
 #[test]
-fn records_that_are_missing_between_segments_are_told() {
+fn a_gap_between_segments_is_reported() {
     for (which, batches) in [(1, 0), (1, 1), (3, 0), (0, 1)] {
         for clean in [true, false] {
             let sim = SimDisk::new();
@@ -657,7 +657,7 @@ fn a_dropped_directory_leaves_nothing_in_memory() {
 /// after each start and each round of retention, and a batch that it sent again stood in the log
 /// twice.
 #[test]
-fn who_writes_old_events_is_not_forgotten() {
+fn a_producer_of_old_events_does_not_expire() {
     let sim = SimDisk::new();
     let f = fixture(&sim);
     let old = |sequence: i32| {

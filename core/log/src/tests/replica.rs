@@ -34,7 +34,7 @@ pub(super) fn in_memory(sim: &SimDisk) -> Fixture {
 }
 
 #[test]
-fn readers_see_what_the_cap_allows() {
+fn reads_stop_at_the_high_watermark() {
     for durability in [Durability::Fsync, Durability::PageCache] {
         let f = Fixture::real_manual();
         let dir = f.open();
@@ -83,7 +83,7 @@ fn readers_see_what_the_cap_allows() {
 }
 
 #[test]
-fn a_cap_within_a_batch_is_the_end_of_the_one_before() {
+fn the_high_watermark_rounds_down_to_a_batch_boundary() {
     let f = Fixture::real_manual();
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
@@ -95,7 +95,7 @@ fn a_cap_within_a_batch_is_the_end_of_the_one_before() {
 }
 
 #[test]
-fn who_led_before_the_last_election_has_no_say() {
+fn a_deposed_leader_is_fenced() {
     let f = Fixture::real_manual();
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
@@ -155,7 +155,7 @@ fn a_follower_starts_where_its_leader_does_whatever_record_comes_first() {
 }
 
 #[test]
-fn a_follower_begins_anew_where_its_leaders_log_starts() {
+fn a_follower_restarts_at_the_leaders_log_start() {
     for written in [0, 1, 40] {
         let f = Fixture::real_manual();
         let config = LogConfig { segment_bytes: 500, ..LogConfig::default() };
@@ -215,7 +215,7 @@ fn a_node_without_replicas_notes_no_watermark() {
 
 /// What a follower was told to hold, step by step, with the power cut at every change on the disk.
 #[derive(Default)]
-struct Told {
+struct FollowerModel {
     /// The epoch of each record, from the first offset on.
     records: Vec<i32>,
     first: i64,
@@ -224,7 +224,12 @@ struct Told {
     epoch: i32,
 }
 
-fn follow(sim: &SimDisk, rng: &mut Rng, m: &mut Told, steps: usize) -> Result<(), AppendError> {
+fn follow(
+    sim: &SimDisk,
+    rng: &mut Rng,
+    m: &mut FollowerModel,
+    steps: usize,
+) -> Result<(), AppendError> {
     let f = in_memory(sim);
     let dir = f.try_open()?;
     let p = dir.partition(
@@ -293,14 +298,14 @@ fn follow(sim: &SimDisk, rng: &mut Rng, m: &mut Told, steps: usize) -> Result<()
 }
 
 #[test]
-fn a_power_cut_at_every_step_leaves_a_follower_what_it_said_it_holds() {
+fn a_follower_keeps_acknowledged_records_across_power_failures() {
     for seed in 0..3 {
         let mut changes = 1;
         let mut at = 0;
         while at < changes {
             let sim = SimDisk::new();
             let mut rng = Rng::seeded(seed);
-            let mut m = Told::default();
+            let mut m = FollowerModel::default();
             // The first run is for counting.
             sim.power_off_at(if changes == 1 { u64::MAX } else { at });
             let done = follow(&sim, &mut rng, &mut m, 60);

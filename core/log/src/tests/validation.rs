@@ -59,7 +59,7 @@ fn retention_counts_from_the_records_whatever_the_header_says() {
 }
 
 #[test]
-fn one_record_of_the_future_keeps_its_partition_and_is_told() {
+fn a_future_timestamp_blocks_retention_with_a_warning() {
     let f = Fixture::real();
     let dir = f.open();
     let p = log(
@@ -88,7 +88,7 @@ fn one_record_of_the_future_keeps_its_partition_and_is_told() {
 }
 
 #[test]
-fn what_is_written_anew_keeps_to_the_topics_limit() {
+fn a_rewritten_batch_respects_the_size_limit() {
     let f = Fixture::real_manual();
     let dir = f.open();
     let text = "y".repeat(3_000);

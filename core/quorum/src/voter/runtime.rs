@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_waits_first_is_woken_first() {
+    async fn waiters_wake_in_fifo_order() {
         for _ in 0..20 {
             let (sender, receiver) = InOrder::channel(0);
             let order = Arc::new(parking_lot::Mutex::new(Vec::new()));

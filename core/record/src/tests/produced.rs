@@ -127,7 +127,7 @@ fn an_uncompressed_batch_is_summed_while_it_is_walked() {
 }
 
 #[test]
-fn what_a_reader_would_stumble_over_is_written_anew() {
+fn nonstandard_batches_are_rewritten() {
     let records = [Owned::value(b"a"), Owned::value(b"b"), Owned::value(b"c")];
     for codec in Codec::ALL {
         let plain = build(BuilderOptions::default(), &records);

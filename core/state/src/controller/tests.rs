@@ -233,7 +233,7 @@ fn an_id_has_one_living_broker() {
 
 /// It took itself for the leader that it had been, and called a reader's place out of range.
 #[test]
-fn who_was_fenced_is_back_when_it_has_read_that() {
+fn a_broker_is_unfenced_after_replaying_its_fencing() {
     let mut c = Cluster::of(2);
     let epoch = c.image.node(2).unwrap().epoch;
     for _ in 0..2 {
@@ -252,7 +252,7 @@ fn who_was_fenced_is_back_when_it_has_read_that() {
 /// A killed broker that is started again at once: its directory says that the process of before has
 /// ended.
 #[test]
-fn who_has_the_directory_has_the_id() {
+fn a_directory_keeps_its_broker_id() {
     let mut c = Cluster::of(1);
     let endpoint =
         |port| Endpoint { listener: "PLAINTEXT".into(), host: "here".into(), port, protocol: 0 };
@@ -308,7 +308,7 @@ fn producer_ids_are_for_brokers_of_this_life() {
 }
 
 #[test]
-fn a_node_that_does_not_belong_here_is_told_what_to_do() {
+fn a_rejected_registration_explains_the_fix() {
     let mut c = Cluster::of(2);
     let new = BrokerRegistration {
         cluster_id: "c".into(),
@@ -443,7 +443,7 @@ fn an_isr_is_taken_from_its_leader_of_this_moment_only() {
 }
 
 #[test]
-fn who_left_a_small_isr_stays_eligible() {
+fn a_replica_that_leaves_below_min_isr_stays_eligible() {
     let mut c = Cluster::of(3);
     c.topic("t", &[1, 2, 3], TWO);
     c.die(3);

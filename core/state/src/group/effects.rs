@@ -46,11 +46,31 @@ pub struct Append {
 #[derive(Debug)]
 pub enum AfterAppend {
     Nothing,
-    Reply { token: Token, reply: Reply },
-    Assignment { generation: i32, assignments: BTreeMap<String, Bytes> },
-    StaticJoin { member: String, generation: i32, leader_before: String, skip: bool },
-    Offsets { incarnation: u64, offsets: Vec<OffsetChange>, token: Option<Token>, codes: Vec<Code> },
-    Deleted { incarnation: u64, token: Option<Token> },
+    Reply {
+        token: Token,
+        reply: Reply,
+    },
+    Assignment {
+        generation: i32,
+        assignments: BTreeMap<String, Bytes>,
+    },
+    StaticJoin {
+        member: String,
+        generation: i32,
+        leader_before: String,
+        skip: bool,
+    },
+    /// Commits, or tombstones if `codes` is empty.
+    Offsets {
+        incarnation: u64,
+        offsets: Vec<OffsetChange>,
+        token: Option<Token>,
+        codes: Vec<Code>,
+    },
+    Deleted {
+        incarnation: u64,
+        token: Option<Token>,
+    },
 }
 
 /// The replies that the caller must send and the records that it must append.

@@ -2,7 +2,7 @@
 //!
 //! It is stored as ConfigRecords of a broker resource whose name is no broker id. Apache Kafka's
 //! brokers and older nodes keep such records without acting on them, and clients reach only
-//! what `wanted` exposes. Keys that begin with `topic/ID/` are removed with that topic.
+//! what `desired` exposes. Keys that begin with `topic/ID/` are removed with that topic.
 use super::{MetadataImage, Record, Resource};
 use wellhead_base::TopicId;
 

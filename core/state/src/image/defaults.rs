@@ -9,7 +9,7 @@ use crate::bugs::{self, Bug};
 const MIN_ISR: &str = "min.insync.replicas";
 const DURABILITY: &str = "wellhead.durability";
 const UNCLEAN: &str = "unclean.leader.election.enable";
-/// The settings behind [`Rules`]. Topics and brokers use the same names.
+/// The settings behind [`ReplicationRules`]. Topics and brokers use the same names.
 pub const REPLICATION_SETTINGS: [&str; 3] = [MIN_ISR, DURABILITY, UNCLEAN];
 
 impl ReplicationRules {

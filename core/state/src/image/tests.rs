@@ -702,7 +702,7 @@ fn the_directory_of_a_partition_is_kept() {
 
 /// Kafka's readers end with an error where a partition has more replicas than directories.
 #[test]
-fn who_gets_other_replicas_gets_as_many_directories() {
+fn a_replica_change_has_one_directory_per_replica() {
     use wellhead_wire::records::PartitionChangeRecord;
     let change = |replicas: Option<Vec<i32>>| PartitionChange {
         topic: TopicId([1; 16]),

@@ -36,7 +36,7 @@ fn fetch(from: i32, offset: i64) -> ReplicaFetch {
 }
 
 #[test]
-fn the_watermark_waits_for_everybody_who_may_lead() {
+fn the_watermark_waits_for_every_electable_replica() {
     let mut l = Leader::new(0, 1, role(&[1, 2], 2), ends(0, 0), 0);
     l.on_log_advanced(ends(10, 4));
     assert_eq!(l.watermark(), 0, "broker 2 has not said anything");
@@ -91,7 +91,7 @@ fn a_replica_joins_from_the_beginning_of_the_epoch_on() {
 }
 
 #[test]
-fn who_falls_behind_leaves_the_isr() {
+fn a_lagging_follower_shrinks_the_isr() {
     let mut l = Leader::new(0, 1, role(&[1, 2, 3], 1), ends(0, 0), 0);
     for now in [400, 800, 1_200] {
         l.on_log_advanced(ends(now, now));

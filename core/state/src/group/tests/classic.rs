@@ -127,7 +127,7 @@ fn a_new_member_makes_the_others_join_again_and_the_late_are_out() {
 }
 
 #[test]
-fn the_assignment_is_told_only_when_it_is_durable() {
+fn the_assignment_is_sent_only_when_durable() {
     let mut w = World::new();
     let id = w.new_id();
     let t = w.join(Join { member: &id, ..Join::default() });
@@ -426,7 +426,7 @@ fn a_crowd_that_keeps_coming_does_not_keep_a_group_from_its_records() {
 /// A consumer that closes after its group was deleted has left, and hears that of each member and
 /// not of the whole.
 #[test]
-fn who_leaves_a_group_that_is_not_there_is_told_so_one_by_one() {
+fn leaving_an_unknown_group_gives_member_errors() {
     let mut w = World::new();
     assert_eq!(
         w.leave(&[("m", None), ("", Some("i"))]),

@@ -32,7 +32,7 @@ fn restarted(instance: Option<&'static str>, other: bool) -> (World, Vec<String>
 /// A program with its broker inside was killed and begun again: its group waited out the session of
 /// the dead member.
 #[test]
-fn who_shared_the_process_is_not_waited_for() {
+fn embedded_members_are_evicted_after_a_restart() {
     for instance in [None, Some("static")] {
         let (mut w, _) = restarted(instance, false);
         assert_eq!(w.state(), GroupState::Empty);
@@ -44,7 +44,7 @@ fn who_shared_the_process_is_not_waited_for() {
 }
 
 #[test]
-fn who_came_from_elsewhere_keeps_its_membership_and_gets_the_rest() {
+fn remote_members_stay_and_rebalance() {
     let (mut w, ids) = restarted(None, true);
     assert_eq!(w.state(), GroupState::PreparingRebalance);
     assert_eq!(w.beat(&ids[0], w.generation()), Code::UNKNOWN_MEMBER_ID);

@@ -29,7 +29,7 @@ fn commits_are_fenced_by_generation_and_visible_when_durable() {
 }
 
 #[test]
-fn a_commit_during_the_rebalance_is_told_to_wait() {
+fn a_commit_during_a_rebalance_is_rejected() {
     let mut w = World::new();
     let id = w.new_id();
     let t = w.join(Join { member: &id, ..Join::default() });
