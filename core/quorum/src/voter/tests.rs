@@ -536,7 +536,8 @@ fn nothing_that_others_say_ends_a_voter() {
             let (o, _) = options(dir.path(), member(1));
             Quorum::begin(&o, None).unwrap();
             let log_dir = o.dir.clone();
-            let quorum = Quorum::open(QuorumOptions { blocking: Blocking::Inline, ..o }).await.unwrap();
+            let options = QuorumOptions { blocking: Blocking::Inline, ..o };
+            let quorum = Quorum::open(options).await.unwrap();
             leads(&quorum).await;
             for value in ["a", "b", "c"] {
                 quorum.propose(batch(&[value])).await.unwrap();
