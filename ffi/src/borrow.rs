@@ -8,8 +8,8 @@ use crate::handle;
 use crate::lists::BatchOut;
 
 /// Set in a counter of wh_consumer_borrow when its remaining records may no longer be taken.
-pub const WH_LOAN_ENDED: u32 = 1 << 31;
-const _: () = assert!(WH_LOAN_ENDED == wellhead::Loan::ENDED);
+pub const WH_BORROW_ENDED: u32 = 1 << 31;
+const _: () = assert!(WH_BORROW_ENDED == wellhead::Loan::ENDED);
 
 /// Borrows up to `max_records` fetched records, stopping once they reach `max_bytes`. If there are
 /// none, it returns the next other event, or else the batch handle 0. With `max_records` 0, it
@@ -28,7 +28,7 @@ const _: () = assert!(WH_LOAN_ENDED == wellhead::Loan::ENDED);
 /// `batch` points to a uint64_t, `view` is null or points to a wh_view; `err` is null or points to
 /// a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_consumer_lend(
+pub unsafe extern "C" fn wh_consumer_borrow(
     consumer: u64,
     max_records: usize,
     max_bytes: usize,

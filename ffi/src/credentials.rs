@@ -16,7 +16,7 @@ use wellhead_base::{Code, Error, Result};
 /// # Safety
 /// `properties_ptr` points to `property_count` properties; `err` is null or points to a wh_error.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_set_login(
+pub unsafe extern "C" fn wh_set_credentials(
     client: u64,
     properties_ptr: *const wh_property,
     property_count: usize,

@@ -256,7 +256,7 @@ pub unsafe extern "C" fn wh_driver_metrics(
 /// # Safety
 /// As wh_streams_metrics.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_driver_told(
+pub unsafe extern "C" fn wh_driver_dropped_records(
     driver: u64,
     batch: *mut u64,
     view: *mut wh_view,

@@ -22,6 +22,7 @@ pub mod broker;
 pub mod c_strings;
 pub mod consumer;
 pub mod credentials;
+pub mod deprecated;
 pub mod driver;
 mod driver_handle;
 pub mod functions;

@@ -342,7 +342,7 @@ pub unsafe extern "C" fn wh_streams_metrics(
 /// # Safety
 /// As wh_streams_metrics.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn wh_streams_told(
+pub unsafe extern "C" fn wh_streams_dropped_records(
     program: u64,
     timeout_ms: i32,
     batch: *mut u64,

@@ -226,8 +226,7 @@ fn the_header_is_cpp_too() {
 /// The functions of the header, with whether one has a pointer parameter beside its error.
 fn functions() -> Vec<(String, bool)> {
     let header = std::fs::read_to_string(here().join("include/wellhead.h")).unwrap();
-    let header =
-        header.split("/* --- For programs written by hand --- */").next().unwrap_or_default();
+    let header = header.split("/* --- Convenience macros --- */").next().unwrap_or_default();
     let code =
         header.lines().filter(|l| !l.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n");
     let mut out = Vec::new();

@@ -27,8 +27,8 @@ fn here() -> PathBuf {
 fn the_header_is_what_cbindgen_makes_of_the_sources() {
     let mut config = cbindgen::Config::from_file(here().join("cbindgen.toml")).unwrap();
     let mut codes = String::from(
-        "\n\n/* What functions return, and `code` everywhere; wh_error_text says each in a \
-         sentence. */\nenum wh_code {\n",
+        "\n\n/* Return values and `code` fields. wh_error_text describes each \
+         code. */\nenum wh_code {\n",
     );
     for (value, name, text, _) in Code::ALL {
         writeln!(codes, "  /* {text} */\n  WH_ERR_{name} = {value},").unwrap();
@@ -71,7 +71,7 @@ fn the_error_constants_of_go_are_the_code_table() {
     let mut out = String::from(
         "// Code generated from core/base/src/codes.rs by ffi/tests/generated.rs; DO NOT \
          EDIT.\n\n//go:build cgo\n\npackage kafka\n\n// Codes from -1 up are the broker's, below \
-         -100 this side's.\nconst (\n",
+         -100 the client's.\nconst (\n",
     );
     for (name, value, text, _) in &rows {
         writeln!(out, "\t// {name}: {text}\n\t{name} ErrorCode = {value}").unwrap();

@@ -1,5 +1,4 @@
-/* The C ABI from C: records there and back through an embedded broker, as a program does it. Built and run by ffi/tests/c_program.rs,
-   under AddressSanitizer where there is one. */
+/* Produces and consumes through an embedded broker. ffi/tests/c_program.rs builds and runs it. */
 #include <poll.h>
 
 #include "common.h"

@@ -1,4 +1,4 @@
-/* What the programs that test the C ABI share: checks that count failures, and the objects they are tried on. */
+/* Assertion macros and fixtures shared by the C ABI tests. */
 #ifndef COMMON_H
 #define COMMON_H
 

@@ -1,4 +1,4 @@
-/* What a person writes by hand: texts that end with a zero, structs that begin as they should, codes with names. */
+/* The convenience API: NUL-terminated strings, struct initializers and error names. */
 #include "common.h"
 
 static int is(const char *a, const char *b) { return strcmp(a, b) == 0; }

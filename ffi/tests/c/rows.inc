@@ -1,5 +1,5 @@
-/* ROW(function, kinds of handles it takes, whether it closes, its arguments before the error). `h` is the handle, `o` has places for
-   what comes back. Read twice by table.c. */
+/* ROW(function, accepted handle types, whether it closes the handle, arguments before the error).
+   `h` is the handle and `o` holds the outputs. table.c includes this file twice. */
 ROW(wh_broker_open, 0, 0, T, 1, NULL, 0, &o->b)
 ROW(wh_broker_bootstrap_servers, BROKER, 0, h, &o->b, &o->v)
 ROW(wh_broker_registry_url, BROKER, 0, h, &o->b, &o->v)
@@ -22,7 +22,8 @@ ROW(wh_consumer_assignment, CONSUMER, 0, h, &o->b, &o->v)
 ROW(wh_consumer_membership, CONSUMER, 0, h, &o->a, &o->c)
 ROW(wh_consumer_set_rebalance_events, CONSUMER, 0, h, 0)
 ROW(wh_consumer_poll, CONSUMER, 0, h, 10, 1000, 0, &o->b, &o->v)
-ROW(wh_consumer_lend, CONSUMER, 0, h, 10, 1000, 0, &o->b, &o->v)
+ROW(wh_consumer_borrow, CONSUMER, 0, h, 10, 1000, 0, &o->b, &o->v)
+ROW(wh_consumer_lend, CONSUMER, 0, h, 10, 1000, 0, &o->b, &o->v) /* deprecated alias */
 ROW(wh_consumer_commit, CONSUMER, 0, h, &P, 1, T, 1, 1, 0, &o->b, &o->v)
 ROW(wh_consumer_store_offsets, CONSUMER, 0, h, &P, 1, T, 1)
 ROW(wh_consumer_offsets, CONSUMER, 0, h, WH_OFFSETS_POSITION, &P, 1, T, 1, 0, &o->b, &o->v)
@@ -38,7 +39,8 @@ ROW(wh_metadata, PRODUCER | CONSUMER | ADMIN, 0, h, NULL, 0, 0, &o->b, &o->v)
 ROW(wh_admin_close, ADMIN, 1, h)
 ROW(wh_batch_view, BATCH, 0, h, &o->v)
 ROW(wh_batch_free, BATCH, 1, h)
-ROW(wh_set_login, PRODUCER | CONSUMER | ADMIN, 0, h, (const wh_property[]){{TEXT("sasl.username"), TEXT("ann")}, {TEXT("sasl.password"), TEXT("pw")}}, 2)
+ROW(wh_set_credentials, PRODUCER | CONSUMER | ADMIN, 0, h, (const wh_property[]){{TEXT("sasl.username"), TEXT("ann")}, {TEXT("sasl.password"), TEXT("pw")}}, 2)
+ROW(wh_set_login, PRODUCER | CONSUMER | ADMIN, 0, h, (const wh_property[]){{TEXT("sasl.username"), TEXT("ann")}, {TEXT("sasl.password"), TEXT("pw")}}, 2) /* deprecated alias */
 ROW(wh_fatal_error, PRODUCER | CONSUMER, 0, h)
 ROW(wh_stats, PRODUCER | CONSUMER, 0, h, &o->b, &o->v)
 ROW(wh_event_fd, PRODUCER | CONSUMER, 0, h, &o->a)
@@ -54,7 +56,8 @@ ROW(wh_streams_state, PROGRAM, 0, h, &o->a)
 ROW(wh_streams_wait_running, PROGRAM, 0, h, 0)
 ROW(wh_streams_wait_ended, PROGRAM, 0, h, 0)
 ROW(wh_streams_metrics, PROGRAM, 0, h, 0, &o->b, &o->v)
-ROW(wh_streams_told, PROGRAM, 0, h, 0, &o->b, &o->v)
+ROW(wh_streams_dropped_records, PROGRAM, 0, h, 0, &o->b, &o->v)
+ROW(wh_streams_told, PROGRAM, 0, h, 0, &o->b, &o->v) /* deprecated alias */
 ROW(wh_streams_commit, PROGRAM, 0, h, 0)
 ROW(wh_streams_table, PROGRAM, 0, h, 0, 0, &o->s)
 ROW(wh_streams_find, PROGRAM, 0, h, 0, T, 0, 0, &o->s)
@@ -70,6 +73,7 @@ ROW(wh_driver_table, DRIVER, 0, h, 0, &o->s)
 ROW(wh_driver_find, DRIVER, 0, h, 0, T, 0, &o->s)
 ROW(wh_driver_table_json, DRIVER, 0, h, 0, &o->b, &o->v)
 ROW(wh_driver_metrics, DRIVER, 0, h, &o->b, &o->v)
-ROW(wh_driver_told, DRIVER, 0, h, &o->b, &o->v)
+ROW(wh_driver_dropped_records, DRIVER, 0, h, &o->b, &o->v)
+ROW(wh_driver_told, DRIVER, 0, h, &o->b, &o->v) /* deprecated alias */
 ROW(wh_driver_restart, DRIVER, 0, h)
 ROW(wh_driver_close, DRIVER, 1, h)

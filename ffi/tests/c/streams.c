@@ -1,5 +1,5 @@
-/* Stream programs from C: a plan in a test driver and against an embedded broker, tables as Arrow streams, and functions that do what
-   they should and what they should not. Built and run by ffi/tests/c_program.rs, under AddressSanitizer where there is one. */
+/* Streams from C: the test driver, an application on an embedded broker, tables as Arrow streams,
+   and valid and invalid user-defined functions. */
 
 #include "common.h"
 
@@ -161,7 +161,7 @@ static void driver(void) {
     OK(wh_driver_metrics(d, &b, &v, &err));
     CHECK(memmem(v.arena, v.arena_len, "records_in", 10) != NULL);
     OK(wh_batch_free(b, &err));
-    OK(wh_driver_told(d, &b, &v, &err));
+    OK(wh_driver_dropped_records(d, &b, &v, &err));
     CHECK(v.arena_len == 2 && memcmp(v.arena, "[]", 2) == 0);
     OK(wh_batch_free(b, &err));
     CHECK(f.calls == 1 && f.rows == 1 && f.released == 0);
@@ -173,7 +173,7 @@ static void driver(void) {
     /* A row without a key is in no table, and is told. */
     d = open_driver(MAP_PLAN, &f);
     OK(wh_driver_pipe(d, TEXT("words"), 0, NULL, -1, TEXT("b"), 5, &err));
-    OK(wh_driver_told(d, &b, &v, &err));
+    OK(wh_driver_dropped_records(d, &b, &v, &err));
     CHECK(memmem(v.arena, v.arena_len, "\"fate\":\"skipped\"", 16) != NULL && memmem(v.arena, v.arena_len, "\"count\":1", 9) != NULL);
     OK(wh_batch_free(b, &err));
     OK(wh_driver_close(d, &err));
@@ -352,7 +352,7 @@ static void program(const char *address) {
             OK(wh_streams_wait_ended(p, 0, &err));
             OK(wh_streams_state(p, &state, &err));
             CHECK(state == WH_STREAMS_STOPPED);
-            OK(wh_streams_told(p, 0, &b, &v, &err));
+            OK(wh_streams_dropped_records(p, 0, &b, &v, &err));
             CHECK(v.arena_len == 2 && memcmp(v.arena, "[]", 2) == 0);
             OK(wh_batch_free(b, &err));
             has_row(&s, "a", "b");

@@ -1,5 +1,5 @@
-/* Threads over one handle: a close while others are in a call, and the descriptor of what waits. Nothing may hang, crash or touch
-   freed memory; ffi/tests/c_program.rs runs it under AddressSanitizer and bounds its time. */
+/* Concurrent use of one handle: closing it during other calls, and the event descriptor.
+   ffi/tests/c_program.rs runs this under AddressSanitizer with a timeout. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
