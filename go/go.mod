@@ -2,29 +2,29 @@ module github.com/wellhead-io/wellhead/go
 
 go 1.24
 
-// Of these a program has only what the packages need that it imports: kafka and streams need none.
+// Only the schemaregistry packages use these; kafka and streams have no dependencies.
 require (
 	// Rules in CEL; Google's own.
 	cel.dev/cel-go v0.33.4
-	// Avro: the types that it generates, which serde/avro takes, import it.
+	// Avro: the runtime of the generated types in serde/avro.
 	github.com/actgardner/gogen-avro/v10 v10.2.1
 	// Reads Protobuf files, which a registry gives as text.
 	github.com/bufbuild/protocompile v0.14.1
-	// The guids of schemas, which SchemaID has under this type.
+	// The type of SchemaID.GUID.
 	github.com/google/uuid v1.6.0
 	// Avro: programs give avrov2 schemas of its type.
 	github.com/hamba/avro/v2 v2.30.0
-	// Avro schemas of structs in serde/avro, with the text that programs have registered.
+	// Avro schemas of structs in serde/avro, identical to those of confluent-kafka-go.
 	github.com/heetch/avro v0.4.5
-	// JSON Schemas of structs, with the text that programs have registered.
+	// JSON Schemas of structs, identical to those of confluent-kafka-go.
 	github.com/invopop/jsonschema v0.14.0
-	// Writes Protobuf files, with the text that programs have registered. Its v2 needs Go 1.26.
+	// Writes Protobuf files, identical to those of confluent-kafka-go. Its v2 needs Go 1.26.
 	github.com/jhump/protoreflect v1.17.0
 	// Checks JSON; knows all drafts.
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
-	// Rules in JSONata, with the results that programs have had.
+	// Rules in JSONata, as in confluent-kafka-go.
 	github.com/xiatechs/jsonata-go v1.8.8
-	// Logins with the tokens of a provider.
+	// OAuth client credentials.
 	golang.org/x/oauth2 v0.30.0
 	// The files google/type/*.proto, which schemas may import.
 	google.golang.org/genproto v0.0.0-20240325203815-454cdb8f5daa

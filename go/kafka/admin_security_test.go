@@ -17,7 +17,7 @@ func testAdmin(t *testing.T, b *Broker) *AdminClient {
 	return a
 }
 
-// A broker without an authorizer says so, forevery binding and filter.
+// A broker without an authorizer returns ErrSecurityDisabled for every binding and filter.
 func TestACLsWithoutAuthorizer(t *testing.T) {
 	a := testAdmin(t, testBroker(t))
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
@@ -38,7 +38,7 @@ func TestACLsWithoutAuthorizer(t *testing.T) {
 	if err != nil || len(gone) != 1 || gone[0].Error.Code() != ErrSecurityDisabled || len(gone[0].ACLBindings) != 0 {
 		t.Errorf("%+v %v", gone, err)
 	}
-	// A binding that matches many, or has nobody, is for filters.
+	// Wildcards and empty fields are valid only in filters.
 	for _, change := range []func(*ACLBinding){
 		func(b *ACLBinding) { b.Type = ResourceAny },
 		func(b *ACLBinding) { b.ResourcePatternType = ResourcePatternTypeMatch },

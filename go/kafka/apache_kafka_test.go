@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// The client against a cluster that is not ours: Apache Kafka, started by tests/interop/test_against_kafka.py, which names it in
-// WELLHEAD_TEST_BOOTSTRAP and runs this. Skipped where nobody does, since Java may be missing.
+// Runs against Apache Kafka, which tests/interop/test_against_kafka.py starts and passes in
+// WELLHEAD_TEST_BOOTSTRAP. It is skipped otherwise.
 func TestAgainstKafka(t *testing.T) {
 	address := os.Getenv("WELLHEAD_TEST_BOOTSTRAP")
 	if address == "" {

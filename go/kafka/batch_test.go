@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Many at a time, both ways: what was queued, what was refused, and what a group goes on from.
+// Covers partial batches, delivery reports, and the offsets committed after batch reads.
 func TestBatchProduceAndRead(t *testing.T) {
 	b := testBroker(t)
 	testTopic(t, b, "many", 3)
@@ -40,7 +40,8 @@ func TestBatchProduceAndRead(t *testing.T) {
 	if n, err = p.ProduceBatch(nil, nil); n != 0 || err != nil {
 		t.Fatal(n, err)
 	}
-	if left := p.Flush(int(testTimeout / time.Millisecond)); left != 0 { // nobody asked for Events(): its report goes
+	// Events() was never called
+	if left := p.Flush(int(testTimeout / time.Millisecond)); left != 0 {
 		t.Fatal(left)
 	}
 	reported := map[int]bool{}
@@ -78,7 +79,7 @@ func TestBatchProduceAndRead(t *testing.T) {
 	if maxCount < 2 {
 		t.Error("they came one by one")
 	}
-	// What was returned is what is committed, not what is in memory.
+	// Only returned messages are committed, not buffered ones.
 	_, err = c.Commit()
 	must(t, err)
 	committed, err := c.Committed([]TopicPartition{to("many", 0), to("many", 1), to("many", 2)}, 10_000)
@@ -105,7 +106,7 @@ func TestBatchProduceAndRead(t *testing.T) {
 	}
 }
 
-// One at a time, and nobody waits forever, however the waiters and those who pass by meet.
+// Checks mutual exclusion, and that no wakeup is lost.
 func TestTryLock(t *testing.T) {
 	turn := newTryLock()
 	var inside, done atomic.Int32
@@ -137,7 +138,7 @@ func TestTryLock(t *testing.T) {
 	}
 }
 
-// In one crossing some messages are refused by the goroutine that sends, while the reports of others come on theirs.
+// The sender goroutine rejects some messages of a batch while the report goroutine handles others.
 func TestRejectedAndDeliveredInOneBatch(t *testing.T) {
 	b := testBroker(t)
 	testTopic(t, b, "mixed", 1)
@@ -149,7 +150,8 @@ func TestRejectedAndDeliveredInOneBatch(t *testing.T) {
 	events := p.Events()
 	go func() {
 		for i := range n {
-			m := &Message{TopicPartition: to("mixed", int32(i%2*7)), Opaque: i} // there is no partition 7
+			// there is no partition 7
+			m := &Message{TopicPartition: to("mixed", int32(i%2*7)), Opaque: i}
 			if err := p.Produce(m, nil); err != nil {
 				t.Error(err)
 				return
@@ -167,7 +169,7 @@ func TestRejectedAndDeliveredInOneBatch(t *testing.T) {
 	}
 }
 
-// Groups of rows that were reported are used again, and a token finds its own row alone.
+// Reported batches are reused, and a token finds only its own row.
 func TestTokensFindTheirRows(t *testing.T) {
 	var g pendingBatches
 	make := func(n int) (*pendingBatch, []uint64) {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// What programs written for confluent-kafka-go do besides reading and writing.
+// Clients without SASL ignore passwords and reject tokens, as in confluent-kafka-go.
 func TestSetCredentials(t *testing.T) {
 	b := testBroker(t)
 	for _, h := range []interface {
@@ -39,8 +39,7 @@ func TestAFatalErrorForTests(t *testing.T) {
 	}
 }
 
-// Another process has taken the member's place: that is told once, and a subscription that would
-// come to nothing is refused.
+// A fenced member gets one error event, and later calls fail with ErrFatal.
 func TestFencedStaticMemberFails(t *testing.T) {
 	b := testBroker(t)
 	conf := ConfigMap{"group.instance.id": "i", "heartbeat.interval.ms": 50, "enable.auto.commit": false}
@@ -85,7 +84,7 @@ func TestUUIDBits(t *testing.T) {
 	}
 }
 
-// A closed client answers with one value, which programs compare with ==.
+// Closed clients return one error value, which programs compare with ==.
 func TestClosedClientsReturnOneError(t *testing.T) {
 	b := testBroker(t)
 	p, c, a := testProducer(t, b, nil), testConsumer(t, b, "g", nil), testAdmin(t, b)
@@ -148,7 +147,7 @@ func TestAdminEndsByItsContext(t *testing.T) {
 	}
 }
 
-// A producer's and an admin's question makes the topic that it names, where the broker lets it; a consumer's does not.
+// A metadata request auto-creates its topic for producers and admin clients, but not for consumers.
 func TestMetadataAutoCreatesTopics(t *testing.T) {
 	b := testBroker(t)
 	a := testAdmin(t, b)

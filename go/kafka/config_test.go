@@ -49,7 +49,7 @@ func TestConfigValues(t *testing.T) {
 	}
 }
 
-// What a constructor refuses, with words that help.
+// Constructor errors name the invalid property.
 func TestInvalidConfig(t *testing.T) {
 	for _, c := range []struct {
 		conf ConfigMap
@@ -85,7 +85,7 @@ func TestInvalidConfig(t *testing.T) {
 	wantCode(t, err, ErrInvalidArg)
 }
 
-// What is accepted, and that the map stays as it was.
+// A constructor does not modify its ConfigMap.
 func TestConfigIsNotTouched(t *testing.T) {
 	conf := ConfigMap{
 		"bootstrap.servers": refusingAddress(t), "group.id": "g", "enable.auto.offset.store": true, "go.events.channel.size": 10,

@@ -432,7 +432,8 @@ func (c *Consumer) Pause(partitions []TopicPartition) error { return c.pause(tru
 // Resume resumes paused partitions.
 func (c *Consumer) Resume(partitions []TopicPartition) error { return c.pause(false, partitions) }
 
-// Position returns the offset after the last message that was returned; OffsetInvalid before the first.
+// Position returns the offset after the last message that was returned; OffsetInvalid before the
+// first.
 func (c *Consumer) Position(partitions []TopicPartition) ([]TopicPartition, error) {
 	return c.offsets(cabi.OffsetsPosition, partitions, 0)
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// committedOf is what a group committed of partition 0.
+// committedOf returns a group's committed offset for partition 0.
 func committedOf(t *testing.T, b *Broker, group, topic string) Offset {
 	t.Helper()
 	c := testConsumer(t, b, group, nil)
@@ -20,7 +20,7 @@ func committedOf(t *testing.T, b *Broker, group, topic string) Offset {
 	return committed[0].Offset
 }
 
-// A callback that answers a revocation with Unassign, as manuals show it, loses nothing of what was read: Close commits it.
+// Close commits consumed offsets even if the callback handles the revocation with Unassign.
 func TestCloseCommitsWhereTheCallbackUnassigns(t *testing.T) {
 	b := testBroker(t)
 	fill(t, testProducer(t, b, nil), "t", 0, 0, 100)
@@ -66,21 +66,21 @@ func TestUnassignCommitsConsumedOffsets(t *testing.T) {
 	}
 }
 
-// A commit that the group refuses is an error, not a list with errors inside.
+// A rejected commit fails the call, not only the individual partitions.
 func TestARefusedCommitIsAnError(t *testing.T) {
 	b := testBroker(t)
 	fill(t, testProducer(t, b, nil), "t", 0, 0, 10)
 	member := testConsumer(t, b, "g", nil)
 	must(t, member.Subscribe("t", nil))
 	next(t, member)
-	// Who is no member commits while the group has some.
+	// A non-member commits while the group is active.
 	other := testConsumer(t, b, "g", nil)
 	if done, err := other.CommitOffsets([]TopicPartition{at("t", 0, 5)}); err == nil {
 		t.Error(done)
 	}
 }
 
-// A program stores what it worked on, of which some went elsewhere meanwhile.
+// An application may store offsets of partitions that have since been revoked.
 func TestStoreOffsetsReportsEachPartition(t *testing.T) {
 	c := testConsumer(t, testBroker(t), "g", ConfigMap{"enable.auto.offset.store": false})
 	must(t, c.Assign([]TopicPartition{at("t", 0, 0)}))
@@ -95,7 +95,7 @@ func TestStoreOffsetsReportsEachPartition(t *testing.T) {
 	}
 }
 
-// What the application paused stays so: through a new assignment, and where it is not assigned yet.
+// A pause survives reassignment, and applies to partitions that are not yet assigned.
 func TestPauseSurvivesReassignment(t *testing.T) {
 	b := testBroker(t)
 	testTopic(t, b, "t", 2)
@@ -118,7 +118,7 @@ func TestPauseSurvivesReassignment(t *testing.T) {
 	}
 }
 
-// Paused, sought and revoked in the middle of what was fetched: not one more message comes, and none is lost.
+// Pausing, committing and reassigning within a fetched batch neither leaks nor loses a message.
 func TestPauseAndCommitWithinABatch(t *testing.T) {
 	b := testBroker(t)
 	fill(t, testProducer(t, b, nil), "t", 0, 0, 3000)
@@ -146,14 +146,15 @@ func TestPauseAndCommitWithinABatch(t *testing.T) {
 			}
 		}
 	}
-	// A new assignment begins at the committed offset: a program returns to its last commit in this way.
+	// A new assignment begins at the committed offset: a program returns to its last commit in this
+	// way.
 	must(t, c.Assign([]TopicPartition{at("t", 0, OffsetInvalid)}))
 	if m := next(t, c); m.TopicPartition.Offset != 941 {
 		t.Error(m)
 	}
 }
 
-// After another subscription nothing of the former topics comes.
+// No message of the previous subscription is returned.
 func TestSubscribeDiscardsOldTopics(t *testing.T) {
 	b := testBroker(t)
 	p := testProducer(t, b, nil)
@@ -172,7 +173,7 @@ func TestSubscribeDiscardsOldTopics(t *testing.T) {
 	}
 }
 
-// Several goroutines read, and one closes: each message comes once, and what came is committed.
+// Each message is returned once, and exactly the returned messages are committed.
 func TestCloseWithConcurrentReaders(t *testing.T) {
 	b := testBroker(t)
 	fill(t, testProducer(t, b, nil), "t", 0, 0, 5000)

@@ -46,7 +46,7 @@ func TestConsumeInAGroup(t *testing.T) {
 	if ev := c.Poll(0); ev != nil {
 		t.Error(ev)
 	}
-	// What comes while it waits is there at once.
+	// A new message wakes a blocked read.
 	read := make(chan *Message)
 	go func() {
 		m, _ := c.ReadMessage(-1)
@@ -94,7 +94,7 @@ func TestSubscribeBeforeTheTopicExists(t *testing.T) {
 	t.Fatal("nothing came")
 }
 
-// What was fetched is not what was consumed: the next member goes on after the last message that was returned.
+// The next member resumes after the last returned message, not the last fetched one.
 func TestCommitFollowsWhatWasReturned(t *testing.T) {
 	b := testBroker(t)
 	fill(t, testProducer(t, b, nil), "half", 0, 0, 1000)
@@ -102,7 +102,8 @@ func TestCommitFollowsWhatWasReturned(t *testing.T) {
 		conf   ConfigMap
 		commit func(c *Consumer, last *Message) ([]TopicPartition, error)
 	}{
-		{nil, func(c *Consumer, _ *Message) ([]TopicPartition, error) { return nil, nil }}, // by Close
+		// by Close
+		{nil, func(c *Consumer, _ *Message) ([]TopicPartition, error) { return nil, nil }},
 		{ConfigMap{"enable.auto.commit": false}, func(c *Consumer, _ *Message) ([]TopicPartition, error) { return c.Commit() }},
 		{ConfigMap{"enable.auto.commit": false}, func(c *Consumer, m *Message) ([]TopicPartition, error) { return c.CommitMessage(m) }},
 		{ConfigMap{"enable.auto.commit": false, "enable.auto.offset.store": false}, func(c *Consumer, m *Message) ([]TopicPartition, error) {
@@ -169,7 +170,7 @@ func TestAssignSeekPause(t *testing.T) {
 	if seen[0][0] != 5 || seen[1][0] != 2990 {
 		t.Error(seen[0][:1], seen[1])
 	}
-	// Seek: nothing fetched before comes.
+	// Seek discards prefetched messages.
 	must(t, c.Seek(at("parts", 0, 2000), 0))
 	if m := next(t, c); m.TopicPartition.Partition != 0 || m.TopicPartition.Offset != 2000 {
 		t.Error(m)
@@ -181,7 +182,7 @@ func TestAssignSeekPause(t *testing.T) {
 	if m := next(t, c); m.TopicPartition.Offset != 100 {
 		t.Error(m)
 	}
-	// Paused in the middle of a batch: it goes on where it was.
+	// A pause in the middle of a batch keeps the position.
 	must(t, c.Pause([]TopicPartition{to("parts", 0)}))
 	if m, err := c.ReadMessage(50 * time.Millisecond); err == nil {
 		t.Error(m)
@@ -192,7 +193,7 @@ func TestAssignSeekPause(t *testing.T) {
 			t.Fatal(m, i)
 		}
 	}
-	// Assigned anew without an offset: it begins where the group is, which committed nothing.
+	// Without an offset or a commit, a new assignment applies auto.offset.reset.
 	must(t, c.Seek(at("parts", 1, 0), 0))
 	for range 5 {
 		next(t, c)
@@ -288,7 +289,8 @@ func TestEventTypes(t *testing.T) {
 	}
 }
 
-// Two members share, then one leaves. The callback is told, in the middle of a batch too, and what it leaves undone is done for it.
+// A second member joins and leaves. The callback runs even mid-batch, and the consumer applies the
+// assignment for it.
 func TestRebalance(t *testing.T) {
 	for name, strategy := range map[string]string{"eager": "range,roundrobin", "cooperative": "cooperative-sticky"} {
 		t.Run(name, func(t *testing.T) {
@@ -318,7 +320,8 @@ func TestRebalance(t *testing.T) {
 			must(t, one.Subscribe("shared", callback("one")))
 			next(t, one)
 			must(t, two.Subscribe("shared", callback("two")))
-			// Both poll until both have two; the first one is in the middle of a batch of thousands.
+			// Both poll until both have two; the first one is in the middle of a batch of
+			// thousands.
 			end := time.Now().Add(testTimeout)
 			for {
 				one.Poll(5)
@@ -340,7 +343,7 @@ func TestRebalance(t *testing.T) {
 			if got := one.GetRebalanceProtocol(); got != want {
 				t.Error(got)
 			}
-			// What is revoked does not come any more.
+			// Revoked partitions return no more messages.
 			mine, _ := one.Assignment()
 			for range 2000 {
 				m := next(t, one)

@@ -75,7 +75,8 @@ func (p *Producer) GetMetadataContext(ctx context.Context, topic *string,
 	return metadataContext(ctx, p, topic, allTopics)
 }
 
-// QueryWatermarkOffsetsContext is like QueryWatermarkOffsets, but returns ctx.Err() when ctx is done.
+// QueryWatermarkOffsetsContext is like QueryWatermarkOffsets, but returns ctx.Err() when ctx is
+// done.
 func (p *Producer) QueryWatermarkOffsetsContext(ctx context.Context, topic string,
 	partition int32) (low, high int64, err error) {
 	return watermarksContext(ctx, topic, partition, p.QueryWatermarkOffsets)
@@ -93,7 +94,8 @@ func (c *Consumer) GetMetadataContext(ctx context.Context, topic *string,
 	return metadataContext(ctx, c, topic, allTopics)
 }
 
-// QueryWatermarkOffsetsContext is like QueryWatermarkOffsets, but returns ctx.Err() when ctx is done.
+// QueryWatermarkOffsetsContext is like QueryWatermarkOffsets, but returns ctx.Err() when ctx is
+// done.
 func (c *Consumer) QueryWatermarkOffsetsContext(ctx context.Context, topic string,
 	partition int32) (low, high int64, err error) {
 	return watermarksContext(ctx, topic, partition, c.QueryWatermarkOffsets)

@@ -67,7 +67,7 @@ type metadataClient interface {
 	GetMetadataContext(context.Context, *string, bool) (*Metadata, error)
 }
 
-// unresponsiveAddress returns an address that takes connections, and never answers.
+// unresponsiveAddress returns an address that accepts connections but never responds.
 func unresponsiveAddress(t *testing.T) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -75,8 +75,7 @@ func unresponsiveAddress(t *testing.T) string {
 	return listener.Addr().String()
 }
 
-// No call has an answer here: whenever its context ends, that is the only way out before the
-// library's own timeout, which has another error.
+// The broker never responds, so each call must end with its context's error.
 func TestCallsEndWithTheirContext(t *testing.T) {
 	address := unresponsiveAddress(t)
 	p, err := NewProducer(&ConfigMap{"bootstrap.servers": address})
@@ -114,7 +113,8 @@ func TestCallsEndWithTheirContext(t *testing.T) {
 			t.Errorf("call %d with a deadline: %v", i, err)
 		}
 		stop()
-		// The deadline only ends what is left behind, so that other tests do not meet it.
+		// The deadline only limits the abandoned call, so that it does not outlive the test for
+		// long.
 		cancelled, cancel := context.WithTimeout(context.Background(), testTimeout)
 		time.AfterFunc(soon, cancel)
 		if err := call(cancelled); !errors.Is(err, context.Canceled) {

@@ -74,6 +74,7 @@ func (l LogEvent) String() string {
 	return fmt.Sprintf("[%s][%s][%s][%d]%s", l.Timestamp.Format(time.RFC3339), l.Name, l.Tag, l.Level, l.Message)
 }
 
-// RebalanceCb is called from Poll, ReadMessage and Close with AssignedPartitions or RevokedPartitions. It may call Assign,
-// Unassign and their incremental variants; when it does not, the consumer does.
+// RebalanceCb is called from Poll, ReadMessage and Close with AssignedPartitions or
+// RevokedPartitions. It may call Assign, Unassign and their incremental variants; when it does not,
+// the consumer does.
 type RebalanceCb func(*Consumer, Event) error

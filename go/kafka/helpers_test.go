@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// testTimeout bounds what a test waits for; nothing is expected to take that long.
+// testTimeout is far longer than any expected wait.
 const testTimeout = 30 * time.Second
 
 // testBroker returns an embedded broker for one test.
@@ -81,7 +81,7 @@ func at(topic string, partition int32, offset Offset) TopicPartition {
 	return TopicPartition{Topic: &topic, Partition: partition, Offset: offset}
 }
 
-// fill produces v0 ... to one partition and waits until all is there.
+// fill produces v0, v1, ... to one partition and flushes.
 func fill(t testing.TB, p *Producer, topic string, partition int32, from, n int) {
 	t.Helper()
 	for i := from; i < from+n; i++ {
@@ -132,7 +132,8 @@ func wantCode(t testing.TB, err error, code ErrorCode) {
 	}
 }
 
-// refusingAddress returns an address that refuses connections: its port is taken by a socket that does not listen.
+// refusingAddress returns an address that refuses connections: its port is taken by a socket that
+// does not listen.
 func refusingAddress(t testing.TB) string {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)

@@ -32,7 +32,8 @@ func descriptors(t *testing.T) int {
 	return len(names)
 }
 
-// After many producers, consumers, admins and brokers were opened, used and closed no goroutine, descriptor or memory is left of them.
+// After many producers, consumers, admins and brokers were opened, used and closed no goroutine,
+// descriptor or memory is left of them.
 func TestOpenAndCloseLeavesNothing(t *testing.T) {
 	b := testBroker(t)
 	topic := "life"
@@ -80,13 +81,14 @@ func TestOpenAndCloseLeavesNothing(t *testing.T) {
 		rounds int
 	}{
 		{"producer", producer, n}, {"consumer", consumer, n}, {"admin", admin, n}, {"refused", refused, n},
-		{"broker", broker, max(n/10, 20)}, // opened and closed with everything on disk: a tenth of them takes as long
+		// opened and closed with everything on disk: a tenth of them takes as long
+		{"broker", broker, max(n/10, 20)},
 	} {
 		t.Run(kind.name, func(t *testing.T) { leavesNothing(t, kind.round, kind.rounds) })
 	}
 }
 
-// A leak grows each time; what the allocators keep for a while, on a busy machine, does not.
+// A leak shows in every attempt; memory that allocators retain on a busy machine does not.
 func leavesNothing(t *testing.T, round func(), rounds int) {
 	var grown []int64
 	for range 3 {
@@ -116,7 +118,7 @@ func leftBy(t *testing.T, round func(), rounds int) int64 {
 		round()
 	}
 	settle()
-	// What the library stops in the background has a moment to end.
+	// Wait for the library's background shutdown.
 	end := time.Now().Add(testTimeout)
 	for descriptors(t) > fds+20 || runtime.NumGoroutine() > goroutines {
 		if time.Now().After(end) {
@@ -177,7 +179,7 @@ func TestBrokerDirectoryIsLocked(t *testing.T) {
 	}
 }
 
-// A producer that reaches nobody says so on standard error; not when it was told to be silent.
+// The warning goes to standard error unless logging is off.
 func TestUnreachableClusterIsLogged(t *testing.T) {
 	if address := os.Getenv("WELLHEAD_TEST_NOWHERE"); address != "" {
 		if os.Getenv("WELLHEAD_TEST_SILENT") != "" {

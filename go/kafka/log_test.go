@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A program that asks for `debug` finds on its channel what runs, and another one finds nothing.
+// The INIT event is logged only if `debug` is set.
 func TestDebugLogsTheVersion(t *testing.T) {
 	b := testBroker(t)
 	for _, debug := range []string{"", "all"} {

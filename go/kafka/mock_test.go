@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A broker that answers late does so for clients that were there before, and data and address stay.
+// Latency applies to existing clients, and the data and address are preserved.
 func TestMockClusterLatency(t *testing.T) {
 	m, err := NewMockCluster(1)
 	must(t, err)

@@ -474,8 +474,8 @@ func (p *Producer) flush(ctx context.Context, deadline time.Time) (int, error) {
 	}
 }
 
-// Purge fails messages that were not sent yet (PurgeQueue) and, when asked, those in flight
-// (PurgeInFlight). Their reports have ErrPurgeQueue and ErrPurgeInflight.
+// Purge fails unsent messages (PurgeQueue) with ErrPurgeQueue, and in-flight messages
+// (PurgeInFlight) with ErrPurgeInflight.
 func (p *Producer) Purge(flags int) error {
 	if p.closed.Load() {
 		return errClosed

@@ -23,7 +23,7 @@ func TestDeliveryReports(t *testing.T) {
 	}
 	delivery := make(chan Event, 1)
 	must(t, p.Produce(sent, delivery))
-	// All was copied: what the application does with its buffer is of no matter.
+	// Produce copied the value, so the buffer can be reused.
 	copy(value, "XXXXX")
 	m := (<-delivery).(*Message)
 	must(t, m.TopicPartition.Error)
@@ -106,7 +106,7 @@ func TestInvalidMessages(t *testing.T) {
 	wantCode(t, p.Produce(&Message{}, nil), ErrInvalidArg)
 	wantCode(t, p.Produce(&Message{TopicPartition: TopicPartition{Topic: &empty}}, nil), ErrInvalidArg)
 	wantCode(t, p.Produce(&Message{TopicPartition: to("t", 0), Value: make([]byte, 3000)}, nil), ErrMsgSizeTooLarge)
-	// What only the library can tell comes as a report.
+	// Errors that the C library detects arrive as delivery reports.
 	_, err := p.ProduceSync(context.Background(), &Message{TopicPartition: to("not a name", 0)})
 	wantCode(t, err, ErrInvalidArg)
 	testTopic(t, b, "small", 1)
@@ -200,10 +200,10 @@ func TestPurge(t *testing.T) {
 func TestFlush(t *testing.T) {
 	b := testBroker(t)
 	p := testProducer(t, b, ConfigMap{"linger.ms": 60_000})
-	// Nobody has asked for Events(): their reports do not hold the flush up. And a flush does not linger.
-	// fill gives up before linger.ms has passed.
+	// Unread reports do not block Flush before Events() is called. Flush must also ignore
+	// linger.ms, which is longer than fill's timeout.
 	fill(t, p, "flushed", 0, 0, 100)
-	// Who asks for them later has them all.
+	// A later call of Events() receives all reports.
 	events := p.Events()
 	for i := range 100 {
 		if m := (<-events).(*Message); m.TopicPartition.Offset != Offset(i) {

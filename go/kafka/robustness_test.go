@@ -78,8 +78,8 @@ func argumentOf(t *testing.T, kind reflect.Type) reflect.Value {
 	return reflect.Value{}
 }
 
-// Every method of a closed object returns, without a panic, and what has an error has the typed
-// one. A new method is called too.
+// After Close, no method blocks or panics, and every error is ErrState. Reflection covers new
+// methods.
 func TestEveryMethodAfterCloseReturnsTheTypedError(t *testing.T) {
 	b := testBroker(t)
 	conf := &ConfigMap{"bootstrap.servers": b.BootstrapServers(), "group.id": "closed"}
@@ -116,7 +116,7 @@ func TestEveryMethodAfterCloseReturnsTheTypedError(t *testing.T) {
 					return
 				}
 				var typed Error
-				// Some have nothing to wait for and nothing to say.
+				// FlushContext may succeed, because nothing is outstanding.
 				if quiet := method.Name == "FlushContext"; quiet && out[len(out)-1].IsNil() {
 					return
 				}
@@ -138,14 +138,14 @@ func TestEveryMethodAfterCloseReturnsTheTypedError(t *testing.T) {
 	}
 }
 
-// A rebalance callback may panic, close its consumer, poll it, or leave; and the group goes on.
+// The group survives a callback that panics, closes, polls or unsubscribes.
 func TestRebalanceCallbackMayDoAnything(t *testing.T) {
 	b := testBroker(t)
 	producer := testProducer(t, b, nil)
 	for _, byChannel := range []bool{false, true} {
 		for _, inside := range []string{"close", "panic", "poll", "unsubscribe", "error"} {
 			if byChannel && inside == "panic" {
-				continue // on a goroutine that nobody recovers: it is the program's end, as everywhere in Go
+				continue // an unrecovered panic would end the test process
 			}
 			name := fmt.Sprintf("%s, Events %v", inside, byChannel)
 			topic := strings.NewReplacer(" ", "-", ",", "").Replace("cb-" + name)
@@ -208,7 +208,7 @@ func TestRebalanceCallbackMayDoAnything(t *testing.T) {
 				}
 			})
 			if inside == "panic" || inside == "error" || inside == "poll" {
-				// It goes on as if nothing had been.
+				// The consumer still works.
 				if byChannel {
 					within(t, name, func() {
 						for range c.Events() {
@@ -320,8 +320,8 @@ func TestCloseWhileTheCallbackRuns(t *testing.T) {
 	}
 }
 
-// A delivery channel that the application closed costs its reports; one that nobody reads holds up
-// neither Flush for longer than asked nor Close.
+// A closed delivery channel loses its reports. An unread one blocks neither Close nor a timed
+// Flush.
 func TestDeliveryChannelsThatAreClosedOrNotRead(t *testing.T) {
 	b := testBroker(t)
 	p := testProducer(t, b, ConfigMap{"go.logs.channel.enable": true})
@@ -365,7 +365,7 @@ func TestDeliveryChannelsThatAreClosedOrNotRead(t *testing.T) {
 			t.Errorf("%d are left of 3 reports that nobody read", left)
 		}
 	})
-	// Who reads late has them in order.
+	// Backlogged reports stay in order.
 	for _, want := range []any{nil, 1} {
 		if m := (<-unread).(*Message); m.Opaque != want {
 			t.Error("in place of", want, m.Opaque)
@@ -374,7 +374,7 @@ func TestDeliveryChannelsThatAreClosedOrNotRead(t *testing.T) {
 	within(t, "Close", p.Close)
 }
 
-// What belongs to no message comes as an Error on Events().
+// Connection errors arrive as Error events.
 func TestProducerReportsUnreachableBrokers(t *testing.T) {
 	must(t, SetLogLevel(LogOff))
 	defer SetLogLevel(LogWarnings)
@@ -514,9 +514,8 @@ func TestSignalsUnderLoad(t *testing.T) {
 	}
 }
 
-// Objects that are dropped without Close are left alone: nothing of theirs is freed under the
-// library, and nothing crashes. There is no finalizer, as a goroutine or the group's membership may
-// still be at work for them: Close is the application's.
+// Clients have no finalizers, because their goroutines or group membership may still be active. An
+// unreferenced client keeps working.
 func TestUnclosedClientsSurviveGC(t *testing.T) {
 	b := testBroker(t)
 	for i := range 20 {
@@ -530,7 +529,7 @@ func TestUnclosedClientsSurviveGC(t *testing.T) {
 		p = nil
 		runtime.GC()
 	}
-	// What they were given is sent.
+	// Their messages are delivered.
 	c := testConsumer(t, b, "reader", nil)
 	must(t, c.Subscribe("dropped", nil))
 	for range 20 {

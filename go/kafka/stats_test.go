@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// statsJSON are what exporters read of a report, and what they tell clients apart by.
+// statsJSON has the fields that metrics exporters read.
 type statsJSON struct {
 	Type     string `json:"type"`
 	ClientID string `json:"client_id"`

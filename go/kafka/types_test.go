@@ -128,7 +128,7 @@ func TestAllErrorConstants(t *testing.T) {
 	}
 }
 
-// A build without cgo says one sentence, and nothing else.
+// A build without cgo fails with a single explanatory line.
 func TestWithoutCgo(t *testing.T) {
 	cmd := exec.Command("go", "build", ".")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")

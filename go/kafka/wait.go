@@ -48,8 +48,9 @@ func newWaiter(handle uint64) (*waiter, error) {
 
 func (w *waiter) close() { w.file.Close() }
 
-// waitFor calls try, and again after each event, until it returns true (nil), the deadline passes (os.ErrDeadlineExceeded; zero is
-// none), the context ends (its error) or the waiter is closed (os.ErrClosed).
+// waitFor calls try, and again after each event, until it returns true (nil), the deadline passes
+// (os.ErrDeadlineExceeded; zero is none), the context ends (its error) or the waiter is closed
+// (os.ErrClosed).
 func (w *waiter) waitFor(ctx context.Context, deadline time.Time, try func() bool) error {
 	for {
 		if try() {
@@ -118,7 +119,8 @@ func orContext(ctx context.Context, limit time.Duration, began time.Time, err er
 	return err
 }
 
-// blocking runs a call that blocks a thread, and returns early when the context ends; the call then ends by its own timeout.
+// blocking runs a call that blocks a thread, and returns early when the context ends; the call then
+// ends by its own timeout.
 func blocking[T any](ctx context.Context, call func() (T, error)) (T, error) {
 	var none T
 	if err := ctx.Err(); err != nil {

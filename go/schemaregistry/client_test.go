@@ -35,7 +35,7 @@ func equal(t *testing.T, got, want any) {
 	}
 }
 
-// fakeRegistry starts a registry that gives one answer, and returns its address and what it was asked.
+// fakeRegistry starts a server with a fixed response, and returns its URL and request log.
 func fakeRegistry(t *testing.T, status int, response string) (url string, requests func() []string) {
 	var mu sync.Mutex
 	var seen []string
@@ -75,7 +75,7 @@ func clientOf(t *testing.T, conf *Config) Client {
 	return c
 }
 
-// What each call asks a registry, and what it makes of the answer.
+// Checks each method's HTTP request and decoded result.
 func TestRequestsAndResponses(t *testing.T) {
 	schema := SchemaInfo{Schema: `"int"`}
 	known := SchemaMetadata{SchemaInfo: schema, ID: 3, GUID: "g", Subject: "a/b", Version: 2}
@@ -214,7 +214,7 @@ func TestImmutableResponsesAreCached(t *testing.T) {
 		must(t, err)
 	}
 	equal(t, len(requests()), 4)
-	// A new version is the latest one, and a deleted subject is asked about again.
+	// Registration invalidates the cached latest version, and deletion the cached ID.
 	_, err := c.Register("s", SchemaInfo{Schema: `"long"`}, false)
 	must(t, err)
 	_, err = c.GetLatestSchemaMetadata("s")
@@ -307,7 +307,7 @@ func TestRetries(t *testing.T) {
 	}
 }
 
-// The next address is asked without a pause, and first from then on, even if it refuses.
+// Failover has no backoff, and sticks to the URL that responded, even with an error.
 func TestFailoverIsSticky(t *testing.T) {
 	for _, status := range []int{200, 404} {
 		var hungUp atomic.Int64
@@ -326,7 +326,7 @@ func TestFailoverIsSticky(t *testing.T) {
 	}
 }
 
-// customAuth is a login of the program's own.
+// customAuth is a custom AuthenticationHeaderProvider.
 type customAuth struct{}
 
 func (customAuth) GetAuthenticationHeader() (string, error) { return "Own", nil }

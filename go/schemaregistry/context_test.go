@@ -15,13 +15,13 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/rest"
 )
 
-// patience is how long a test waits for what comes at once; forEverMs is longer than any test.
+// testTimeout is far longer than any expected wait, and foreverMs than any test.
 const (
 	testTimeout = time.Minute
 	foreverMs   = 1000 * 60 * 60 * 24 * 20
 )
 
-// hangsOnFirstRequest starts a server that never answers its first request, and tells when that came.
+// hangsOnFirstRequest starts a server that signals its first request and never responds to it.
 func hangsOnFirstRequest(t *testing.T, response string) (url string, asked <-chan struct{}) {
 	var requests atomic.Int32
 	first := make(chan struct{})
@@ -49,7 +49,7 @@ func clientWithoutTimeouts(t *testing.T, conf *Config) Client {
 	return c
 }
 
-// fetchAsync asks for a schema on a goroutine of its own.
+// fetchAsync requests a schema on a new goroutine.
 func fetchAsync(ctx context.Context, c Client, id int) <-chan error {
 	done := make(chan error, 1)
 	go func() {
@@ -77,7 +77,7 @@ func wantError(t *testing.T, err, want error) {
 	}
 }
 
-// watched is a context that tells when somebody begins to wait with it.
+// watched is a context that signals the first call of Done.
 type watched struct {
 	context.Context
 	once  sync.Once
@@ -102,7 +102,7 @@ func TestAContextEndsARequest(t *testing.T) {
 	cancel()
 	wantError(t, await(t, call), context.Canceled)
 
-	// The client itself goes on, and what it learns is known to the other, which asks nothing more.
+	// The original client still works. The cancelled one shares its cache, but sends no requests.
 	_, err := c.GetBySubjectAndID("", 1)
 	must(t, err)
 	must(t, await(t, fetchAsync(ctx, c, 1)))
@@ -148,7 +148,7 @@ func TestADeadlineEndsThePauseBetweenAttempts(t *testing.T) {
 	}
 }
 
-// Who waits for what another has asked for keeps to their own context, whichever ends first.
+// Callers that share a request are each cancelled only by their own context.
 func TestCancelDoesNotAffectOtherCallers(t *testing.T) {
 	for _, what := range []string{"schema", "token"} {
 		t.Run(what, func(t *testing.T) {

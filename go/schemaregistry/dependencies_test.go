@@ -6,9 +6,7 @@ import (
 	"testing"
 )
 
-// One module has all packages, so that one `go get` gives them at any commit. What makes that good
-// is that who imports kafka or streams alone has none of the libraries: nothing is fetched for
-// them.
+// All packages are in one module, so kafka and streams must not import third-party libraries.
 func TestKafkaAndStreamsNeedNoLibrary(t *testing.T) {
 	const other = "{{if not .Standard}}{{.ImportPath}}{{end}}"
 	out, err := exec.Command("go", "list", "-deps", "-f", other, "../kafka", "../streams").Output()

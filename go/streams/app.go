@@ -205,8 +205,8 @@ func (a *App) wait(ctx context.Context, call func(h uint64, timeoutMs int) *cabi
 		if deadline, ok := ctx.Deadline(); ok {
 			d = max(min(d, time.Until(deadline)), 0)
 		}
-		// The application's own failure may be a timeout. Read the state first: if the call times out
-		// and the application fails just afterwards, the call's timeout is not that failure.
+		// The application's own failure may be a timeout. Read the state first: if the call times
+		// out and the application fails just afterwards, the call's timeout is not that failure.
 		failed := a.State() == Failed
 		e := call(a.handle.Load(), int(d/time.Millisecond)+1)
 		if e == nil || kafka.ErrorCode(e.Code) != kafka.ErrTimedOut || failed {

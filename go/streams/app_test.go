@@ -57,7 +57,7 @@ func started(t testing.TB, b *Builder, broker *kafka.Broker, dir string) *App {
 	return app
 }
 
-// eventually asks until the table has these rows.
+// eventually polls until the table has these rows.
 func eventually(t testing.TB, app *App, table *Table, columns []string, want ...string) {
 	t.Helper()
 	for end := time.Now().Add(testTimeout); ; time.Sleep(5 * time.Millisecond) {
@@ -107,7 +107,7 @@ func TestWordCountOverABroker(t *testing.T) {
 	must(t, app.Stop(testContext(t)))
 	must(t, app.Stop(testContext(t)))
 
-	// It goes on where it was, and the topic has the last count of each word.
+	// The application resumes from its state, and the topic has each word's latest count.
 	app = started(t, b, broker, dir)
 	produce(t, broker, "lines", "the dog")
 	eventually(t, app, counts, columns, "dog,2", "end,1", "fox,1", "lazy,1", "quick,1", "the,4")
@@ -132,7 +132,8 @@ func TestAFunctionThatFailsEndsTheProgram(t *testing.T) {
 		"panic": func(*Batch) (*Batch, error) { panic(enough) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			// A record left by another subtest could fail the application before WaitRunning returns.
+			// A record left by another subtest could fail the application before WaitRunning
+			// returns.
 			broker := testBroker(t)
 			b := New("fails-" + name)
 			b.Stream("lines", Fields{{"line", String}}, ValueFormat(FormatText)).MapBatch("mine", Fields{{"x", Int}}, f).To("out")
@@ -147,7 +148,7 @@ func TestAFunctionThatFailsEndsTheProgram(t *testing.T) {
 			wantText(t, app.WaitRunning(testContext(t)), "enough of that")
 			wantText(t, app.Stop(testContext(t)), "enough of that")
 			must(t, app.Stop(testContext(t)))
-			// Whoever waits later, or is told of it in another way, hears the same.
+			// Every later call reports the same failure.
 			for what, err := range map[string]error{"Wait": app.Wait(testContext(t)), "WaitRunning": app.WaitRunning(testContext(t)), "Commit": app.Commit(testContext(t))} {
 				if !errors.Is(err, enough) || !errors.Is(err, kafka.ErrFail) {
 					t.Errorf("%s: %v", what, err)
@@ -242,7 +243,8 @@ func descriptors(t *testing.T) int {
 	return len(names)
 }
 
-// After many drivers and programs were opened, used and closed no goroutine, descriptor or memory is left of them.
+// After many drivers and programs were opened, used and closed no goroutine, descriptor or memory
+// is left of them.
 func TestOpenAndCloseLeavesNothing(t *testing.T) {
 	broker := testBroker(t)
 	driver := func(t *testing.T) {
@@ -283,7 +285,7 @@ func TestOpenAndCloseLeavesNothing(t *testing.T) {
 			for range 3 {
 				runtime.GC()
 			}
-			// What the library stops in the background has a moment to end.
+			// Wait for the library's background shutdown.
 			for end := time.Now().Add(testTimeout); descriptors(t) > fds+20 || runtime.NumGoroutine() > goroutines; time.Sleep(10 * time.Millisecond) {
 				if time.Now().After(end) {
 					t.Fatalf("%d goroutines, were %d; %d descriptors, were %d", runtime.NumGoroutine(), goroutines, descriptors(t), fds)

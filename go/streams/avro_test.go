@@ -28,7 +28,7 @@ func TestAvroWriterSchemas(t *testing.T) {
 	wantWritten(t, d, "out", `{"a":1,"b":"?"}@0`, `{"a":2,"b":"x"}@0`, `{"a":3,"b":"?"}@0`)
 }
 
-// A registry has the schemas, and gets that of what is written.
+// The source fetches its schemas, and the sink registers one.
 func TestSchemasOfARegistry(t *testing.T) {
 	asked := []string{}
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -14,7 +14,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// A program answers nothing while one of its functions runs.
+// Queries block while a user-defined function runs.
 func TestQueriesEndWithTheirContext(t *testing.T) {
 	broker := testBroker(t)
 	b := New("held")

@@ -20,7 +20,8 @@ import (
 
 var everyType = Fields{{"b", Bool}, {"i", Int}, {"f", Float}, {"s", String}, {"y", Bytes}, {"t", Timestamp}, {"l", List(String)}}
 
-// Every type crosses, with nulls, with nothing in it, and in chunks that begin in the middle of a column.
+// Every type crosses, with nulls, with nothing in it, and in chunks that begin in the middle of a
+// column.
 func TestColumnsOfEveryTypeCrossBothWays(t *testing.T) {
 	b := New("types")
 	var seen []map[string]any
@@ -121,7 +122,7 @@ func TestForeachSeesEveryBatch(t *testing.T) {
 	}
 }
 
-// What a function does wrong is told with its name, and what it says.
+// Errors include the function's name and message.
 func TestFunctionsThatFail(t *testing.T) {
 	quiet(t)
 	one := func(in *Batch) *Batch { return NewBatch().AddInt64s("x", make([]int64, in.Len()), nil) }
@@ -164,7 +165,7 @@ func TestFunctionsThatFail(t *testing.T) {
 	}
 }
 
-// With the last driver or program its functions go, and what they hold.
+// Closing the last driver or application releases its functions and their captures.
 func TestFunctionsAreReleased(t *testing.T) {
 	var gone atomic.Int32
 	const rounds = 50

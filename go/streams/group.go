@@ -35,7 +35,7 @@ func Session(gap time.Duration) Window {
 type Emit string
 
 const (
-	// EmitEvery emits an update forevery input row.
+	// EmitEvery emits an update for every input row.
 	EmitEvery Emit = "every"
 	// EmitChanges emits one update per changed key for each batch of input. It is the default.
 	EmitChanges Emit = "changes"
@@ -124,7 +124,8 @@ func StringAgg(name, of, between string) Agg {
 	return a
 }
 
-// Reduce folds values by an expression over acc and value; the first value is the first acc: Reduce("longest", "name", "CASE WHEN ...").
+// Reduce folds values by an expression over acc and value; the first value is the first acc:
+// Reduce("longest", "name", "CASE WHEN ...").
 func Reduce(name, of, by string) Agg {
 	a := agg(name, "reduce", of)
 	a.reduce = &by

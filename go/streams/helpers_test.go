@@ -13,7 +13,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// testTimeout bounds what a test waits for; nothing is expected to take that long.
+// testTimeout is far longer than any expected wait.
 const testTimeout = 60 * time.Second
 
 func must(t testing.TB, err error) {
@@ -31,7 +31,7 @@ func wantCode(t testing.TB, err error, code kafka.ErrorCode) {
 	}
 }
 
-// wantText returns an error of a wrong argument that says all of this.
+// wantText checks that the error contains all of texts.
 func wantText(t testing.TB, err error, texts ...string) {
 	t.Helper()
 	if err == nil {
@@ -52,7 +52,8 @@ func driverOf(t testing.TB, b *Builder, opts ...DriverOption) *TestDriver {
 	return d
 }
 
-// in is a record for a test: key=value@milliseconds; without = the key is null, without @ the time is 0.
+// in is a record for a test: key=value@milliseconds; without = the key is null, without @ the time
+// is 0.
 func feed(t testing.TB, d *TestDriver, topic string, records ...string) {
 	t.Helper()
 	for _, r := range records {

@@ -69,8 +69,8 @@ func (a nodeRef) join(how string, right Joinable, opts []JoinOption) nodeRef {
 	return a.b.push(object{"join": j.op}, a, right.node())
 }
 
-// Join returns an inner join: with a stream by key and time (Within), with a table by key, or with a
-// global table by expressions (On).
+// Join returns an inner join: with a stream by key and time (Within), with a table by key, or with
+// a global table by expressions (On).
 func (s *Stream) Join(right Joinable, opts ...JoinOption) *Stream {
 	return &Stream{s.ref.join("inner", right, opts)}
 }

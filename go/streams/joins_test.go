@@ -92,7 +92,7 @@ func TestTablesJoined(t *testing.T) {
 	wantWritten(t, d, "inner", `x=null@7`)
 	wantWritten(t, d, "left-out", `x={"b":null}@7`)
 	wantWritten(t, d, "foreign", `1=null@7`)
-	// A join is made of what both sides keep when it is asked.
+	// A table join is computed from both stores at query time.
 	feed(t, d, "left", `z={"a":5}@8`)
 	held, err := d.Table(inner)
 	must(t, err)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// A table as the answer of an HTTP handler, as text, and as structs.
+// Converts a table to JSON, text and structs.
 func TestRowsAsJSONAsTextAndAsStructs(t *testing.T) {
 	b := New("rows")
 	table := b.Table("in", Fields{{"id", String}, {"at", Timestamp}, {"f", Float}, {"doc", JSON}, {"none", Int}}, Key("id"))

@@ -83,7 +83,8 @@ func TestTumblingCountAndLateRows(t *testing.T) {
 		`{"auction":3,"price":8,"side":"sell"}@10500`, `{"auction":2,"price":9,"side":"buy"}@2000`)
 	columns := []string{"side", "window_start", "window_end", "n", "total", "least", "most", "mean"}
 	wantRows(t, tableOf(t, d, counts), columns, "buy,0,10000,3,15,1,5,5", "sell,10000,20000,1,8,3,3,8")
-	// The first window is closed from here on: its rows are late, and it is there until the next one is whole.
+	// The first window is now closed. It drops late rows, and is retained until the next is
+	// complete.
 	feed(t, d, "bids", `{"auction":9,"price":1,"side":"buy"}@11000`, `{"auction":4,"price":9,"side":"buy"}@3000`)
 	wantRows(t, tableOf(t, d, counts), columns, "buy,0,10000,3,15,1,5,5", "buy,10000,20000,1,1,9,9,1", "sell,10000,20000,1,8,3,3,8")
 	wantWritten(t, d, "late", `buy={"auction":4}@3000`)

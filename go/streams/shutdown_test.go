@@ -43,7 +43,7 @@ func TestAFunctionCannotCallItsOwnProgram(t *testing.T) {
 	must(t, app.Stop(testContext(t)))
 }
 
-// Ctrl-C makes the context that a main has an ended one; what is asked for is asked all the same.
+// After Ctrl-C, main's context is already cancelled. Stop must still stop the application.
 func TestStopWithAContextThatIsOver(t *testing.T) {
 	b, _ := wordCount()
 	app := started(t, b, testBroker(t), "")
@@ -56,7 +56,8 @@ func TestStopWithAContextThatIsOver(t *testing.T) {
 	must(t, app.Stop(testContext(t)))
 }
 
-// A program whose cluster is away has nothing to commit, and calls that last a minute. What bounds its end is seconds.
+// A program whose cluster is away has nothing to commit, and calls that last a minute. What bounds
+// its end is seconds.
 func TestStopOfAProgramThatNeverRan(t *testing.T) {
 	broker, err := kafka.NewBroker(t.TempDir(), nil)
 	must(t, err)

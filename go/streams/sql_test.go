@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// SQL over what the builder made, the builder over what SQL made, and statements that follow each other.
+// SQL and builder calls can each use the other's results.
 func TestSQLAndTheBuilderShareAProgram(t *testing.T) {
 	b := New("sql")
 	clicks := b.Stream("clicks", Fields{{"user", String}, {"n", Int}, {"ts", Timestamp}}, EventTime("ts"))
@@ -33,7 +33,7 @@ func TestSQLAndTheBuilderShareAProgram(t *testing.T) {
 	s, err := small.Stream()
 	must(t, err)
 	s.To("small")
-	// A topic that SQL alone has declared, as the builder's own.
+	// The builder can use a topic that was declared in SQL.
 	pages, err := b.Named("pages")
 	must(t, err)
 	pages.(*Stream).Filter("page = 'home'").To("homes")

@@ -68,7 +68,7 @@ func (s *Stream) MapBatch(name string, columns ColumnSet, f func(in *Batch) (*Ba
 	return &Stream{s.ref.then(object{"map": object{"function": name, "fields": fields}})}
 }
 
-// Foreach calls a function forevery batch, and passes the rows on unchanged.
+// Foreach calls a function for every batch, and passes the rows on unchanged.
 func (s *Stream) Foreach(name string, f func(in *Batch) error) *Stream {
 	s.ref.b.function(name, func(in []*cabi.Column, rows int) ([]*cabi.Column, int, error) {
 		return nil, 0, f(&Batch{columns: in, rows: rows})

@@ -472,7 +472,8 @@ func ConsumerAssignment(h uint64) (*Batch, *Error) {
 	})
 }
 
-// ConsumerMembership reports whether the assignment was lost, and the protocol: 0 none, 1 eager, 2 cooperative.
+// ConsumerMembership reports whether the assignment was lost, and the protocol: 0 none, 1 eager, 2
+// cooperative.
 func ConsumerMembership(h uint64) (lost bool, protocol int, err *Error) {
 	var e C.wh_error
 	var l, p C.int32_t
@@ -480,7 +481,7 @@ func ConsumerMembership(h uint64) (lost bool, protocol int, err *Error) {
 	return l != 0, int(p), errorFromC(code, &e)
 }
 
-// ConsumerSetRebalanceEvents asks for EventAssign and EventRevoke.
+// ConsumerSetRebalanceEvents enables or disables EventAssign and EventRevoke.
 func ConsumerSetRebalanceEvents(h uint64, wanted bool) *Error {
 	var e C.wh_error
 	return errorFromC(C.wh_consumer_set_rebalance_events(C.uint64_t(h), flag(wanted), &e), &e)

@@ -1,4 +1,4 @@
-/* The C library's header, or what to do where it is not there. */
+/* Includes the C library's header, or explains how to install it. */
 #ifndef WELLHEAD_GO_LIBRARY_H
 #define WELLHEAD_GO_LIBRARY_H
 

@@ -1,5 +1,5 @@
-/* What Go needs in C to call through Arrow's structs, to make them, and to be called by the library. The structs and their buffers are in
-   C's memory, so that no pointer into Go's memory stays behind a call. */
+/* C helpers for Arrow structs and callbacks. The structs and their buffers are in C memory, so that
+   no Go pointer outlives a call. */
 #ifndef WELLHEAD_GO_STREAMS_H
 #define WELLHEAD_GO_STREAMS_H
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What counts as a name of a package, and what of it is told.
+// Checks which names count as exported, and which missing ones are listed.
 func TestNames(t *testing.T) {
 	write := func(folder, text string) string {
 		path := filepath.Join(t.TempDir(), folder)

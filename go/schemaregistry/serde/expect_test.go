@@ -7,7 +7,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde"
 )
 
-// failures takes the place of a test.
+// failures is a fake testing.T.
 type failures []string
 
 func (*failures) Helper() {}

@@ -17,7 +17,7 @@ func equal(t *testing.T, got, want any) {
 	}
 }
 
-// Whatever bytes come in front of a message, there is an id or an error.
+// Any prefix gives either an ID or an error.
 func TestDamagedIDs(t *testing.T) {
 	guid := append([]byte{1}, make([]byte, 16)...)
 	for _, test := range []struct {
@@ -67,7 +67,7 @@ func TestAHeaderGoesFirst(t *testing.T) {
 	}
 }
 
-// upper changes texts; of a rule that checks it says whether there is one.
+// upper converts a string to upper case. As a condition, it requires a non-empty string.
 type upper struct{ ErrorAction }
 
 func (upper) Type() string { return "UPPER" }
@@ -83,7 +83,7 @@ func (upper) Transform(ctx RuleContext, msg interface{}) (interface{}, error) {
 	return strings.ToUpper(text) + *ctx.GetParameter("end"), nil
 }
 
-// noted remembers what happened after a rule.
+// noted is an action that records each rule's result.
 type noted struct {
 	ErrorAction
 	log *[]string

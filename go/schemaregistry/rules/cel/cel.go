@@ -23,7 +23,8 @@ import (
 // programsMax is the capacity of the cache of compiled expressions.
 const programsMax = 1000
 
-// configuring guards writes of Executor.Config: every new serializer configures the shared executors.
+// configuring guards writes of Executor.Config: every new serializer configures the shared
+// executors.
 var configuring sync.Mutex
 
 func init() { Register() }

@@ -29,7 +29,8 @@ var (
 	evaluating sync.Mutex
 )
 
-// configuring guards writes of Executor.Config: every new serializer configures the shared executors.
+// configuring guards writes of Executor.Config: every new serializer configures the shared
+// executors.
 var configuring sync.Mutex
 
 func init() { Register() }

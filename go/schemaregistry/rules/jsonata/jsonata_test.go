@@ -39,7 +39,7 @@ func TestExpressions(t *testing.T) {
 	}
 }
 
-// The library's functions are shared, and keep what they are called on.
+// The library stores call context in global function objects.
 func TestGoroutinesKeepTheirMessages(t *testing.T) {
 	var all sync.WaitGroup
 	for size := range 4 {

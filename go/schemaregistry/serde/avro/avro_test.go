@@ -68,7 +68,7 @@ func record(name, fields string) info {
 
 const itemFields = `{"name":"name","type":"string"},{"name":"paid","type":"boolean"}`
 
-// Schemas, bytes, the names that a factory is given and what is read are as confluent-kafka-go's.
+// Schemas, bytes, factory names and decoded values match confluent-kafka-go.
 func TestTheBytesAreTheOriginals(t *testing.T) {
 	want, err := os.ReadFile("testdata/golden/golden.txt")
 	if err != nil {
@@ -92,7 +92,7 @@ func TestOtherVersionsAreReadAsTheGoType(t *testing.T) {
 
 	payload = f.written("b-value", record("item", gone+itemFields), goneBytes+"\x06ink\x01")
 	f.refused(f.fromSpecific.DeserializeInto("b", payload, &line), "as *shop.Order_line")
-	// A type that does not fit takes nothing from the one that comes after it.
+	// A mismatched type does not break decoding into the next type.
 	var number int
 	f.refused(f.fromGeneric.DeserializeInto("b", payload, &number), "cannot unmarshal")
 	var read item
@@ -131,8 +131,7 @@ func TestReferences(t *testing.T) {
 	f.refused(f.fromGeneric.DeserializeInto("u", f.written("u-value", outer, body), &read), "color")
 }
 
-// The libraries read a message without its last boolean as a whole one, and reserve what a length
-// says.
+// The libraries accept a message without its last boolean, and allocate for unchecked lengths.
 func TestDamagedMessagesAreRefused(t *testing.T) {
 	f := newFixture(t)
 	for _, one := range []struct {
@@ -239,7 +238,7 @@ func TestNoRuleIsPassedOver(t *testing.T) {
 	f.refused(write, `the rule "hide"`)
 	f.refused(read, `the rule "hide"`)
 
-	// Rules between versions are for those who ask for another version.
+	// Migration rules apply only if the reader selects another version.
 	old := f.written("c-value", record("item", `{"name":"name","type":"string"}`), "\x00")
 	f.must(ruled("c", schemaregistry.RuleSet{MigrationRules: rule("UPGRADE")}))
 	f.must(f.fromGeneric.DeserializeInto("c", old, &item{}))

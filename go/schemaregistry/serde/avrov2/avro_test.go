@@ -97,7 +97,7 @@ func TestTypesWithoutASchema(t *testing.T) {
 	}
 }
 
-// An int that does not fit into Avro's is refused, and not cut off.
+// An int beyond 32 bits is rejected, not truncated.
 func TestIntOverflow(t *testing.T) {
 	client, s, d := serdes(t, nil)
 	wide := 1 << 40
@@ -128,8 +128,7 @@ func TestIntOverflow(t *testing.T) {
 	equal(t, read, map[string]any{"small": int64(wide)})
 }
 
-// Whatever is cut off from a message, or changed in it, it is read or refused: never with fields
-// that it has not, and without memory for more than it has.
+// Truncated or corrupt messages never produce made-up fields or oversized allocations.
 func TestDamagedMessages(t *testing.T) {
 	client, s, d := serdes(t, nil)
 	bytes, err := s.Serialize("t", &Node{Base{1}, "name", &Node{Name: "b"}, 1, 2, 0})
@@ -210,8 +209,8 @@ func TestRulesLeaveTheMessageAlone(t *testing.T) {
 	}
 }
 
-// A rule may make the whole message anew, in both ways: expressions know one type for whole
-// numbers.
+// A rule may replace the whole message in either direction. Its numbers are converted to the
+// schema.
 func TestRulesMakeAMessage(t *testing.T) {
 	type sum struct {
 		Name  string   `avro:"name"`

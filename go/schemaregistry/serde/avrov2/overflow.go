@@ -36,8 +36,8 @@ func (n *overflowChecker) check(schema avro.Schema, msg any) error {
 	return nil
 }
 
-// checkCompiler builds the checks of one type. Only finished checks enter the shared cache: a second
-// goroutine that found a placeholder there would recurse until the first one replaced it.
+// checkCompiler builds the checks of one type. Only finished checks enter the shared cache: a
+// second goroutine that found a placeholder there would recurse until the first one replaced it.
 type checkCompiler struct {
 	*overflowChecker
 	enclosing []checkKey

@@ -82,7 +82,7 @@ func TestAMessageFulfilsItsSchema(t *testing.T) {
 	}
 }
 
-// Nobody is asked for a schema but the registry.
+// References are never loaded from files or the network.
 func TestSchemasElsewhere(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(dir+"/a.json", []byte("{}"), 0o600))
@@ -143,7 +143,7 @@ func TestRulesMakeAMessage(t *testing.T) {
 	equal(t, read, sum{2})
 }
 
-// A member that is a text in JSON alone is one for rules: it is changed, or the message refused.
+// String rules also apply to Go types that marshal to a JSON string.
 func TestRulesForTextsOfOtherTypes(t *testing.T) {
 	type person struct {
 		ID   uuid.UUID `json:"id"`

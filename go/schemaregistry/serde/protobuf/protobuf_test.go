@@ -68,7 +68,7 @@ func TestRoundTrip(t *testing.T) {
 	if _, err := s.Serialize("t", &struct{}{}); err == nil {
 		t.Fatal("it is no message")
 	}
-	// An empty message whose schema is told in a header has no bytes at all.
+	// An empty message with its schema ID in a header has an empty payload.
 	s.SchemaIDSerializer = serde.HeaderSchemaIDSerializer
 	headers, bytes, err := s.SerializeWithHeaders("t", &money.Money{})
 	must(t, err)
@@ -77,8 +77,7 @@ func TestRoundTrip(t *testing.T) {
 	equal(t, []any{len(bytes), read != nil}, []any{0, true})
 }
 
-// A file that nobody compiled into the program: its messages are dynamic ones, and rules find the
-// tags that the registry's schema gives its members.
+// Without generated code, messages are dynamic and rules use the registered schema's tags.
 func TestSchemasOfTheRegistry(t *testing.T) {
 	conf := NewSerializerConfig()
 	conf.UseLatestVersion = true
