@@ -42,7 +42,7 @@ pub unsafe extern "C" fn wh_admin_of(client: u64, admin: *mut u64, err: *mut wh_
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
         let out = unsafe { OutParam::new(admin, "the admin")? };
-        let made = match handle::get(client)? {
+        let created = match handle::get(client)? {
             Object::Producer(p) => p.admin()?,
             Object::Consumer(c) => c.admin()?,
             _ => {
@@ -52,7 +52,7 @@ pub unsafe extern "C" fn wh_admin_of(client: u64, admin: *mut u64, err: *mut wh_
                 ));
             }
         };
-        out.put(handle::insert(Object::Admin(made))?);
+        out.put(handle::insert(Object::Admin(created))?);
         Ok(())
     })
 }
@@ -78,7 +78,7 @@ pub unsafe extern "C" fn wh_admin_call(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let (op, request, answer) = unsafe {
+        let (op, request, result) = unsafe {
             (
                 text(op, op_len, "the operation")?,
                 text(json, json_len, "the request")?,
@@ -86,7 +86,7 @@ pub unsafe extern "C" fn wh_admin_call(
             )
         };
         let admin = handle::admin(admin)?;
-        answer.put(Batch::text(json::call(&admin, op, request, timeout(timeout_ms))?))
+        result.put(Batch::text(json::call(&admin, op, request, timeout(timeout_ms))?))
     })
 }
 
@@ -107,7 +107,7 @@ pub unsafe extern "C" fn wh_metadata(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let (name, answer) =
+        let (name, result) =
             unsafe { (text(topic, topic_len, "the topic")?, BatchOut::new(batch, view)?) };
         let name = (!topic.is_null()).then_some(name);
         let wait = timeout(timeout_ms);
@@ -117,7 +117,7 @@ pub unsafe extern "C" fn wh_metadata(
             Object::Admin(a) => a.list_topics(name, wait)?,
             _ => return Err(Error::new(Code::INVALID_TYPE, "the handle is not a client")),
         };
-        answer.put(Batch::text(json::metadata(&m).to_string()))
+        result.put(Batch::text(json::metadata(&m).to_string()))
     })
 }
 

@@ -8,7 +8,8 @@
 use crate::boundary::flags;
 use std::ptr;
 use wellhead::{
-    DeliveryReport, Event, Loan, Persisted, RecordSet, TopicPartition, TopicPartitionOffset,
+    BorrowedBatch, DeliveryReport, Event, Persisted, RecordSet, TopicPartition,
+    TopicPartitionOffset,
 };
 use wellhead_base::Error;
 
@@ -230,7 +231,7 @@ pub struct Batch {
     pub timestamps: Vec<i64>,
     pub arena: Vec<u8>,
     /// Keeps alive the counters that the events point to.
-    pub borrowed: Vec<Loan>,
+    pub borrowed: Vec<BorrowedBatch>,
 }
 
 impl Batch {
@@ -334,7 +335,7 @@ impl Batch {
             }
             Event::Error(e) => {
                 row.kind = WH_EVENT_ERROR;
-                if let Some(location) = e.place() {
+                if let Some(location) = e.location() {
                     (row.topic_offset, row.topic_len) = self.push_text(&location.topic);
                     (row.partition, row.offset) = (location.partition, location.offset);
                 }
@@ -355,7 +356,7 @@ impl Batch {
 
     /// Appends borrowed records until the arena reaches `max_bytes`, and the address of their
     /// counter.
-    pub fn push_borrowed(&mut self, borrowed: Loan, max_bytes: usize) {
+    pub fn push_borrowed(&mut self, borrowed: BorrowedBatch, max_bytes: usize) {
         self.push_records(borrowed.records(), max_bytes);
         if let Some(event) = self.events.last_mut() {
             event.message_offset = ptr::from_ref(borrowed.counter()).expose_provenance() as u64;

@@ -9,7 +9,7 @@ use crate::lists::BatchOut;
 
 /// Set in a counter of wh_consumer_borrow when its remaining records may no longer be taken.
 pub const WH_BORROW_ENDED: u32 = 1 << 31;
-const _: () = assert!(WH_BORROW_ENDED == wellhead::Loan::ENDED);
+const _: () = assert!(WH_BORROW_ENDED == wellhead::BorrowedBatch::ENDED);
 
 /// Borrows up to `max_records` fetched records, stopping once they reach `max_bytes`. If there are
 /// none, it returns the next other event, or else the batch handle 0. With `max_records` 0, it
@@ -39,14 +39,14 @@ pub unsafe extern "C" fn wh_consumer_borrow(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
+        let result = unsafe { BatchOut::new(batch, view)? };
         let c = handle::consumer(consumer)?;
         if back != 0 {
             handle::take_batch(back)?;
         }
         let mut b = Batch::default();
         if max_records > 0 {
-            for loan in c.lend(max_records)? {
+            for loan in c.borrow_batches(max_records)? {
                 // Records that do not fit are borrowed again by the next call.
                 if b.arena.len() >= max_bytes.max(1) {
                     break;
@@ -55,7 +55,7 @@ pub unsafe extern "C" fn wh_consumer_borrow(
             }
         }
         let event = match max_records {
-            0 => c.next_urgent()?,
+            0 => c.next_priority_event()?,
             _ if b.is_empty() => c.next_event()?,
             _ => None,
         };
@@ -63,9 +63,9 @@ pub unsafe extern "C" fn wh_consumer_borrow(
             b.push_event(e);
         }
         if b.is_empty() {
-            answer.put_none();
+            result.put_none();
             return Ok(());
         }
-        answer.put(b)
+        result.put(b)
     })
 }

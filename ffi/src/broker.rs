@@ -71,8 +71,8 @@ pub unsafe extern "C" fn wh_broker_bootstrap_servers(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
-        answer.put(Batch::text(handle::broker(broker)?.bootstrap_servers()))
+        let result = unsafe { BatchOut::new(batch, view)? };
+        result.put(Batch::text(handle::broker(broker)?.bootstrap_servers()))
     })
 }
 
@@ -91,8 +91,8 @@ pub unsafe extern "C" fn wh_broker_registry_url(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
-        answer.put(Batch::text(handle::broker(broker)?.registry_url().unwrap_or_default()))
+        let result = unsafe { BatchOut::new(batch, view)? };
+        result.put(Batch::text(handle::broker(broker)?.registry_url().unwrap_or_default()))
     })
 }
 

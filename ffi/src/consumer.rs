@@ -86,12 +86,12 @@ pub unsafe extern "C" fn wh_consumer_subscription(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
+        let result = unsafe { BatchOut::new(batch, view)? };
         let mut b = Batch::default();
         for topic in handle::consumer(consumer)?.subscription() {
             b.push_tp(&TopicPartition::new(topic, -1));
         }
-        answer.put(b)
+        result.put(b)
     })
 }
 
@@ -138,12 +138,12 @@ pub unsafe extern "C" fn wh_consumer_assignment(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
+        let result = unsafe { BatchOut::new(batch, view)? };
         let mut b = Batch::default();
         for p in handle::consumer(consumer)?.assigned() {
             b.push_partition(&p);
         }
-        answer.put(b)
+        result.put(b)
     })
 }
 
@@ -211,7 +211,7 @@ pub unsafe extern "C" fn wh_consumer_poll(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
+        let result = unsafe { BatchOut::new(batch, view)? };
         let c = handle::consumer(consumer)?;
         let mut b = Batch::default();
         let mut wait = timeout(timeout_ms);
@@ -243,10 +243,10 @@ pub unsafe extern "C" fn wh_consumer_poll(
             wait = Duration::ZERO;
         }
         if b.is_empty() {
-            answer.put_none();
+            result.put_none();
             return Ok(());
         }
-        answer.put(b)
+        result.put(b)
     })
 }
 
@@ -273,19 +273,19 @@ pub unsafe extern "C" fn wh_consumer_commit(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let (offsets, answer) =
+        let (offsets, result) =
             unsafe { (partitions(list, count, arena, arena_len)?, BatchOut::new(batch, view)?) };
         let offsets = (!list.is_null()).then_some(offsets.as_slice());
         let c = handle::consumer(consumer)?;
         if wait == 0 {
             c.commit_async(offsets)?;
-            answer.put_none();
+            result.put_none();
             return Ok(());
         }
         let timeout = timeout(timeout_ms);
         let rows =
             if wait == 2 { c.commit_all(offsets, timeout)? } else { c.commit(offsets, timeout)? };
-        answer.put(batch_of(&rows))
+        result.put(batch_of(&rows))
     })
 }
 
@@ -339,7 +339,7 @@ pub unsafe extern "C" fn wh_consumer_offsets(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let (list, answer) =
+        let (list, result) =
             unsafe { (partitions(list, count, arena, arena_len)?, BatchOut::new(batch, view)?) };
         let c = handle::consumer(consumer)?;
         let found = match which {
@@ -348,7 +348,7 @@ pub unsafe extern "C" fn wh_consumer_offsets(
             WH_OFFSETS_FOR_TIMES => c.offsets_for_times(&list, timeout(timeout_ms))?,
             _ => return Err(Error::invalid_arg(format!("{which} is not a WH_OFFSETS_ constant"))),
         };
-        answer.put(batch_of(&found))
+        result.put(batch_of(&found))
     })
 }
 
@@ -372,13 +372,13 @@ pub unsafe extern "C" fn wh_consumer_seek(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let (mut list, answer) =
+        let (mut list, result) =
             unsafe { (partitions(list, count, arena, arena_len)?, BatchOut::new(batch, view)?) };
         let c = handle::consumer(consumer)?;
         for p in &mut list {
             p.error = c.seek(&p.tp(), p.offset, timeout(timeout_ms)).err();
         }
-        answer.put(batch_of(&list))
+        result.put(batch_of(&list))
     })
 }
 
@@ -463,11 +463,11 @@ pub unsafe extern "C" fn wh_consumer_group_metadata(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
+        let result = unsafe { BatchOut::new(batch, view)? };
         let m = handle::consumer(consumer)?
             .group_metadata()
             .ok_or_else(|| Error::new(Code::STATE, "the consumer has no group"))?;
-        answer.put(Batch::text(
+        result.put(Batch::text(
             serde_json::json!({
                 "group_id": m.group_id, "generation_id": m.generation_id, "member_id": m.member_id,
                 "group_instance_id": m.group_instance_id,

@@ -55,8 +55,8 @@ pub unsafe extern "C" fn wh_driver_new(
             }
             by_topic.insert(topic.to_owned(), c.partitions);
         }
-        let made = Driver::new(Plan::from_json(plan)?, registered.functions.clone(), &by_topic)?;
-        out.put(handle::insert(Object::Driver(Arc::new(made)))?);
+        let created = Driver::new(Plan::from_json(plan)?, registered.functions.clone(), &by_topic)?;
+        out.put(handle::insert(Object::Driver(Arc::new(created)))?);
         registered.take_ownership();
         Ok(())
     })
@@ -145,7 +145,7 @@ pub unsafe extern "C" fn wh_driver_read(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
-        let (topic, answer) =
+        let (topic, result) =
             unsafe { (text(topic, topic_len, "the topic")?, BatchOut::new(batch, view)?) };
         let mut b = Batch::default();
         for r in handle::driver(driver)?.with(|d| d.take(topic, max_records))? {
@@ -163,10 +163,10 @@ pub unsafe extern "C" fn wh_driver_read(
             });
         }
         if b.records.is_empty() {
-            answer.put_none();
+            result.put_none();
             return Ok(());
         }
-        answer.put(b)
+        result.put(b)
     })
 }
 
@@ -227,8 +227,8 @@ pub unsafe extern "C" fn wh_driver_table_json(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
-        answer.put(json_lines(&handle::driver(driver)?.with(|d| d.table(node))?)?)
+        let result = unsafe { BatchOut::new(batch, view)? };
+        result.put(json_lines(&handle::driver(driver)?.with(|d| d.table(node))?)?)
     })
 }
 
@@ -245,9 +245,9 @@ pub unsafe extern "C" fn wh_driver_metrics(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
+        let result = unsafe { BatchOut::new(batch, view)? };
         let counters = handle::driver(driver)?.with(|d| Ok(d.counters()))?;
-        answer.put(Batch::text(json(&counters)?))
+        result.put(Batch::text(json(&counters)?))
     })
 }
 
@@ -264,9 +264,9 @@ pub unsafe extern "C" fn wh_driver_dropped_records(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
-        let told = handle::driver(driver)?.with(|d| Ok(d.told()))?;
-        answer.put(Batch::text(json(&told)?))
+        let result = unsafe { BatchOut::new(batch, view)? };
+        let dropped = handle::driver(driver)?.with(|d| Ok(d.told()))?;
+        result.put(Batch::text(json(&dropped)?))
     })
 }
 

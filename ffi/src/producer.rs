@@ -56,7 +56,7 @@ pub unsafe extern "C" fn wh_producer_new(
         };
         log::init();
         let producer = Producer::new(props)?;
-        producer.watch_troubles(false);
+        producer.watch_connection_errors(false);
         out.put(handle::insert(Object::Producer(producer))?);
         Ok(())
     })
@@ -204,20 +204,20 @@ pub unsafe extern "C" fn wh_producer_reports(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
+        let result = unsafe { BatchOut::new(batch, view)? };
         let p = handle::producer(producer)?;
         let mut b = Batch::default();
         for r in &p.poll_reports(max_reports, timeout(timeout_ms)) {
             b.push_report(r);
         }
-        for e in p.take_troubles() {
+        for e in p.take_connection_errors() {
             b.push_event(&Event::Error(e));
         }
         if b.is_empty() {
-            answer.put_none();
+            result.put_none();
             return Ok(());
         }
-        answer.put(b)
+        result.put(b)
     })
 }
 

@@ -24,7 +24,7 @@ pub unsafe extern "C" fn wh_stats(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
+        let result = unsafe { BatchOut::new(batch, view)? };
         let wall_ms = SystemClock::default().wall_ms();
         let text = match handle::get(client)? {
             Object::Producer(p) => p.stats().json("producer", wall_ms),
@@ -36,6 +36,6 @@ pub unsafe extern "C" fn wh_stats(
                 ));
             }
         };
-        answer.put(Batch::text(text))
+        result.put(Batch::text(text))
     })
 }

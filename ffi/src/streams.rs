@@ -65,9 +65,9 @@ pub unsafe extern "C" fn wh_streams_check(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
-        let (plan, answer) =
+        let (plan, result) =
             unsafe { (text(plan, plan_len, "the plan")?, BatchOut::new(batch, view)?) };
-        answer.put(Batch::text(Plan::from_json(plan)?.check()?.describe()))
+        result.put(Batch::text(Plan::from_json(plan)?.check()?.describe()))
     })
 }
 
@@ -88,7 +88,7 @@ pub unsafe extern "C" fn wh_streams_diff(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
-        let (plan, old, answer) = unsafe {
+        let (plan, old, result) = unsafe {
             (
                 text(plan, plan_len, "the plan")?,
                 text(old_plan, old_plan_len, "the old plan")?,
@@ -96,7 +96,7 @@ pub unsafe extern "C" fn wh_streams_diff(
             )
         };
         let diff = Plan::from_json(plan)?.check()?.diff(&Plan::check_earlier(old)?);
-        answer.put(Batch::text(json(&diff)?))
+        result.put(Batch::text(json(&diff)?))
     })
 }
 
@@ -114,9 +114,9 @@ pub unsafe extern "C" fn wh_expr_parse(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
-        let (expr, answer) =
+        let (expr, result) =
             unsafe { (text(expr, expr_len, "the expression")?, BatchOut::new(batch, view)?) };
-        answer.put(Batch::text(json(&Expr::parse(expr)?)?))
+        result.put(Batch::text(json(&Expr::parse(expr)?)?))
     })
 }
 
@@ -150,7 +150,7 @@ pub unsafe extern "C" fn wh_streams_sql(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
-        let (plan, catalog, sql, answer) = unsafe {
+        let (plan, catalog, sql, result) = unsafe {
             (
                 text(plan, plan_len, "the plan")?,
                 text(catalog, catalog_len, "the catalog")?,
@@ -158,7 +158,7 @@ pub unsafe extern "C" fn wh_streams_sql(
                 BatchOut::new(batch, view)?,
             )
         };
-        answer.put(Batch::text(wellhead::streams::sql::run_json(plan, catalog, sql)?))
+        result.put(Batch::text(wellhead::streams::sql::run_json(plan, catalog, sql)?))
     })
 }
 
@@ -247,13 +247,13 @@ pub unsafe extern "C" fn wh_streams_reset(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let (props, answer) =
+        let (props, result) =
             unsafe { (properties(properties_ptr, property_count)?, BatchOut::new(batch, view)?) };
         log::init();
         let config = Config::from_pairs(props)?;
         let apps = Applications::new(&config.client, timeout(timeout_ms))?;
         let deleted = apps.reset(&config.application)?;
-        answer.put(Batch::text(json(&deleted)?))
+        result.put(Batch::text(json(&deleted)?))
     })
 }
 
@@ -324,9 +324,9 @@ pub unsafe extern "C" fn wh_streams_metrics(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
+        let result = unsafe { BatchOut::new(batch, view)? };
         let metrics = handle::program(program)?.metrics(timeout(timeout_ms))?;
-        answer.put(Batch::text(json(&metrics)?))
+        result.put(Batch::text(json(&metrics)?))
     })
 }
 
@@ -351,9 +351,9 @@ pub unsafe extern "C" fn wh_streams_dropped_records(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
-        let told = handle::program(program)?.told(timeout(timeout_ms))?;
-        answer.put(Batch::text(json(&told)?))
+        let result = unsafe { BatchOut::new(batch, view)? };
+        let dropped = handle::program(program)?.told(timeout(timeout_ms))?;
+        result.put(Batch::text(json(&dropped)?))
     })
 }
 
@@ -438,8 +438,8 @@ pub unsafe extern "C" fn wh_streams_table_json(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
-        let answer = unsafe { BatchOut::new(batch, view)? };
-        answer.put(json_lines(&handle::program(program)?.table(node, timeout(timeout_ms))?)?)
+        let result = unsafe { BatchOut::new(batch, view)? };
+        result.put(json_lines(&handle::program(program)?.table(node, timeout(timeout_ms))?)?)
     })
 }
 
