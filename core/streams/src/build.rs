@@ -1,7 +1,7 @@
-//! The Rust front: a plan by method calls.
+//! The Rust DSL, which builds a plan by method calls. See docs/reference/operators.md.
 //!
-//! Expressions are `Expr` values or SQL text. A mistake does not stop the chain: `Builder::plan`
-//! gives the first one.
+//! Expressions are `Expr` values or SQL text. Errors are deferred: [`Builder::plan`] returns the
+//! first one.
 //!
 //! ```no_run
 //! use wellhead_streams::build::{Builder, Source, count, hop, sum};
@@ -35,7 +35,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use wellhead_base::{Error, Result};
 
-/// An expression, or SQL text of one.
+/// An expression, or its SQL text.
 pub trait IntoExpr {
     fn into_expr(self) -> Result<Expr>;
 }
@@ -57,7 +57,7 @@ struct BuilderState {
     error: Option<Error>,
 }
 
-/// Collects a plan. Streams and tables made from it belong to it.
+/// Builds a [`Plan`], like Kafka Streams' `StreamsBuilder`. Its streams and tables belong to it.
 #[derive(Clone, Default)]
 pub struct Builder(Rc<RefCell<BuilderState>>);
 
@@ -81,22 +81,21 @@ impl Builder {
     fn source(&self, s: Source, kind: SourceKind) -> Node {
         self.push(NodeOp::Source(plan::Source { kind, ..s.0 }), vec![])
     }
-    /// The records of a topic.
+    /// Reads a topic as a stream of events.
     pub fn stream(&self, source: Source) -> Stream {
         Stream(self.source(source, SourceKind::Stream))
     }
-    /// The latest record per key of a topic.
+    /// Reads a topic as a table of the latest record per key.
     pub fn table(&self, source: Source) -> Table {
         Table(self.source(source, SourceKind::Table))
     }
-    /// The same, whole in every process: any column can look it up.
+    /// Reads a topic as a table that is replicated to every process, for joins on any column.
     pub fn global_table(&self, source: Source) -> Global {
         Global(self.source(source, SourceKind::Global))
     }
-    /// Runs SQL statements over the streams and tables that there are: those that `name` named,
-    /// topics that are read already by their own names, and what earlier statements made. Gives
-    /// what the last SELECT or CREATE ... AS made. A mistake leaves the plan as it was before the
-    /// statement with it.
+    /// Adds SQL statements to the plan. They can refer to names registered with `name`, to source
+    /// topics of the plan, and to the results of earlier statements. Returns the result of the last
+    /// SELECT or CREATE ... AS. A failed statement leaves the plan unchanged.
     ///
     /// ```no_run
     /// # use wellhead_streams::build::{Builder, Source};
@@ -126,13 +125,13 @@ impl Builder {
         let rows = made.map(|id| self.rows(id)).transpose()?;
         Ok(Ran { answers, rows })
     }
-    /// A name for SQL.
+    /// Registers a stream or table under a name for SQL.
     pub fn name(&self, name: &str, rows: &impl HasNode) -> Result<()> {
         let mut inner = self.0.borrow_mut();
         let BuilderState { plan, catalog, .. } = &mut *inner;
         catalog.name(plan, name, rows.node_id())
     }
-    /// What SQL knows by this name.
+    /// Looks up a stream or table by its SQL name.
     pub fn named(&self, name: &str) -> Result<Rows> {
         let id = {
             let mut inner = self.0.borrow_mut();
@@ -150,7 +149,7 @@ impl Builder {
             plan::Kind::Global => Rows::Global(Global(node)),
         })
     }
-    /// The plan, or the first mistake in it.
+    /// Validates and returns the plan, or the first error.
     pub fn plan(&self) -> Result<Plan> {
         let inner = self.0.borrow();
         if let Some(e) = &inner.error {
@@ -161,7 +160,7 @@ impl Builder {
     }
 }
 
-/// What has a place in the plan.
+/// A handle to a node of the plan.
 pub trait HasNode {
     fn node_id(&self) -> NodeId;
 }
@@ -181,35 +180,35 @@ impl HasNode for Global {
     }
 }
 
-/// What SQL names, or what a query gives.
+/// A stream, table or global table.
 #[derive(Clone)]
 pub enum Rows {
     Stream(Stream),
     Table(Table),
     Global(Global),
 }
-/// What statements of SQL gave.
+/// The result of [`Builder::sql`].
 pub struct Ran {
     pub answers: Vec<sql::Answer>,
     pub rows: Option<Rows>,
 }
 impl Ran {
-    /// The stream that was made.
+    /// The last statement's stream.
     pub fn stream(self) -> Result<Stream> {
         match self.rows {
             Some(Rows::Stream(s)) => Ok(s),
             other => Err(Error::invalid_arg(format!(
-                "the statements made {}, and no stream",
+                "the statements produced {}, not a stream",
                 describe_rows(other.as_ref())
             ))),
         }
     }
-    /// The table that was made.
+    /// The last statement's table.
     pub fn table(self) -> Result<Table> {
         match self.rows {
             Some(Rows::Table(t)) => Ok(t),
             other => Err(Error::invalid_arg(format!(
-                "the statements made {}, and no table",
+                "the statements produced {}, not a table",
                 describe_rows(other.as_ref())
             ))),
         }
@@ -224,7 +223,7 @@ fn describe_rows(rows: Option<&Rows>) -> &'static str {
     }
 }
 
-/// What a topic holds.
+/// A source topic with its formats and columns.
 #[derive(Clone, Debug)]
 pub struct Source(plan::Source);
 
@@ -233,7 +232,7 @@ fn fields(list: &[(&str, Type)]) -> Vec<Field> {
 }
 
 impl Source {
-    /// Values are JSON objects with these members.
+    /// Values are JSON objects with these fields.
     pub fn json(topic: &str, columns: &[(&str, Type)]) -> Source {
         Self::new(topic, Format::Json, fields(columns))
     }
@@ -249,12 +248,12 @@ impl Source {
     pub fn csv(topic: &str, columns: &[(&str, Type)]) -> Source {
         Self::new(topic, Format::Csv { delimiter: ',' }, fields(columns))
     }
-    /// Values are Avro, Protobuf or JSON as a schema registry (`http://localhost:8081`) has their
-    /// schemas: it says the columns, those of all versions. It is asked now.
+    /// Values are Avro, Protobuf or JSON with schemas in a registry (`http://localhost:8081`). This
+    /// call fetches the columns of all schema versions.
     pub fn registered(topic: &str, registry: &str) -> Result<Source> {
         let format = Format::Registered(Registered::value(registry, topic).found()?);
         let columns = format.fields("value")?.ok_or_else(|| {
-            Error::invalid_arg(format!("the schema of {topic} says no columns: name them"))
+            Error::invalid_arg(format!("the schema of {topic} defines no columns: declare them"))
         })?;
         Ok(Self::new(topic, format, columns))
     }
@@ -293,17 +292,17 @@ impl Source {
         self.0.format = self.0.format.with_time_unit(column, unit);
         self
     }
-    /// Event time goes on by itself when no record comes for so long.
+    /// After this time without records, event time advances with the wall clock.
     pub fn idle_after(mut self, d: Duration) -> Source {
         self.0.idle_after_ms = Some(bound_ms(d));
         self
     }
-    /// Without a committed offset begin with new records, not with the first.
+    /// Starts at the end of the topic if there is no committed offset.
     pub fn from_latest(mut self) -> Source {
         self.0.from_latest = true;
         self
     }
-    /// A record that cannot be read stops the program.
+    /// Fails the application at the first record that cannot be decoded.
     pub fn strict(mut self) -> Source {
         self.0.strict = true;
         self
@@ -326,20 +325,24 @@ fn bound_ms(d: Duration) -> i64 {
     tracing::warn!("{d:?} is rounded down to {whole:?}");
     ms(whole)
 }
+/// Fixed-size windows without overlap.
 pub fn tumbling(size: Duration) -> Window {
     Window::Tumbling { size_ms: ms(size) }
 }
+/// Fixed-size windows, of which one starts at each multiple of `every`.
 pub fn hop(size: Duration, every: Duration) -> Window {
     Window::Hopping { size_ms: ms(size), advance_ms: ms(every) }
 }
+/// One window per distinct set of rows within `size` (KIP-450).
 pub fn sliding(size: Duration) -> Window {
     Window::Sliding { size_ms: ms(size) }
 }
+/// Windows of rows that are at most `gap` apart.
 pub fn session(gap: Duration) -> Window {
     Window::Session { gap_ms: ms(gap) }
 }
 
-/// A column of an aggregate: its name, the function and the text of its argument.
+/// An output column of an aggregation: its name, function and argument.
 pub struct Column {
     name: String,
     function: &'static str,
@@ -350,7 +353,7 @@ pub struct Column {
 fn column(name: &str, function: &'static str, arg: Option<Result<Expr>>) -> Column {
     Column { name: name.to_owned(), function, arg, param: None, reduce: None }
 }
-/// How many rows.
+/// The number of rows.
 pub fn count(name: &str) -> Column {
     column(name, "count", None)
 }
@@ -418,7 +421,7 @@ pub fn bool_and(name: &str, of: impl IntoExpr) -> Column {
 pub fn bool_or(name: &str, of: impl IntoExpr) -> Column {
     column(name, "bool_or", Some(of.into_expr()))
 }
-/// Texts joined with another one between them.
+/// Concatenates strings with a separator.
 pub fn string_agg(name: &str, of: impl IntoExpr, separator: &str) -> Column {
     Column {
         reduce: Some(Ok(separator.into())),
@@ -442,7 +445,7 @@ impl Node {
     fn named(&self, name: &str) {
         self.builder.0.borrow_mut().plan.nodes[self.id].name = Some(name.to_owned());
     }
-    /// An expression; after a mistake one that stands for it.
+    /// Parses an expression. On failure, records the error and returns a placeholder.
     fn expr(&self, e: impl IntoExpr) -> Expr {
         self.builder.record_error(e.into_expr()).unwrap_or(Expr::Lit(crate::expr::Scalar::Null))
     }
@@ -460,7 +463,7 @@ impl Node {
     }
 }
 
-/// Where rows are written.
+/// A sink topic with its formats and columns.
 pub struct To(Sink);
 impl From<&str> for To {
     fn from(topic: &str) -> To {
@@ -478,7 +481,7 @@ impl To {
     pub fn topic(topic: &str) -> To {
         topic.into()
     }
-    /// Avro, whose schema is made of the columns and registered with the first row.
+    /// Writes Avro. The schema is derived from the columns and registered with the first row.
     pub fn registered(topic: &str, registry: &str) -> To {
         To::topic(topic).format(Format::Registered(Registered::value(registry, topic)))
     }
@@ -504,14 +507,14 @@ impl To {
     }
 }
 
-/// The windows of a join of two streams.
+/// The window of a stream-stream join, like Kafka Streams' `JoinWindows`.
 #[derive(Clone, Copy, Debug)]
 pub struct Within {
     before: Duration,
     after: Duration,
     grace: Duration,
 }
-/// The right row is at most so much earlier or later.
+/// Matches right rows up to `d` before or after the left row.
 pub fn within(d: Duration) -> Within {
     Within { before: d, after: d, grace: Duration::ZERO }
 }
@@ -534,7 +537,7 @@ fn plain_join(how: How) -> Join {
     Join { how, on: None, before_ms: 0, after_ms: 0, grace_ms: None, prefix: "right_".to_owned() }
 }
 
-/// Rows in the order of their partitions.
+/// An unbounded sequence of rows, ordered within each partition (`KStream`).
 #[derive(Clone)]
 pub struct Stream(Node);
 impl Stream {
@@ -542,16 +545,17 @@ impl Stream {
     pub fn node(&self) -> NodeId {
         self.0.id
     }
-    /// Names what the node keeps, so that it stays when the node changes.
+    /// Names the node's state stores and internal topics, so that edits do not change their names.
     pub fn named(self, name: &str) -> Stream {
         self.0.named(name);
         self
     }
+    /// Keeps the rows for which the condition is true.
     pub fn filter(&self, when: impl IntoExpr) -> Stream {
         let when = self.0.expr(when);
         Stream(self.0.then(NodeOp::Filter { when }))
     }
-    /// These columns alone, beside the key.
+    /// Replaces the value columns. The key is kept.
     pub fn select<E: IntoExpr>(
         &self,
         columns: impl IntoIterator<Item = (impl Into<String>, E)>,
@@ -559,7 +563,7 @@ impl Stream {
         let columns = self.0.exprs(columns);
         Stream(self.0.then(NodeOp::Select { columns, keep: false }))
     }
-    /// These columns beside those that are there.
+    /// Adds or replaces value columns.
     pub fn with<E: IntoExpr>(
         &self,
         columns: impl IntoIterator<Item = (impl Into<String>, E)>,
@@ -567,6 +571,7 @@ impl Stream {
         let columns = self.0.exprs(columns);
         Stream(self.0.then(NodeOp::Select { columns, keep: true }))
     }
+    /// Replaces the key. Joins and aggregations repartition by it as needed.
     pub fn select_key<E: IntoExpr>(
         &self,
         columns: impl IntoIterator<Item = (impl Into<String>, E)>,
@@ -574,29 +579,29 @@ impl Stream {
         let columns = self.0.exprs(columns);
         Stream(self.0.then(NodeOp::SelectKey { columns }))
     }
-    /// A row for each item of a list.
+    /// Emits one row per element of a list column.
     pub fn explode(&self, column: &str) -> Stream {
         Stream(self.0.then(NodeOp::Explode { column: column.to_owned() }))
     }
-    /// A function over batches, by the name under which it is given to the program; it makes these
-    /// value columns.
+    /// Transforms batches with the function registered under this name, which returns `columns`.
     pub fn map(&self, function: &str, columns: &[(&str, Type)]) -> Stream {
         Stream(self.0.then(NodeOp::Map { function: function.to_owned(), fields: fields(columns) }))
     }
-    /// A function with state per key and timers, by the name under which its maker is given to the
-    /// program; it makes these value columns.
+    /// Runs the stateful processor registered under this name, which returns `columns`.
     pub fn process(&self, function: &str, columns: &[(&str, Type)]) -> Stream {
         Stream(
             self.0.then(NodeOp::Process { function: function.to_owned(), fields: fields(columns) }),
         )
     }
+    /// Calls the function registered under this name with each batch, and passes the rows on.
     pub fn foreach(&self, function: &str) -> Stream {
         Stream(self.0.then(NodeOp::Foreach { function: function.to_owned() }))
     }
+    /// Combines two streams that have the same columns.
     pub fn merge(&self, other: &Stream) -> Stream {
         Stream(self.0.builder.push(NodeOp::Merge, vec![self.0.id, other.0.id]))
     }
-    /// A stream per condition; a row goes to the first that holds, and to none where none does.
+    /// Splits the stream. Each row goes to the first condition that it matches, or is dropped.
     pub fn branch<E: IntoExpr>(&self, conditions: impl IntoIterator<Item = E>) -> Vec<Stream> {
         let mut before: Vec<Expr> = Vec::new();
         let holds = |e: &Expr| Expr::Call {
@@ -615,6 +620,7 @@ impl Stream {
         }
         out
     }
+    /// Groups the rows for an aggregation.
     pub fn group_by(&self, columns: &[&str]) -> Grouped {
         Grouped::new(&self.0, columns)
     }
@@ -622,13 +628,15 @@ impl Stream {
     pub fn to_table(&self) -> Table {
         Table(self.0.then(NodeOp::ToTable))
     }
+    /// Repartitions by key. None keeps the partition count.
     pub fn repartition(&self, partitions: Option<i32>) -> Stream {
         Stream(self.0.then(NodeOp::Repartition { partitions }))
     }
+    /// Writes to a topic, which is created if necessary.
     pub fn to(&self, sink: impl Into<To>) {
         self.0.sink(sink.into());
     }
-    /// Rows of this join of two streams that came too late, as rows of it without a partner.
+    /// The late rows of this stream-stream join, padded with nulls.
     pub fn late(&self) -> Stream {
         Stream(self.0.then(NodeOp::Late))
     }
@@ -636,6 +644,7 @@ impl Stream {
     pub fn dead_letters(&self) -> Stream {
         Stream(self.0.then(NodeOp::DeadLetters))
     }
+    /// A windowed join with another stream, by key.
     pub fn join_stream(&self, right: &Stream, how: How, within: Within) -> Stream {
         let j = Join {
             before_ms: bound_ms(within.before),
@@ -645,10 +654,12 @@ impl Stream {
         };
         Stream(self.0.join(&right.0, j))
     }
+    /// Looks up each row's key in the table's current state.
     pub fn join_table(&self, right: &Table, how: How) -> Stream {
         Stream(self.0.join(&right.0, plain_join(how)))
     }
-    /// Rows wait so long (event time) for the table and see it as it was at their time.
+    /// A temporal join: buffers each row for `grace` of event time, then joins it with the table as
+    /// of the row's timestamp.
     pub fn join_table_after(&self, right: &Table, how: How, grace: Duration) -> Stream {
         Stream(self.0.join(&right.0, Join { grace_ms: Some(bound_ms(grace)), ..plain_join(how) }))
     }
@@ -664,7 +675,7 @@ impl Stream {
     }
 }
 
-/// A row per key that changes.
+/// The latest row per key, updated continuously (`KTable`).
 #[derive(Clone)]
 pub struct Table(Node);
 impl Table {
@@ -675,6 +686,7 @@ impl Table {
         self.0.named(name);
         self
     }
+    /// Keeps the rows for which the condition is true.
     pub fn filter(&self, when: impl IntoExpr) -> Table {
         let when = self.0.expr(when);
         Table(self.0.then(NodeOp::Filter { when }))
@@ -693,19 +705,23 @@ impl Table {
         let columns = self.0.exprs(columns);
         Table(self.0.then(NodeOp::Select { columns, keep: true }))
     }
+    /// Groups the rows for an aggregation.
     pub fn group_by(&self, columns: &[&str]) -> Grouped {
         Grouped::new(&self.0, columns)
     }
+    /// The table's changes, with a tombstone for each deletion.
     pub fn to_stream(&self) -> Stream {
         Stream(self.0.then(NodeOp::ToStream))
     }
+    /// Writes to a topic, which is created if necessary.
     pub fn to(&self, sink: impl Into<To>) {
         self.0.sink(sink.into());
     }
+    /// Joins two tables by key.
     pub fn join(&self, right: &Table, how: How) -> Table {
         Table(self.0.join(&right.0, plain_join(how)))
     }
-    /// By a foreign key: expressions over this table's columns that are the other's key.
+    /// A foreign-key join: `on` computes the right table's key from this table's columns.
     pub fn join_on<E: IntoExpr>(
         &self,
         right: &Table,
@@ -715,7 +731,7 @@ impl Table {
         let on = on.into_iter().map(|e| self.0.expr(e)).collect();
         Table(self.0.join(&right.0, Join { on: Some(on), ..plain_join(how) }))
     }
-    /// Rows of this windowed aggregate that came too late.
+    /// The late input rows of this windowed aggregation.
     pub fn late(&self) -> Stream {
         Stream(self.0.then(NodeOp::Late))
     }
@@ -725,7 +741,7 @@ impl Table {
     }
 }
 
-/// A table that every process has whole.
+/// A table that is replicated to every process (`GlobalKTable`).
 #[derive(Clone)]
 pub struct Global(Node);
 impl Global {
@@ -734,7 +750,7 @@ impl Global {
     }
 }
 
-/// Rows by group, before it is said what becomes of them.
+/// A grouped stream or table, ready for [`Grouped::agg`].
 pub struct Grouped {
     from: Node,
     spec: Aggregate,
@@ -757,7 +773,7 @@ impl Grouped {
         self.spec.window = Some(w);
         self
     }
-    /// How late a row may be.
+    /// How long a window accepts out-of-order rows after its end.
     pub fn grace(mut self, d: Duration) -> Grouped {
         self.spec.grace_ms = bound_ms(d);
         self
@@ -766,6 +782,7 @@ impl Grouped {
         self.spec.emit = e;
         self
     }
+    /// Computes a table with one row per group and window.
     pub fn agg(mut self, columns: &[Column]) -> Table {
         let b = &self.from.builder;
         for c in columns {

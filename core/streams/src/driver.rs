@@ -1,8 +1,6 @@
-//! A plan without a broker: records in with their times, outputs to read, state to look at. For
-//! tests of programs, in every language.
+//! Runs a plan without a broker, like Kafka Streams' `TopologyTestDriver`. All bindings use it.
 //!
-//! Every record is processed to its end before `pipe` returns, and time is what the test says it
-//! is; nothing sleeps.
+//! Each record is fully processed before `pipe` returns. The test controls both clocks.
 
 use crate::chunk::Chunk;
 use crate::engine::{Engine, EngineOptions, InputBatch, RepartitionMode, TaskId};
@@ -17,7 +15,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
-/// A record that the program wrote.
+/// An output record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     pub key: Option<Vec<u8>>,
@@ -29,9 +27,10 @@ pub struct Record {
 /// A record to pipe: key, value, timestamp in milliseconds.
 pub type Piped<'a> = (Option<&'a [u8]>, Option<&'a [u8]>, i64);
 
-/// A record that the program wrote, with its headers.
+/// An output record with its headers.
 pub type Headed = (Record, Vec<(String, Option<Vec<u8>>)>);
 
+/// Runs a plan synchronously, without a broker.
 pub struct TestDriver {
     engine: Engine,
     partition_counts: BTreeMap<String, i32>,
@@ -45,8 +44,8 @@ impl TestDriver {
     pub fn new(plan: &Plan, functions: Functions) -> Result<TestDriver> {
         Self::with_partitions(plan, functions, &BTreeMap::new())
     }
-    /// The same with more partitions for some source topics. An error (UNKNOWN_TOPIC_OR_PART) for
-    /// one that the plan does not read.
+    /// Like `new`, with partition counts for source topics. Fails with UNKNOWN_TOPIC_OR_PART for a
+    /// topic that the plan does not read.
     pub fn with_partitions(
         plan: &Plan,
         functions: Functions,
@@ -84,7 +83,7 @@ impl TestDriver {
         })
     }
 
-    /// One record into partition 0.
+    /// Processes one record in partition 0.
     pub fn pipe(
         &mut self,
         topic: &str,
@@ -94,13 +93,12 @@ impl TestDriver {
     ) -> Result<()> {
         self.pipe_batch(topic, 0, &[(key, value, timestamp)])
     }
-    /// Several records of one partition at once, as a fetch brings them; then everything that comes
-    /// of them.
+    /// Processes records of one partition as a single batch.
     pub fn pipe_batch(&mut self, topic: &str, partition: i32, records: &[Piped<'_>]) -> Result<()> {
         self.pipe_with_headers(topic, partition, records, &[])
     }
-    /// The same of records with headers: a list of them for each record; records beyond the lists
-    /// have none.
+    /// Like `pipe_batch`, with a list of headers per record. Records without a list have no
+    /// headers.
     pub fn pipe_with_headers(
         &mut self,
         topic: &str,
@@ -113,7 +111,7 @@ impl TestDriver {
         if !(0..n).contains(&partition) {
             return Err(Error::new(
                 Code::UNKNOWN_PARTITION,
-                format!("{topic} has {n} partition(s), and no {partition}"),
+                format!("{topic} has {n} partition(s), so partition {partition} does not exist"),
             ));
         }
         let next = self.offsets.entry((topic.to_owned(), partition)).or_insert(0);
@@ -145,7 +143,7 @@ impl TestDriver {
             nearest(topic, &topics).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
         Err(Error::new(
             Code::UNKNOWN_TOPIC_OR_PART,
-            format!("the plan does not read {topic}, but {}{suggestion}", topics.join(", ")),
+            format!("the plan does not read {topic}; it reads {}{suggestion}", topics.join(", ")),
         ))
     }
     fn run_until_idle(&mut self) -> Result<()> {
@@ -170,14 +168,14 @@ impl TestDriver {
             }));
         }
     }
-    /// The wall clock goes on: timers, and inputs that count as idle.
+    /// Advances the wall clock, which fires timers and idle timeouts.
     pub fn advance_wall(&mut self, ms: i64) -> Result<()> {
         self.wall_ms += ms.max(0);
         self.engine.tick(self.wall_ms)?;
         self.collect();
         Ok(())
     }
-    /// Event time is at least `time`: what is closed by then goes out.
+    /// Advances event time to at least `time`, which closes windows and fires timers.
     pub fn advance_time(&mut self, time: i64) -> Result<()> {
         self.engine.advance(time)?;
         self.collect();
@@ -198,13 +196,13 @@ impl TestDriver {
     pub fn read_all(&mut self, topic: &str) -> Vec<Record> {
         self.take(topic, usize::MAX).unwrap_or_else(|e| panic!("{}", e.message()))
     }
-    /// The next records that were written to a topic, at most so many. An error
-    /// (UNKNOWN_TOPIC_OR_PART) for a misspelt name; other topics that the plan does not write are
-    /// empty, with a warning.
+    /// Removes and returns up to `max` output records of a topic. A likely misspelling fails with
+    /// UNKNOWN_TOPIC_OR_PART; any other topic that the plan does not write is empty, with a
+    /// warning.
     pub fn take(&mut self, topic: &str, max: usize) -> Result<Vec<Record>> {
         Ok(self.take_with_headers(topic, max)?.into_iter().map(|(r, _)| r).collect())
     }
-    /// The same with their headers.
+    /// Like `take`, with headers.
     pub fn take_with_headers(&mut self, topic: &str, max: usize) -> Result<Vec<Headed>> {
         if let Some(q) = self.written.get_mut(topic) {
             return Ok(q.drain(..q.len().min(max)).collect());
@@ -221,7 +219,7 @@ impl TestDriver {
         let writes = if topics.is_empty() {
             "writes no topic".to_owned()
         } else {
-            format!("does not write {topic}, but {}", topics.join(", "))
+            format!("does not write {topic}; it writes {}", topics.join(", "))
         };
         let Some(suggestion) = nearest(topic, &topics) else {
             tracing::warn!("reading {topic} never returns a record: the plan {writes}");
@@ -230,11 +228,11 @@ impl TestDriver {
         let text = format!("the plan {writes}; did you mean {suggestion}?");
         Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, text))
     }
-    /// What a table of the plan holds.
+    /// The current rows of a table.
     pub fn table(&mut self, node: usize) -> Result<Chunk> {
         self.engine.view(node)
     }
-    /// Some rows of it, sorted by key.
+    /// The selected rows of a table, sorted by key.
     pub fn find(&mut self, node: usize, keys: &Keys) -> Result<Chunk> {
         self.engine.find(node, keys)
     }
@@ -252,13 +250,13 @@ impl TestDriver {
         }
         Ok(out)
     }
-    /// What is in no answer, and why: rows that could not be read, were late or were skipped.
+    /// Counts and examples of the records that were unreadable, late or skipped.
     pub fn told(&self) -> Told {
         self.engine.dropped_records()
     }
-    /// Stops the program and starts it again from its changelogs, as after a crash right behind a
-    /// commit. If the plan was edited, its state is migrated. The driver keeps no input, so an edit
-    /// that needs history is an error; a store that is only added starts empty, with a warning.
+    /// Simulates a restart from the changelogs directly after a commit. If the plan was edited, its
+    /// state is migrated. The driver keeps no input, so an edit that needs a rebuild is an error; a
+    /// store that is only added starts empty, with a warning.
     pub fn restart(&mut self, plan: &Plan, functions: Functions) -> Result<()> {
         let mut next = TestDriver::open(plan, functions, &self.partition_counts)?;
         self.engine.drain(&mut |_, _, _, _| {});
@@ -290,7 +288,7 @@ impl TestDriver {
             if old.len() != new.len() {
                 return Err(Error::new(
                     Code::STATE,
-                    format!("store {store} has another number of partitions"),
+                    format!("the partition count of store {store} has changed"),
                 ));
             }
             for (old, new) in old.into_iter().zip(new) {

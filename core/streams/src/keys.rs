@@ -1,10 +1,8 @@
-//! Which keys of a table a reader wants: one, a range of them, or the next page.
+//! Key selection for interactive queries: point lookups, ranges and pagination.
 //!
-//! Owns: how a reader's values become encoded keys, and the order of pages. A key's columns compare
-//! one after the other, nulls first, texts by their bytes; a bound may name the first columns
-//! alone. Everything here is done on the program's thread between two batches, so what it costs is
-//! the looking (one hash for a key; each key compared, for a range or a page) and the rows that are
-//! given.
+//! Keys compare column by column, nulls first and strings bytewise. A bound may be a prefix of the
+//! key's columns. Queries run on the worker thread: a point lookup costs one hash lookup, and a
+//! range or page scans all keys.
 
 use crate::chunk::Chunk;
 use crate::decimal;
@@ -20,11 +18,12 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// What a reader wants, as JSON:
-/// `{"from":["UA"],"to":["UA",1700000000000],"after":[...],"limit":1000}`. Bounds are values of the
-/// key's columns in their order, or of the first of them, and both are included; a bound that is
-/// not there is no bound. `after` is a whole key: the last one of the page before. Timestamps are
-/// milliseconds, bytes base64, decimals numbers or texts of them.
+/// The keys that a query selects.
+///
+/// As JSON: `{"from":["UA"],"to":["UA",1700000000000],"after":[...],"limit":1000}`. `from` and `to`
+/// are optional inclusive bounds, each a prefix of the key's columns. `after` is the complete last
+/// key of the previous page. Timestamps are milliseconds, bytes are base64, and decimals are
+/// numbers or strings.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Keys {
@@ -67,9 +66,9 @@ impl Keys {
             return Ok(Keys::all());
         }
         serde_json::from_str(text)
-            .map_err(|e| Error::invalid_arg(format!("the keys cannot be read: {e}")))
+            .map_err(|e| Error::invalid_arg(format!("invalid key selection: {e}")))
     }
-    /// Over the key of a table.
+    /// Encodes the bounds for a table's key schema.
     pub fn bind(&self, schema: &Schema) -> Result<KeyRange> {
         let fields = schema.key_fields();
         let bytes = |key: &Option<Vec<Value>>, whole: bool| -> Result<Option<Vec<u8>>> {
@@ -77,7 +76,7 @@ impl Keys {
             if key.len() > fields.len() || whole && key.len() != fields.len() {
                 let names: Vec<&str> = fields.iter().map(|f| f.name.as_str()).collect();
                 return Err(Error::invalid_arg(format!(
-                    "the key has the columns {}, and {} value(s) were given",
+                    "the key has the columns {}, but {} value(s) were given",
                     names.join(", "),
                     key.len()
                 )));
@@ -86,16 +85,14 @@ impl Keys {
         };
         let mut hi = bytes(&self.to, false)?;
         if let Some(hi) = &mut hi {
-            // Each column begins with a byte of 0 or 1, so that this is behind every key that
-            // begins so.
+            // Each column begins with 0 or 1, so this bound follows every key with the prefix.
             hi.push(0xff);
         }
         let common = match (&self.from, &self.to) {
             (Some(a), Some(b)) => a.iter().zip(b).take_while(|(x, y)| x == y).count(),
             _ => 0,
         };
-        // The encoded columns that all wanted keys begin with; a prefix of them is what a store may
-        // look up.
+        // The leading columns that all selected keys share. A store may use them for a lookup.
         let ends = (0..=common)
             .map(|n| {
                 encode(fields, self.from.as_ref().map_or(&[][..], |f| &f[..n])).map(|b| b.len())
@@ -121,10 +118,7 @@ fn encode(fields: &[Field], key: &[Value]) -> Result<Vec<u8>> {
 /// A value as a column of one row.
 fn column(f: &Field, v: &Value) -> Result<ArrayRef> {
     let wrong = || {
-        Error::invalid_arg(format!(
-            "{v} is no value of the key's column {}, which is {}",
-            f.name, f.ty
-        ))
+        Error::invalid_arg(format!("{v} is not valid for key column {} of type {}", f.name, f.ty))
     };
     if v.is_null() {
         return Ok(new_null_array(&f.ty.arrow(), 1));
@@ -134,8 +128,7 @@ fn column(f: &Field, v: &Value) -> Result<ArrayRef> {
         Type::Int => Arc::new(Int64Array::from(vec![v.as_i64().ok_or_else(wrong)?])),
         Type::Float => Arc::new(Float64Array::from(vec![v.as_f64().ok_or_else(wrong)?])),
         Type::Decimal { scale, precision } => {
-            // A number went by way of a double, which is sure of 15 digits: more of them come as
-            // text.
+            // A JSON number passed through a double, which preserves 15 digits. More need a string.
             let text = v.as_str().map_or_else(|| v.to_string(), str::to_owned);
             let sure = !v.is_f64() || text.bytes().filter(u8::is_ascii_digit).count() <= 15;
             let units = decimal::read(text.as_bytes(), *scale)
@@ -147,7 +140,7 @@ fn column(f: &Field, v: &Value) -> Result<ArrayRef> {
             )
         }
         Type::String => Arc::new(StringArray::from(vec![v.as_str().ok_or_else(wrong)?])),
-        // A text is JSON's own text; anything else is written as JSON.
+        // A string is taken as JSON text. Other values are serialized.
         Type::Json => Arc::new(StringArray::from(vec![
             v.as_str().map_or_else(|| v.to_string(), str::to_owned),
         ])),
@@ -161,7 +154,7 @@ fn column(f: &Field, v: &Value) -> Result<ArrayRef> {
         }
         Type::List(_) => {
             return Err(Error::invalid_arg(format!(
-                "the key's column {} is a list: such keys are read by scanning",
+                "key column {} is a list and cannot be looked up: scan the table instead",
                 f.name
             )));
         }
@@ -172,7 +165,7 @@ fn column(f: &Field, v: &Value) -> Result<ArrayRef> {
     })
 }
 
-/// The same over encoded keys.
+/// A key selection with encoded bounds.
 #[derive(Clone, Debug)]
 pub struct KeyRange {
     lo: Option<Vec<u8>>,
@@ -181,7 +174,7 @@ pub struct KeyRange {
     /// Excluded.
     after: Option<Vec<u8>>,
     pub limit: usize,
-    /// Where the columns end that all wanted keys begin with; first 0.
+    /// 0, then the end position of each leading column that all selected keys share.
     ends: Vec<usize>,
 }
 impl KeyRange {
@@ -190,7 +183,7 @@ impl KeyRange {
             && self.hi.as_deref().is_none_or(|hi| key < hi)
             && self.after.as_deref().is_none_or(|a| key > a)
     }
-    /// The first `columns` columns of the key, where all wanted keys have the same.
+    /// The first `columns` key columns, if all selected keys share them.
     pub fn prefix(&self, columns: usize) -> Option<&[u8]> {
         if columns == 0 {
             return None;
@@ -201,7 +194,7 @@ impl KeyRange {
     pub fn without_limit(&self) -> KeyRange {
         KeyRange { limit: usize::MAX, ..self.clone() }
     }
-    /// Of a chunk of a table the rows that are wanted, sorted by key.
+    /// The selected rows of a chunk, sorted by key.
     pub fn cut(&self, chunk: &Chunk) -> Result<Chunk> {
         let types: Vec<Type> = chunk.schema.key_fields().iter().map(|f| f.ty.clone()).collect();
         let mut keys = Rows::default();
@@ -218,7 +211,7 @@ impl KeyRange {
     }
 }
 
-/// The first wanted keys of many in any order, without keeping more than that.
+/// A top-k heap of the smallest selected keys.
 pub struct Smallest<'a, T> {
     range: &'a KeyRange,
     heap: BinaryHeap<(Vec<u8>, T)>,

@@ -1,5 +1,4 @@
-//! Tables asked for keys, ranges and pages, over several partitions: always the same rows that the
-//! whole table has.
+//! Point, range and paged queries over several partitions must agree with a full scan.
 
 use crate::build::{Builder, Column, Grouped, HasNode, Source, count, session, sliding, tumbling};
 use crate::driver::TestDriver;
@@ -111,7 +110,7 @@ fn tables_and_what_is_made_of_them() {
     assert_eq!(keys(&check(&mut d, joins[1].node_id(), "left")), "a1 a2 a3 b1 c");
     assert_eq!(keys(&check(&mut d, joins[2].node_id(), "outer")), "a1 a2 a3 b1 b2 c d1 d2");
     assert_eq!(keys(&check(&mut d, over.node_id(), "a filter of a join")), "b2 d1 d2");
-    // Asking changes nothing: the join goes on as if nobody had looked.
+    // A query must not change the join's state.
     put(&mut d, "right", "a1", Some(json!({"m": 9})), 50);
     assert_eq!(keys(&check(&mut d, joins[0].node_id(), "inner")), "a1 a2 b1");
 }
@@ -182,7 +181,7 @@ fn json_list(v: Value) -> Vec<Value> {
 }
 
 #[test]
-fn keys_that_cannot_be() {
+fn invalid_keys_are_rejected() {
     let b = Builder::new();
     let t = b.table(
         Source::json("t", &[("n", Type::Int)])
@@ -194,19 +193,18 @@ fn keys_that_cannot_be() {
     for (keys, part) in [
         (
             Keys::of(json_list(json!([1, "eA==", 3]))),
-            "the key has the columns k, b, and 3 value(s) were given",
+            "the key has the columns k, b, but 3 value(s) were given",
         ),
-        (
-            Keys::of(json_list(json!(["x"]))),
-            "\"x\" is no value of the key's column k, which is int",
-        ),
-        (Keys::of(json_list(json!([1, "%"]))), "no value of the key's column b, which is bytes"),
+        (Keys::of(json_list(json!(["x"]))), "\"x\" is not valid for key column k of type int"),
+        (Keys::of(json_list(json!([1, "%"]))), "not valid for key column b of type bytes"),
         (Keys::all().after(json_list(json!([1]))), "1 value(s) were given"),
     ] {
         let e = d.find(t.node_id(), &keys).unwrap_err();
         assert!(e.message().contains(part), "{}", e.message());
     }
-    assert!(d.find(s.node(), &Keys::all()).unwrap_err().message().contains("keeps no table"));
+    assert!(
+        d.find(s.node(), &Keys::all()).unwrap_err().message().contains("not a queryable table")
+    );
     assert!(Keys::from_json("{\"form\":[1]}").unwrap_err().message().contains("form"));
     assert_eq!(Keys::from_json("").unwrap(), Keys::all());
 }

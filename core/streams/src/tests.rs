@@ -1,4 +1,4 @@
-//! Whole programs through the test driver: the operators without joins, windows, late rows, names.
+//! Tests of whole topologies in the test driver: basic operators, windows, late rows and names.
 
 use crate::build::*;
 use crate::driver::{Record, TestDriver};
@@ -96,7 +96,7 @@ fn a_count_gives_each_change_or_each_row() {
 /// Windows of 10 ms with a grace of 5: a row is late when its window's end and grace are not after
 /// stream time.
 #[test]
-fn tumbling_windows_close_after_their_grace_and_late_rows_are_given_aside() {
+fn tumbling_windows_close_after_their_grace_and_emit_late_rows() {
     let b = Builder::new();
     let t = clicks(&b)
         .group_by(&["user"])
@@ -169,9 +169,8 @@ fn what_cannot_be_read_goes_to_the_dead_letters_with_its_reason() {
     assert_eq!(d.counters().dead, 3);
 }
 
-/// Each of these was counted, and nobody was told which it was.
 #[test]
-fn rows_that_are_in_no_answer_are_told_with_the_first_of_each_kind() {
+fn dropped_records_are_reported_with_the_first_of_each_kind() {
     let b = Builder::new();
     clicks(&b).group_by(&["user"]).window(tumbling(MS(10))).agg(&[count("c")]).to("out");
     let plan = b.plan().expect("a plan");
@@ -230,11 +229,9 @@ fn a_table_keeps_the_latest_row_and_its_groups_follow_the_changes() {
     assert_eq!(put("2", None, 5), Vec::<String>::new());
 }
 
-/// A new group that changed twice before its result went out told a reader first to take back the
-/// one in between, which it had never got: counts came out too low and groups went. Found by
-/// Nexmark's query 4 against a broker, where a round has several chunks.
+/// A new group that changes twice before its first result must not emit a retraction.
 #[test]
-fn a_group_takes_back_only_what_went_out() {
+fn a_group_retracts_only_emitted_results() {
     for (emit, windowed) in [(Emit::Changes, false), (Emit::Changes, true), (Emit::Final, true)] {
         let b = Builder::new();
         let mut grouped = clicks(&b).group_by(&["user"]).emit(emit);
@@ -289,11 +286,10 @@ fn a_group_takes_back_only_what_went_out() {
     }
 }
 
-/// A table that reaches a join on two ways, or twice directly: each way tells what the result was
-/// and becomes, one after the other. Where the longer way was told first, the join met a row of the
-/// shorter one that it had not been told of, and took back what it had never given.
+/// A table that reaches a join by two paths must update it by the shorter one first. Otherwise the
+/// join sees a row whose change it has not processed, and retracts a result that it never emitted.
 #[test]
-fn a_table_joined_with_what_is_made_of_it_takes_back_what_it_gave() {
+fn a_table_joined_with_a_derived_table_retracts_its_own_results() {
     let b = Builder::new();
     let t = b.table(Source::json("t", &[("n", Type::Int)]).key("k", Type::String));
     let other = b.table(Source::json("other", &[("x", Type::Int)]).key("k", Type::String));
@@ -350,7 +346,7 @@ fn a_table_joined_with_what_is_made_of_it_takes_back_what_it_gave() {
 }
 
 #[test]
-fn a_filtered_table_says_what_leaves_it() {
+fn a_filtered_table_emits_tombstones() {
     let b = Builder::new();
     b.table(Source::json("t", &[("n", Type::Int)]).key("k", Type::String))
         .filter("n > 5")
@@ -503,11 +499,11 @@ fn mistakes_are_found_before_anything_runs() {
         ),
         ("did you mean", Box::new(|b| clicks(b).group_by(&["uzer"]).agg(&[count("n")]).to("out"))),
         (
-            "adds numbers",
+            "needs a number",
             Box::new(|b| clicks(b).group_by(&["user"]).agg(&[sum("s", "user")]).to("out")),
         ),
         (
-            "advances by",
+            "must advance by",
             Box::new(|b| {
                 clicks(b)
                     .group_by(&["user"])
@@ -516,10 +512,10 @@ fn mistakes_are_found_before_anything_runs() {
                     .to("out");
             }),
         ),
-        ("not a topic's name", Box::new(|b| clicks(b).to("out/side"))),
+        ("not a valid topic name", Box::new(|b| clicks(b).to("out/side"))),
         ("read twice", Box::new(|b| clicks(b).merge(&clicks(b)).to("out"))),
         ("needs a key", Box::new(|b| clicks(b).to_table().to("out"))),
-        ("is no list", Box::new(|b| clicks(b).explode("n").to("out"))),
+        ("must be a list", Box::new(|b| clicks(b).explode("n").to("out"))),
         (
             "two columns named",
             Box::new(|b| {

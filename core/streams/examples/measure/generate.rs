@@ -1,4 +1,4 @@
-//! The records that every side reads.
+//! Generates the input that all benchmarked engines read.
 
 use super::{WAIT, number};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use wellhead_streams::{Error, Result};
 
 pub fn topic(bootstrap: &str, name: &str, partitions: &str) -> Result<()> {
     let admin = Admin::new([("bootstrap.servers", bootstrap)])?;
-    // The records are of 2023, and would be removed by their age while somebody measures.
+    // The timestamps are from 2023, so time-based retention would delete the records during a run.
     let configs = vec![("retention.ms".to_owned(), "-1".to_owned())];
     let new = NewTopic {
         name: name.to_owned(),
@@ -55,8 +55,8 @@ fn delivered(p: &Producer) -> Result<()> {
     }
 }
 
-/// Ten records a millisecond of event time, each of exactly 66 bytes, and in TOPIC-users a record
-/// for each key. With as many keys as records each key comes once.
+/// Writes 66-byte records, ten per millisecond of event time, and one record per key to
+/// TOPIC-users. With as many keys as records, each key occurs once.
 pub fn generate(
     bootstrap: &str,
     name: &str,

@@ -1,6 +1,5 @@
-//! From a record's intended time to be sent until what a program made of it is read, at a fixed
-//! rate. The time is the intended one, so that a producer that is held up does not hide it
-//! (coordinated omission).
+//! End-to-end latency at a fixed rate. It is measured from each record's scheduled send time, to
+//! avoid coordinated omission.
 
 use super::{WAIT, number};
 use std::time::{Duration, Instant};
@@ -9,8 +8,7 @@ use wellhead_client::{
 };
 use wellhead_streams::{Error, Result};
 
-/// The first so many seconds are not counted: connections, the program's first batches, a virtual
-/// machine that compiles.
+/// Seconds of warm-up that are not measured: connections, first batches, JIT compilation.
 const WARM: u64 = 5;
 
 pub fn latency(
@@ -43,9 +41,10 @@ pub fn latency(
                 let Event::Records(set) = e else { continue };
                 let now = begun.elapsed().as_micros() as u64;
                 for r in set.iter() {
-                    let sent = r.value.and_then(sent).ok_or_else(|| {
-                        Error::invalid_arg("a result without the time it was sent at")
-                    })?;
+                    let sent = r
+                        .value
+                        .and_then(sent)
+                        .ok_or_else(|| Error::invalid_arg("a result has no send time"))?;
                     seen += 1;
                     if sent >= WARM * 1_000_000 {
                         took.push(now.saturating_sub(sent));
@@ -92,7 +91,7 @@ pub fn latency(
     Ok(())
 }
 
-/// The number behind "sent".
+/// The value of the field "sent".
 fn sent(value: &[u8]) -> Option<u64> {
     serde_json::from_slice::<serde_json::Value>(value).ok()?.get("sent")?.as_u64()
 }

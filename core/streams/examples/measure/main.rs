@@ -1,16 +1,16 @@
-//! Measures programs over topics; `make compare ONLY=streams` starts it beside the other engines.
-//! Each measurement prints one JSON line.
+//! Benchmarks streams applications; `make compare ONLY=streams` runs it beside other engines. Each
+//! measurement prints one JSON line.
 //!
-//! - `generate BOOTSTRAP TOPIC RECORDS PARTITIONS [KEYS]` writes 66-byte JSON records,
-//!   `topic BOOTSTRAP NAME PARTITIONS` makes a topic.
-//! - `run WORKLOAD BOOTSTRAP TOPIC RECORDS`: from the start of the program to the commit behind the
-//!   last record. Workloads: stateless (filter and map), count (by key), tumbling (10 s, by key),
-//!   hop (10 s every 2 s), session (a gap of 500 ms), join (stream and table), words (re-keyed
-//!   count), windowed-words (the same in windows of 10 s).
-//! - `member WORKLOAD BOOTSTRAP TOPIC`: one of several processes, driven through its input.
-//! - `restore BOOTSTRAP TOPIC RECORDS`: how long the state of a count by key takes to come back.
-//! - `app WORKLOAD BOOTSTRAP TOPIC` runs until it is killed;
-//!   `latency SIDE BOOTSTRAP FROM TO RATE SECONDS` measures whoever turns FROM into TO.
+//! - `generate BOOTSTRAP TOPIC RECORDS PARTITIONS [KEYS]` writes 66-byte JSON records.
+//! - `topic BOOTSTRAP NAME PARTITIONS` creates a topic.
+//! - `run WORKLOAD BOOTSTRAP TOPIC RECORDS` measures from startup to the last commit. Workloads:
+//!   stateless (filter and map), count (by key), tumbling (10 s, by key), hop (10 s every 2 s),
+//!   session (500 ms gap), join (stream-table), words (re-keyed count), windowed-words (the same in
+//!   10 s windows).
+//! - `member WORKLOAD BOOTSTRAP TOPIC` is one of several processes, controlled through stdin.
+//! - `restore BOOTSTRAP TOPIC RECORDS` measures the restore of a count by key.
+//! - `app WORKLOAD BOOTSTRAP TOPIC` runs until it is killed.
+//! - `latency SIDE BOOTSTRAP FROM TO RATE SECONDS` measures the latency from topic FROM to TO.
 
 mod generate;
 mod latency;
@@ -52,7 +52,7 @@ fn main() {
 }
 
 fn number(text: &str) -> Result<i64> {
-    text.parse().map_err(|_| Error::invalid_arg(format!("{text} is no number")))
+    text.parse().map_err(|_| Error::invalid_arg(format!("{text} is not a number")))
 }
 
 /// CPU seconds of this process, and its greatest resident memory in MB.

@@ -9,7 +9,7 @@ use wellhead_streams::plan::{Emit, How, Plan};
 use wellhead_streams::run::{App, Config};
 use wellhead_streams::{Error, Result, Type};
 
-/// What each workload does; the other sides do the same.
+/// The plan of a workload. The other engines run equivalent ones.
 pub fn plan(workload: &str, topic: &str) -> Result<Plan> {
     let b = Builder::new();
     let out = format!("{topic}-{workload}");
@@ -77,7 +77,7 @@ pub fn config(application: &str, bootstrap: &str) -> Config {
     Config::new(application, bootstrap)
 }
 
-/// Where the group stands in all partitions of the topic.
+/// Reads the group's committed offsets for a topic.
 pub struct Probe {
     consumer: Consumer,
     partitions: Vec<TopicPartition>,
@@ -98,7 +98,7 @@ impl Probe {
     }
 }
 
-/// Waits until `records` records are in and committed; the time at which half of them were in.
+/// Waits until `records` records are committed. Returns when half of them had been consumed.
 pub fn finish(app: &App, probe: &Probe, records: i64, begun: Instant) -> Result<Option<Duration>> {
     let mut half: Option<Duration> = None;
     loop {
@@ -117,7 +117,7 @@ pub fn finish(app: &App, probe: &Probe, records: i64, begun: Instant) -> Result<
     let m = app.metrics(WAIT)?;
     if m.counters.dead + m.counters.skipped > 0 {
         return Err(Error::invalid_arg(format!(
-            "{} records could not be read and {} were skipped: that is no measurement",
+            "invalid measurement: {} records were unreadable and {} were skipped",
             m.counters.dead, m.counters.skipped
         )));
     }
@@ -179,7 +179,7 @@ pub fn member(workload: &str, bootstrap: &str, topic: &str) -> Result<()> {
     app.stop(WAIT)
 }
 
-/// The state of a count by key comes back, from its changelog and from a snapshot.
+/// Restores a count by key, from its changelog and from a snapshot.
 pub fn restore(bootstrap: &str, topic: &str, records: &str) -> Result<()> {
     let records = number(records)?;
     let plan = plan("count", topic)?;
@@ -199,7 +199,9 @@ pub fn restore(bootstrap: &str, topic: &str, records: &str) -> Result<()> {
         let m = app.metrics(WAIT)?;
         app.stop(WAIT)?;
         if (m.restored_changelog + m.restored_snapshot) as i64 != records {
-            return Err(Error::invalid_arg(format!("{m:?} came back, not {records}")));
+            return Err(Error::invalid_arg(format!(
+                "expected {records} restored entries, got {m:?}"
+            )));
         }
         println!(
             "{}",

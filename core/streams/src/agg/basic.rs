@@ -1,4 +1,4 @@
-//! count, min and max: a number or a value per slot.
+//! `count`, `min` and `max`, which keep one value per group.
 
 use super::Accumulator;
 use super::column::{AggregateFunction, PerGroupAccumulator, reject_retraction};
@@ -21,7 +21,7 @@ fn take_f64(from: &mut &[u8]) -> Result<f64> {
     Ok(f64::from_bits(take_i64(from)? as u64))
 }
 
-/// Rows, or with an argument the rows where it is not null.
+/// `count(*)`, or with an argument the number of non-null values.
 pub struct Count {
     counts: Vec<i64>,
     skip_nulls: bool,
@@ -75,14 +75,14 @@ impl Accumulator for Count {
     }
 }
 
-/// The least or the greatest value of a type with a copy in a few bytes.
+/// `min` or `max` over an append-only input.
 struct MinMax<T> {
     max: bool,
     ty: Type,
     marker: PhantomData<T>,
 }
 
-/// What min and max need to know of a type.
+/// A type that `min` and `max` can compare and serialize.
 trait MinMaxValue: Clone + Send + 'static {
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> Self + '_;
     fn less(&self, other: &Self) -> bool;

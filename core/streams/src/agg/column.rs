@@ -1,8 +1,6 @@
-//! Aggregates whose groups know nothing of each other: each group has a state, and the function
-//! says what rows do to it.
+//! Adapts a function over per-group states to the [`Accumulator`] interface.
 //!
-//! Owns what those functions have in common: a state for each slot, that a group begins with an
-//! empty one, and what is left of a group that went into another (nothing).
+//! Each slot starts with the default state, and returns to it when it is merged into another.
 
 use super::{Accumulator, retraction_unsupported};
 use arrow_array::ArrayRef;
@@ -10,8 +8,7 @@ use wellhead_base::Result;
 
 pub trait AggregateFunction: Send {
     type State: Default + Send + 'static;
-    /// Row i goes into `states[slots[i]]`, or where `by` is -1 out of it again; then there are no
-    /// times.
+    /// Adds row i to `states[slots[i]]`, or retracts it if `sign` is -1. Retractions have no times.
     fn accumulate(
         &self,
         states: &mut [Self::State],
@@ -20,7 +17,7 @@ pub trait AggregateFunction: Send {
         times: &[i64],
         by: i64,
     ) -> Result<()>;
-    /// `from` is the later one.
+    /// `from` holds the later rows.
     fn merge(&self, into: &mut Self::State, from: Self::State);
     fn output<'a>(&self, states: impl Iterator<Item = &'a Self::State> + Clone)
     -> Result<ArrayRef>;
@@ -30,7 +27,7 @@ pub trait AggregateFunction: Send {
     fn inherited_estimate(&self, _: &Self::State) -> bool {
         false
     }
-    /// What a state has beside its own size.
+    /// The estimated heap usage of the states.
     fn heap_bytes(&self, _: &[Self::State]) -> usize {
         0
     }
@@ -81,7 +78,7 @@ impl<F: AggregateFunction> Accumulator for PerGroupAccumulator<F> {
     }
 }
 
-/// For functions that cannot take rows back.
+/// Fails on a retraction, for append-only functions.
 pub fn reject_retraction(sign: i64) -> Result<()> {
     if sign > 0 { Ok(()) } else { Err(retraction_unsupported()) }
 }

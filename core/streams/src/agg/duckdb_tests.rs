@@ -1,5 +1,4 @@
-//! The aggregates of SQL over a stream and over a table whose rows change, against what DuckDB says
-//! of the same rows.
+//! Compares SQL aggregates over a stream and over a changing table with DuckDB's results.
 
 use crate::build::{
     Builder, HasNode, Source, bool_and, bool_or, count, stddev, string_agg, variance,
@@ -21,7 +20,7 @@ fn text(d: &mut TestDriver, node: usize) -> String {
 }
 
 #[test]
-fn spread_truth_and_joined_texts() {
+fn variance_boolean_and_string_aggregates() {
     let columns = || {
         [
             count("n"),
@@ -60,7 +59,7 @@ fn spread_truth_and_joined_texts() {
 }
 
 #[test]
-fn what_an_aggregate_of_sql_is_called() {
+fn sql_aggregate_names() {
     for (sql, ours) in [
         ("AVG", "mean"),
         ("stddev_samp", "stddev"),

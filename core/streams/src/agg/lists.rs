@@ -1,4 +1,4 @@
-//! collect, string_agg and reduce: aggregates whose results are what they keep.
+//! `collect`, `string_agg` and `reduce`: aggregates whose state is their result.
 
 use super::column::{AggregateFunction, reject_retraction};
 use super::{Accumulator, NULL, encoded, retraction_unsupported, take_bytes, take_count};
@@ -40,7 +40,7 @@ pub(super) fn list_column<'a>(
 /// The values of a stream in the order of their arrival.
 pub struct Collect {
     pub ty: [Type; 1],
-    /// The texts that are not null, with this one between them, in place of a list.
+    /// If set, the result is one string of the non-null values instead of a list.
     pub separator: Option<String>,
     pub ignore_nulls: bool,
 }
@@ -94,23 +94,23 @@ impl AggregateFunction for Collect {
     }
 }
 
-/// An expression over `acc`, what there is, and `value`, what comes. The first value that is not
-/// null is the first `acc`; nulls are passed over. Sessions that become one are reduced with the
-/// later one as `value`, so over sessions the expression must be associative.
+/// Folds values with an expression over `acc` and `value`. Nulls are skipped, and the first value
+/// initializes `acc`. A session merge passes the later session as `value`, so the expression must
+/// then be associative.
 pub struct Reduce {
     ty: [Type; 1],
     schema: Arc<Schema>,
     reduce: Bound,
     /// None: no value yet.
     slots: Vec<Option<Vec<u8>>>,
-    /// In which round of a chunk a slot comes next: scratch, all zero between chunks.
+    /// Scratch space: each slot's next round within a chunk. All zero between chunks.
     rounds: Vec<u32>,
 }
 impl Reduce {
     pub fn new(ty: Type, schema: Arc<Schema>, reduce: Bound) -> Reduce {
         Reduce { ty: [ty], schema, reduce, slots: Vec::new(), rounds: Vec::new() }
     }
-    /// One step for slots that differ from each other: `values` has a row for each.
+    /// Folds one value into each of the slots, which must be distinct.
     fn step(&mut self, slots: &[u32], values: ArrayRef, times: &[i64]) -> Result<()> {
         let acc = rows::decode(
             &self.ty,
@@ -149,8 +149,8 @@ impl Accumulator for Reduce {
     }
     fn update(&mut self, slots: &[u32], arg: Option<&ArrayRef>, times: &[i64]) -> Result<()> {
         let arg = arg.expect("reduce has an argument");
-        // Round n has the n-th row of each slot: rows of one slot go one after the other, and
-        // others along with them.
+        // Round n holds the n-th row of each slot, so evaluation is vectorized across slots and
+        // sequential within each.
         let mut rounds: Vec<Vec<u32>> = Vec::new();
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| arg.is_valid(*i)) {
             let n = &mut self.rounds[*s as usize];

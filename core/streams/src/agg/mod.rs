@@ -1,7 +1,6 @@
-//! Aggregates: a column of accumulators, one per slot of a group table. One file per kind.
+//! Aggregate functions. An [`Accumulator`] holds one function's state for all groups, by slot.
 //!
-//! Owns: what a function makes of its rows. Does not own: groups, windows and when results go out
-//! (`ops::aggregate`).
+//! Grouping, windows and emit policies are in `ops`.
 
 mod argument;
 mod basic;
@@ -42,22 +41,21 @@ use multiset::{MultisetAggregate, MultisetOutput};
 use percentile::Percentile;
 use wellhead_base::{Code, Error, Result};
 
-/// One aggregated column. Slots are given out by the group table; a slot must be `reset` before it
-/// is used for another group.
+/// The state of one aggregate for all groups. The caller assigns slots, and must `reset` a slot
+/// before it reuses it.
 pub trait Accumulator: Send {
-    /// Makes room for slots below `slots`.
+    /// Grows to `slots` slots.
     fn resize(&mut self, slots: usize);
     fn reset(&mut self, slot: u32);
-    /// Row i goes into slot `slots[i]`, in order. `arg` has a row for each slot; `times` too.
+    /// Adds row i of `arg` and `times` to slot `slots[i]`, in order.
     fn update(&mut self, slots: &[u32], arg: Option<&ArrayRef>, times: &[i64]) -> Result<()>;
-    /// Takes rows out again that were put in. Only on accumulators made for tables.
+    /// Removes rows that were added. Only accumulators for tables support it.
     fn retract(&mut self, slots: &[u32], arg: Option<&ArrayRef>) -> Result<()>;
-    /// All that is in `from` goes into `into` as well (sessions that become one). `from` is the
-    /// later one.
+    /// Merges slot `from`, the later session, into slot `into`.
     fn merge(&mut self, into: u32, from: u32) -> Result<()>;
     /// The results of these slots.
     fn output(&self, slots: &[u32]) -> Result<ArrayRef>;
-    /// The slot's state as bytes, and back.
+    /// Serializes a slot's state for `read`.
     fn write(&self, slot: u32, out: &mut Vec<u8>);
     fn read(&mut self, slot: u32, from: &mut &[u8]) -> Result<()>;
     /// Like `write`, for the changelog: a large state may go to its journal instead.
@@ -68,7 +66,7 @@ pub trait Accumulator: Send {
     fn inherited_estimate(&self, _slot: u32) -> bool {
         false
     }
-    /// About how many bytes it holds.
+    /// The estimated memory usage.
     fn bytes(&self) -> usize;
 }
 
@@ -89,7 +87,7 @@ fn arg_type(a: &Agg, schema: &Schema) -> Result<Option<Type>> {
     Ok(Argument::new(a, schema)?.map(|arg| arg.value_type().clone()))
 }
 
-/// The type of an aggregate's results. `table`: rows may be taken back.
+/// The result type of an aggregate. `table`: the input may retract rows.
 pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
     let arg = arg_type(a, schema)?;
     let need = |what: &str| {
@@ -98,21 +96,21 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
     Ok(match family(&a.function) {
         "count" => Type::Int,
         "sum" => match need("a number")? {
-            // Ten digits more than one of its numbers has, as DataFusion has it.
+            // The precision grows by ten digits, as in DataFusion.
             Type::Decimal { precision, scale } => {
                 Type::decimal((precision + 10).min(DIGITS_MAX), scale)?
             }
             t if t.numeric() => t,
-            t => return Err(Error::invalid_arg(format!("sum() adds numbers, not {t}"))),
+            t => return Err(Error::invalid_arg(format!("sum() needs a number, not {t}"))),
         },
         "mean" => match need("a number")? {
-            // Four places more, as long as there is room for the digits before the point.
+            // The scale grows by four digits, as far as the maximum precision allows.
             Type::Decimal { precision, scale } => {
                 let more = 4.min(DIGITS_MAX - precision);
                 Type::decimal(precision + more, scale + more)?
             }
             t if t.numeric() => Type::Float,
-            t => return Err(Error::invalid_arg(format!("mean() is of numbers, not {t}"))),
+            t => return Err(Error::invalid_arg(format!("mean() needs a number, not {t}"))),
         },
         "min" | "max" => match need("a column")? {
             t @ (Type::Int
@@ -128,31 +126,34 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
         "stddev" | "stddev_pop" | "variance" | "var_pop" => match need("a number")? {
             t if t.numeric() => Type::Float,
             t => {
-                return Err(Error::invalid_arg(format!("{}() is of numbers, not {t}", a.function)));
+                return Err(Error::invalid_arg(format!(
+                    "{}() needs a number, not {t}",
+                    a.function
+                )));
             }
         },
         "bool_and" | "bool_or" => match need("a condition")? {
             Type::Bool => Type::Bool,
             t => {
                 return Err(Error::invalid_arg(format!(
-                    "{}() is of conditions, not {t}",
+                    "{}() needs a boolean, not {t}",
                     a.function
                 )));
             }
         },
-        "string_agg" => match need("a text")? {
+        "string_agg" => match need("a string")? {
             Type::String if matches!(a.reduce, None | Some(Expr::Lit(Scalar::String(_)))) => {
                 Type::String
             }
             Type::String => {
                 return Err(Error::invalid_arg(
-                    "what string_agg() puts between texts is a constant text, as string_agg(name, \
-                     ', ')",
+                    "the separator of string_agg() must be a string literal, as in \
+                     string_agg(name, ', ')",
                 ));
             }
             t => {
                 return Err(Error::invalid_arg(format!(
-                    "string_agg() joins texts, not {t}: write CAST(... AS string)"
+                    "string_agg() needs a string, not {t}: write CAST(... AS string)"
                 )));
             }
         },
@@ -165,13 +166,13 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
         "median" => match need("a number")? {
             t @ Type::Decimal { .. } => t,
             t if t.numeric() => Type::Float,
-            t => return Err(Error::invalid_arg(format!("median() is of numbers, not {t}"))),
+            t => return Err(Error::invalid_arg(format!("median() needs a number, not {t}"))),
         },
         "quantile" | "quantile_disc" => {
             let t = need("a number")?;
             if !t.numeric() || !a.param.is_some_and(|p| (0.0..=1.0).contains(&p)) {
                 return Err(Error::invalid_arg(format!(
-                    "{0}() needs a number and a parameter from 0 to 1, as {0}(delay, 0.99)",
+                    "{0}() needs a number and a parameter from 0 to 1, as in {0}(delay, 0.99)",
                     a.function
                 )));
             }
@@ -185,12 +186,12 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
             let got = Bound::new(r, &*reduce_schema(&t)?)?.ty().clone();
             if got != t {
                 return Err(Error::invalid_arg(format!(
-                    "reduce() of {t} must give {t} again, and \"{r}\" gives {got}"
+                    "reduce() over {t} must return {t}, but \"{r}\" returns {got}"
                 )));
             }
             if table {
                 return Err(Error::invalid_arg(
-                    "reduce() cannot take rows back, and a table's rows change",
+                    "reduce() cannot retract rows, so it cannot aggregate a table",
                 ));
             }
             t
@@ -200,14 +201,14 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
                 .map(|n| format!("; did you mean {n}?"))
                 .unwrap_or_default();
             return Err(Error::invalid_arg(format!(
-                "\"{other}\" is no aggregate: {}{near}",
+                "unknown aggregate function \"{other}\"; the functions are {}{near}",
                 FUNCTIONS.join(", ")
             )));
         }
     })
 }
 
-/// What a reduce expression sees.
+/// The input schema of a reduce expression.
 pub(crate) fn reduce_schema(t: &Type) -> Result<std::sync::Arc<Schema>> {
     use crate::types::Field;
     Schema::new(vec![Field::new("acc", t.clone()), Field::new("value", t.clone())], 0)
@@ -329,7 +330,7 @@ pub(crate) fn take_bytes<'a>(from: &mut &'a [u8]) -> Result<&'a [u8]> {
     let n = take_len(from)?;
     take(from, n)
 }
-/// A count of things that each take a byte or more.
+/// Reads an element count. Each element takes at least one byte, which bounds the count.
 fn take_count(from: &mut &[u8]) -> Result<usize> {
     let n = take_len(from)?;
     if n > from.len() { Err(corrupt_row()) } else { Ok(n) }
@@ -348,8 +349,7 @@ fn floats(arg: Option<&ArrayRef>) -> Float64Array {
     }
 }
 
-/// A column's values as bytes, equal where the values are: there is one zero and one value that is
-/// not a number.
+/// Encodes a column so that equal values have equal bytes. Zeros and NaNs are canonicalized.
 fn encoded(ty: &[Type; 1], arg: Option<&ArrayRef>, layout: Layout) -> Rows {
     let arg = arg.expect("the function has an argument");
     let mut out = Rows::default();
@@ -358,5 +358,5 @@ fn encoded(ty: &[Type; 1], arg: Option<&ArrayRef>, layout: Layout) -> Rows {
 }
 
 fn retraction_unsupported() -> Error {
-    Error::new(Code::FAIL, "an aggregate that cannot take rows back was asked to")
+    Error::new(Code::FAIL, "this aggregate does not support retractions")
 }

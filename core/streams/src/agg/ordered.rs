@@ -108,7 +108,7 @@ impl Accumulator for FirstLast {
     }
 }
 
-/// When a value came: its event time, and its place in the order of arrival.
+/// A value's event time and arrival sequence number.
 type OrderKey = (i64, u64);
 
 #[derive(Default)]
@@ -146,8 +146,8 @@ impl OrderedValues {
     }
 }
 
-/// The same of a table. A row that is taken back is known by its value alone: of equal ones the
-/// earliest goes.
+/// `first` and `last` over a table. A retraction carries only the value, and removes its earliest
+/// occurrence.
 pub struct RetractableFirstLast {
     pub ty: [Type; 1],
     pub choice: FirstLastOptions,

@@ -15,7 +15,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// A number of a group.
+/// A numeric type that percentiles can order, interpolate and serialize.
 pub trait PercentileValue: Copy + Default + Send + Sync + 'static {
     fn column(arg: Option<&ArrayRef>) -> Vec<Option<Self>>;
     fn order(&self, other: &Self) -> Ordering;
@@ -60,7 +60,7 @@ impl PercentileValue for i128 {
     }
     /// Only the median interpolates decimals, so this is the midpoint, rounded down.
     fn interpolate(self, greater: i128, _: f64) -> i128 {
-        // Of two that are far apart the difference has room without a sign alone.
+        // The difference may only fit in an unsigned integer.
         self.wrapping_add((greater.wrapping_sub(self) as u128 / 2) as i128)
     }
     fn output(values: Vec<Option<i128>>, ty: &Type) -> ArrayRef {

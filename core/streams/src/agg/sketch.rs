@@ -10,14 +10,14 @@ use arrow_array::{Array, ArrayRef, Float64Array, Int64Array};
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// Up to so many different values are counted exactly.
+/// The number of distinct values up to which the count is exact.
 const EXACT_VALUES_MAX: usize = 256;
 /// HyperLogLog's registers: 2 to the power of this, one byte each. The standard error is 1.04 / 64
 /// = 1.6 %.
 const PRECISION: u32 = 12;
 const REGISTERS: usize = 1 << PRECISION;
 
-/// FNV-1a, mixed once more: hashes stand in changelogs, so they must be the same for ever.
+/// FNV-1a with a final mix. Changelogs store these hashes, so the function must never change.
 pub fn hash(bytes: &[u8]) -> u64 {
     let mut h = wellhead_base::fnv::hash(&[bytes]);
     h = (h ^ (h >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
@@ -25,8 +25,8 @@ pub fn hash(bytes: &[u8]) -> u64 {
     h ^ (h >> 33)
 }
 
-/// The values' hashes, sorted, or registers once there are too many. Which of the two it is follows
-/// from the values alone, not from their order or from what was merged.
+/// A HyperLogLog sketch: sorted hashes while it is small, then registers. The representation
+/// depends only on the set of values, not on their order or on merges.
 pub enum HyperLogLog {
     Exact(Vec<u64>),
     Estimate(Box<[u8; REGISTERS]>),
@@ -53,7 +53,7 @@ impl HyperLogLog {
             }
             HyperLogLog::Estimate(r) => {
                 let at = (h >> (64 - PRECISION)) as usize;
-                // How many zeros lead the rest, and one.
+                // The number of leading zeros of the remaining bits, plus one.
                 let rank = ((h << PRECISION) | 1 << (PRECISION - 1)).leading_zeros() as u8 + 1;
                 r[at] = r[at].max(rank);
             }
@@ -100,8 +100,7 @@ fn estimate(registers: &[u8; REGISTERS]) -> f64 {
     z += m * sigma(f64::from(counts[0]) / m);
     m * m / (2.0 * std::f64::consts::LN_2 * z)
 }
-/// The sum goes on until it no longer changes, bit by bit: it grows and is bounded, so that is
-/// soon.
+/// Sums the series until it converges. It is increasing and bounded, so the loop ends.
 #[expect(clippy::float_cmp)]
 fn sigma(mut x: f64) -> f64 {
     if x == 1.0 {
@@ -135,8 +134,8 @@ fn tau(mut x: f64) -> f64 {
     }
 }
 
-/// Different values, without null. Up to 256 of them the count is exact; beyond, it is estimated
-/// with a standard error of 1.6 % in 4 KiB per group.
+/// `approx_count_distinct`: exact up to 256 non-null values, then an estimate with a standard error
+/// of 1.6 % in 4 KiB per group.
 pub struct ApproxCountDistinct {
     pub ty: [Type; 1],
 }
@@ -206,13 +205,12 @@ impl AggregateFunction for ApproxCountDistinct {
     }
 }
 
-/// Half of the relative width of a bucket: an answer is at most this much off the value at its
-/// rank.
+/// The sketch's relative accuracy, which is half the relative width of a bucket.
 const RELATIVE_ERROR: f64 = 0.01;
 const GAMMA: f64 = (1.0 + RELATIVE_ERROR) / (1.0 - RELATIVE_ERROR);
 
-/// How many values of a sign are between gamma^(i-1) and gamma^i, by i in order. Doubles have at
-/// most 71,800 such buckets.
+/// Sorted pairs of i and the number of magnitudes between gamma^(i-1) and gamma^i. Doubles need at
+/// most 71,800 buckets.
 #[derive(Clone, Default)]
 struct Buckets(Vec<(i32, u64)>);
 impl Buckets {
@@ -304,8 +302,7 @@ impl DdSketch {
     }
 }
 
-/// The value below which a part of the values is, without nulls: of n values that at rank floor(q *
-/// (n - 1)), at most 1 % off.
+/// `approx_quantile`: within 1 % of the value at rank floor(q * (n - 1)) of n non-null values.
 pub struct ApproxQuantile {
     pub q: f64,
     /// Interpolates between that rank and the next.

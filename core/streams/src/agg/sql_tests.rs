@@ -1,4 +1,4 @@
-//! Aggregates in whole programs: what their SQL names mean, and what they write to the changelog.
+//! Tests of aggregates in whole topologies: their SQL names and their changelog entries.
 
 use crate::build::Builder;
 use crate::driver::{Piped, TestDriver};

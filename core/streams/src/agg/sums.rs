@@ -1,9 +1,7 @@
-//! sum and mean. Owns: that a sum is that of the rows that are in it now. What was too large or
-//! infinite for a moment leaves nothing behind when its row is taken back, so what a slot's number
-//! cannot hold is kept beside it.
+//! `sum` and `mean`. Overflows, infinities and NaNs are tracked separately from the running sum, so
+//! retracting such a row restores the correct result.
 //!
-//! State: the sum, the count and, where there is more than the sum can hold, a changed bit of the
-//! count and the rest behind it.
+//! The stored state is the sum and the count. A flag bit in the count announces that extra data.
 
 use super::{Accumulator, floats};
 use crate::decimal;
@@ -20,7 +18,7 @@ use wellhead_base::{Code, Error, Result};
 
 type SparseSlots<T> = HashMap<u32, T, foldhash::fast::RandomState>;
 
-/// No count is so large that this bit differs from its sign.
+/// Flipped in a stored count that extra data follows. In a real count it equals the sign bit.
 const EXTENSION_FLAG: i64 = 1 << 62;
 
 fn put_count(out: &mut Vec<u8>, count: i64, extended: bool) {
@@ -38,7 +36,7 @@ pub(super) fn take_i64(from: &mut &[u8]) -> Result<i64> {
     take_u64(from).map(|x| x as i64)
 }
 
-/// A whole number that sums wrap around in.
+/// An integer type whose additions report overflow.
 pub trait WrappingInteger: Copy + Default + Send + Sync + PartialOrd {
     type Arrow: ArrowPrimitiveType<Native = Self>;
     fn plus(self, v: Self) -> (Self, bool);
@@ -77,12 +75,12 @@ impl WrappingInteger for i128 {
     }
 }
 
-/// A sum of whole numbers and how many are in it.
+/// An integer sum and a row count per slot.
 #[derive(Default)]
 struct WrappingSums<N> {
     sums: Vec<N>,
     counts: Vec<i64>,
-    /// How often a slot's sum went around, up less down, where it is not zero.
+    /// Overflows minus underflows, for the slots where that is not zero.
     wraps: SparseSlots<i64>,
 }
 impl<N: WrappingInteger> WrappingSums<N> {
@@ -140,7 +138,7 @@ impl<N: WrappingInteger> WrappingSums<N> {
             self.add_wraps(into, wraps);
         }
     }
-    /// The sum, where it is one of the type's numbers.
+    /// None if the group is empty or its sum is out of range.
     fn get(&self, slot: u32) -> Option<N> {
         (self.counts[slot as usize] != 0 && !self.wraps.contains_key(&slot))
             .then(|| self.sums[slot as usize])
@@ -166,13 +164,13 @@ impl<N: WrappingInteger> WrappingSums<N> {
     }
 }
 
-/// The sum of ints or of decimals, null where it has more digits than its type; or the mean of
-/// decimals, cut and not rounded behind its last place, as DataFusion has it.
+/// The sum of integers or decimals, which is null on overflow, or the mean of decimals, which is
+/// truncated as in DataFusion.
 pub struct SumInteger<N> {
     all: WrappingSums<N>,
-    /// That of the result.
+    /// The result type.
     ty: Type,
-    /// Of a mean: the places that the numbers have.
+    /// None for a sum.
     mean_input_scale: Option<u8>,
 }
 impl<N: WrappingInteger> SumInteger<N> {
@@ -185,7 +183,7 @@ impl<N: WrappingInteger + Into<i128>> SumInteger<N> {
         let (count, sum) = (self.all.counts[slot as usize], self.all.sums[slot as usize].into());
         let wraps = i256::from_parts(0, self.all.wraps.get(&slot).copied().unwrap_or(0).into());
         let Type::Decimal { scale, .. } = self.ty else {
-            unreachable!("a mean of decimals is one")
+            unreachable!("the mean of decimals is a decimal")
         };
         let up = i256::from_i128(decimal::pow10(scale - input_scale));
         i256::from_i128(sum)
@@ -236,8 +234,8 @@ impl<N: WrappingInteger + Into<i128>> Accumulator for SumInteger<N> {
     }
 }
 
-/// A float sum with its error carried along (Neumaier), so that the order of rows changes a result
-/// by less than a unit in its last place in all but contrived cases.
+/// Neumaier's compensated summation. Except in contrived cases, the order of rows changes the
+/// result by less than one ulp.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct CompensatedSum {
     pub sum: f64,
@@ -254,7 +252,7 @@ impl CompensatedSum {
         self.add(o.sum);
         self.error += o.error;
     }
-    /// The sum, and what is missing to it.
+    /// The rounded sum and its error.
     pub fn parts(self) -> (f64, f64) {
         let sum = self.sum + self.error;
         (sum, (self.sum - sum) + self.error)
@@ -265,17 +263,18 @@ impl CompensatedSum {
             .for_each(|x| out.extend_from_slice(&x.to_bits().to_be_bytes()));
     }
     fn total(self) -> f64 {
-        // Only state of an old version has infinities in it; then the plain sum is the answer.
+        // Only an earlier release's state can contain infinities, which make the error term
+        // invalid.
         if self.error.is_finite() { self.sum + self.error } else { self.sum }
     }
 }
 
-/// Numbers from here on are summed apart, in units of `FAR`: neither their sum nor that of the
-/// others can overflow then.
+/// Values from this magnitude on are summed separately, in units of `HUGE_UNIT`, so that neither
+/// sum can overflow.
 const HUGE: f64 = f64::from_bits((1023 + 960) << 52);
 const HUGE_UNIT: f64 = (1u128 << 64) as f64;
 
-/// What a slot has in it that is no common number.
+/// A slot's non-finite and huge values.
 #[derive(Clone, Copy, Default, PartialEq)]
 struct SpecialValues {
     infinite: i64,
@@ -323,7 +322,7 @@ impl SumFloat {
             self.counts[*s as usize] += sign;
         }
     }
-    /// The sum over `n`, which may be a number where the sum is too large for one.
+    /// The sum divided by `n`. It can be finite even if the sum is not.
     fn divided_by(&self, slot: u32, n: i64) -> f64 {
         let (common, n) = (self.sums[slot as usize].total(), n as f64);
         match self.special.get(&slot) {

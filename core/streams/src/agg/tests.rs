@@ -1,6 +1,5 @@
-//! Aggregates against plain models: what a slot gives is the same however its rows were cut into
-//! chunks, mixed with those of other slots, put together from parts that were merged, and written
-//! and read on the way.
+//! Compares aggregates with reference models. Results must not depend on chunk boundaries, other
+//! groups, merges or serialization.
 
 use super::*;
 use crate::expr::{Expr, Scalar};
@@ -197,7 +196,7 @@ proptest! {
 
     /// What is taken out again was never there.
     #[test]
-    fn rows_of_a_table_can_be_taken_back(rows in rows_of(5), noise in rows_of(5)) {
+    fn table_rows_can_be_retracted(rows in rows_of(5), noise in rows_of(5)) {
         for (f, ty) in KINDS.iter().filter(|(f, _)| *f != "reduce") {
             let mut plain = make(f, ty, true);
             feed(&mut *plain, ty, &rows);
@@ -340,7 +339,7 @@ fn distinct_counts() {
 }
 
 #[test]
-fn quantiles_of_what_is_no_plain_number() {
+fn quantiles_of_special_floats() {
     let floats = |q: f64, values: &[f64]| {
         let mut a = accumulator(
             &Agg { param: Some(q), ..agg("approx_quantile") },
@@ -365,7 +364,7 @@ fn quantiles_of_what_is_no_plain_number() {
 
 /// Sums are those of the rows that are in them now, whatever was in them in between.
 #[test]
-fn what_is_taken_back_leaves_nothing() {
+fn retraction_restores_the_previous_result() {
     let column = |ty: &Type, values: &[f64]| -> ArrayRef {
         match ty {
             Type::Int => Arc::new(values.iter().map(|v| *v as i64).collect::<Int64Array>()),
@@ -407,7 +406,7 @@ fn what_is_taken_back_leaves_nothing() {
 }
 
 #[test]
-fn sums_that_no_number_holds() {
+fn sums_that_overflow() {
     let int: ArrayRef = Arc::new(Int64Array::from(vec![4_000_000_000_000_000_000; 3]));
     let mut a = make("sum", &Type::Int, false);
     a.update(&[0, 0, 0], Some(&int), &[0; 3]).unwrap();

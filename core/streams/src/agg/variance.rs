@@ -1,6 +1,5 @@
-//! How far values lie apart (stddev, variance), and whether all or some are true. Owns: that rows
-//! can be taken back, so that a table's result is that of its rows now, and that the order of rows
-//! changes nothing but a last digit.
+//! `variance`, `stddev`, `bool_and` and `bool_or`. All support retraction, and the order of rows
+//! affects at most the last digit.
 
 use super::column::AggregateFunction;
 use super::floats;
@@ -13,16 +12,16 @@ use wellhead_base::Result;
 #[derive(Clone, Copy, Default)]
 pub struct Moments {
     count: i64,
-    /// Values whose square is no number, infinities among them.
+    /// The number of NaNs, infinities and other values too large to square.
     out_of_range: i64,
     sum: CompensatedSum,
     squares: CompensatedSum,
 }
 
-/// Beyond it squares might overflow, and their rest might be lost.
+/// The square of a larger value could overflow or lose its error term.
 const MAGNITUDE_MAX: f64 = 1e150;
 
-/// `x * x` as a number and what is missing to the exact one (Dekker).
+/// `x * x` and its rounding error (Dekker's algorithm).
 fn square(x: f64) -> (f64, f64) {
     let (p, (high, low)) = (x * x, halves(x));
     (p, ((high * high - p) + 2.0 * high * low) + low * low)
@@ -51,7 +50,7 @@ impl Moments {
         self.sum.merge(o.sum);
         self.squares.merge(o.squares);
     }
-    /// The variance of all, or of a sample of which one is known by the mean.
+    /// The population variance, or the sample variance with Bessel's correction.
     fn variance(&self, sample: bool) -> Option<f64> {
         let degrees_of_freedom = self.count - i64::from(sample);
         if degrees_of_freedom < 1 {
@@ -62,7 +61,7 @@ impl Moments {
         }
         let n = self.count as f64;
         let ((sum, sum_rest), (squares, squares_rest)) = (self.sum.parts(), self.squares.parts());
-        // The square of the sum over n, with what the division leaves.
+        // sum² / n, with the rounding error of the division.
         let (p, rest) = square(sum);
         let mean = p / n;
         let (high, low) = halves(mean);
@@ -74,7 +73,7 @@ impl Moments {
     }
 }
 
-/// The variance, or its root.
+/// The variance or the standard deviation.
 pub struct Variance {
     pub sample: bool,
     pub sqrt: bool,
@@ -117,7 +116,7 @@ impl AggregateFunction for Variance {
     }
 }
 
-/// Whether all (`and`) or some of the values are true; null where there is none.
+/// `bool_and` or `bool_or`. The result is null without a non-null value.
 pub struct BoolAggregate {
     pub and: bool,
 }

@@ -1,4 +1,4 @@
-//! What is committed beside an offset, as its metadata: `name=1,2,3` separated by spaces.
+//! The metadata of a committed offset: entries of the form `name=1,2,3`, separated by spaces.
 
 use super::exchange::LEGACY_SENDER;
 use super::inbox::{NEVER, QueueId};
@@ -18,7 +18,7 @@ const PROCESSED: &str = "skip";
 pub struct Checkpoint(BTreeMap<String, Vec<i64>>);
 
 impl Checkpoint {
-    /// Other tools may write any metadata, so what is not ours is left out.
+    /// Ignores malformed entries, because other tools may commit any metadata.
     pub fn parse(metadata: Option<&str>) -> Checkpoint {
         let entry = |part: &str| {
             let (name, values) = part.split_once('=')?;
@@ -112,12 +112,12 @@ impl Engine {
     pub fn resume(&mut self, topic: &str, partition: i32, offset: i64, from: &Checkpoint) {
         let shared = self.shared.clone();
         // An edit may have moved a sender to another task of the same partition number.
-        for (node, mover) in &shared.repartitions {
+        for (node, repartition) in &shared.repartitions {
             let id = shared.task_of(shared.plan.nodes[*node].inputs[0].node, partition);
             let sender = self.tasks.get_mut(&id).and_then(|task| task.senders.get_mut(node));
             if let Some(sender) = sender
                 && let &[epoch, sequence] =
-                    from.list(&format!("{SENT}{}", short_name(&mover.topic)))
+                    from.list(&format!("{SENT}{}", short_name(&repartition.topic)))
                 && (epoch, sequence) > (sender.commit.epoch, sender.commit.sequence)
             {
                 sender.commit = CommitId { epoch, sequence };

@@ -16,7 +16,7 @@ use wellhead_base::Result;
 pub(super) const LEGACY_SENDER: i32 = -1;
 /// A sender pauses when this many of its rows wait for slower senders.
 const AHEAD_ROWS_MAX: usize = 200_000;
-/// It still takes a turn this often, because it sees only some of its receivers.
+/// A paused sender still runs this often, because it sees only some of its receivers.
 const PAUSE_MS_MAX: i64 = 5_000;
 
 /// One task's side of a repartition that it writes.
@@ -40,7 +40,7 @@ pub(super) struct UncommittedRows {
 }
 
 impl Task {
-    /// The marker that a sender would write now, if it has news.
+    /// The marker that a sender would write now, if anything has changed.
     fn next_marker(
         &self,
         shared: &ExecutionPlan,
@@ -74,8 +74,8 @@ impl RepartitionSender {
 
 impl Engine {
     /// Changes how rows are repartitioned. Every row that was written must be committed.
-    pub fn set_repartition_mode(&mut self, moves: RepartitionMode) {
-        self.repartition_mode = moves;
+    pub fn set_repartition_mode(&mut self, mode: RepartitionMode) {
+        self.repartition_mode = mode;
         let shared = &self.shared;
         for task in self.tasks.values_mut() {
             task.uncommitted.clear();
@@ -84,7 +84,7 @@ impl Engine {
             for node in nodes.iter().filter(|n| shared.repartitions.contains_key(n)) {
                 let from = shared.plan.nodes[shared.plan.nodes[*node].inputs[0].node].subtopology;
                 for sender in
-                    (0..shared.partitions[from]).filter(|_| moves == RepartitionMode::Topics)
+                    (0..shared.partitions[from]).filter(|_| mode == RepartitionMode::Topics)
                 {
                     task.inbox.queue(QueueId::new(&shared.timing, *node, sender)).remote = true;
                 }
@@ -132,7 +132,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Takes records of a repartition topic.
+    /// Queues records from a repartition topic.
     pub(super) fn receive(
         &mut self,
         id: TaskId,

@@ -120,7 +120,7 @@ impl InputQueue {
         self.processed = self.processed.max(item.position.unwrap_or(0));
         match item.rows.take().filter(|rows| used < rows.len()) {
             Some(rows) if used == 0 => {
-                self.items.push_front(QueueItem { rows: Some(rows), ..item })
+                self.items.push_front(QueueItem { rows: Some(rows), ..item });
             }
             Some(rows) => {
                 let rows = Some(rows.slice(used, rows.len() - used));
@@ -138,7 +138,7 @@ impl InputQueue {
     }
 }
 
-/// What a task processes next.
+/// The next unit of work of a task.
 pub(super) struct Step {
     pub node: usize,
     pub rows: Option<Chunk>,

@@ -1,9 +1,8 @@
-//! What a table holds for those who ask: kept tables and aggregates as they are, and tables that
-//! are made of others (filters, columns, joins) by making the wanted rows when they are asked for,
-//! from what their inputs keep.
+//! Interactive queries on the tables of a task.
 //!
-//! Owns: which tables can be asked, and that an answer is of one moment: it is made between two
-//! chunks, on the engine's thread.
+//! Materialized tables and aggregates are read directly. Filters, projections and joins are
+//! evaluated on demand from their inputs' state. Queries run on the engine's thread between two
+//! chunks, so each result is a consistent snapshot.
 
 use super::ExecutionPlan;
 use super::task::Task;
@@ -18,7 +17,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// The wanted rows of a kept table, sorted by key.
+/// The selected rows of a materialized table, sorted by key.
 pub(super) fn query_table(
     schema: &Arc<Schema>,
     table: &TableStore,
@@ -37,8 +36,7 @@ pub(super) fn query_table(
 }
 
 impl Task {
-    /// The wanted rows of a table of this task, sorted by key. None where nothing is kept that they
-    /// could be made of.
+    /// The selected rows of a table, sorted by key. None if the table is not queryable.
     pub(super) fn find(
         &mut self,
         shared: &Arc<ExecutionPlan>,
@@ -92,7 +90,8 @@ impl Task {
                 let mut parts: Vec<Chunk> =
                     self.evaluate(shared, globals, at, 0, left)?.into_iter().collect();
                 if j.how == How::Outer {
-                    // What the right side has alone; the others are there already.
+                    // Add the unmatched right rows. The matched ones were produced from the left
+                    // side.
                     let Some(right) = self.find(shared, globals, input(1), &all)? else {
                         return Ok(None);
                     };
@@ -121,7 +120,7 @@ impl Task {
         }
     }
 
-    /// What an operator makes of rows of a table, as a new one would: nothing that is kept changes.
+    /// Runs table rows through a fresh instance of an operator, without changing any state.
     fn evaluate(
         &mut self,
         shared: &Arc<ExecutionPlan>,
@@ -148,7 +147,7 @@ impl Task {
         op.process(port, rows, &mut cx)?;
         let mut output = Vec::new();
         for (_, c) in cx.out.into_iter().filter(|(port, _)| *port == 0) {
-            // A join tells what it had before, too, where one side was there already.
+            // Drop the retractions that a join emits when the other side has a row.
             let holds: BooleanArray = (0..c.len()).map(|i| Some(c.op(i).adds())).collect();
             output.push(c.filter(&holds)?.with_ops(None));
         }

@@ -1,4 +1,4 @@
-//! Records to chunks and chunks to records: sources and sinks.
+//! Sources decode records into chunks, and sinks encode chunks into records.
 
 use super::future_timestamps::FutureBound;
 use crate::chunk::{Chunk, Op, Origin};
@@ -38,7 +38,7 @@ impl InputBatch<'_> {
 #[derive(Clone, Debug)]
 pub struct OutputBatch {
     pub topic: Arc<str>,
-    /// -1: by the key.
+    /// -1: the producer partitions by key.
     pub partition: i32,
     pub keys: Rows,
     pub null_keys: Vec<bool>,
@@ -75,7 +75,7 @@ impl OutputBatch {
     }
 }
 
-/// Batches in the order in which they were given.
+/// Output batches in emission order.
 #[derive(Default)]
 pub struct Outputs(Vec<OutputBatch>);
 impl Outputs {
@@ -89,7 +89,7 @@ impl Outputs {
     }
 }
 
-/// What a source made of some records.
+/// The decoded rows of a batch, and its undecodable records.
 pub(crate) struct DecodedBatch {
     pub rows: Chunk,
     pub dead_letters: Chunk,
@@ -225,7 +225,7 @@ pub(crate) struct SinkWriter {
     value: Vec<usize>,
     key_encoder: Option<Box<dyn Encoder>>,
     value_encoder: Box<dyn Encoder>,
-    /// The column by which the program says the headers.
+    /// The column that sets the records' headers.
     headers: Option<usize>,
 }
 
@@ -243,7 +243,7 @@ impl SinkWriter {
         let value_encoder = sink.format.encoder(&picked(&value))?;
         let headers =
             schema.index(headers::COLUMN).filter(|i| schema.fields()[*i].ty == Type::Json);
-        // The one row of a table without a key: its changes stay in order.
+        // A table without a key has one row. One partition keeps its updates in order.
         let partition = if node.shape == plan::Kind::Table && key.is_empty() { 0 } else { -1 };
         Ok(SinkWriter {
             topic: sink.topic.as_str().into(),
@@ -255,7 +255,7 @@ impl SinkWriter {
             headers,
         })
     }
-    /// Gives how many records it wrote.
+    /// Returns the number of records written.
     pub fn write(&mut self, chunk: &Chunk, outputs: &mut Outputs) -> Result<u64> {
         let chunk = match &chunk.ops {
             Some(ops) if ops.contains(&Op::Before) => {
@@ -280,7 +280,7 @@ impl SinkWriter {
         }
         let values = picked(&self.value);
         self.value_encoder.encode(&values, &mut b.values.bytes, &mut b.values.ends)?;
-        // Kafka's serializers of one value make no payload of null.
+        // Kafka's primitive serializers encode null as a null payload.
         let alone = values.first().filter(|_| self.value_encoder.null_is_none());
         b.null_values = (0..chunk.len())
             .map(|i| chunk.op(i) == Op::Delete || alone.is_some_and(|c| c.is_null(i)))

@@ -1,5 +1,5 @@
-//! Which sources and repartitions must put equal keys into the same partition, and which bytes of a
-//! key they hash.
+//! Copartitioning: which sources and repartitions must put equal keys into the same partition, and
+//! which bytes of a key they hash.
 
 use super::timing::DisjointSets;
 use crate::format::{Encoder, Format};
@@ -48,7 +48,7 @@ impl KeyEncoding {
     }
 }
 
-/// Inputs whose rows meet by key, and the operators in which they meet.
+/// Inputs that must be copartitioned, and the operators that need it.
 pub(crate) struct KeyGroup {
     pub nodes: Vec<usize>,
     pub sources: Vec<usize>,

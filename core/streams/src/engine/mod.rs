@@ -1,13 +1,11 @@
-//! The tasks of one process: records in, records out, changes of state, all as values. Pure: no
-//! clock, no thread, no broker.
+//! The tasks of one process, as a deterministic state machine without I/O, threads or clocks.
 //!
-//! Owns: which operator gets which chunk in which order, time across inputs, rows moving between
-//! tasks, and what a commit consists of. Does not own: where records come from and go to (`run`,
-//! `driver`).
+//! The engine schedules operators, tracks watermarks and repartitions rows. `run` connects it to a
+//! cluster, and `driver` to a test.
 //!
-//! A caller feeds records, lets the engine take its `turn`, takes the outputs, and at a commit
-//! drains the changes: at that point every record before `first_waiting` is in the state and in the
-//! outputs (the barrier). docs/guides/event-time.md explains the watermarks.
+//! A caller feeds records, calls `step` and takes the outputs. At a commit it drains the state
+//! changes: every record before `first_waiting` is then reflected in the state and the outputs.
+//! docs/guides/event-time.md explains the watermarks.
 
 mod checkpoint;
 mod exchange;
@@ -53,30 +51,30 @@ use timing::Timing;
 use wellhead_base::{Code, Error, Result};
 use wellhead_record::partitioner::Partitioner;
 
-/// How rows move between subtopologies.
+/// How rows are repartitioned between subtopologies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RepartitionMode {
-    /// This process has every task: they go from task to task in memory.
+    /// In memory, because this process has every task.
     Local,
-    /// Other processes have some: they go through a topic.
+    /// Through repartition topics.
     Topics,
-    /// The same while a member runs release 0.2 or earlier, which knows no markers.
+    /// Through topics without markers, while a member runs release 0.2 or earlier.
     Legacy,
 }
 
 #[derive(Clone, Debug)]
 pub struct EngineOptions {
-    /// The start of internal topics' names.
+    /// The prefix of internal topic names.
     pub application: String,
     /// The default for sinks and repartitions.
     pub partitioner: Partitioner,
-    /// By the name of a repartition: the partitioner of the topics that its rows meet.
+    /// By repartition name: the partitioner of the topics that it is copartitioned with.
     pub partitioners: BTreeMap<String, Partitioner>,
     /// By the name of a store or repartition: the generation in which its topic was replaced.
     pub generations: BTreeMap<String, i64>,
     /// How far an event time may be ahead of the wall clock. None: the clock is simulated.
     pub timestamp_ahead_ms: Option<i64>,
-    /// So many results of closed windows each table keeps for those who ask; 0: nobody will.
+    /// How many closed-window results each table retains for queries. 0 disables retention.
     pub closed_results_max: usize,
 }
 impl EngineOptions {
@@ -90,11 +88,9 @@ impl EngineOptions {
             closed_results_max: PAST_RESULTS_MAX,
         }
     }
-    /// The topic of a move.
     pub fn repartition_topic(&self, name: &str) -> String {
         self.topic(name, "repartition")
     }
-    /// The topic of a store's changes.
     pub fn changelog_topic(&self, store: &str) -> String {
         self.topic(store, "changelog")
     }
@@ -112,14 +108,14 @@ pub(crate) fn short_name(text: &str) -> String {
     format!("{:08x}", wellhead_base::fnv::hash(&[text.as_bytes()]) as u32)
 }
 
-/// What does not change while the engine runs; tasks share it.
+/// The plan and everything derived from it. It is immutable and shared by all tasks.
 pub(crate) struct ExecutionPlan {
     pub plan: Arc<Checked>,
     pub functions: Functions,
     pub partitions: Vec<i32>,
     /// Readers of a node's output: `[node][port]` to (node, input).
     pub readers: Vec<[Vec<(usize, usize)>; 2]>,
-    /// Readers need to know what a change replaces.
+    /// Per node: downstream operators need the old value of each update.
     pub needs_old_values: Vec<bool>,
     pub repartitions: BTreeMap<usize, Repartition>,
     pub timing: Timing,
@@ -142,18 +138,18 @@ impl ExecutionPlan {
     }
 }
 
-/// Told of a change of a task's store: its key, and its value or None where it went.
+/// Receives a change of a task's store: the key, and the value or None for a tombstone.
 pub type OnTaskChange<'a> = dyn FnMut(TaskId, &StoreSpec, &[u8], Option<&[u8]>) + 'a;
 
+/// The tasks of one process, with their state and input queues.
 pub struct Engine {
     shared: Arc<ExecutionPlan>,
     repartition_mode: RepartitionMode,
     tasks: BTreeMap<TaskId, Task>,
     globals: HashMap<usize, TableStore>,
     global_readers: HashMap<usize, SourceReader>,
-    /// Source and move topics to their nodes.
+    /// Source and repartition topics.
     node_by_topic: HashMap<String, usize>,
-    /// And back.
     topic_by_node: HashMap<usize, String>,
     outputs: Outputs,
     /// Tasks with queued input, and tasks with a source partition that has unread records.
@@ -171,9 +167,9 @@ pub struct Engine {
     progressed: bool,
     /// Sources whose event time was reported to lie in the future.
     in_future: BTreeSet<usize>,
-    /// Tasks that worked on rows since their last round.
+    /// Tasks that have processed rows since their last flush.
     needs_flush: BTreeSet<TaskId>,
-    /// Of global tables, and of tasks that are closed.
+    /// Records dropped by global tables and by closed tasks.
     dropped_records: Told,
 }
 
@@ -281,12 +277,12 @@ impl Engine {
         &self.shared.timing.plan
     }
 
-    /// Makes a task with empty state. It must be restored before it is fed.
+    /// Creates a task with empty state. It must be restored before it is fed.
     pub fn open(&mut self, id: TaskId) -> Result<()> {
         if !self.tasks.contains_key(&id) {
             let t = Task::new(id, &self.shared)?;
             self.tasks.insert(id, t);
-            // What comes back may be due.
+            // Restored windows and timers may already be due.
             self.needs_flush.insert(id);
         }
         Ok(())
@@ -307,8 +303,8 @@ impl Engine {
             self.dropped_records.merge(&t.dropped_records);
         }
     }
-    /// Right behind a commit: rows that still wait are forgotten, since they will be read again
-    /// from what was committed; state stays.
+    /// Discards queued rows but keeps the state. Call it directly after a commit: the rows are then
+    /// fetched again from the committed offsets.
     pub fn reset_inputs(&mut self) {
         self.tasks.values_mut().for_each(|task| task.reset_inputs(&self.shared));
         self.queued.clear();
@@ -323,7 +319,7 @@ impl Engine {
     pub fn tasks(&self) -> impl Iterator<Item = TaskId> + '_ {
         self.tasks.keys().copied()
     }
-    /// The task that reads a partition of a source or move topic.
+    /// The task that reads a partition of a source or repartition topic.
     pub fn task_of(&self, topic: &str, partition: i32) -> Option<TaskId> {
         let node = *self.node_by_topic.get(topic)?;
         let n = &self.shared.plan.nodes[node];
@@ -335,13 +331,12 @@ impl Engine {
         })
     }
     fn task(&mut self, id: TaskId) -> Result<&mut Task> {
-        self.tasks
-            .get_mut(&id)
-            .ok_or_else(|| Error::new(Code::STATE, format!("this process does not have task {id}")))
+        self.tasks.get_mut(&id).ok_or_else(|| {
+            Error::new(Code::STATE, format!("task {id} is not assigned to this process"))
+        })
     }
 
-    /// Records of a partition, in order. They wait in the task's queue for `run`. `now_ms` is the
-    /// wall clock.
+    /// Queues records of one partition for `run`. `now_ms` is the wall clock.
     pub fn feed(
         &mut self,
         topic: &str,
@@ -425,7 +420,7 @@ impl Engine {
             .iter()
             .map(|(n, _)| *n)
             .find(|n| matches!(self.shared.plan.nodes[*n].kind, NodeKind::Materialize));
-        let materialized = materialized.expect("a global source is kept");
+        let materialized = materialized.expect("a global source is materialized");
         let table = self.globals.entry(materialized).or_default();
         let mut skipped = Passed::default();
         Materialize::new(materialized, &self.shared.plan.nodes[materialized].schema).apply(
@@ -440,12 +435,12 @@ impl Engine {
             topic,
             || NO_KEY.to_owned(),
         );
-        // A global table comes back by reading its topic; its changes are nobody's.
+        // A global table has no changelog: it is restored from its source topic.
         table.drain(&mut |_, _| {});
         Ok(())
     }
-    /// More records of this partition are known to exist: others of the task wait for them, so that
-    /// rows are taken by their time.
+    /// Sets whether a partition has unread records. The task's other inputs then wait for it, so
+    /// that rows are processed in event-time order.
     pub fn set_has_unread(&mut self, topic: &str, partition: i32, more: bool) -> Result<()> {
         let node = self.node_of(topic)?;
         let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
@@ -478,12 +473,11 @@ impl Engine {
         Ok(first.is_some())
     }
 
-    /// What is to be written, in order.
+    /// Takes the records to produce, in order.
     pub fn take_outputs(&mut self) -> Vec<OutputBatch> {
         self.outputs.take()
     }
-    /// Every change of state since the last call, for the changelogs: (task, store, key, value or
-    /// None where it went).
+    /// Reports every state change since the last call, for the changelogs.
     pub fn drain(&mut self, each: &mut OnTaskChange<'_>) {
         let shared = self.shared.clone();
         for (id, task) in &mut self.tasks {
@@ -515,7 +509,8 @@ impl Engine {
         let gone = || Error::new(Code::STATE, format!("task {id} has no store {store}"));
         self.task(id)?.with_store(&shared, store, |s| s.apply(key, value)).ok_or_else(gone)?
     }
-    /// `since`: what `store_since` gave, None where an earlier release committed.
+    /// Restores a store's stream time. `since` is from `store_retained_since`, or None if an
+    /// earlier release committed.
     pub fn set_time(
         &mut self,
         id: TaskId,
@@ -530,7 +525,7 @@ impl Engine {
         });
         Ok(())
     }
-    /// From where on a store has its closed windows, for the commit.
+    /// The bound from which a store retains its closed windows, for the commit.
     pub fn store_retained_since(&mut self, id: TaskId, store: &str) -> Option<i64> {
         let shared = self.shared.clone();
         self.tasks.get_mut(&id)?.with_store(&shared, store, |s| s.retained_since()).flatten()
@@ -590,7 +585,7 @@ impl Engine {
         &mut self.dropped_records
     }
 
-    /// Everything in a store, for a snapshot.
+    /// Visits every entry of a store.
     pub fn scan(
         &mut self,
         id: TaskId,
@@ -601,8 +596,7 @@ impl Engine {
         self.task(id)?.with_store(&shared, store, |s| s.scan(each));
         Ok(())
     }
-    /// Records of a table's source topic go into its store without being processed: that topic is
-    /// the changelog.
+    /// Restores a table from its source topic, which serves as its changelog. Emits nothing.
     pub fn restore_source(
         &mut self,
         topic: &str,
@@ -615,12 +609,12 @@ impl Engine {
         self.task(id)?.restore_source(&shared, node, topic, input)
     }
 
-    /// What a table node holds in this process, over all its tasks, sorted by key. `node` is the
-    /// plan's node.
+    /// The rows of a table in all local tasks, sorted by key. `node` is a node of the unchecked
+    /// plan.
     pub fn view(&mut self, node: usize) -> Result<Chunk> {
         self.find(node, &Keys::all())
     }
-    /// The same of some keys.
+    /// Like `view`, for the selected keys.
     pub fn find(&mut self, node: usize, keys: &Keys) -> Result<Chunk> {
         let at = *self
             .shared
@@ -630,12 +624,8 @@ impl Engine {
             .ok_or_else(|| Error::invalid_arg(format!("the plan has no node {node}")))?;
         let shared = self.shared.clone();
         let n = &shared.plan.nodes[at];
-        let not_queryable = || {
-            Error::invalid_arg(format!(
-                "node {node} ({}) keeps no table that could be asked",
-                n.schema
-            ))
-        };
+        let not_queryable =
+            || Error::invalid_arg(format!("node {node} ({}) is not a queryable table", n.schema));
         if n.shape == Kind::Stream {
             return Err(not_queryable());
         }
@@ -652,20 +642,20 @@ impl Engine {
             parts.push(t.find(&shared, &self.globals, at, &range)?.ok_or_else(not_queryable)?);
         }
         let all = Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&n.schema));
-        // Each part is sorted; a key is in one partition, so that a single part needs no more.
+        // Each part is already sorted and limited.
         if parts.iter().filter(|p| !p.is_empty()).count() < 2 { Ok(all) } else { range.cut(&all) }
     }
     /// Sums over this process's tasks.
     pub fn counters(&self) -> Counters {
         self.tasks.values().fold(Counters::default(), |a, t| a + t.counters)
     }
-    /// What is in no answer, since the engine was made: also of tasks that are no longer here.
+    /// The records dropped since the engine was created, including those of closed tasks.
     pub fn dropped_records(&self) -> Told {
         let mut all = self.dropped_records.clone();
         self.tasks.values().for_each(|t| all.merge(&t.dropped_records));
         all
     }
-    /// About how much memory state takes.
+    /// The estimated memory usage of all state.
     pub fn state_bytes(&mut self) -> usize {
         let shared = self.shared.clone();
         self.tasks.values_mut().map(|t| t.state_bytes(&shared)).sum::<usize>()
@@ -673,10 +663,11 @@ impl Engine {
     }
 }
 
-/// A join of two tables looks at what the other table has now, which must be what it was told of.
-/// So a table's change goes to the joins that look it up before it goes on anywhere else, from
-/// where it may reach the same join by its other side; and to the last of these joins first, since
-/// one may lead to another.
+/// Orders each table's readers so that table-table joins come first, the last join foremost.
+///
+/// Such a join reads the other table's current state, and must have seen all of its changes. If a
+/// change went elsewhere first, it could reach the same join through its other input. One join may
+/// feed another, hence the reverse order.
 fn joins_first(plan: &Checked, readers: &mut [[Vec<(usize, usize)>; 2]]) {
     let looks_up = |reader: usize| {
         let n = &plan.nodes[reader];
@@ -693,12 +684,11 @@ fn joins_first(plan: &Checked, readers: &mut [[Vec<(usize, usize)>; 2]]) {
     }
 }
 
-/// Whether some reader of each node's changes must know what was before: aggregates of tables and
-/// filters do; sinks, streams and kept tables do not (a kept table knows by itself).
+/// Per node, whether a reader needs the old value of each update. Table aggregates and filters do;
+/// sinks, streams and materialized tables do not.
 fn needs_old_values(plan: &Checked, readers: &[[Vec<(usize, usize)>; 2]]) -> Vec<bool> {
     let mut out = vec![false; plan.nodes.len()];
-    // Inputs come first in the order of nodes, so going backwards every reader is decided before
-    // what it reads.
+    // Nodes are in topological order, so the reverse order visits readers first.
     for at in (0..plan.nodes.len()).rev() {
         out[at] = plan.nodes[at].shape == Kind::Table
             && readers[at][0].iter().any(|(r, _)| match &plan.nodes[*r].kind {

@@ -91,7 +91,7 @@ impl Engine {
         self.tasks.values().all(|task| task.complete(|_| true) >= stamp)
     }
 
-    /// Whether the caller must probe before the next turn.
+    /// Whether the caller must probe before the next step.
     pub fn needs_probe(&self) -> bool {
         self.stamps.probed < self.stamps.requested
     }

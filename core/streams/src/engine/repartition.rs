@@ -1,5 +1,5 @@
-//! The records of a repartition topic, and the partition of each row. docs/internals/format.md has the
-//! layout.
+//! The records of a repartition topic, and the partition of each row. docs/internals/format.md has
+//! the layout.
 
 use super::EngineOptions;
 use super::inbox::{NEVER, QueueItem};
@@ -126,7 +126,7 @@ impl Repartition {
         partitions: i32,
     ) -> Result<Repartition> {
         let NodeKind::Move { by, topic, .. } = &node.kind else {
-            unreachable!("only a move is a repartition")
+            unreachable!("the node is a repartition")
         };
         Ok(Repartition {
             topic: options.repartition_topic(topic).into(),
@@ -246,8 +246,9 @@ impl Repartition {
 
     pub(super) fn unreadable(&self, offset: i64) -> Error {
         let text = format!(
-            "the record at offset {offset} of {} is damaged, or another version of the program \
-             wrote it. Run that version until it has caught up, or run `wellhead streams reset`",
+            "the record at offset {offset} of {} is corrupt, or another version of the \
+             application wrote it. Run that version until it has caught up, or run `wellhead \
+             streams reset`",
             self.topic
         );
         Error::new(Code::BAD_MSG, text)

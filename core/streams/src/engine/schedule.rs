@@ -1,8 +1,9 @@
-//! Which task runs when.
+//! The task scheduler.
 //!
 //! Rows that are repartitioned in memory have no offset to commit, so none may be left waiting.
-//! With `Moves::Local` the sources therefore stop at a common *horizon*: the lowest frontier of
-//! the partitions that have unread records. Everything before it is merged and processed at once.
+//! With `RepartitionMode::Local` the sources therefore stop at a common *horizon*: the lowest
+//! frontier of the partitions that have unread records. Everything before it is merged and
+//! processed at once.
 
 use super::inbox::{DequeueMode, NEVER, ProcessingBound, QueueId, UNBOUNDED};
 use super::task::{Task, TaskContext};
@@ -113,7 +114,7 @@ impl Engine {
         Ok(advanced)
     }
 
-    /// Emits the results that changed since the last round. Call it when there is no more input.
+    /// Emits the results that changed since the last flush. Call it when there is no more input.
     pub fn flush(&mut self) -> Result<()> {
         let choose = |engine: &mut Engine, s: usize| {
             let ids: Vec<TaskId> = engine.needs_flush.range(TaskId::all(s)).copied().collect();
@@ -124,7 +125,7 @@ impl Engine {
         self.upstream_first(choose, |task, env| {
             task.for_each_operator(env, |op, cx| op.round(cx))
         })?;
-        // Results may have returned to a task that had its round.
+        // Results may have returned to a task that was already flushed.
         let mut rounds = 0..self.shared.repartitions.len();
         while self.needs_flush.iter().any(|id| !self.shared.has_timers[id.subtopology])
             && rounds.next().is_some()

@@ -1,4 +1,4 @@
-//! One task: the operators of a subtopology for one partition, and the flow of rows among them.
+//! A task: the operators of one subtopology for one partition (Kafka Streams' `StreamTask`).
 
 use super::ExecutionPlan;
 use super::exchange::{RepartitionSender, UncommittedRows};
@@ -27,11 +27,10 @@ pub(super) struct TaskContext<'a> {
     pub now_ms: i64,
 }
 
-/// Told of a store's change: its key, and its value or None where it went.
+/// Receives a change of a store: the key, and the value or None for a tombstone.
 pub(crate) type OnChange<'a> = dyn FnMut(&StoreSpec, &[u8], Option<&[u8]>) + 'a;
 
-/// Records that could not be read; `dead` is what a source made of them
-/// (`plan::dead_letter_fields`).
+/// Counts undecodable records. `dead` has the columns of `plan::dead_letter_fields`.
 pub(super) fn record_unreadable(dropped: &mut Told, topic: &str, dead: &Chunk, reason: Fate) {
     let number = |column: usize| dead.columns[column].as_primitive::<Int64Type>().value(0);
     dropped.add(reason, topic, dead.len() as u64, || Example {
@@ -106,7 +105,7 @@ impl Task {
                     t.tables.insert(at, TableStore::default());
                 }
                 NodeKind::ForeignLeft { .. } => {
-                    // Two nodes work on it, so it lies here.
+                    // The task owns this table, because two operators share it.
                     t.operators.insert(
                         at,
                         ops::build_operator(at, &shared.timing.plan, &shared.functions, readers)?,
@@ -125,7 +124,7 @@ impl Task {
         Ok(t)
     }
 
-    /// Forgets the rows that wait, and all that is known of the inputs and the repartitions.
+    /// Discards queued rows and the progress of sources and repartitions.
     pub fn reset_inputs(&mut self, shared: &ExecutionPlan) {
         self.inbox = Inbox::default();
         self.uncommitted.clear();
@@ -174,7 +173,7 @@ impl Task {
                 &read.dead_letters,
                 if taken { Fate::DeadLetter } else { Fate::Unreadable },
             );
-            // Dead letters wait in a queue of their own kind: they have no place in event time.
+            // Dead letters have no event time, so they get a separate queue.
             for (to, _) in &shared.readers[node][1] {
                 let item = QueueItem {
                     volatile: true,
@@ -186,7 +185,7 @@ impl Task {
         Ok(read.rows)
     }
 
-    /// A node's output goes to its readers.
+    /// Passes a node's output to its readers.
     pub fn forward(
         &mut self,
         env: &mut TaskContext<'_>,
@@ -212,7 +211,7 @@ impl Task {
         Ok(())
     }
 
-    /// Does something with an operator and gives what comes of it to its readers.
+    /// Calls an operator and forwards its output.
     pub fn with_operator(
         &mut self,
         env: &mut TaskContext<'_>,
@@ -239,7 +238,7 @@ impl Task {
         Ok(())
     }
 
-    /// The same for every operator, inputs first.
+    /// Calls every operator in topological order.
     pub fn for_each_operator(
         &mut self,
         env: &mut TaskContext<'_>,

@@ -1,4 +1,4 @@
-//! What a task is called: its subtopology and its partition.
+//! The id of a task: its subtopology and partition.
 
 use std::fmt;
 

@@ -63,7 +63,7 @@ pub(super) struct WatermarkDomain {
 
 #[derive(Default)]
 pub(super) struct EventClock {
-    /// Identifies it in commits. Unrelated edits of the program keep it.
+    /// Identifies it in commits. Unrelated edits of the topology keep it.
     pub name: String,
     pub sources: BTreeSet<usize>,
     pub lateness: Vec<Lateness>,

@@ -143,7 +143,7 @@ impl Task {
             Some(_) if listener.waits => {
                 self.with_operator(env, listener.node, |op, cx| op.advance(time, cx))?;
             }
-            // Its results go out with the next round.
+            // Its results are emitted by the next flush.
             Some(store) => store.set_time(time),
             None => {}
         }

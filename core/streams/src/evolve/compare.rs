@@ -90,7 +90,7 @@ fn reason(unclaimed: &[&StoreLayout], new: &StoreLayout) -> String {
     match unclaimed.iter().filter(related).max_by_key(similarity) {
         None => "it is new".to_owned(),
         Some(old) => plan_migration(old, new).err().unwrap_or_else(|| {
-            format!("it has other filters or functions than store {} had", old.name)
+            format!("its filters or functions differ from those of store {}", old.name)
         }),
     }
 }

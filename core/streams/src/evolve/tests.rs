@@ -1,5 +1,5 @@
-//! A program that is edited halfway writes the same rows afterwards as one that always had the
-//! edit, or the edit is refused with the store's name.
+//! Tests of topology edits: after a restart, the output matches that of an application that always
+//! had the edit, or the edit is rejected with the store's name.
 
 use super::*;
 use crate::build::{Builder, Source, Stream, count, within};
@@ -186,7 +186,12 @@ fn edits_that_need_history_are_refused_with_the_store_and_the_reason() {
         ("STREAM", "int", total, "from float to int"),
         ("STREAM", "float", "SELECT w AS x, sum(v) AS t FROM a GROUP BY w", "its key changed"),
         ("STREAM", "float", &format!("{total}, TUMBLE('1s')"), "tumbling windows of 1000 ms"),
-        ("STREAM", "float", "SELECT g, sum(v) AS u FROM a WHERE v > 0 GROUP BY g", "other filters"),
+        (
+            "STREAM",
+            "float",
+            "SELECT g, sum(v) AS u FROM a WHERE v > 0 GROUP BY g",
+            "filters or functions differ",
+        ),
         ("TABLE", "float", "SELECT g, sum(v) AS t FROM a WHERE v > 0 GROUP BY g", "its input"),
     ] {
         let mut d = TestDriver::new(&sql(kind, "float", total), Functions::default()).unwrap();

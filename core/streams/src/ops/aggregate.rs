@@ -1,12 +1,11 @@
-//! group_by: over everything, and over tumbling and hopping windows. Sessions and sliding windows
-//! are `sessions` and `sliding`.
+//! Aggregation without windows and over tumbling and hopping windows (Kafka Streams'
+//! `KStreamAggregate`, `KTableAggregate` and `KStreamWindowAggregate`).
 //!
-//! Owns: groups per window slice, late rows, when results go out, and when a slice is dropped.
-//! Invariants: a slice is open until stream time passes its end and grace; a row whose window is
-//! closed is late and changes nothing; with emit final each group of a slice goes out once, when
-//! the slice is closed. A closed slice stays for readers for a day, or as long again as a window
-//! lasts where that is longer; of very many groups the earliest slices go before that, whole, and
-//! not before the changelog has them (`Past`).
+//! A window is open until stream time reaches its end plus the grace period. Later rows for it are
+//! late and change nothing. With `Emit::Final` each group is emitted once, when the window closes.
+//!
+//! A closed window stays queryable for a day or its own size, whichever is longer. Over capacity,
+//! the oldest windows are evicted sooner, but only whole and after they reach the changelog.
 
 use super::grouping::{AggregateColumns, LatestHeaders, emit_late_rows, with_keys};
 use super::retention::WindowRetention;
@@ -31,14 +30,13 @@ struct WindowState {
     columns: Vec<Box<dyn Accumulator>>,
     /// The latest row's time, per slot.
     times: Vec<i64>,
-    /// How many rows are in each group; a table's group of none goes.
+    /// The row count per group. A table's group is deleted when it reaches zero.
     rows: Vec<i64>,
     /// Changed since the last commit.
     dirty: DirtySlots,
-    /// Changed since results last went out.
+    /// Changed since results were last emitted.
     pending: DirtySlots,
-    /// Whether readers have a result of the slot, so that its end, or what replaces it, must be
-    /// told.
+    /// Whether a result was emitted, so that an update or deletion must retract it.
     emitted: Vec<bool>,
     headers: LatestHeaders,
 }
@@ -51,16 +49,14 @@ pub struct GroupBy {
     schema: Arc<Schema>,
     key_types: Vec<Type>,
     columns: AggregateColumns,
-    /// Slices by their window's start; without windows there is one, at 0.
+    /// By start time. An unwindowed aggregation has one entry, at 0.
     open_windows: WindowStates,
-    /// Closed ones, which nothing changes any more.
+    /// Immutable, and retained for queries.
     closed_windows: WindowStates,
     retention: WindowRetention,
     stream_time: i64,
-    /// Readers need to know what a result replaces.
     emit_old_values: bool,
-    /// Results that went out, where readers need them again as what was before: per slice and slot,
-    /// encoded.
+    /// The keys of deleted groups, for the changelog.
     tombstones: Vec<Vec<u8>>,
     old_values: BTreeMap<(i64, u32), Vec<u8>>,
     keys: Rows,
@@ -69,8 +65,7 @@ pub struct GroupBy {
 const NEVER: i64 = i64::MIN;
 
 impl GroupBy {
-    /// `input` is the schema of the rows, whose key is the groups. With `readers.before` a reader
-    /// needs what was before.
+    /// The key of `input` must be the grouping columns.
     pub fn new(
         node: &CheckedNode,
         spec: &Aggregate,
@@ -107,11 +102,11 @@ impl GroupBy {
             && start.saturating_add(self.size()).saturating_add(self.spec.grace_ms)
                 <= self.stream_time
     }
-    /// Whether nobody may ask for it any more.
+    /// Whether the window is past its retention.
     fn expired(&self, start: i64) -> bool {
         self.closed(start.saturating_add(self.retention.retention_ms(self.size())))
     }
-    /// Open and closed ones, by their starts.
+    /// Open and closed windows by start time.
     fn all_windows(&self) -> impl Iterator<Item = (&i64, &WindowState)> {
         self.closed_windows.iter().chain(&self.open_windows).map(|(start, s)| (start, &**s))
     }
@@ -133,12 +128,12 @@ impl GroupBy {
         }
     }
 
-    /// An open one; where rows of a chunk closed it just now, its results are still to be given.
+    /// Gets or creates a window. One that the current chunk closed stays here until it is emitted.
     fn open_window(&mut self, start: i64) -> Result<&mut WindowState> {
         WindowState::get_or_create(&mut self.open_windows, start, &self.columns)
     }
 
-    /// Rows `rows` (all where None) of a chunk go into one slice.
+    /// Adds the selected rows of a chunk (None: all) to one window.
     fn add_to_window(
         &mut self,
         start: i64,
@@ -155,8 +150,7 @@ impl GroupBy {
         let mut slots: Vec<u32> = Vec::with_capacity(n);
         let mut times: Vec<i64> = Vec::with_capacity(n);
         while from < n {
-            // With emit every, one go ends where a group comes again, so that each of its rows has
-            // a result.
+            // `Emit::Every` needs a result per row, so a batch ends where a group repeats.
             slots.clear();
             times.clear();
             let mut seen = DirtySlots::default();
@@ -209,7 +203,7 @@ impl GroupBy {
         Ok(())
     }
 
-    /// A table's changes: what was goes out of its group, what is comes in.
+    /// Applies a table's changes: retracts old rows and adds new ones.
     fn table_changes(
         &mut self,
         chunk: &Chunk,
@@ -245,7 +239,7 @@ impl GroupBy {
             window.times[s] = window.times[s].max(chunk.times[i]);
             window.dirty.mark(slot);
             window.pending.mark(slot);
-            // The first half of a pair within one group is no state that anybody should see.
+            // Do not emit the intermediate state of an update within one group.
             let half =
                 chunk.op(i) == Op::Before && i + 1 < chunk.len() && keys.get(i) == keys.get(i + 1);
             if self.spec.emit == Emit::Every && !half {
@@ -258,10 +252,9 @@ impl GroupBy {
         Ok(())
     }
 
-    /// Notes what readers last saw of these groups, before they change. What changed since it was
-    /// new, they have not seen.
+    /// Saves the last emitted results of these groups before they change.
     fn save_old_values(&mut self, start: i64, slots: &[u32]) -> Result<()> {
-        // A final result is the first one.
+        // A final result has no predecessor.
         if !self.emit_old_values || self.spec.emit == Emit::Final {
             return Ok(());
         }
@@ -287,7 +280,6 @@ impl GroupBy {
         Ok(())
     }
 
-    /// Gives the results of groups that changed.
     fn emit_results(&mut self, start: i64, slots: &[u32], cx: &mut Cx<'_>) -> Result<()> {
         let Some(window) = self.open_windows.get(&start) else { return Ok(()) };
         if slots.is_empty() {
@@ -295,7 +287,11 @@ impl GroupBy {
         }
         let now = self.results(start, window, slots)?;
         if now.headers.is_some() {
-            self.open_windows.get_mut(&start).expect("it was there").headers.clear_slots(slots);
+            self.open_windows
+                .get_mut(&start)
+                .expect("the window is open")
+                .headers
+                .clear_slots(slots);
         }
         let window = &self.open_windows[&start];
         let table_rows = |s: &u32| window.rows[*s as usize] > 0;
@@ -303,7 +299,7 @@ impl GroupBy {
         if !self.emit_old_values && all_live {
             cx.emit(now);
             if self.columns.table {
-                let window = self.open_windows.get_mut(&start).expect("it was there");
+                let window = self.open_windows.get_mut(&start).expect("the window is open");
                 for s in slots {
                     window.emitted[*s as usize] = true;
                 }
@@ -338,7 +334,7 @@ impl GroupBy {
                 .with_ops(Some(ops.into()))
                 .with_headers(wide.headers),
         );
-        let window = self.open_windows.get_mut(&start).expect("it was there");
+        let window = self.open_windows.get_mut(&start).expect("the window is open");
         for s in slots {
             let i = *s as usize;
             if window.rows[i] > 0 {
@@ -374,7 +370,7 @@ impl GroupBy {
             .with_headers(window.headers.pick(slots.iter().map(|s| Some(*s)))))
     }
 
-    /// Closes slices, with their results where those are final, and drops those that are over.
+    /// Closes the windows that are due and emits their outstanding results.
     fn close(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         while let Some(start) = self.open_windows.keys().next().copied().filter(|s| self.closed(*s))
         {
@@ -399,7 +395,7 @@ impl GroupBy {
         self.evict();
         Ok(())
     }
-    /// Drops closed slices that are over, or too many.
+    /// Evicts closed windows that have expired or exceed the capacity.
     fn evict(&mut self) {
         while let Some((start, clean)) =
             self.closed_windows.first_key_value().map(|(start, s)| (*start, s.dirty.is_empty()))
@@ -416,7 +412,6 @@ impl GroupBy {
 }
 
 impl WindowState {
-    /// The one that begins at `start`, which is made where it is not there.
     fn get_or_create<'a>(
         windows: &'a mut WindowStates,
         start: i64,
@@ -437,12 +432,12 @@ impl WindowState {
         };
         Ok(window)
     }
-    /// A slot for a new group.
+    /// Initializes the slot of a new group.
     fn init_slot(&mut self, slot: u32) {
         let n = slot as usize + 1;
         if n > self.times.len() {
-            // Grows by doubling, so that one new group at a time is cheap; from one on, as many
-            // windows have no more.
+            // Doubling amortizes growth. It starts at one, because many windows have a single
+            // group.
             let n = n.next_power_of_two();
             self.times.resize(n, NEVER);
             self.rows.resize(n, 0);
@@ -486,8 +481,7 @@ impl Operator for GroupBy {
         if self.spec.window.is_none() {
             return self.add_to_window(0, &chunk, &args, None, cx);
         }
-        // Which rows go into which window. Rows mostly come in the order of their time, so the last
-        // window is the first guess.
+        // Assign rows to windows. Input is mostly in time order, so the last window is cached.
         let mut by_window: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
         let (mut late, mut partly): (Vec<u32>, Vec<u32>) = Default::default();
         let mut starts = Vec::new();
@@ -561,7 +555,7 @@ impl Operator for GroupBy {
 
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
         let group = keys.prefix(self.key_types.len());
-        // Where the window's start is given as well, one slice has it.
+        // If the key includes the window start, only one window can match.
         let only = keys.prefix(self.key_types.len() + 1).filter(|_| self.spec.window.is_some());
         let mut one = group.map(<[u8]>::to_vec).unwrap_or_default();
         let mut wanted = Smallest::new(keys);
@@ -591,7 +585,7 @@ impl Operator for GroupBy {
                 None => window.keys.iter().for_each(&mut offer),
             }
         }
-        // Results are made slice by slice; they go back to the order of their keys.
+        // Results are built per window, then put back into key order.
         let mut by_window: BTreeMap<i64, Vec<(usize, u32)>> = BTreeMap::new();
         let sorted = wanted.sorted();
         for (at, (_, (start, slot))) in sorted.iter().enumerate() {
@@ -626,7 +620,7 @@ impl Store for GroupBy {
             each(&key, None);
         }
         let mut value = Vec::new();
-        // Of a closed slice too, so that it is whole after a restart.
+        // Include closed windows, so that they are complete after a restart.
         for (start, window) in self.closed_windows.iter_mut().chain(&mut self.open_windows) {
             for s in window.dirty.take() {
                 if window.keys.live(s) {
@@ -719,8 +713,8 @@ impl Store for GroupBy {
         self.spec.window.map(|_| self.retention.since)
     }
     fn set_retained_since(&mut self, since: Option<i64>) {
-        // An earlier release did not write the last changes of what it no longer kept: as long
-        // again as a window lasts.
+        // An earlier release retained closed windows for one window size, and did not log the last
+        // changes of older ones.
         let earlier = self
             .stream_time
             .saturating_sub(self.spec.grace_ms)

@@ -1,11 +1,11 @@
-//! A processor on the other side of a border, for which state and timers go across with the rows:
-//! one call a batch, and no call back.
+//! Processors across an FFI boundary. State and timers travel with the rows, so each batch takes
+//! one call and no callbacks.
 //!
-//! Owns: how they travel. A batch gets two columns more, `_key` (rows of one key have the same
-//! number, from 0 in the order of their first rows) and `_state` (what the key has, in its first
-//! row; null where it has nothing, and in its other rows). What is given back beside rows are
-//! changes in their order, as columns `_key`, `what` (a number of `Change`), `value` (bytes of Put)
-//! and `time` (milliseconds).
+//! The input has two extra columns. `_key` numbers the distinct keys from 0 in order of appearance.
+//! `_state` holds a key's state in its first row, and is null otherwise.
+//!
+//! The function returns rows and an ordered list of state changes, with the columns `_key`, `what`
+//! (an operation code), `value` (for `PUT`) and `time` (milliseconds, for timers).
 
 use super::process::{Clock, ProcessFn, Processor, State};
 use crate::chunk::kernel;
@@ -17,17 +17,16 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// Why a function is called.
+/// The reason for a call of a batched processor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Why {
     Rows = 0,
-    /// Timers on event time are due; the rows are their keys, and `_timestamp` is what they were
-    /// set for.
+    /// Event-time timers are due. Each row has a timer's key, and its time in `_timestamp`.
     EventTimers = 1,
     WallTimers = 2,
 }
 
-/// What a change does, by its number.
+/// The operation codes of state changes.
 const PUT: i64 = 0;
 const DELETE: i64 = 1;
 const SET_EVENT: i64 = 2;
@@ -35,16 +34,16 @@ const SET_WALL: i64 = 3;
 const CANCEL_EVENT: i64 = 4;
 const CANCEL_WALL: i64 = 5;
 
-/// What a function gave: rows, and changes.
+/// The output rows and state changes that a batched processor returns.
 #[derive(Default)]
 pub struct Gave {
     pub rows: Option<RecordBatch>,
     pub changes: Option<RecordBatch>,
 }
-/// Gets why, event time (None before the first row) and the rows.
+/// Receives the reason, the event time (None before the first row) and the rows.
 pub type BatchedFn = Arc<dyn Fn(Why, Option<i64>, &RecordBatch) -> Result<Gave> + Send + Sync>;
 
-/// A maker of processors that all call one function.
+/// A factory of processors that all call `f`.
 pub fn batched(name: impl Into<String>, f: BatchedFn) -> ProcessFn {
     let name = name.into();
     Arc::new(move || Box::new(BatchedProcessor { name: name.clone(), f: f.clone() }))
@@ -93,7 +92,7 @@ impl BatchedProcessor {
     fn apply(&self, changes: &RecordBatch, first: &[usize], state: &mut State<'_>) -> Result<()> {
         let invalid = |what: String| {
             Error::invalid_arg(format!(
-                "the function \"{}\" gave changes of state that {what}",
+                "the function \"{}\" returned state changes that {what}",
                 self.name
             ))
         };
@@ -104,7 +103,7 @@ impl BatchedProcessor {
             if c.data_type() == ty {
                 Ok(c)
             } else {
-                Err(invalid(format!("have a column {name} of {}, not {ty}", c.data_type())))
+                Err(invalid(format!("have a column {name} of type {}, not {ty}", c.data_type())))
             }
         };
         let key = column("_key", &DataType::Int64)?.as_primitive::<Int64Type>();
@@ -116,24 +115,24 @@ impl BatchedProcessor {
             let row =
                 usize::try_from(n).ok().and_then(|n| first.get(n)).filter(|_| key.is_valid(i));
             let row = *row.ok_or_else(|| {
-                invalid(format!("are of key {n}, and the batch has {}", first.len()))
+                invalid(format!("refer to key {n}, but the batch has {} keys", first.len()))
             })?;
             let at = || {
                 if time.is_valid(i) {
                     Ok(time.value(i))
                 } else {
-                    Err(invalid("have a timer without its time".to_owned()))
+                    Err(invalid("have a timer without a time".to_owned()))
                 }
             };
             match what.value(i) {
                 PUT if value.is_valid(i) => state.put(row, value.value(i)),
-                PUT => return Err(invalid("put no value".to_owned())),
+                PUT => return Err(invalid("put a null value".to_owned())),
                 DELETE => state.delete(row),
                 SET_EVENT => state.set_timer(row, Clock::Event, at()?),
                 SET_WALL => state.set_timer(row, Clock::Wall, at()?),
                 CANCEL_EVENT => state.cancel_timer(row, Clock::Event, at()?),
                 CANCEL_WALL => state.cancel_timer(row, Clock::Wall, at()?),
-                other => return Err(invalid(format!("do {other}, which is nothing"))),
+                other => return Err(invalid(format!("have the unknown operation {other}"))),
             }
         }
         Ok(())
@@ -216,13 +215,13 @@ mod tests {
     }
 
     #[test]
-    fn changes_that_cannot_be_are_refused() {
+    fn invalid_state_changes_are_rejected() {
         for (batch, part) in [
-            (changes(2, PUT, Some(b"x"), None), "are of key 2, and the batch has 2"),
-            (changes(-1, DELETE, None, None), "are of key -1"),
-            (changes(0, PUT, None, None), "put no value"),
-            (changes(0, SET_WALL, None, None), "a timer without its time"),
-            (changes(0, 9, None, None), "do 9, which is nothing"),
+            (changes(2, PUT, Some(b"x"), None), "refer to key 2, but the batch has 2"),
+            (changes(-1, DELETE, None, None), "refer to key -1"),
+            (changes(0, PUT, None, None), "put a null value"),
+            (changes(0, SET_WALL, None, None), "a timer without a time"),
+            (changes(0, 9, None, None), "unknown operation 9"),
             (changes(0, PUT, Some(b"x"), None).project(&[0, 1, 2]).unwrap(), "no column time"),
         ] {
             let e =

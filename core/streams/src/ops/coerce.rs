@@ -1,22 +1,20 @@
-//! Columns that a function of the user gave, as the engine's own.
+//! Coerces the Arrow columns that a user function returns to their declared types.
 //!
-//! Owns: which of Arrow's types say what a declared type says, and that every value comes over:
-//! what does not fit is an error with its row, and never a null. Whether a type is taken does not
-//! depend on the values, but for numbers that have to be whole.
+//! A value that does not fit is an error that names its row, never a null.
 //!
-//! | declared | Arrow |
+//! | declared | accepted Arrow types |
 //! |---|---|
-//! | any | Null (a column without a value), and dictionaries and runs of what is taken |
-//! | bool, string, bytes | its like of any width, views |
-//! | int | integers; floats and decimals that are whole |
+//! | any | Null; dictionary and run-end encodings of accepted types |
+//! | bool, string, bytes | the same type in any width, and views |
+//! | int | integers; floats and decimals without a fraction |
 //! | float | integers, floats, decimals |
-//! | decimal | the same, where no digit is lost |
-//! | timestamp | timestamps, dates; what is finer than a millisecond is dropped |
-//! | list | lists of any kind whose elements are taken |
-//! | struct | structs, by member name; a missing member is null |
-//! | map | maps, and lists of structs of key and value |
-//! | list, struct, map | JSON texts |
-//! | json | texts that are JSON; anything else but times of day, durations, intervals and unions becomes JSON |
+//! | decimal | the same, if no digit is lost |
+//! | timestamp | timestamps and dates, truncated to milliseconds |
+//! | list | any list type with accepted elements |
+//! | struct | structs, by field name; a missing field is null |
+//! | map | maps, and lists of key-value structs |
+//! | list, struct, map | JSON strings |
+//! | json | JSON strings; other types but times, durations, intervals and unions are serialized |
 
 use crate::format;
 use crate::types::{Type, nested};
@@ -29,8 +27,7 @@ use arrow_cast::display::array_value_to_string;
 use arrow_schema::{DataType, Field};
 use std::sync::Arc;
 
-/// The column as one of that type, or what is wrong with it: the end of "the function gave `name`
-/// ...".
+/// Coerces a column. An error completes the sentence "the function returned `name` ...".
 pub(super) fn column(array: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
     let from = array.data_type();
     match from {
@@ -82,7 +79,7 @@ pub(super) fn column(array: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
         None => Ok(converted),
         Some(row) => {
             let what = match ty {
-                Type::Int => "an int of 64 bits".to_owned(),
+                Type::Int => "a 64-bit int".to_owned(),
                 ty => format!("a {ty}"),
             };
             Err(format!(
@@ -93,7 +90,7 @@ pub(super) fn column(array: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
     }
 }
 
-/// A column that says by its type that it has no value. Durations are polars' way (`_polars.py`).
+/// Whether the column's type marks it as all null. `_polars.py` uses durations for that.
 fn is_untyped_null(array: &ArrayRef) -> bool {
     match array.data_type() {
         DataType::Null => true,
@@ -102,7 +99,7 @@ fn is_untyped_null(array: &ArrayRef) -> bool {
     }
 }
 
-/// The first row whose fraction was cut off when its number became whole.
+/// The first row that lost a fraction in a cast to an integer.
 fn first_fractional_row(array: &ArrayRef, converted: &ArrayRef) -> Result<Option<usize>, String> {
     if array.data_type().is_floating() {
         let floats = cast(array, &DataType::Float64)?;
@@ -113,7 +110,7 @@ fn first_fractional_row(array: &ArrayRef, converted: &ArrayRef) -> Result<Option
     }
     first_changed_row(array, converted)
 }
-/// The first row that is another value now.
+/// The first row whose value the cast changed.
 fn first_changed_row(array: &ArrayRef, converted: &ArrayRef) -> Result<Option<usize>, String> {
     let back = cast(converted, array.data_type())?;
     if *back == **array {
@@ -123,15 +120,15 @@ fn first_changed_row(array: &ArrayRef, converted: &ArrayRef) -> Result<Option<us
 }
 
 fn type_mismatch(from: &DataType, ty: &Type) -> String {
-    format!("as {from}, and the plan says {ty}")
+    format!("as {from}, but it is declared as {ty}")
 }
 
 fn cast(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, String> {
     arrow_cast::cast(array, to)
-        .map_err(|e| format!("as {}, which cannot be read: {e}", array.data_type()))
+        .map_err(|e| format!("as {}, which cannot be converted: {e}", array.data_type()))
 }
 
-/// Lists of any kind as plain ones, whose elements are those of their rows alone.
+/// Converts any list type to a `ListArray` without unreferenced elements.
 fn lists(array: &ArrayRef) -> Result<Option<ListArray>, String> {
     let (DataType::List(of)
     | DataType::LargeList(of)
@@ -160,11 +157,11 @@ fn list(array: &ArrayRef, of: &Type) -> Result<ArrayRef, String> {
 fn structure(array: &StructArray, members: &[crate::types::Field]) -> Result<ArrayRef, String> {
     let names = array.column_names();
     if let Some(extra) = names.iter().find(|n| members.iter().all(|m| m.name != **n)) {
-        return Err(format!("with a member \"{extra}\" that is not declared"));
+        return Err(format!("with a field \"{extra}\" that is not declared"));
     }
     let columns = members.iter().map(|m| match names.iter().position(|n| *n == m.name) {
         Some(i) => column(&nested::member(array, i), &m.ty)
-            .map_err(|e| format!("with member \"{}\" {e}", m.name)),
+            .map_err(|e| format!("with field \"{}\" {e}", m.name)),
         None => Ok(new_null_array(&m.ty.arrow(), array.len())),
     });
     Ok(nested::struct_array(members, columns.collect::<Result<_, _>>()?, array.nulls().cloned()))
@@ -186,7 +183,7 @@ fn map(array: &ArrayRef, key: &Type, value: &Type) -> Result<Option<ArrayRef>, S
     Ok(Some(nested::map_array((key, &keys), (value, &values), offsets, array.nulls())))
 }
 
-/// Values within each other, ready to be written row by row.
+/// A nested column, prepared for row-wise JSON serialization.
 enum JsonTree {
     Leaf(Type, ArrayRef),
     List(ListArray, Box<JsonTree>),
@@ -205,7 +202,7 @@ fn json(array: &ArrayRef) -> Result<ArrayRef, String> {
                 let hint = if text.starts_with(['{', '[', '"']) {
                     ""
                 } else {
-                    "; a text stands in quotes in JSON"
+                    "; a JSON string needs quotes"
                 };
                 format!("with {} in row {row}, which is not JSON ({e}){hint}", format::quoted(text))
             })?;
@@ -221,7 +218,7 @@ fn json(array: &ArrayRef) -> Result<ArrayRef, String> {
         }
         text.clear();
         tree.write(row, &mut text);
-        out.append_value(std::str::from_utf8(&text).expect("JSON of texts is a text"));
+        out.append_value(std::str::from_utf8(&text).expect("the JSON writer produces UTF-8"));
     }
     Ok(Arc::new(out.finish()))
 }
@@ -308,7 +305,7 @@ impl JsonTree {
                     }
                     let start = to.len();
                     keys.write(i as usize, to);
-                    // A member's name is a text, also that of a number.
+                    // JSON keys are strings, so numbers need quotes.
                     if to[start] != b'"' {
                         to.insert(start, b'"');
                         to.push(b'"');
@@ -323,5 +320,5 @@ impl JsonTree {
 }
 
 #[cfg(test)]
-#[path = "adopt_tests.rs"]
+#[path = "coerce_tests.rs"]
 mod tests;

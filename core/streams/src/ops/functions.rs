@@ -1,6 +1,4 @@
-//! The functions of a program's user, by the names that its plan has for them.
-//!
-//! Does not own: how they are called, and what is made of their results (`user`).
+//! The registry of user-defined functions, which a plan refers to by name. `udf` calls them.
 
 use super::process::{ProcessFn, Processor};
 use crate::chunk::Chunk;
@@ -9,31 +7,30 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
-/// What a function may fail by: `?` makes it of any error, Arrow's among them.
+/// The error type of a user function. `?` converts any error to it.
 pub type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
-/// A user's function over a batch: gets the key and value columns and `_timestamp`.
+/// Transforms a batch, which has the key columns, the value columns and `_timestamp`.
 pub type MapFn = Arc<dyn Fn(&RecordBatch) -> Result<RecordBatch> + Send + Sync>;
-/// A user's function that is told of a batch.
+/// Consumes a batch for its side effects.
 pub type ForeachFn = Arc<dyn Fn(&RecordBatch) -> Result<()> + Send + Sync>;
 
-/// Told of the rows as the engine has them, with what kind of change each is.
+/// Consumes a chunk, which includes each row's kind of change.
 pub type ChunkFn = Arc<dyn Fn(&Chunk) -> Result<()> + Send + Sync>;
 
-/// The user's functions by the names that the plan has for them.
+/// User-defined functions by name.
 #[derive(Clone, Default)]
 pub struct Functions {
     pub map: HashMap<String, MapFn>,
     pub foreach: HashMap<String, ForeachFn>,
-    /// The same for those of the library itself.
+    /// `foreach` functions that the library itself registers.
     pub chunks: HashMap<String, ChunkFn>,
-    /// Makers of processors, each called once per task.
+    /// Processor factories, each called once per task.
     pub process: HashMap<String, ProcessFn>,
 }
 
 impl Functions {
-    /// A function over batches for `map`, by the name that the plan has for it. Any error will do,
-    /// and ends the program.
+    /// Registers a function for `map`. An error from it fails the application.
     ///
     /// ```
     /// use wellhead_streams::arrow::{arrow_arith, arrow_array};
@@ -54,7 +51,7 @@ impl Functions {
         self.map.insert(name.to_owned(), Arc::new(move |rows| f(rows).map_err(into_error)));
         self
     }
-    /// A function that is told of batches, for `foreach`.
+    /// Registers a function for `foreach`.
     #[must_use]
     pub fn with_foreach(
         mut self,
@@ -64,7 +61,7 @@ impl Functions {
         self.foreach.insert(name.to_owned(), Arc::new(move |rows| f(rows).map_err(into_error)));
         self
     }
-    /// A processor for `process`, which is made anew for each task.
+    /// Registers a factory for `process`. It is called once per task.
     #[must_use]
     pub fn with_process<P: Processor + 'static>(
         mut self,

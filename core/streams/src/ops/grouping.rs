@@ -1,5 +1,4 @@
-//! What all aggregates share, whatever their windows: which rows can be grouped, what becomes of
-//! late ones, the columns that are aggregated, and the headers that a result carries.
+//! Shared parts of all aggregations: input filtering, late rows, accumulators and result headers.
 
 use super::{Cx, NO_KEY, Passed, table::null_key, with_values};
 use crate::agg::journal::{
@@ -16,7 +15,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// The rows of a stream that can be grouped: with a value and a key. The others are counted.
+/// Drops and counts the rows without a key or value.
 pub(crate) fn with_keys(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
     let chunk = with_values(chunk, cx)?;
     if chunk.key_columns().iter().all(|c| c.null_count() == 0) {
@@ -28,7 +27,7 @@ pub(crate) fn with_keys(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
     chunk.filter(&keep)
 }
 
-/// These rows of a chunk came when their windows were closed: they are counted and put aside.
+/// Counts late rows and sends them to the side output.
 pub(crate) fn emit_late_rows(
     chunk: &Chunk,
     late: &[u32],
@@ -51,7 +50,7 @@ pub(crate) struct AggregateColumns {
     /// Entries of the store beside those of its groups.
     pub journals: Arc<Mutex<Journals>>,
     input: Arc<Schema>,
-    /// Rows may be taken back.
+    /// The input may retract rows.
     pub table: bool,
 }
 impl AggregateColumns {
@@ -67,7 +66,7 @@ impl AggregateColumns {
         let journals = Arc::new(Mutex::new(Journals::new(store, window.is_some())));
         Ok(AggregateColumns { specs, args, window, journals, input: input.clone(), table })
     }
-    /// The types of the arguments, where there are some.
+    /// Each aggregate's argument type, if it has an argument.
     pub fn arg_types(&self) -> Vec<Option<Type>> {
         self.args.iter().map(|a| a.as_ref().map(Argument::ty)).collect()
     }
@@ -99,11 +98,11 @@ impl AggregateColumns {
     }
 }
 
-/// The headers of the latest row in each slot of an aggregate, until its result goes out.
+/// The headers of each slot's latest row, kept until its result is emitted.
 #[derive(Default)]
 pub(crate) struct LatestHeaders(Vec<Option<Box<[u8]>>>);
 impl LatestHeaders {
-    /// Row `rows[i]` came into slot `slots[i]`.
+    /// Records that row `rows[i]` was added to slot `slots[i]`.
     pub fn record(
         &mut self,
         headers: Option<&Headers>,
@@ -127,14 +126,13 @@ impl LatestHeaders {
         }
         self.0[i] = headers.map(Into::into);
     }
-    /// Their results are out.
     pub fn clear_slots(&mut self, slots: &[u32]) {
         slots.iter().for_each(|s| self.set(*s, None));
     }
     pub fn get(&self, slot: u32) -> Option<&[u8]> {
         self.0.get(slot as usize)?.as_deref()
     }
-    /// What a slot's state ends with: nothing, or the headers that `get` gave.
+    /// Restores headers from the tail of a slot's stored state, which may be empty.
     pub fn restore(&mut self, slot: u32, bytes: &[u8]) -> Result<()> {
         if !bytes.is_empty() && !is_well_formed(bytes) {
             return Err(rows::corrupt_row());
@@ -142,7 +140,7 @@ impl LatestHeaders {
         self.set(slot, Some(bytes).filter(|b| !b.is_empty()));
         Ok(())
     }
-    /// Of some slots; none for None.
+    /// The headers of these slots. None selects no headers.
     pub fn pick(&self, slots: impl IntoIterator<Item = Option<u32>>) -> Option<Headers> {
         if self.0.is_empty() {
             None

@@ -1,5 +1,5 @@
-//! Whose headers a record that a program writes has. Where Kafka Streams 4.3.1 keeps them, so do
-//! we: behind filters, new keys, moves, aggregates and joins, and in dead letters.
+//! Tests of header propagation through filters, re-keying, repartitions, aggregations, joins and
+//! dead letters. The expected results are those of Kafka Streams 4.3.1.
 
 use super::*;
 use crate::build::{Builder, Source, Stream, count, hop, session, sliding, tumbling, within};
@@ -186,7 +186,7 @@ fn new_rows_have_none() {
     );
 }
 
-/// CloudEvents in their binary mode, and whoever traces, have what matters in headers.
+/// Binary-mode CloudEvents and tracing depend on headers.
 #[test]
 fn programs_see_headers_and_write_their_own() {
     let b = Builder::new();

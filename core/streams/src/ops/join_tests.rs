@@ -1,6 +1,6 @@
-//! Joins against Kafka Streams' published tables (tests/vectors/kafka_join_tables.json): every row
-//! of every table, and again with a restart before each row. Behind them what the tables do not
-//! show: late rows, rows without a key, waiting for a table, times.
+//! Checks joins against every row of Kafka Streams' published tables
+//! (tests/vectors/kafka_join_tables.json), with and without a restart before each row. Also covers
+//! late rows, null keys, grace periods and timestamps.
 
 use super::Functions;
 use crate::driver::{Record, TestDriver};
@@ -244,7 +244,7 @@ fn deletions_by_foreign_key() {
     step("left", "b", Some("1"), "(b,1,null)");
     step("right", "1", Some("x"), "(a,1,x), (b,1,x)");
     step("left", "a", None, "(a,null)");
-    // Who is gone is told of nothing.
+    // A deleted left row gets no more updates.
     step("right", "1", Some("y"), "(b,1,y)");
     step("right", "1", None, "(b,1,null)");
     step("left", "c", Some("null"), "(c,null,null)");
@@ -482,7 +482,7 @@ fn rows_that_wait_for_a_table() {
     assert_eq!(d.read_all("out"), []);
 }
 
-/// A table that was given another key is kept where its rows are moved to, and joined there.
+/// A re-keyed table is materialized and joined after its repartition.
 #[test]
 fn a_table_under_another_key() {
     let mut p = Plan::default();
@@ -513,8 +513,7 @@ fn a_table_under_another_key() {
     assert_eq!(got[1].value, None);
 }
 
-/// Left and right rows lie in different partitions of different numbers: wants and answers go to
-/// where their keys are.
+/// The tables have different partition counts, so subscriptions and responses cross partitions.
 #[test]
 fn a_foreign_key_join_over_partitions() {
     use wellhead_base::env::Rng;

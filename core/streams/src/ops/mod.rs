@@ -1,8 +1,7 @@
-//! Operators: what a node of the plan does with a chunk. One file per kind.
+//! Operators, one file per kind, and the API for user-defined functions.
 //!
-//! An operator belongs to one task. It takes chunks on numbered inputs and gives chunks through its
-//! context; it knows no topic, clock or thread. Tables that are looked up belong to the task and
-//! are reached through the context.
+//! An operator belongs to one task. It receives chunks on numbered input ports and emits through
+//! its context, which also holds the task's tables. It has no access to topics, clocks or threads.
 
 pub mod aggregate;
 mod batched;
@@ -45,22 +44,22 @@ use crate::told::{self, Example, Fate, Told};
 use std::collections::HashMap;
 use wellhead_base::{Code, Error, Result};
 
-/// What an operator may use while it works on a chunk.
+/// The context of an operator call.
 pub struct Cx<'a> {
-    /// The task's kept tables by the checked node that keeps them.
+    /// The task's materialized tables, by node.
     pub tables: &'a mut HashMap<usize, TableStore>,
-    /// Global tables, likewise.
+    /// Global tables, by node.
     pub globals: &'a HashMap<usize, TableStore>,
-    /// What the operator gives: the output (0: rows, 1: put aside) and the chunk.
+    /// Emitted chunks with their output port: 0 for rows, 1 for the side output.
     pub out: Vec<(usize, Chunk)>,
     pub counters: &'a mut Counters,
     pub told: &'a mut Told,
-    /// The operator itself, for what is told of rows that it got from another operator.
+    /// The plan and the operator's node.
     pub at: (&'a Checked, usize),
 }
 
 impl Cx<'_> {
-    /// The operator as people know it, for rows that are no records of a topic.
+    /// The operator's name in dropped-record reports.
     fn name(&self) -> String {
         let (plan, at) = self.at;
         let node = &plan.plan.nodes[plan.nodes[at].origin];
@@ -70,7 +69,7 @@ impl Cx<'_> {
             node.name.as_ref().map_or_else(String::new, |n| format!(" {n}"))
         )
     }
-    /// Rows that are passed over.
+    /// Counts skipped rows.
     pub fn skip(&mut self, chunk: &Chunk, rows: Passed, why: &str) {
         if rows.count > 0 {
             self.counters.skipped += rows.count as u64;
@@ -78,7 +77,7 @@ impl Cx<'_> {
             record_dropped(self.told, Fate::Skipped, (chunk, rows), &name, || why.to_owned());
         }
     }
-    /// These rows came when what they belong to was closed. Where they go is said by `aside`.
+    /// Counts late rows. `emit_late` forwards them.
     pub fn late(&mut self, rows: &Chunk, stream_time: i64) {
         self.counters.late += rows.len() as u64;
         let (plan, at) = self.at;
@@ -90,9 +89,9 @@ impl Cx<'_> {
             "its window was closed",
         );
     }
-    /// These rows came when some of what they belong to was closed.
+    /// Counts rows that missed some, but not all, of their windows.
     pub fn partly_late(&mut self, rows: &Chunk, stream_time: i64) {
-        self.record_late(Fate::PartlyLate, rows, stream_time, "a window of it was closed");
+        self.record_late(Fate::PartlyLate, rows, stream_time, "one of its windows was closed");
     }
     fn record_late(&mut self, fate: Fate, rows: &Chunk, stream_time: i64, what: &str) {
         if rows.is_empty() {
@@ -114,7 +113,7 @@ impl Cx<'_> {
             self.out.push((0, chunk));
         }
     }
-    /// Late rows.
+    /// Sends late rows to the side output.
     pub fn aside(&mut self, chunk: Chunk) {
         if !chunk.is_empty() {
             self.out.push((1, chunk));
@@ -122,7 +121,7 @@ impl Cx<'_> {
     }
 }
 
-/// `made_by`: whose rows they are where they are no records of a topic.
+/// Counts dropped rows under their source topic, or under `operator` if they have none.
 pub(crate) fn record_dropped(
     dropped: &mut Told,
     fate: Fate,
@@ -140,7 +139,7 @@ pub(crate) fn record_dropped(
     dropped.add(fate, from.map_or(operator, |o| &o.topic), rows.count as u64, first);
 }
 
-/// Rows of a chunk that an operator passes over: how many, and the first of them.
+/// The number of rows of a chunk that an operator skips, and the first of them.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Passed {
     first: usize,
@@ -153,53 +152,51 @@ impl Passed {
         }
         self.count += 1;
     }
-    /// Those that are not kept.
+    /// The rows for which `keep` is false.
     fn not_in(keep: &arrow_array::BooleanArray) -> Passed {
         let first = keep.values().iter().position(|k| !k).unwrap_or(0);
         Passed { first, count: keep.len() - keep.true_count() }
     }
 }
 
-/// What happened, summed over a task's life.
+/// Record counts over a task's lifetime.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Counters {
     pub records_in: u64,
     pub records_out: u64,
-    /// Records that could not be read.
+    /// Records that could not be decoded.
     pub dead: u64,
-    /// Rows that came after their window was closed.
+    /// Rows that arrived after their window had closed.
     pub late: u64,
-    /// Rows without a key or without a value where one is needed, which Kafka Streams skips as
-    /// well.
+    /// Rows that lack a required key or value. Kafka Streams skips them too.
     pub skipped: u64,
 }
 
+/// One node of a task.
 pub trait Operator: Send {
-    /// A chunk on input `port`.
+    /// Processes a chunk from input `port`.
     fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()>;
-    /// All input that there was has been processed: give what is due (changes that were gathered,
-    /// windows that are closed).
+    /// Flushes buffered updates and closed windows. Called when no more input is queued.
     fn round(&mut self, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
     }
-    /// Event time is at least `time` although no row says so (idle input, or the end of a test).
+    /// Advances event time to at least `time` without a row.
     fn advance(&mut self, _time: i64, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
     }
-    /// The wall clock, milliseconds, for timers that run on it.
+    /// Fires the wall-clock timers that are due.
     fn wall(&mut self, _now_ms: i64, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
     }
-    /// What it keeps, apart from kept tables.
+    /// The operator's own state store.
     fn store(&mut self) -> Option<&mut dyn Store> {
         None
     }
-    /// The wanted rows of its state (key columns, value columns), sorted by key; None where there
-    /// is nothing to ask.
+    /// The selected rows of the state, sorted by key. None if the operator is not queryable.
     fn find(&self, _keys: &KeyRange) -> Result<Option<Chunk>> {
         Ok(None)
     }
-    /// The same where what it keeps lies in a table of the task's.
+    /// Like `find`, for state in one of the task's tables.
     fn find_in(&self, _table: &TableStore, _keys: &KeyRange) -> Result<Option<Chunk>> {
         Ok(None)
     }
@@ -218,16 +215,16 @@ impl std::ops::Add for Counters {
     }
 }
 
-/// What an operator is to do for its readers.
+/// The requirements of an operator's downstream readers.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Readers {
-    /// They need to know what a change replaces.
+    /// They need the old value of each update.
     pub before: bool,
-    /// So many results of closed windows are kept for those who ask; 0: nobody will.
+    /// How many closed-window results to retain for queries. 0 disables retention.
     pub past: usize,
 }
 
-/// The operator of a checked node. `before`: its readers need to know what a change replaces.
+/// Builds the operator of a checked node. `before`: its readers need old values.
 pub fn build(
     at: usize,
     plan: &Checked,
@@ -276,7 +273,7 @@ pub(crate) fn build_operator(
         }
         NodeKind::ForeignResolve { left, how } => {
             let side = |at: usize, input: usize| plan.nodes[at].inputs[input].node;
-            // Its input is the move behind the answers.
+            // Its input is the repartition of the responses.
             let answers = input.inputs[0].node;
             let sides = (&plan.nodes[side(*left, 0)], &plan.nodes[side(answers, 1)]);
             Ok(Box::new(join::ResponseResolver::new(
@@ -297,8 +294,7 @@ pub(crate) fn build_operator(
 pub(crate) const NO_VALUE: &str = "it has no value";
 pub(crate) const NO_KEY: &str = "it has no key";
 
-/// The rows of a chunk that a stream operator with a memory works on: those with a value. The
-/// others are counted as skipped.
+/// Drops and counts the rows without a value, which stateful stream operators ignore.
 pub(crate) fn with_values(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
     let Some(ops) = &chunk.ops else { return Ok(chunk) };
     let keep: arrow_array::BooleanArray = ops.iter().map(|o| Some(*o != Op::Delete)).collect();

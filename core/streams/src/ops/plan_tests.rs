@@ -1,9 +1,7 @@
-//! Random plans over random rows: what comes out when rows come in chunks of any length, with
-//! restarts between them, is what comes out row by row without one.
+//! Random plans over random rows: batching and restarts must not change the results.
 //!
-//! Where every result is determined (joins of streams, final results of windows) the outputs are
-//! equal record by record; where a chunk may skip a result that another replaces at once (changes),
-//! what is left at the end is.
+//! Stream joins and final window results are compared record by record. With `Emit::Changes`, which
+//! may coalesce updates, the final tables are compared.
 
 use super::Functions;
 use crate::build::{
@@ -227,7 +225,7 @@ proptest! {
         } else {
             prop_assert_eq!(at_the_end(&one), at_the_end(&cut), "{:?}", recipe);
         }
-        // Counters are of the process, so a restart begins them anew.
+        // A restart resets the counters.
         prop_assert!(cut.late <= one.late, "{:?}", recipe);
     }
 }

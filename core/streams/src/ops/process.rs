@@ -1,11 +1,7 @@
-//! A user's operator: a function over batches that keeps bytes per key and is called back by
-//! timers.
+//! The Processor API: user-defined operators with per-key state and timers, both in a changelog.
 //!
-//! Owns: the state, the timers, and both in the changelog. Does not own: what the function does. A
-//! batch is the rows of a chunk, so a function sees the timers that its own batch made due behind
-//! that batch. Each timer is given once; one that is set while timers are given and is due already
-//! is given with the next batch, round or advance of time, so a function cannot keep the task for
-//! itself.
+//! A timer fires once, after the batch that makes it due. One that a timer callback sets in the
+//! past waits for the next batch, flush or time advance, so a processor cannot starve its task.
 
 use super::{Cx, Operator, TableCodec, udf};
 use crate::chunk::Chunk;
@@ -18,19 +14,19 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// The user's side. Made once per task, so what is kept in `self` is of that task alone and gone
-/// after a restart.
+/// A user-defined stateful operator. Each task has its own instance. Only [`State`] survives a
+/// restart; the fields of `self` do not.
 pub trait Processor: Send {
-    /// Rows as `Functions::map` gets them: key columns, value columns, `_timestamp`. Row n of the
-    /// batch is row n of `state`. What is given is the node's value columns; with another number of
-    /// rows than the batch, also the key columns and `_timestamp`.
+    /// Processes a batch of key columns, value columns and `_timestamp`. Row n of the batch is row
+    /// n of `state`. Returns the declared value columns and, if the row count changes, also the key
+    /// columns and `_timestamp`.
     fn process(
         &mut self,
         batch: &RecordBatch,
         state: &mut State<'_>,
     ) -> Result<Option<RecordBatch>>;
-    /// Timers that are due, by time: key columns, and in `_timestamp` the time that each was set
-    /// for. Gives rows likewise.
+    /// Handles due timers, in time order. `due` has the key columns, and each timer's time in
+    /// `_timestamp`. Returns rows like `process`.
     fn timers(
         &mut self,
         _due: &RecordBatch,
@@ -41,12 +37,12 @@ pub trait Processor: Send {
     }
 }
 
-/// Makes a task's processor.
+/// Creates a task's processor.
 pub type ProcessFn = Arc<dyn Fn() -> Box<dyn Processor> + Send + Sync>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Clock {
-    /// Event time: the greatest there was on the task's input.
+    /// The greatest event time of the task's input.
     Event,
     Wall,
 }
@@ -73,7 +69,7 @@ impl ProcessorStore {
     }
 }
 
-/// What is kept for the keys of a batch. Rows with equal keys share it.
+/// The state and timers of a batch's keys, addressed by row. Rows with equal keys share them.
 pub struct State<'a> {
     keys: &'a Rows,
     store: &'a mut ProcessorStore,
@@ -83,7 +79,7 @@ impl State<'_> {
     pub(super) fn key(&self, row: usize) -> &[u8] {
         self.keys.get(row)
     }
-    /// What the key of this row has.
+    /// The state of this row's key.
     pub fn get(&self, row: usize) -> Option<&[u8]> {
         self.store.values.get(self.keys.get(row)).map(|e| e.row)
     }
@@ -93,7 +89,7 @@ impl State<'_> {
     pub fn delete(&mut self, row: usize) {
         self.store.values.remove(self.keys.get(row));
     }
-    /// Calls back for the key of this row at a time. The same time twice is one call.
+    /// Sets a timer for this row's key. Timers with the same key, clock and time fire once.
     pub fn set_timer(&mut self, row: usize, clock: Clock, time: i64) {
         self.store.set((clock, time, self.keys.get(row).to_vec()));
     }
@@ -116,7 +112,7 @@ impl State<'_> {
 pub struct Process {
     name: String,
     schema: Arc<Schema>,
-    /// The key's columns alone: what timers are given with.
+    /// The key columns only.
     timer_schema: Arc<Schema>,
     codec: TableCodec,
     processor: Box<dyn Processor>,
@@ -138,8 +134,7 @@ impl Process {
             event_time: None,
         })
     }
-    /// The timers that are due by now. Those that the function sets meanwhile wait for the next
-    /// time.
+    /// Fires the due timers. Timers that the callback sets wait for the next call.
     fn fire(&mut self, clock: Clock, now: i64, cx: &mut Cx<'_>) -> Result<()> {
         let from = (clock, i64::MIN, Vec::new());
         let due: Vec<Timer> = self
@@ -174,7 +169,7 @@ impl Process {
 impl Operator for Process {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let mut chunk = chunk;
-        // What it gives are new rows, and no deletions because the input had some.
+        // The output consists of inserts, even for input tombstones.
         chunk.ops = None;
         let keys = self.codec.keys(chunk.key_columns(), chunk.len());
         let latest = chunk.times.iter().copied().max();

@@ -1,5 +1,4 @@
-//! A processor that counts per key and says its count ten milliseconds after the key's first row,
-//! by event time and by the wall clock.
+//! Tests a processor that counts per key and emits from event-time and wall-clock timers.
 
 use super::*;
 use crate::driver::TestDriver;

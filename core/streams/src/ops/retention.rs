@@ -1,9 +1,7 @@
-//! How long closed windows are kept for those who ask.
+//! Retention of closed windows for interactive queries.
 //!
-//! Owns: the span, the greatest number, and the point from which on everything is there. An
-//! operator drops a window for its age, which whoever reads the changelog later does as well; or as
-//! there are too many, and then it says so by `since`, so that a restart does not bring back half a
-//! window.
+//! Windows are evicted by age or by count. A restore applies the same age limit. Eviction by count
+//! raises `since`, which is committed, so that a restore never loads part of a window.
 
 use crate::limits::PAST_MS;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,16 +9,16 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug)]
 pub(crate) struct WindowRetention {
     max: usize,
-    /// Results that are kept.
+    /// The number of retained results.
     pub count: usize,
-    /// Windows before it are not there any more. What is compared with it is the operator's matter.
+    /// Earlier windows have been evicted. Each operator defines which window bound it compares.
     pub since: i64,
 }
 impl WindowRetention {
     pub fn new(max: usize) -> WindowRetention {
         WindowRetention { max, count: 0, since: i64::MIN }
     }
-    /// How long a window that lasts `lasts` stays behind its end, milliseconds.
+    /// How long a window of this size is retained after it closes.
     pub fn retention_ms(&self, size_ms: i64) -> i64 {
         if self.max == 0 { 0 } else { size_ms.max(PAST_MS) }
     }
@@ -35,10 +33,9 @@ impl WindowRetention {
 /// A window of one group: the group, its start and its end.
 type WindowKey = (u32, i64, i64);
 
-/// The slots of closed windows where each group has windows of its own: sessions, sliding windows.
+/// The slots of closed session or sliding windows, whose bounds differ per group.
 pub(crate) struct ClosedWindows {
     slots: BTreeMap<WindowKey, u32>,
-    /// The same by their ends.
     by_end: BTreeSet<(i64, u32)>,
     pub retention: WindowRetention,
 }

@@ -1,4 +1,4 @@
-//! Closed windows can be asked for: of every kind, whole, and those of long ago first to go.
+//! Tests that closed windows of every kind are queryable, and are evicted whole, oldest first.
 
 use crate::build::{Builder, Source, count, hop, session, sliding, tumbling};
 use crate::driver::TestDriver;
@@ -37,7 +37,7 @@ fn hours(rows: &crate::Chunk) -> Vec<(i64, i64)> {
 
 /// A table for each hour had the last hour alone: a window went when it was closed.
 #[test]
-fn hours_that_are_over_can_be_asked_for() {
+fn closed_windows_are_queryable() {
     let hour = Duration::from_secs(3600);
     let minute = Duration::from_secs(60);
     for window in [tumbling(hour), hop(hour, hour), session(minute), sliding(minute)] {
@@ -89,7 +89,7 @@ fn hours_that_are_over_can_be_asked_for() {
 /// An earlier release forgot a closed window before it wrote its last changes, so half of it may be
 /// in the changelog.
 #[test]
-fn what_an_earlier_release_left_half_written_does_not_come_back() {
+fn incomplete_windows_of_an_earlier_release_are_not_restored() {
     let (p, table) = plan(tumbling(Duration::from_secs(3600)));
     let mut d = TestDriver::new(&p, Functions::default()).expect("a driver");
     for at in 0..5 {
@@ -126,7 +126,7 @@ fn what_an_earlier_release_left_half_written_does_not_come_back() {
 /// Of more results than are kept the earliest windows go, whole, and not before they are in the
 /// changelog.
 #[test]
-fn the_earliest_windows_go_where_there_are_too_many() {
+fn oldest_windows_are_evicted_over_capacity() {
     for window in [
         tumbling(Duration::from_secs(1)),
         session(Duration::from_millis(10)),

@@ -1,14 +1,15 @@
-//! group_by over sessions: rows of a group that are at most a gap apart.
+//! Aggregation over session windows (KIP-94).
 //!
-//! Owns: the sessions that are open, which of them readers know and under which bounds, late rows.
-//! A session's start and end are the times of its first and last row, both in it. Invariants, as
-//! Kafka Streams has them: open sessions of a group are more than a gap apart; one is closed when
-//! stream time is more than gap and grace beyond its end, and then nothing changes it; a row is
-//! late when it meets no open session and its own would be closed. A session that grows or is
-//! swallowed by another gets another key: its old key is deleted first. What comes out with emit
-//! every and emit final does not depend on how rows were cut into chunks. A closed session stays
-//! for readers for a day (`Past`). A row looks at the open sessions near it alone, however many its
-//! group has.
+//! A session's inclusive bounds are the times of its first and last row. Invariants, as in Kafka
+//! Streams:
+//!
+//! - The open sessions of a group are more than a gap apart.
+//! - A session closes, and becomes immutable, when stream time exceeds its end plus gap and grace.
+//! - A row is late if it touches no open session and its own session would be closed.
+//! - A session that grows or merges gets a new key, and its old key is deleted first.
+//! - With `Emit::Every` and `Emit::Final`, the output does not depend on chunk boundaries.
+//!
+//! A closed session stays queryable for a day. A row visits only its neighboring sessions.
 
 use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
 use super::retention::ClosedWindows;
@@ -36,10 +37,10 @@ struct Session {
     group: u32,
     start: i64,
     end: i64,
-    /// Tells the sessions apart that a slot had.
+    /// Distinguishes the sessions that have used this slot.
     id: u64,
     live: bool,
-    /// The bounds under which readers know it, and the changelog.
+    /// The bounds that were last emitted; `stored` has those in the changelog.
     emitted: Option<Bounds>,
     stored: Option<Bounds>,
 }
@@ -47,15 +48,15 @@ struct Session {
 /// The sessions of a group.
 #[derive(Default)]
 struct SessionList {
-    /// The open ones by their start; as they are apart, by their end as well.
+    /// Sorted by start, and therefore by end: they do not overlap.
     open: VecDeque<u32>,
-    /// With those that are closed.
+    /// The number of open and closed sessions.
     all: u32,
 }
 
-/// What readers are to be told of, in order.
+/// A change that is still to be emitted.
 enum SessionEvent {
-    /// It was swallowed.
+    /// The session was merged with another.
     Merged {
         group: u32,
         bounds: Bounds,
@@ -64,7 +65,7 @@ enum SessionEvent {
     Changed(u32),
 }
 
-/// Rows that were given to sessions and are not in their accumulators yet.
+/// Rows that are assigned to sessions but not yet accumulated.
 #[derive(Default)]
 struct PendingRows {
     slots: Vec<u32>,
@@ -78,25 +79,23 @@ pub struct SessionWindows {
     emit: Emit,
     gap: i64,
     grace: i64,
-    /// Readers need to know what a result replaces.
     emit_old_values: bool,
     accumulators: WindowSlots,
     groups: KeyIndex,
     lists: Vec<SessionList>,
     sessions: Vec<Session>,
-    /// Sessions by an end they had: the next to close is near the top.
+    /// A min-heap by end time. An entry is stale if its session has grown.
     ends: BinaryHeap<Reverse<(i64, u64, u32)>>,
     id: u64,
     stream_time: i64,
     events: Vec<SessionEvent>,
     pending: DirtySlots,
     dirty: DirtySlots,
-    /// Keys in the changelog that are no longer.
+    /// Changelog keys to delete.
     tombstones: Vec<Vec<u8>>,
-    /// Slots of swallowed sessions that events still name.
+    /// Slots of merged sessions that `events` may still refer to.
     merged: Vec<u32>,
-    /// Closed by rows of the chunk that is worked on: nothing meets them, and their results are
-    /// still to be given.
+    /// Sessions that the current chunk closed, and whose results are still to be emitted.
     shut: Vec<u32>,
     closed_windows: ClosedWindows,
 }
@@ -109,7 +108,7 @@ impl SessionWindows {
         readers: Readers,
     ) -> Result<SessionWindows> {
         let Some(Window::Session { gap_ms }) = spec.window else {
-            unreachable!("it is made for sessions")
+            unreachable!("the window is a session window")
         };
         Ok(SessionWindows {
             schema: node.schema.clone(),
@@ -137,7 +136,7 @@ impl SessionWindows {
     fn closed(&self, end: i64) -> bool {
         end.saturating_add(self.gap).saturating_add(self.grace) < self.stream_time
     }
-    /// Whether nobody may ask for it any more.
+    /// Whether the session is past its retention.
     fn expired(&self, end: i64) -> bool {
         self.closed(end.saturating_add(self.closed_windows.retention.retention_ms(0)))
     }
@@ -165,16 +164,15 @@ impl SessionWindows {
         self.ends.push(Reverse((end, self.id, slot)));
         slot
     }
-    /// Where an open session lies in its group's list, by its start. While state comes back there
-    /// may be another one with that start: what a program that was killed made of it, before its
-    /// removal is read.
+    /// The index of an open session in its group's list. During a restore two sessions may share a
+    /// start: a crashed process wrote one, and its tombstone has not been read yet.
     fn position(&self, group: u32, start: i64, is: impl Fn(u32) -> bool) -> Option<usize> {
         let (list, of) =
             (&self.lists[group as usize].open, |slot: u32| &self.sessions[slot as usize]);
         let first = list.partition_point(|o| of(*o).start < start);
         (first..list.len()).take_while(|at| of(list[*at]).start == start).find(|at| is(list[*at]))
     }
-    /// Nothing meets it any more.
+    /// Removes a session from its group's open sessions.
     fn unlist(&mut self, slot: u32) {
         let s = self.sessions[slot as usize];
         let at = self.position(s.group, s.start, |o| o == slot).expect("an open session is listed");
@@ -191,7 +189,7 @@ impl SessionWindows {
         }
         self.accumulators.take_old(slot);
     }
-    /// Sessions that stream time has closed leave the lists, so that rows need not look at them.
+    /// Moves the sessions that stream time has closed out of the open lists.
     fn shut(&mut self) {
         while let Some(Reverse((end, id, slot))) =
             self.ends.peek().copied().filter(|Reverse((end, _, _))| self.closed(*end))
@@ -209,7 +207,7 @@ impl SessionWindows {
             }
         }
     }
-    /// A closed session stays for those who ask, or goes.
+    /// Retains a closed session for queries, unless it has expired.
     fn retain_closed(&mut self, slot: u32) {
         let s = self.sessions[slot as usize];
         if self.expired(s.end) {
@@ -225,7 +223,7 @@ impl SessionWindows {
         self.remove(slot);
         self.accumulators.release(slot);
     }
-    /// Drops closed sessions that are over, or too many.
+    /// Evicts closed sessions that have expired or exceed the capacity.
     fn expire(&mut self) {
         while let Some((end, slot)) = self.closed_windows.oldest() {
             if !self.expired(end) {
@@ -238,7 +236,7 @@ impl SessionWindows {
         }
     }
 
-    /// Notes what readers know of sessions that are about to change.
+    /// Saves the last emitted results of sessions that are about to change.
     fn save_old_values(&mut self, slots: &[u32]) -> Result<()> {
         if !self.emit_old_values {
             return Ok(());
@@ -261,7 +259,7 @@ impl SessionWindows {
         *batch = PendingRows::default();
         Ok(())
     }
-    /// Several sessions that a row connects become the first of them.
+    /// Merges the sessions that a row connects into the first of them.
     fn merge(&mut self, slots: &[u32]) -> Result<()> {
         self.save_old_values(slots)?;
         let first = &mut self.sessions[slots[0] as usize];
@@ -288,7 +286,6 @@ impl SessionWindows {
         Ok(())
     }
 
-    /// Tells readers what changed.
     fn emit_results(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         self.pending.take();
         let events = std::mem::take(&mut self.events);
@@ -366,7 +363,7 @@ impl SessionWindows {
         }
     }
 
-    /// Drops closed sessions, with their results where those are final.
+    /// Closes the sessions that are due and emits their outstanding results.
     fn close(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         self.shut();
         let mut closed = std::mem::take(&mut self.shut);
@@ -426,7 +423,7 @@ impl Operator for SessionWindows {
             if let Some(g) = group {
                 let (open, of) =
                     (&self.lists[g as usize].open, |slot: &u32| &self.sessions[*slot as usize]);
-                // They are more than a gap apart, so that those near a row lie next to each other.
+                // Sessions are sorted and disjoint, so the matches are contiguous.
                 let behind = open.partition_point(|s| of(s).start <= time.saturating_add(self.gap));
                 overlapping.extend(
                     open.range(..behind)
@@ -440,7 +437,7 @@ impl Operator for SessionWindows {
                 late.push(i as u32);
                 continue;
             }
-            // With emit every, a group's second row must find the result of its first one given.
+            // With `Emit::Every`, emit a group's result before its next row changes it.
             if self.emit == Emit::Every && group.is_some_and(|g| seen.marked(g)) {
                 self.flush(&mut batch, &args)?;
                 self.emit_results(cx)?;
@@ -596,8 +593,7 @@ impl Store for SessionWindows {
         }
     }
     fn clear(&mut self) {
-        // The accumulators were made once before from the same plan.
-        self.accumulators.clear().expect("the aggregates are those that were made before");
+        self.accumulators.clear().expect("these accumulators were created before");
         (self.groups, self.lists, self.sessions) = (KeyIndex::default(), Vec::new(), Vec::new());
         self.ends.clear();
         self.events.clear();
@@ -645,7 +641,7 @@ mod tests {
     /// committed. The next one writes the committed one again and removes the other: whoever reads
     /// all of it has one session.
     #[test]
-    fn a_session_that_a_killed_program_grew_is_gone() {
+    fn uncommitted_session_growth_is_discarded() {
         let mut p = Plan::default();
         let (key, fields) = (vec![Field::new("k", Type::String)], vec![Field::new("v", Type::Int)]);
         let source = Source {

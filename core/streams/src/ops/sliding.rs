@@ -1,17 +1,15 @@
-//! group_by over sliding windows: one for each different set of a group's rows that lie in a span
-//! of the window's size (KIP-450).
+//! Aggregation over sliding windows (KIP-450): one window per distinct set of a group's rows.
 //!
-//! A row of time t makes the window that ends with it, [t - size, t], and, when there are rows
-//! after it, the one right behind it, [t + 1, t + 1 + size]; both ends are included. As in Kafka
-//! Streams no window starts before the epoch: a row that is earlier than the size makes [0, size]
-//! instead.
+//! A row at time t creates the window [t - size, t] and, if later rows fall into it, the window
+//! [t + 1, t + 1 + size]. Bounds are inclusive. As in Kafka Streams, no window starts before the
+//! epoch: an early row creates [0, size]. Invariants:
 //!
-//! Owns: each group's rows (the aggregates' arguments) as long as a window can be made that has
-//! them, the open windows, late rows. Invariants: an open window has every row of its span that was
-//! not late, whatever the order in which they came; a window is closed when stream time is more
-//! than the grace beyond its end; a row is late when all windows that it could be in are closed.
-//! The rows alone are kept in the changelog, as the open windows follow from them. A closed window
-//! stays for readers for a day (`Past`), in memory alone.
+//! - An open window contains every row in its range that was not late, in any arrival order.
+//! - A window closes when stream time exceeds its end plus the grace period.
+//! - A row is late if all windows that could contain it are closed.
+//!
+//! The changelog holds only the rows (the aggregates' arguments), from which open windows are
+//! rebuilt. A closed window stays queryable for a day, in memory only.
 
 use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
 use super::retention::ClosedWindows;
@@ -45,14 +43,13 @@ struct SlidingWindow {
     /// The latest row's time, and the last one's arrival.
     time: i64,
     seq: u64,
-    /// Readers have a result of it.
     emitted: bool,
 }
 
 pub struct SlidingWindows {
     schema: Arc<Schema>,
     key_types: Vec<Type>,
-    /// The types of the arguments that the aggregates have; an aggregate without one has none here.
+    /// The argument types of the aggregates that have an argument.
     args: Vec<Type>,
     has_arg: Vec<bool>,
     emit: Emit,
@@ -63,7 +60,7 @@ pub struct SlidingWindows {
     groups: KeyIndex,
     group_states: Vec<Group>,
     windows: Vec<SlidingWindow>,
-    /// Open windows by start, and rows by time, to be dropped.
+    /// Open windows by start, and rows by time, for expiry.
     starts: BTreeSet<(i64, u32)>,
     times: BTreeSet<(i64, u64, u32)>,
     closed_windows: ClosedWindows,
@@ -86,7 +83,7 @@ impl SlidingWindows {
         readers: Readers,
     ) -> Result<SlidingWindows> {
         let Some(Window::Sliding { size_ms }) = spec.window else {
-            unreachable!("it is made for sliding windows")
+            unreachable!("the window is a sliding window")
         };
         let columns = AggregateColumns::new(node, spec, input, false)?;
         let types: Vec<Option<Type>> = columns.arg_types();
@@ -120,15 +117,15 @@ impl SlidingWindows {
     fn closed(&self, start: i64) -> bool {
         self.end(start).saturating_add(self.grace) < self.stream_time
     }
-    /// Whether nobody may ask for it any more.
+    /// Whether the window is past its retention.
     fn expired(&self, start: i64) -> bool {
         self.closed(start.saturating_add(self.closed_windows.retention.retention_ms(0)))
     }
-    /// Every window that a row of this time is in begins at it or before.
+    /// The last window that can contain a row starts at the row's time.
     fn late(&self, time: i64) -> bool {
         self.closed(time)
     }
-    /// No row that is not late can make a window with a row of this time.
+    /// Whether no future window can contain a row of this time.
     fn row_expired(&self, time: i64) -> bool {
         self.late(time.saturating_add(self.size))
     }
@@ -150,16 +147,16 @@ impl SlidingWindows {
         self.group_states[group as usize].rows.insert((time, seq), args.to_vec());
         self.times.insert((time, seq, group));
     }
-    /// The arguments' columns of stored rows, with a place for each aggregate.
+    /// Decodes stored rows into one optional argument column per aggregate.
     fn decode<'a>(&self, stored: impl Iterator<Item = &'a [u8]>) -> Result<Vec<Option<ArrayRef>>> {
         let mut columns = rows::decode(&self.args, stored.map(Some), Layout::Plain)?.into_iter();
         Ok(self.has_arg.iter().map(|has| if *has { columns.next() } else { None }).collect())
     }
 
-    /// Makes a window of the rows that are there.
+    /// Creates a window from the stored rows.
     fn create_window(&mut self, group: u32, start: i64) -> Result<u32> {
         let slot = self.accumulators.allocate();
-        // In the order of arrival, as if it had been there all along.
+        // Accumulate in arrival order, as if the window had always existed.
         let mut rows: Vec<(u64, i64, &[u8])> = self.group_states[group as usize]
             .rows
             .range((start, 0)..=(self.end(start), u64::MAX))
@@ -187,8 +184,8 @@ impl SlidingWindows {
         self.starts.insert((start, slot));
         Ok(slot)
     }
-    /// The windows that a row makes, as far as they are missing: its own two, and the one behind
-    /// the row before it.
+    /// The starts of the windows that a new row requires: its own two, and its predecessor's right
+    /// window.
     fn missing_windows(&self, group: u32, time: i64) -> Vec<i64> {
         let g = &self.group_states[group as usize];
         let mut starts = vec![self.left_window_start(time)];
@@ -305,8 +302,7 @@ impl SlidingWindows {
         Ok(())
     }
 
-    /// Drops closed windows, with their results where those are final, and rows that no window can
-    /// want.
+    /// Closes the windows that are due, emits their results, and evicts expired windows and rows.
     fn close(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         let mut closed: Vec<u32> = Vec::new();
         while let Some((start, slot)) =
@@ -365,8 +361,7 @@ impl SlidingWindows {
         }
         Ok(())
     }
-    /// A group goes with the last that is kept of it. A window is closed before its last row is of
-    /// no use.
+    /// Open windows need no check: a window closes before its last row expires.
     fn remove_group_if_empty(&mut self, group: u32) {
         if self.group_states[group as usize].rows.is_empty()
             && self.closed_windows.of_group(group).next().is_none()
@@ -492,8 +487,7 @@ impl Store for SlidingWindows {
             self.store_row(group, time, seq, value);
             return Ok(());
         }
-        // Rows come back in the order of their arrival; where one does not, the windows that it is
-        // in are made again.
+        // Rows are normally restored in arrival order. Otherwise the affected windows are rebuilt.
         let from = self.left_window_start(time);
         let windows: Vec<(i64, u32)> = self.group_states[group as usize]
             .windows
@@ -539,8 +533,7 @@ impl Store for SlidingWindows {
         }
     }
     fn clear(&mut self) {
-        // The accumulators were made once before from the same plan.
-        self.accumulators.clear().expect("the aggregates are those that were made before");
+        self.accumulators.clear().expect("these accumulators were created before");
         (self.groups, self.group_states, self.windows) =
             (KeyIndex::default(), Vec::new(), Vec::new());
         self.starts.clear();

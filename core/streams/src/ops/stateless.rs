@@ -1,4 +1,4 @@
-//! Operators without a memory: filter, select, select_key, explode, map, foreach, to_stream.
+//! Stateless operators: filter, select, select_key, explode, map, foreach, merge and to_stream.
 
 use super::{Cx, Functions, Operator, udf};
 use crate::chunk::{Chunk, Op, kernel};
@@ -10,8 +10,7 @@ use arrow_array::{Array, BooleanArray};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// The operator of a node that keeps nothing, or None where the node is not such a one. `inputs`
-/// are the schemas of its inputs.
+/// Builds a node's operator, or returns None if the node is stateful.
 pub fn build(
     node: &CheckedNode,
     input: &Arc<Schema>,
@@ -24,7 +23,7 @@ pub fn build(
         NodeOp::Select { columns, .. } => {
             let mut from = Vec::new();
             for (i, f) in schema.fields().iter().enumerate() {
-                // A later column of one name replaced an earlier one when the schema was made.
+                // Of columns with the same name the last one wins, as in the schema.
                 match columns
                     .iter()
                     .rev()
@@ -79,7 +78,9 @@ pub(super) fn unknown_function<'a>(name: &str, known: impl Iterator<Item = &'a S
     let known: Vec<&str> = known.map(String::as_str).collect();
     let suggestion =
         nearest(name, &known).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
-    Error::invalid_arg(format!("no function \"{name}\" was given to the program{suggestion}"))
+    Error::invalid_arg(format!(
+        "no function \"{name}\" is registered with the application{suggestion}"
+    ))
 }
 
 struct PassThrough;
@@ -100,8 +101,7 @@ impl Operator for Filter {
             cx.emit(chunk.filter(&keep)?);
             return Ok(());
         };
-        // A pair of which one half passes becomes what it is for the reader: a new key, or one that
-        // goes.
+        // If only one half of an update passes, it becomes an insert or a delete.
         let passes = |i: usize| keep.is_valid(i) && keep.value(i);
         let mut out: Vec<Op> = ops.to_vec();
         for i in 0..chunk.len() {
@@ -155,7 +155,7 @@ impl Operator for Project {
     }
 }
 
-/// Pairs whose halves have different keys now are a deletion and a new row.
+/// Turns each update whose key has changed into a delete and an insert.
 fn split_pairs(chunk: &Chunk, ops: &Arc<[Op]>) -> Result<Arc<[Op]>> {
     let mut rows = crate::state::Rows::default();
     let types: Vec<Type> = chunk.schema.key_fields().iter().map(|f| f.ty.clone()).collect();
@@ -256,7 +256,7 @@ impl Operator for ToStream {
         if let Some(ops) = c.ops.clone() {
             let deleted: BooleanArray = ops.iter().map(|o| Some(*o == Op::Delete)).collect();
             if deleted.true_count() > 0 {
-                // A deletion says nothing but its key.
+                // A tombstone carries only its key.
                 for i in c.schema.key_len()..c.columns.len() {
                     c.columns[i] =
                         arrow_select::nullif::nullif(&c.columns[i], &deleted).map_err(kernel)?;

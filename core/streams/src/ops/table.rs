@@ -1,4 +1,4 @@
-//! Keeps the latest row per key and says for each change what was there before.
+//! Table materialization: stores the latest row per key and adds the old value to each change.
 
 use super::{Cx, NO_KEY, Operator, Passed};
 use crate::chunk::{Chunk, Op};
@@ -49,7 +49,7 @@ pub(crate) fn null_key(columns: &[ArrayRef], row: usize) -> bool {
     !columns.is_empty() && columns.iter().all(|c| c.is_null(row))
 }
 
-/// The operator; its table lies with the task under the node's number.
+/// Materializes a table. The task owns the store, under this node's number.
 pub struct Materialize {
     node: usize,
     codec: TableCodec,
@@ -59,8 +59,8 @@ impl Materialize {
         Materialize { node, codec: TableCodec::new(schema) }
     }
 
-    /// Takes a chunk's rows into the table; gives the changes with what was before, and counts the
-    /// rows that it passes over.
+    /// Applies a chunk to the table and counts the skipped rows. Returns the changes with their old
+    /// values.
     pub fn take_in(
         &self,
         table: &mut TableStore,

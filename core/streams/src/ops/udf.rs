@@ -1,8 +1,5 @@
-//! The border to the functions of a program's user: batches out, batches back, and nothing that
-//! unwinds.
-//!
-//! Owns: the check of what a function gave, that a panic is an error like any other, and that each
-//! error names its function. Does not own: when a function is called.
+//! Calls user-defined functions and validates their output. Panics become errors, and every error
+//! names its function.
 
 use super::coerce;
 use crate::chunk::Chunk;
@@ -24,43 +21,43 @@ fn panic_message(panic: &(dyn Any + Send)) -> &str {
     message.unwrap_or("without a message")
 }
 
-/// Makes an error of a panic in the program itself.
+/// Converts a panic in the engine to an error.
 pub(crate) fn catch_panic<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|p| {
-        Err(Error::new(Code::FAIL, format!("the program panicked: {}", panic_message(&*p))))
+        Err(Error::new(Code::FAIL, format!("the application panicked: {}", panic_message(&*p))))
     })
 }
 
-/// Calls a function of the user.
+/// Calls a user-defined function.
 pub(super) fn invoke<T>(function: &str, call: impl FnOnce() -> Result<T>) -> Result<T> {
     let name = format!("the function \"{function}\"");
     match catch_unwind(AssertUnwindSafe(call)) {
         Ok(Ok(v)) => Ok(v),
-        // Other languages name it themselves, beside what they know of the place.
+        // The bindings add the name themselves, along with a source location.
         Ok(Err(e)) if e.message().starts_with(&name) => Err(e),
         Ok(Err(e)) => Err(Error::new(e.code, format!("{name} failed: {}", e.message()))),
         Err(p) => Err(Error::new(Code::FAIL, format!("{name} panicked: {}", panic_message(&*p)))),
     }
 }
 
-/// A column of a user's batch, as the type that the plan declared.
+/// A returned column, coerced to its declared type.
 fn column(batch: &RecordBatch, name: &str, ty: &Type, function: &str) -> Result<ArrayRef> {
     let Some(c) = batch.column_by_name(name) else {
         let names: Vec<String> = batch.schema().fields().iter().map(|f| f.name().clone()).collect();
         return Err(Error::invalid_arg(format!(
-            "the function \"{function}\" gave no column \"{name}\" (it gave {})",
+            "the function \"{function}\" returned no column \"{name}\" (it returned {})",
             names.join(", ")
         )));
     };
     coerce::column(c, ty).map_err(|wrong| {
-        Error::invalid_arg(format!("the function \"{function}\" gave \"{name}\" {wrong}"))
+        Error::invalid_arg(format!("the function \"{function}\" returned \"{name}\" {wrong}"))
     })
 }
 
-/// The event times that a function gave.
+/// Validates the returned event times.
 fn times(array: &ArrayRef, function: &str) -> Result<ScalarBuffer<i64>> {
     let wrong = |what: String| {
-        Error::invalid_arg(format!("the function \"{function}\" gave _timestamp {what}"))
+        Error::invalid_arg(format!("the function \"{function}\" returned _timestamp {what}"))
     };
     let ty = if Type::of_arrow(array.data_type()) == Some(Type::Int) {
         Type::Int
@@ -83,8 +80,8 @@ fn times(array: &ArrayRef, function: &str) -> Result<ScalarBuffer<i64>> {
     }
 }
 
-/// What a user's function made of a chunk: value columns of `schema`, and where the number of rows
-/// is another, the key's columns and times.
+/// Converts a function's output to a chunk. It must have the value columns of `schema` and, if the
+/// row count changed, also the key columns and timestamps.
 pub(super) fn output_chunk(
     function: &str,
     schema: &Arc<Schema>,
@@ -94,8 +91,7 @@ pub(super) fn output_chunk(
     let key = schema.key_len();
     let same = batch.num_rows() == chunk.len();
     if !same && batch.num_columns() > 0 {
-        // Said before a column is missed: whoever gave value columns alone did not know that their
-        // number matters.
+        // Checked first: a plain "no column" error would not explain that the row count matters.
         let needed = schema.key_fields().iter().map(|f| f.name.as_str()).chain(["_timestamp"]);
         let missing: Vec<&str> = needed.filter(|n| batch.column_by_name(n).is_none()).collect();
         if !missing.is_empty() {
@@ -105,8 +101,8 @@ pub(super) fn output_chunk(
                 format!("the columns {}", missing.join(", "))
             };
             return Err(Error::invalid_arg(format!(
-                "the function \"{function}\" made {} rows of {} without {which}: rows that are not \
-                 those it got need a key and times",
+                "the function \"{function}\" returned {} rows for {} without {which}: a \
+                 function that changes the row count must return keys and timestamps",
                 batch.num_rows(),
                 chunk.len()
             )));
@@ -128,7 +124,7 @@ pub(super) fn output_chunk(
         None => chunk.times.clone(),
     };
     let out = Chunk::new(schema.clone(), columns, times);
-    // Of another number of rows nobody knows which row each was made of.
+    // With a different row count, output rows cannot be matched to input rows.
     Ok(if same { out.with_ops(chunk.ops.clone()).with_headers(chunk.headers.clone()) } else { out })
 }
 
@@ -178,11 +174,14 @@ mod tests {
     }
 
     #[test]
-    fn another_number_of_rows_is_said_before_a_missing_column() {
+    fn a_changed_row_count_is_reported_before_a_missing_column() {
         piped(Functions::default().with_map("f", |_| column("n", 3))).expect("as many rows");
         let e = piped(Functions::default().with_map("f", |_| column("n", 1))).unwrap_err();
-        assert!(e.message().contains("made 1 rows of 3 without the columns k, _timestamp"), "{e}");
+        assert!(
+            e.message().contains("returned 1 rows for 3 without the columns k, _timestamp"),
+            "{e}"
+        );
         let e = piped(Functions::default().with_map("f", |_| column("m", 3))).unwrap_err();
-        assert!(e.message().contains("gave no column \"n\""), "{e}");
+        assert!(e.message().contains("returned no column \"n\""), "{e}");
     }
 }

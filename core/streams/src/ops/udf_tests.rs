@@ -1,4 +1,4 @@
-//! What a function gives is checked whoever calls it: map, process and its timers.
+//! Tests that the output of `map`, `process` and timer callbacks is validated.
 
 use super::*;
 use crate::build::{Builder, Source};
@@ -27,8 +27,7 @@ impl Processor for Gives {
     }
 }
 
-/// What a function that gives this one row writes, or by what it ends the program: as map, as
-/// process and as its timers.
+/// The output or error for a function that returns this row, from `map`, `process` and a timer.
 fn give(row: &RecordBatch) -> [Result<String>; 3] {
     let f = row.clone();
     let functions = Functions::default().with_map("map", move |_| Ok(f.clone()));
@@ -62,17 +61,17 @@ fn row(tag: &str, time: Option<ArrayRef>) -> RecordBatch {
 }
 
 #[test]
-fn json_and_times_that_are_none_end_the_program() {
+fn invalid_json_and_timestamps_fail_the_application() {
     let int = |t: Option<i64>| -> Option<ArrayRef> { Some(Arc::new(Int64Array::from(vec![t]))) };
     for got in give(&row(r#"{"a": 1}"#, int(Some(7)))) {
         assert_eq!(got.expect("it is right"), r#"{"k":"a","tag":{"a": 1}} at 7"#);
     }
     for (row, why) in [
-        (row("hello", None), "gave \"tag\" with \"hello\" in row 0, which is not JSON"),
+        (row("hello", None), "returned \"tag\" with \"hello\" in row 0, which is not JSON"),
         (row(r#""a", "admin": true"#, None), "in row 0, which is not JSON"),
-        (row("1", int(None)), "gave _timestamp without a value in row 0"),
-        (row("1", int(Some(-1))), "gave _timestamp with -1 ms in row 0, which is before 1970"),
-        (row("1", Some(Arc::new(StringArray::from(vec!["noon"])))), "gave _timestamp as Utf8"),
+        (row("1", int(None)), "returned _timestamp without a value in row 0"),
+        (row("1", int(Some(-1))), "returned _timestamp with -1 ms in row 0, which is before 1970"),
+        (row("1", Some(Arc::new(StringArray::from(vec!["noon"])))), "returned _timestamp as Utf8"),
     ] {
         for (got, name) in give(&row).into_iter().zip(["map", "process", "timers"]) {
             let e = got.expect_err(why);

@@ -1,8 +1,5 @@
-//! What aggregates over sessions and sliding windows share: accumulators by slot, and results as
-//! chunks.
-//!
-//! Owns: the slots, what is in them, and what readers last saw of them. Does not own: which group
-//! and window a slot stands for.
+//! Accumulator slots and result building, shared by session and sliding windows. The operators map
+//! groups and windows to slots.
 
 use super::grouping::{AggregateColumns, LatestHeaders};
 use crate::agg::Accumulator;
@@ -23,10 +20,10 @@ pub(crate) struct WindowSlots {
     free: Vec<u32>,
     len: usize,
     capacity: usize,
-    /// Those of the chunk in hand, and of the latest row of each slot.
+    /// The headers of the current chunk.
     input_headers: Option<Headers>,
     headers: LatestHeaders,
-    /// What readers know of slots that changed since, encoded.
+    /// The last emitted results of slots that have changed since, encoded.
     old_values: HashMap<u32, Vec<u8>>,
 }
 impl WindowSlots {
@@ -43,12 +40,12 @@ impl WindowSlots {
             old_values: HashMap::new(),
         })
     }
-    /// The arguments of a chunk, whose rows come next.
+    /// Starts a chunk and evaluates the aggregates' arguments.
     pub fn begin(&mut self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
         self.input_headers.clone_from(&chunk.headers);
         self.args.eval(chunk)
     }
-    /// An empty slot.
+    /// Allocates an empty slot.
     pub fn allocate(&mut self) -> u32 {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.len += 1;
@@ -87,8 +84,7 @@ impl WindowSlots {
         }
         Ok(())
     }
-    /// Row `rows[i]` of the chunk in hand is the latest of `slots[i]`: its headers are those of the
-    /// result.
+    /// Gives the result of `slots[i]` the headers of row `rows[i]` of the current chunk.
     pub fn record_headers(&mut self, slots: &[u32], rows: impl Iterator<Item = u32>) {
         self.headers.record(self.input_headers.as_ref(), slots, rows.map(|r| r as usize));
     }
@@ -125,7 +121,7 @@ impl WindowSlots {
             + self.headers.bytes()
             + self.args.journals.lock().bytes()
     }
-    /// Notes what readers now see of these slots, which are about to change.
+    /// Saves the current results of slots that are about to change.
     pub fn save_old_values(&mut self, schema: &Schema, slots: &[u32]) -> Result<()> {
         let types: Vec<Type> = schema.value_fields().iter().map(|f| f.ty.clone()).collect();
         let mut out = Rows::default();
@@ -138,7 +134,7 @@ impl WindowSlots {
     pub fn has_old_value(&self, slot: u32) -> bool {
         self.old_values.contains_key(&slot)
     }
-    /// What was noted of a slot, for `Value::Old`; it is forgotten here.
+    /// Removes a slot's saved result, for `ResultValue::Old`.
     pub fn take_old(&mut self, slot: u32) -> Option<Vec<u8>> {
         self.old_values.remove(&slot)
     }
@@ -146,11 +142,11 @@ impl WindowSlots {
 
 pub(crate) enum ResultValue {
     Slot(u32),
-    /// What was there; None where no reader asks.
+    /// The previous result. None if no reader needs it.
     Old(Option<Vec<u8>>),
 }
 
-/// A result: the group's encoded key, its window, and what is to be said of it.
+/// One output row: an encoded group key, a window, and the change.
 pub(crate) struct WindowResult<'a> {
     pub key: &'a [u8],
     pub start: i64,
@@ -207,7 +203,7 @@ pub(crate) fn results(
         .with_headers(headers))
 }
 
-/// The groups in which wanted keys may lie, in the order of their keys.
+/// The groups that may contain selected keys, in key order.
 pub(crate) fn candidate_groups(groups: &KeyIndex, wanted: &KeyRange, schema: &Schema) -> Vec<u32> {
     // The key's last two columns are the window's.
     let mut found: Vec<u32> = match wanted.prefix(schema.key_len() - 2) {

@@ -1,5 +1,5 @@
-//! Session and sliding windows: the cases of Kafka Streams' own tests, every result as it comes,
-//! then what restarts and late rows do, and plain models over random rows.
+//! Tests of session and sliding windows: Kafka Streams' cases, restarts, late rows, and reference
+//! models over random rows.
 
 use super::Functions;
 use crate::driver::{Record, TestDriver};
@@ -69,7 +69,7 @@ fn pipe(d: &mut TestDriver, key: &str, value: &str, time: i64) {
     d.pipe("in", Some(key.as_bytes()), Some(value.as_bytes()), time).unwrap();
 }
 
-/// A row that only some of its windows still take is told as well.
+/// A row that misses only some of its windows is reported too.
 #[test]
 fn rows_that_are_late_for_some_windows() {
     let (p, _) = plan(Window::Hopping { size_ms: 10, advance_ms: 5 }, 0, Emit::Changes, "count");
@@ -415,7 +415,7 @@ proptest! {
 /// "How many in the last full minute?" is asked when that minute is over. Its window was gone by
 /// then.
 #[test]
-fn a_whole_window_can_be_asked_for_and_changes_no_more() {
+fn a_closed_window_is_queryable_and_immutable() {
     let window = Window::Tumbling { size_ms: 60 };
     let (p, table) = plan(window, 0, Emit::Changes, "collect");
     let mut d = driver(&p);

@@ -1,6 +1,5 @@
-//! From a plan to what the engine runs: types and keys of every node, rows moved to the partition
-//! of their key where they must be, tables kept where they are looked up, subtopologies cut, stores
-//! named. Pure; every mistake in a plan is found here.
+//! Validates a logical plan and derives the physical one: infers schemas, inserts repartitions and
+//! materializations, names the stores and splits the graph into subtopologies. No I/O.
 
 mod aggregate;
 mod joins;
@@ -26,7 +25,7 @@ struct Checker<'p> {
 }
 
 impl Plan {
-    /// Checks the plan and works out how it runs.
+    /// Validates the plan and derives its physical plan.
     pub fn check(&self) -> Result<Checked> {
         self.checked(true)
     }
@@ -69,7 +68,7 @@ impl Checker<'_> {
         self.nodes.len() - 1
     }
 
-    /// The checked node behind one of the plan's inputs.
+    /// The checked node for one of a node's inputs.
     fn input(&self, node: &Node, index: usize) -> Result<usize> {
         let id = *node.inputs.get(index).ok_or_else(|| {
             Error::invalid_arg(format!("{} needs {} input(s)", node.op.word(), index + 1))
@@ -91,7 +90,7 @@ impl Checker<'_> {
         if from.shape == Kind::Global {
             return Err(Error::invalid_arg("a global table can only be the right side of a join"));
         }
-        // The node as far as it is like its input; each kind says what is not.
+        // Start from the input's properties. Each operator overrides what differs.
         let same = CheckedNode {
             kind: NodeKind::Plan(node.op.clone()),
             inputs: edge,
@@ -108,7 +107,7 @@ impl Checker<'_> {
                 let t = Bound::new(when, &schema)?.ty().clone();
                 if t != Type::Bool {
                     return Err(Error::invalid_arg(format!(
-                        "a filter needs a condition, and \"{when}\" is of type {t}"
+                        "a filter needs a condition, but \"{when}\" is of type {t}"
                     )));
                 }
                 self.add(same)
@@ -132,7 +131,7 @@ impl Checker<'_> {
             NodeOp::ToTable => self.table(input, same)?,
             NodeOp::ToStream => {
                 if from.shape != Kind::Table {
-                    return Err(Error::invalid_arg("it is a stream already"));
+                    return Err(Error::invalid_arg("the input is already a stream"));
                 }
                 self.add(CheckedNode { shape: Kind::Stream, ..same })
             }
@@ -141,7 +140,7 @@ impl Checker<'_> {
                 self.join(id, input, right, j)?
             }
             NodeOp::Repartition { partitions: Some(0) } => {
-                return Err(Error::invalid_arg("rows are moved to 1 partition or more, not to 0"));
+                return Err(Error::invalid_arg("a repartition needs at least 1 partition, not 0"));
             }
             NodeOp::Repartition { partitions } => {
                 self.repartition(id, input, schema.key_len(), partitions.filter(|n| *n > 0), None)?
@@ -160,7 +159,7 @@ impl Checker<'_> {
         {
             return Err(Error::invalid_arg("only a source has dead letters"));
         }
-        // Behind a table's source stands what keeps it; the letters come from the source itself.
+        // A table source is followed by its materialization. Dead letters come from the source.
         let source =
             if matches!(from.kind, NodeKind::Materialize) { from.inputs[0].node } else { input };
         let fields = dead_letter_fields();
@@ -183,7 +182,8 @@ impl Checker<'_> {
                 let of = &self.nodes[from.inputs[0].node];
                 (of.schema.clone(), of.located)
             }
-            // Late rows of both sides, so they have the join's columns, without a partner.
+            // Late rows can come from either side, so they have the join's columns, padded with
+            // nulls.
             NodeKind::Plan(NodeOp::Join(_))
                 if shape(0) == Kind::Stream && shape(1) == Kind::Stream =>
             {
@@ -233,7 +233,7 @@ impl Checker<'_> {
             Self::require_stream(other)?;
             if other.schema != *schema {
                 return Err(Error::invalid_arg(format!(
-                    "streams that are merged have the same columns, and these have {schema} and {}",
+                    "merged streams must have the same columns, but these have {schema} and {}",
                     other.schema
                 )));
             }
@@ -266,7 +266,7 @@ impl Checker<'_> {
         if n.shape == Kind::Stream {
             Ok(())
         } else {
-            Err(Error::invalid_arg("it works on a stream: use to_stream"))
+            Err(Error::invalid_arg("this operator needs a stream: use to_stream"))
         }
     }
 
@@ -281,8 +281,8 @@ impl Checker<'_> {
             let ty = &schema.fields()[schema.find(t)?].ty;
             if !matches!(ty, Type::Timestamp | Type::Int) {
                 return Err(Error::invalid_arg(format!(
-                    "the event time \"{t}\" is of type {ty}; timestamp, or int in milliseconds, is \
-                     needed"
+                    "the event time \"{t}\" is of type {ty}; it must be a timestamp, or an \
+                     int in milliseconds"
                 )));
             }
         }
@@ -293,8 +293,8 @@ impl Checker<'_> {
         }
         if s.kind != SourceKind::Stream && s.key.is_empty() {
             return Err(Error::invalid_arg(format!(
-                "a table needs the columns of its key: without one the topic {} is a single row, \
-                 which a SELECT without EMIT reads",
+                "a table needs key columns: without a key the topic {} is a single row, which \
+                 a SELECT without EMIT can read",
                 s.topic
             )));
         }
@@ -342,7 +342,7 @@ impl Checker<'_> {
         StoreSpec { name: self.names.store(id, what), source: None, retention_ms }
     }
 
-    /// The node that keeps a table's rows for look-ups: itself, or one put behind it.
+    /// The node that stores a table's rows for lookups. Inserts one if necessary.
     fn materialize(&mut self, id: NodeId, table: usize) -> usize {
         if matches!(self.nodes[table].kind, NodeKind::Materialize) {
             return table;
@@ -381,7 +381,7 @@ impl Checker<'_> {
                 .filter(|f| !columns.iter().any(|(n, _)| *n == f.name))
                 .cloned(),
         );
-        // The same key under the same names moves nothing.
+        // An unchanged key needs no repartition.
         let same = from.schema.key_len() == key
             && columns.iter().zip(from.schema.key_fields()).all(|((n, e), f)| {
                 (*n == f.name || n.strip_prefix(RENAMED_KEY) == Some(&f.name))
@@ -402,7 +402,7 @@ impl Checker<'_> {
         }))
     }
 
-    /// The node, or one behind it whose rows are at the partition of their first `by` key columns.
+    /// Inserts a repartition unless the input is partitioned by its first `by` key columns.
     fn ensure_partitioned(&mut self, id: NodeId, input: usize, by: usize) -> Result<usize> {
         if self.nodes[input].located == Some(by) {
             Ok(input)
@@ -438,7 +438,7 @@ impl Checker<'_> {
     }
 }
 
-/// What can be said of a node without a look at others.
+/// The checks that do not depend on other nodes.
 fn check_node(node: &Node) -> Result<()> {
     let arity = match &node.op {
         NodeOp::Source(_) => 0..=0,
@@ -447,10 +447,10 @@ fn check_node(node: &Node) -> Result<()> {
         _ => 1..=1,
     };
     if !arity.contains(&node.inputs.len()) {
-        return Err(Error::invalid_arg(format!("it has {} inputs", node.inputs.len())));
+        return Err(Error::invalid_arg(format!("wrong number of inputs: {}", node.inputs.len())));
     }
     if node.op.durations().contains(&NOT_WHOLE) {
-        return Err(Error::invalid_arg("a length of time is a whole number of milliseconds"));
+        return Err(Error::invalid_arg("a duration must be a whole number of milliseconds"));
     }
     Ok(())
 }
@@ -459,11 +459,11 @@ fn check_topic_name(topic: &str) -> Result<()> {
     if wellhead_base::ids::topic_name_valid(topic) {
         Ok(())
     } else {
-        Err(Error::invalid_arg(format!("\"{topic}\" is not a topic's name")))
+        Err(Error::invalid_arg(format!("\"{topic}\" is not a valid topic name")))
     }
 }
 
-/// The columns behind a select. `keep`: the value columns that there were stay.
+/// The output schema of a select. `keep`: existing value columns are kept.
 fn select_schema(schema: &Schema, columns: &[(String, Expr)], keep: bool) -> Result<Arc<Schema>> {
     let mut fields = schema.key_fields().to_vec();
     let key = fields.len();
@@ -474,7 +474,7 @@ fn select_schema(schema: &Schema, columns: &[(String, Expr)], keep: bool) -> Res
         let ty = Bound::new(e, schema)?.ty().clone();
         if fields[..key].iter().any(|f| f.name == *name) {
             return Err(Error::invalid_arg(format!(
-                "\"{name}\" is a column of the key: select_key changes keys"
+                "\"{name}\" is a key column: use select_key to change the key"
             )));
         }
         match fields[key..].iter_mut().find(|f| f.name == *name) {
@@ -485,13 +485,13 @@ fn select_schema(schema: &Schema, columns: &[(String, Expr)], keep: bool) -> Res
     Schema::new(fields, key)
 }
 
-/// The columns when a list has become a row for each of its elements.
+/// The output schema of an explode.
 fn explode_schema(from: &CheckedNode, column: &str) -> Result<Arc<Schema>> {
     let schema = &from.schema;
     let at = schema.find(column)?;
     let Type::List(of) = &schema.fields()[at].ty else {
         return Err(Error::invalid_arg(format!(
-            "\"{column}\" is no list but {}",
+            "\"{column}\" must be a list, not {}",
             schema.fields()[at].ty
         )));
     };
@@ -503,7 +503,7 @@ fn explode_schema(from: &CheckedNode, column: &str) -> Result<Arc<Schema>> {
     Schema::new(fields, schema.key_len())
 }
 
-/// Whether a sink can write rows of these columns.
+/// Checks that the sink can encode this schema.
 fn check_sink(s: &super::Sink, schema: &Schema) -> Result<()> {
     check_topic_name(&s.topic)?;
     let (key, value) = sink_columns(s, schema)?;
@@ -514,8 +514,7 @@ fn check_sink(s: &super::Sink, schema: &Schema) -> Result<()> {
     Ok(())
 }
 
-/// A dead letter: the record's key bytes as its key; then the reason, the value's bytes, and where
-/// it came from.
+/// The schema of dead letters: the raw key, the reason, the raw value and the record's position.
 pub fn dead_letter_fields() -> Vec<Field> {
     vec![
         Field::new("key", Type::Bytes),
@@ -546,8 +545,7 @@ pub fn sink_columns(s: &super::Sink, schema: &Schema) -> Result<(Vec<usize>, Vec
     };
     let value = match &s.columns {
         Some(names) => find(names)?,
-        // A format of one column gets the one value column there is; the others get all that have a
-        // public name.
+        // A single-value format gets the value column. Other formats get all public columns.
         None if matches!(
             s.format,
             Format::Raw | Format::Text | Format::Int64 | Format::Int32 | Format::Double

@@ -1,5 +1,4 @@
-//! A plan as the engine runs it: nodes with their columns, stores and subtopologies. Data, which
-//! `check` makes.
+//! The physical plan: nodes with their schemas, stores and subtopologies. `check` creates it.
 
 use super::{How, NodeId, NodeOp, Plan, Window};
 use crate::expr::Expr;
@@ -9,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// What flows out of a node.
+/// The kind of a node's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Stream,
@@ -17,40 +16,36 @@ pub enum Kind {
     Global,
 }
 
-/// The output of a node that an input reads: 0 is the rows, 1 what was put aside (dead letters,
-/// late rows).
+/// An output of a node. Port 0 has the rows, and port 1 the side output (dead letters, late rows).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Edge {
     pub node: usize,
     pub port: usize,
 }
 
-/// What a node of the checked plan is: one of the plan, or one that the checker put in.
+/// An operator of the logical plan, or one that the planner inserted.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NodeKind {
     Plan(NodeOp),
-    /// Keeps the latest row per key, so that it can be looked up, and says for each change what was
-    /// before.
+    /// Stores the latest row per key for lookups, and adds the old value to each change.
     Materialize,
-    /// Rows go to the partition of their key's first `by` columns, by a topic or within the
-    /// process. The node's output begins the next subtopology.
+    /// A repartition by the first `by` key columns, through a topic or in memory. It begins a
+    /// subtopology.
     Move {
         by: usize,
         topic: String,
         key_format: Format,
         partitions: Option<i32>,
     },
-    /// Foreign-key join, on the left table's side: tells the right side which foreign key each left
-    /// key wants. Port 0 goes to `ForeignRight`.
+    /// The left side of a foreign-key join. It sends subscriptions to `ForeignRight`.
     ForeignLeft {
         on: Vec<Expr>,
     },
-    /// On the right side: keeps who wants which key; input 0 are wants, input 1 the right table.
+    /// Stores subscriptions (input 0) and responds with rows of the right table (input 1).
     ForeignRight {
         how: How,
     },
-    /// Back on the left side: drops answers that were overtaken, gives the join's changes. `left`
-    /// is the node of `ForeignLeft`.
+    /// Drops stale responses and emits the join's changes. `left` is the `ForeignLeft` node.
     ForeignResolve {
         left: usize,
         how: How,
@@ -61,9 +56,9 @@ pub enum NodeKind {
 pub struct StoreSpec {
     /// Unique in the plan; the changelog topic is `<application>-<name>-changelog`.
     pub name: String,
-    /// The source topic that is the changelog itself (table sources).
+    /// For a table source, the topic that serves as its changelog.
     pub source: Option<String>,
-    /// How long its entries are of use, milliseconds of stream time (windows); None: for ever.
+    /// How long entries are needed, in stream time. None: forever.
     pub retention_ms: Option<i64>,
 }
 
@@ -73,23 +68,24 @@ pub struct CheckedNode {
     pub inputs: Vec<Edge>,
     pub schema: Arc<Schema>,
     pub shape: Kind,
-    /// Rows are where the hash of that many leading key columns says; None: anywhere.
+    /// The number of leading key columns by which rows are partitioned. None: not partitioned by
+    /// key.
     pub located: Option<usize>,
     /// The key's window columns are the last two.
     pub window: Option<Window>,
     pub subtopology: usize,
     pub store: Option<StoreSpec>,
-    /// The plan's node that it stands for or was put in for.
+    /// The node of the logical plan that it was derived from.
     pub origin: NodeId,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subtopology {
-    /// Nodes in an order in which inputs come first.
+    /// Nodes in topological order.
     pub nodes: Vec<usize>,
     /// Source topics, without global ones.
     pub sources: BTreeSet<String>,
-    /// Topics of `Move` nodes that begin here.
+    /// The repartitions that feed it.
     pub moves: BTreeSet<String>,
     /// Topics whose partition counts must be equal, since they are joined.
     pub copartitioned: BTreeSet<String>,
@@ -100,7 +96,7 @@ pub struct Checked {
     pub plan: Plan,
     pub nodes: Vec<CheckedNode>,
     pub subtopologies: Vec<Subtopology>,
-    /// The checked node that gives the output of a plan's node.
+    /// For each node of the logical plan, the checked node that produces its output.
     pub of_plan: Vec<usize>,
 }
 
@@ -115,14 +111,14 @@ impl Checked {
         for (i, s) in self.subtopologies.iter().enumerate() {
             let mut seen: Option<(&str, i32)> = None;
             for topic in &s.sources {
-                let n = *counts
-                    .get(topic)
-                    .ok_or_else(|| Error::invalid_arg(format!("the topic {topic} is not there")))?;
+                let n = *counts.get(topic).ok_or_else(|| {
+                    Error::invalid_arg(format!("the topic {topic} does not exist"))
+                })?;
                 if s.copartitioned.contains(topic) {
                     if let Some((other, m)) = seen.filter(|(_, m)| *m != n) {
                         return Err(Error::invalid_arg(format!(
-                            "{other} has {m} partitions and {topic} has {n}: topics that are \
-                             joined need the same number (repartition one of them)"
+                            "{other} has {m} partitions and {topic} has {n}: joined topics \
+                             need the same partition count (repartition one of them)"
                         )));
                     }
                     seen = Some((topic, n));
@@ -130,8 +126,8 @@ impl Checked {
                 out[i] = out[i].max(n);
             }
         }
-        // What only moves feed takes the most of what feeds it; a chain of moves needs a pass for
-        // each link.
+        // A subtopology without sources takes the largest upstream count. A chain of repartitions
+        // needs one pass per link.
         for _ in 0..self.subtopologies.len() {
             for n in &self.nodes {
                 if let NodeKind::Move { partitions, .. } = &n.kind

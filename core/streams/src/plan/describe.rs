@@ -1,4 +1,4 @@
-//! A checked plan for people, and what changes between two plans.
+//! Topology descriptions and plan diffs. Manifests store the description, so its text is stable.
 
 use super::{Checked, Kind, NodeKind, NodeOp};
 use std::collections::BTreeMap;
@@ -8,18 +8,18 @@ use std::fmt::Write;
 /// start whether a store that was added or changed is migrated or rebuilt.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Diff {
-    /// In both: the new plan goes on with their state.
+    /// In both plans: their state is kept.
     pub kept: Vec<String>,
     /// Only in the new plan.
     pub added: Vec<String>,
-    /// Only in the old plan: nobody reads them any more.
+    /// Only in the old plan.
     pub orphaned: Vec<String>,
     /// In both, but their columns differ.
     pub changed: Vec<String>,
 }
 
 impl Checked {
-    /// Subtopologies with their nodes, where rows come from and go, and what is kept.
+    /// Describes the subtopologies with their nodes, inputs, schemas and stores.
     pub fn describe(&self) -> String {
         let mut out = String::new();
         for (i, s) in self.subtopologies.iter().enumerate() {
@@ -92,7 +92,7 @@ impl Checked {
         out
     }
 
-    /// What a program that ran `old` finds when it goes on with this plan.
+    /// Compares this plan's stores and internal topics with those of `old`.
     pub fn diff(&self, old: &Checked) -> Diff {
         let (new, old) = (self.names(), old.names());
         let mut d = Diff::default();

@@ -1,8 +1,8 @@
-//! The plan: what every front builds and the engine runs. Data only; `check` gives it its types,
-//! keys, stores and tasks.
+//! The logical plan (topology), which all language bindings and SQL build. [`Plan::check`] derives
+//! the physical plan from it.
 //!
-//! As JSON it is `{"nodes":[{"op":{"source":{...}},"inputs":[]}, ...]}`: a node's inputs are the
-//! numbers of earlier nodes.
+//! As JSON it is `{"nodes":[{"op":{"source":{...}},"inputs":[]}, ...]}`. A node's inputs are the
+//! indexes of earlier nodes.
 
 mod aggregated;
 mod check;
@@ -26,7 +26,7 @@ use wellhead_base::{Error, Result};
 
 pub type NodeId = usize;
 
-/// Stands for a length of time that milliseconds cannot say: a plan with one is refused.
+/// Marks a duration that is not a whole number of milliseconds. Validation rejects it.
 pub const NOT_WHOLE: i64 = i64::MIN;
 
 /// Boolean columns that a Select directly after a join can read: whether the row has a left side,
@@ -45,8 +45,7 @@ pub struct Node {
     pub op: NodeOp,
     #[serde(default)]
     pub inputs: Vec<NodeId>,
-    /// The name of what the node keeps (store, changelog, repartition topic). Without one it is a
-    /// hash of what the node does.
+    /// Names the node's store and internal topics. The default is a hash of its definition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }
@@ -56,33 +55,30 @@ pub struct Node {
 pub enum NodeOp {
     /// Records of a topic.
     Source(Source),
-    /// Records of the input source that could not be read, as (reason string, value bytes) with the
-    /// key as bytes.
+    /// The input source's undecodable records, with their raw key, raw value and the reason.
     DeadLetters,
-    /// Rows of the input aggregate or join that came after their window was closed, as they came.
+    /// The rows that reached the input aggregation or join after their window had closed.
     Late,
     Filter {
         when: Expr,
     },
-    /// New value columns, in order. `keep`: beside the old ones, of which those with the same name
-    /// are replaced.
+    /// Computes value columns. With `keep`, they are added to the existing ones or replace them by
+    /// name.
     Select {
         columns: Vec<(String, Expr)>,
         #[serde(default)]
         keep: bool,
     },
-    /// Another key. Value columns stay, but for those that become the key under their own name.
+    /// Replaces the key. Value columns are kept, unless a key column has the same name.
     SelectKey {
         columns: Vec<(String, Expr)>,
     },
-    /// One row for each item of a list column, which becomes the item; rows with an empty list or
-    /// none are dropped.
+    /// Emits one row per element of a list column. Rows with an empty or null list are dropped.
     Explode {
         column: String,
     },
-    /// A function over whole batches: it gets the key and value columns and `_timestamp`, and gives
-    /// value columns of `fields`. Where it gives another number of rows, it must give the key
-    /// columns and `_timestamp` too.
+    /// Calls a function with batches of key columns, value columns and `_timestamp`. It returns
+    /// `fields` and, if the row count changes, also the key columns and `_timestamp`.
     Map {
         function: String,
         fields: Vec<Field>,
@@ -92,7 +88,7 @@ pub enum NodeOp {
         function: String,
         fields: Vec<Field>,
     },
-    /// A function that is told of every batch.
+    /// Calls a function with every batch, for its side effects.
     Foreach {
         function: String,
     },
@@ -101,11 +97,10 @@ pub enum NodeOp {
     Aggregate(Aggregate),
     /// The stream's latest row per key.
     ToTable,
-    /// The table's changes as a stream: a row for each new value, and a deletion where a key goes.
+    /// The table's changes as a stream: a row per new value, and a tombstone per deleted key.
     ToStream,
     Join(Join),
-    /// To the partition of its key. The checker puts it where rows must move; a plan may ask for it
-    /// too.
+    /// Repartitions by key. The planner inserts the repartitions that joins and aggregations need.
     Repartition {
         #[serde(default)]
         partitions: Option<i32>,
@@ -120,7 +115,7 @@ pub enum SourceKind {
     Stream,
     /// The topic's latest record per key; a null value deletes.
     Table,
-    /// The same, with all partitions in every process.
+    /// A table that is replicated to every process.
     Global,
 }
 
@@ -142,14 +137,13 @@ pub struct Source {
     /// own timestamp.
     #[serde(default)]
     pub time: Option<String>,
-    /// When no record comes for so long (milliseconds of the wall clock), event time goes on by
-    /// itself.
+    /// After this wall-clock time without records, event time advances with the wall clock.
     #[serde(default)]
     pub idle_after_ms: Option<i64>,
-    /// Where to begin without a committed offset: earliest (the default) or latest.
+    /// Starts at the end of the topic if there is no committed offset.
     #[serde(default)]
     pub from_latest: bool,
-    /// A record that cannot be read stops the program instead of going to the dead letters.
+    /// An undecodable record fails the application instead of becoming a dead letter.
     #[serde(default)]
     pub strict: bool,
 }
@@ -168,7 +162,7 @@ pub struct Sink {
     /// The record's key; None: the rows' key.
     #[serde(default)]
     pub key: Option<Vec<String>>,
-    /// How many partitions the topic gets if it is not there; None: as many as its input has.
+    /// The partition count if the topic is created. None: that of the input.
     #[serde(default)]
     pub partitions: Option<i32>,
 }
@@ -180,9 +174,8 @@ fn json() -> Format {
     Format::Json
 }
 
-/// Durations are milliseconds. Windows begin at multiples of their advance since the Unix epoch,
-/// include their start and exclude their end; sessions and sliding windows include both ends, as
-/// Kafka Streams has it.
+/// A window definition. Tumbling and hopping windows are aligned to the Unix epoch and exclude
+/// their end. Sessions and sliding windows include both ends, as in Kafka Streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Window {
@@ -206,7 +199,7 @@ pub enum Emit {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Aggregate {
-    /// The groups: columns of the input.
+    /// The grouping columns.
     pub by: Vec<String>,
     #[serde(default)]
     pub window: Option<Window>,
@@ -225,9 +218,8 @@ pub enum How {
     Outer,
 }
 
-/// A join of the first input with the second. What it is follows from what they are: two streams
-/// (within a window), a stream and a table, a stream and a global table, two tables, or two tables
-/// by a foreign key.
+/// Joins the first input with the second. The inputs determine the kind: stream-stream,
+/// stream-table, stream-global-table, table-table or foreign-key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Join {
     pub how: How,
@@ -235,17 +227,17 @@ pub struct Join {
     /// key.
     #[serde(default)]
     pub on: Option<Vec<Expr>>,
-    /// Of two streams: the right row may be so much earlier than the left one ...
+    /// Stream-stream: how much earlier than the left row the right row may be.
     #[serde(default)]
     pub before_ms: i64,
-    /// ... or so much later.
+    /// Stream-stream: how much later it may be.
     #[serde(default)]
     pub after_ms: i64,
-    /// Of two streams: how late a row may be. Of a stream and a table: how long stream rows wait
-    /// for the table, None for not at all.
+    /// Stream-stream: how late a row may be. Stream-table: how long stream rows are buffered; None
+    /// joins at once.
     #[serde(default)]
     pub grace_ms: Option<i64>,
-    /// Put before the right side's columns whose names the left side has too.
+    /// The prefix for right columns whose names collide with left ones.
     #[serde(default = "right")]
     pub prefix: String,
 }
@@ -261,8 +253,8 @@ impl Plan {
         }
         Ok(plan)
     }
-    /// A plan that a program ran, perhaps of an earlier release: options that gave wrong results
-    /// then are accepted. For `Checked::diff`, not to be run.
+    /// Checks a previously deployed plan for [`Checked::diff`]. It accepts options that only
+    /// earlier releases allowed, so the result must not be run.
     pub fn check_earlier(text: &str) -> Result<Checked> {
         Self::read(text)?.checked(false)
     }
@@ -270,8 +262,8 @@ impl Plan {
         serde_json::from_str(text)
             .map_err(|e| Error::invalid_arg(format!("the plan cannot be read: {e}")))
     }
-    /// Two streams are joined within a time. Left out it would be 0 ms, in which next to nothing
-    /// meets; 0 itself is a wish like others.
+    /// Rejects a stream-stream join without a window: the default of 0 ms would match almost
+    /// nothing. An explicit 0 is accepted.
     fn require_join_windows(&self, text: &str) -> Result<()> {
         let json: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
         let unspecified = |id: usize| {
@@ -280,16 +272,15 @@ impl Plan {
         };
         let unspecified: Vec<NodeId> =
             (0..self.nodes.len()).filter(|id| unspecified(*id)).collect();
-        // Which inputs are streams is known of a plan that is right otherwise; any other mistake is
-        // told by who checks it.
+        // Only a valid plan shows which inputs are streams. `check` reports all other errors.
         let Some(checked) = (!unspecified.is_empty()).then(|| self.check().ok()).flatten() else {
             return Ok(());
         };
         let stream = |n: &NodeId| checked.nodes[checked.of_plan[*n]].shape == Kind::Stream;
         match unspecified.iter().find(|id| self.nodes[**id].inputs.iter().all(stream)) {
             Some(id) => Err(Error::invalid_arg(format!(
-                "{} (node {id}, join): two streams are joined by time: say how far apart their \
-                 rows may be (within, or before and after)",
+                "{} (node {id}, join): a stream-stream join needs a time window (within, or \
+                 before and after)",
                 self.nodes[*id].name.as_deref().unwrap_or("-")
             ))),
             None => Ok(()),
@@ -298,7 +289,7 @@ impl Plan {
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("a plan is plain data")
     }
-    /// Adds a node behind others.
+    /// Appends a node and returns its id.
     pub fn push(&mut self, op: NodeOp, inputs: Vec<NodeId>) -> NodeId {
         self.nodes.push(Node { op, inputs, name: None });
         self.nodes.len() - 1
@@ -306,7 +297,6 @@ impl Plan {
 }
 
 impl NodeOp {
-    /// The lengths of time that it names.
     fn durations(&self) -> Vec<i64> {
         match self {
             NodeOp::Source(s) => s.idle_after_ms.into_iter().collect(),
@@ -324,7 +314,7 @@ impl NodeOp {
             _ => Vec::new(),
         }
     }
-    /// One word for it.
+    /// The operator's name. Store names are derived from it.
     pub fn word(&self) -> &'static str {
         match self {
             NodeOp::Source(s) => match s.kind {

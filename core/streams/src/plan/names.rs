@@ -1,6 +1,8 @@
-//! Names of stores and internal topics, by content: a hash of what the operator does, its key and
-//! its source topics. Stateless operators before it do not count, so adding a filter keeps every
-//! name; a name that the user gave wins.
+//! Names of stores and internal topics: the user's name, or a hash of the operator's definition,
+//! key and source topics. Upstream stateless operators are excluded, so adding a filter keeps every
+//! name.
+//!
+//! The hashed text, which includes the `Debug` output of `Window`, must never change.
 
 use super::{NodeId, NodeOp, Plan};
 use std::collections::{HashMap, HashSet};
@@ -10,7 +12,7 @@ pub(super) struct StoreNames {
     explicit: Vec<Option<String>>,
     operators: Vec<&'static str>,
     taken: HashSet<String>,
-    /// How often an anonymous name was asked for.
+    /// How often each base name was requested.
     occurrences: HashMap<String, usize>,
 }
 
@@ -80,7 +82,7 @@ impl StoreNames {
         }
     }
 
-    /// A name for what node `id` keeps; `what` tells its several things apart.
+    /// A unique name for a store or topic of node `id`. `what` distinguishes several of one node.
     pub fn store(&mut self, id: NodeId, what: &str) -> String {
         let base = match &self.explicit[id] {
             Some(name) if what == self.operators[id] || what == "table" => name.clone(),
@@ -101,8 +103,7 @@ impl StoreNames {
     }
 }
 
-/// The text that an expression had in the first release, where Python's `trim` had the name that
-/// SQL's has.
+/// Spells an expression as the first release did, in which `strip` was named `trim`.
 fn legacy_spelling(text: &str) -> String {
     text.replace("strip(", "trim(").replace("\"name\":\"strip\"", "\"name\":\"trim\"")
 }

@@ -63,7 +63,7 @@ fn internal_name<'a>(application: &str, topic: &'a str) -> Option<&'a str> {
     rest.strip_suffix("-changelog").or_else(|| rest.strip_suffix("-repartition"))
 }
 
-/// What the cluster holds of one application.
+/// An application's offsets, manifests and internal topics.
 struct ApplicationResources {
     committed: CommittedOffsets,
     history: Result<ManifestHistory>,

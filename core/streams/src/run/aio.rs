@@ -1,5 +1,4 @@
-//! A running program for programs of futures: each call of [`App`] that waits, awaited on any
-//! runtime.
+//! An async wrapper for the blocking calls of [`App`]. It works on any runtime.
 
 use super::{App, Metrics, State, Told};
 use crate::chunk::Chunk;
@@ -8,12 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use wellhead_base::{Code, Result};
 
-/// A wait is made of slices, so that one which nobody awaits any more does not keep the program.
+/// Long waits are split into slices, so that a dropped future does not keep the application alive.
 const WAIT_SLICE: Duration = Duration::from_millis(200);
 
-/// A shared handle: `AsyncApp::from(App::start(..)?)`. The program stops, without a commit, when
-/// the last one is dropped and no call is under way. A question whose future is dropped is still
-/// put to the program.
+/// A shared handle: `AsyncApp::from(App::start(..)?)`. The application stops, without a commit,
+/// when the last handle is dropped and no call is in progress. Dropping a future does not cancel
+/// its request.
 #[derive(Clone)]
 pub struct AsyncApp(Arc<App>);
 
@@ -44,7 +43,7 @@ impl AsyncApp {
     pub async fn metrics(&self, timeout: Duration) -> Result<Metrics> {
         self.call(move |app| app.metrics(timeout)).await
     }
-    /// As [`App::told`].
+    /// As [`App::dropped_records`].
     pub async fn told(&self, timeout: Duration) -> Result<Told> {
         self.call(move |app| app.told(timeout)).await
     }
@@ -60,7 +59,7 @@ impl AsyncApp {
     pub async fn stop(&self, timeout: Duration) -> Result<()> {
         self.call(move |app| app.stop(timeout)).await
     }
-    /// The same program, for calls that do not wait.
+    /// The underlying handle, for calls that do not block.
     pub fn sync(&self) -> &App {
         &self.0
     }
@@ -70,7 +69,7 @@ impl AsyncApp {
         loop {
             let left = timeout.saturating_sub(began.elapsed());
             match self.call(move |app| wait(app, left.min(WAIT_SLICE))).await {
-                // A program may have failed with that code, too: then it is said at once.
+                // The application itself may have failed with this code.
                 Err(e) if e.code == Code::TIMED_OUT && left > WAIT_SLICE => {
                     if let State::Failed(error) = self.0.state() {
                         return Err(error);

@@ -1,9 +1,8 @@
-//! The properties of a program's clients: what was given, but for what a program decides by itself.
+//! The configuration of an application's consumers, producer and admin client.
 //!
-//! Owns: which properties these are. With any of them set otherwise, offsets would be committed
-//! whose state is not, or state would be kept that its offsets do not know. One configuration often
-//! serves all clients of a service, so that they are no mistakes: ours count, and
-//! `Clients::ignored` says so. Everything else is checked before anything starts.
+//! Some properties are overridden, because other values would let offsets and state diverge.
+//! Services often share one configuration among all clients, so setting them is a warning
+//! (`ClientConfig::ignored`), not an error. All other properties are validated before startup.
 
 use super::dead_members;
 use wellhead_base::props::{client::TABLE, find, nearest};
@@ -11,27 +10,24 @@ use wellhead_base::{Error, Result};
 
 type Pairs = Vec<(String, String)>;
 
-/// A program commits by itself, together with its state.
+/// The application commits offsets itself, together with its state.
 const CONSUMER_OVERRIDES: &[(&str, &str)] = &[
     ("enable.auto.commit", "false"),
     ("auto.offset.reset", "earliest"),
-    // Where the last records are none of ours (marks of transactions, compaction), only this tells
-    // of the end.
+    // Only this event signals the end if the last offsets are transaction markers or compacted.
     ("enable.partition.eof", "true"),
     ("isolation.level", "read_committed"),
-    // Topics are made with the partitions that the program needs, or not at all.
+    // Auto-created topics would have the wrong partition count.
     ("allow.auto.create.topics", "false"),
 ];
-/// The partitions of one number go to one member, so that a task's inputs are never split.
+/// Assigns partition n of every topic to one member, so that a task's inputs are never split.
 const MEMBER_OVERRIDE: (&str, &str) = ("partition.assignment.strategy", "copartitioned");
-/// What a program's member has unless it is told otherwise. A group that changes waits for the next
-/// heartbeat of everybody in it: with the clients' 3 s a program that is started beside itself, as
-/// a notebook's cell is, took as long to begin.
+/// A rebalance waits for every member's next heartbeat. The client default of 3 s would delay a
+/// second instance, such as a rerun notebook cell, by that long.
 const MEMBER_DEFAULTS: &[(&str, &str)] = &[("heartbeat.interval.ms", "500")];
-/// Changelogs have every change once and in order, and each report tells where they end.
+/// Changelogs need ordered writes without duplicates, and delivery reports for their end offsets.
 const PRODUCER_OVERRIDES: &[(&str, &str)] =
     &[("acks", "all"), ("enable.idempotence", "true"), ("delivery.report.only.error", "false")];
-/// What a program's producer has unless it is told otherwise.
 const PRODUCER_DEFAULTS: &[(&str, &str)] = &[
     ("linger.ms", "1"),
     ("queue.buffering.max.messages", "2000000"),
@@ -41,7 +37,7 @@ const PRODUCER_DEFAULTS: &[(&str, &str)] = &[
 /// In the `client.id` of a member that reads and writes the markers of repartition topics.
 pub const MARKER_PROTOCOL_TAG: &str = "-wh.2";
 
-/// A program's own properties, by Kafka Streams' names where it has them.
+/// Streams properties, with Kafka Streams' names where they exist.
 pub const STREAMS_PROPERTIES: &[&str] = &[
     "application.id",
     "commit.interval.ms",
@@ -56,7 +52,7 @@ pub const STREAMS_PROPERTIES: &[&str] = &[
     "processing.guarantee",
 ];
 
-/// The error for a property that neither a program nor its clients have.
+/// Rejects an unknown client property, and suggests a client or streams property.
 pub fn check_property_name(name: &str) -> Result<()> {
     if find(TABLE, name).is_some() {
         return Ok(());
@@ -68,7 +64,7 @@ pub fn check_property_name(name: &str) -> Result<()> {
     Err(Error::invalid_arg(format!("No such configuration property: \"{name}\"{suggestion}")))
 }
 
-/// What was given, under the names of the table.
+/// The user's client properties, under their canonical names.
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
     properties: Pairs,
@@ -83,21 +79,21 @@ impl ClientConfig {
         };
         Ok(ClientConfig { properties: properties.iter().map(one).collect::<Result<_>>()? })
     }
-    /// Whether clients could be made of them. Connects to nobody.
+    /// Validates the configuration without connecting.
     pub fn check(&self, application: &str) -> Result<()> {
         if self.get("bootstrap.servers").is_none_or(|v| v.trim().is_empty()) {
             return Err(Error::invalid_arg(
-                "bootstrap.servers is missing: a program needs the cluster that it reads from",
+                "bootstrap.servers is missing: set it to the address of a broker",
             ));
         }
         wellhead_client::check_properties(self.member(application))?;
         wellhead_client::check_properties(self.producer("consistent_random"))
     }
-    /// What was given, of an admin.
+    /// The admin client's properties.
     pub fn admin(&self) -> &[(String, String)] {
         &self.properties
     }
-    /// The last one counts, as everywhere.
+    /// The last occurrence wins.
     fn get(&self, name: &str) -> Option<&str> {
         self.properties.iter().rev().find(|(k, _)| k == name).map(|(_, v)| v.as_str())
     }
@@ -111,11 +107,11 @@ impl ClientConfig {
             .chain(ours.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())))
             .collect()
     }
-    /// Of a consumer without a group.
+    /// The properties of a consumer without a group.
     pub fn reader(&self) -> Pairs {
         self.with_overrides(CONSUMER_OVERRIDES)
     }
-    /// Of a member of the application's group.
+    /// The properties of the group consumer.
     pub fn member(&self, application: &str) -> Pairs {
         let mut out = owned(MEMBER_DEFAULTS);
         out.extend(self.with_overrides(&[CONSUMER_OVERRIDES, &[MEMBER_OVERRIDE]].concat()));
@@ -124,8 +120,8 @@ impl ClientConfig {
         out.push(("client.id".to_owned(), dead_members::client_id(&id).unwrap_or(id)));
         out
     }
-    /// `partitioner` is for the sinks' rows, unless the program was given another one: where a
-    /// moved row goes is decided before.
+    /// The producer's properties. `partitioner` is the default for sinks; the engine itself
+    /// partitions repartition records.
     pub fn producer(&self, partitioner: &str) -> Pairs {
         let partitioner = ("partitioner", partitioner);
         let defaults = PRODUCER_DEFAULTS
@@ -140,17 +136,16 @@ impl ClientConfig {
             )
             .collect()
     }
-    /// The group that was given beside the application's own. An earlier release had the offsets in
-    /// it.
+    /// A `group.id` that differs from the application id. An earlier release committed to that
+    /// group.
     pub fn other_group(&self, application: &str) -> Option<&str> {
         self.get("group.id").filter(|g| !g.is_empty() && *g != application)
     }
-    /// Whether streams without a committed offset begin behind their last record
-    /// (`auto.offset.reset`).
+    /// Whether `auto.offset.reset` is `latest`.
     pub fn starts_from_latest(&self) -> bool {
         self.get("auto.offset.reset") == Some("latest")
     }
-    /// A sentence for each property that was given and does not count.
+    /// A warning for each overridden property.
     pub fn ignored(&self, application: &str) -> Vec<String> {
         let mut out = Vec::new();
         for (k, ours) in
@@ -162,19 +157,19 @@ impl ClientConfig {
             let honoured = *k == "auto.offset.reset";
             if let Some(v) = self.get(k).filter(|v| !honoured && !same(v)) {
                 out.push(format!(
-                    "{k}={v} has no effect on a program of streams, which needs {ours}"
+                    "{k}={v} has no effect on a streams application, which needs {ours}"
                 ));
             }
         }
         if let Some(v) = self.other_group(application) {
             out.push(format!(
-                "group.id={v} has no effect on a program of streams: its group is its \
+                "group.id={v} has no effect on a streams application: its group is its \
                  application.id"
             ));
         }
         let not = self.properties.iter().filter(|(k, v)| conflicts_with_idempotence(k, v));
         out.extend(not.map(|(k, v)| {
-            format!("{k}={v} has no effect on a program of streams, whose producer is idempotent")
+            format!("{k}={v} has no effect on a streams application, whose producer is idempotent")
         }));
         out
     }
@@ -184,7 +179,6 @@ fn owned(pairs: &[(&str, &str)]) -> Pairs {
     pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect()
 }
 
-/// Whether an idempotent producer refuses the value.
 fn conflicts_with_idempotence(name: &str, value: &str) -> bool {
     name == "retries" && value == "0"
         || name == "max.in.flight.requests.per.connection"
@@ -208,7 +202,7 @@ mod tests {
     /// Each of these was overridden by a configuration that a program shares with other clients:
     /// with enable.auto.commit a crash lost 60 of 60 counted records.
     #[test]
-    fn what_a_program_decides_cannot_be_overridden_and_is_said_aloud() {
+    fn overridden_properties_are_ignored_with_a_warning() {
         let properties = [
             ("enable.auto.commit", "true"),
             ("enable.partition.eof", "false"),
@@ -233,17 +227,18 @@ mod tests {
             assert_eq!(last(&producer, k), Some(*ours), "{k}");
         }
         c.check("counts").expect("clients can be made of them");
-        let said = c.ignored("counts");
-        assert_eq!(said.len(), properties.len(), "{said:#?}");
+        let warnings = c.ignored("counts");
+        assert_eq!(warnings.len(), properties.len(), "{warnings:#?}");
         assert!(
-            said[0].starts_with("enable.auto.commit=true has no effect on a program of streams"),
+            warnings[0]
+                .starts_with("enable.auto.commit=true has no effect on a streams application"),
             "{}",
-            said[0]
+            warnings[0]
         );
     }
 
     #[test]
-    fn what_says_the_same_is_no_remark_and_the_rest_is_the_clients() {
+    fn other_properties_pass_through_without_a_warning() {
         let c = clients(&[
             ("bootstrap.servers", "a:1"),
             ("acks", "-1"),
@@ -270,7 +265,7 @@ mod tests {
 
     /// One beside itself began after 3 s, and a second one took over a partition as late.
     #[test]
-    fn a_member_hears_soon_that_its_group_changes() {
+    fn the_default_heartbeat_interval_is_short() {
         let c = clients(&[("bootstrap.servers", "a:1")]);
         let soon =
             last(&c.member("counts"), "heartbeat.interval.ms").and_then(|v| v.parse::<u32>().ok());
@@ -285,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_before_anything_starts() {
+    fn invalid_properties_fail_before_startup() {
         let e = check_property_name("commit.interval").unwrap_err();
         assert!(e.message().contains("did you mean \"commit.interval.ms\"?"), "{e}");
         let e = clients(&[("acks", "all")]).check("counts").unwrap_err();

@@ -1,4 +1,4 @@
-//! From what a consumer fetched to what the engine is fed.
+//! Converts fetched records to engine input, and applies backpressure.
 
 use super::port::Consumer;
 use crate::engine::{Engine, InputBatch};
@@ -35,7 +35,7 @@ pub(super) fn pause_waiting(
     Ok(())
 }
 
-/// The first `n` records of a set as the engine takes them.
+/// Calls `f` with the first `n` records of a set.
 pub(super) fn with_input_batch<R>(
     set: &RecordSet,
     n: usize,

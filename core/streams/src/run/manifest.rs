@@ -35,7 +35,7 @@ pub fn partition(application: &str) -> TopicPartition {
     TopicPartition::new(format!("{application}{TOPIC_SUFFIX}"), 0)
 }
 
-/// How keys are spread over the partitions of an internal topic.
+/// How an internal topic is partitioned.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Partitioning {
     pub partitions: i32,
@@ -54,7 +54,7 @@ pub struct InternalTopic<T> {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Placement {
-    /// Of the state that the source's keys meet. The topic may have grown since.
+    /// The partition count of the state that the source feeds. The topic may have grown since.
     pub partitions: i32,
     /// None for a custom partitioner.
     pub partitioner: Option<String>,
@@ -149,8 +149,8 @@ impl ManifestHistory {
                     serde_json::from_slice::<ManifestEntry>(record.value.unwrap_or_default());
                 let mut entry = entry.ok().filter(|e| e.version == VERSION).ok_or_else(|| {
                     let text = format!(
-                        "offset {} of {} is damaged or from a later version of Wellhead. Use that \
-                         version, or run `wellhead streams reset {application}`",
+                        "offset {} of {} is corrupt or from a later version of Wellhead. Use \
+                         that version, or run `wellhead streams reset {application}`",
                         record.offset, set.topic
                     );
                     Error::new(Code::BAD_MSG, text)

@@ -1,11 +1,9 @@
-//! A plan against a broker: one thread that polls, processes, writes and commits. The only part of
-//! the room that waits or looks at a clock.
+//! Runs a plan against a cluster, on one thread that polls, processes, produces and commits.
 //!
-//! The commit is the one barrier: outputs and changes of state are written and acknowledged, then
-//! the offsets of the inputs and of the changelogs are committed together, in one request of the
-//! group. A restart reads each changelog up to its committed offset and goes on at the committed
-//! input: state counts no record twice and none never; outputs since the last commit may be written
-//! again. docs/reference/streams.md tells why.
+//! A commit first flushes the outputs and changelog records, then commits the input offsets and the
+//! changelog end offsets in one request. A restart restores each changelog up to its committed
+//! offset. State therefore reflects each record exactly once, and outputs are at-least-once. See
+//! docs/guides/state.md.
 
 pub mod admin;
 mod aio;
@@ -53,33 +51,32 @@ use wellhead_base::lock::{Condvar, Mutex};
 use wellhead_base::{Code, Error, Result};
 use worker::Worker;
 
-/// How a program runs. `client` are librdkafka's property names for the connection
-/// (`bootstrap.servers`, security, ...).
+/// The configuration of an application. `client` holds librdkafka-style connection properties, such
+/// as `bootstrap.servers`.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// `application.id`: the group, and the start of every internal topic's name.
+    /// `application.id`: the consumer group, and the prefix of internal topics.
     pub application: String,
     pub client: Vec<(String, String)>,
-    /// Milliseconds between commits; what a crash repeats at most, and how long results of
-    /// `emit changes` may be seen again.
+    /// The time between commits, which bounds the work and the outputs that a crash repeats.
     pub commit_interval_ms: i64,
-    /// Where snapshots of state lie; None: state comes back from its changelog alone.
+    /// The directory for state snapshots. None: state is restored from changelogs only.
     pub state_dir: Option<PathBuf>,
-    /// Milliseconds between snapshots of a store. One is written when the program stops, too.
+    /// The time between snapshots. One is also written at shutdown.
     pub snapshot_interval_ms: i64,
-    /// Milliseconds between deletions of moved rows that are committed, from the repartition
-    /// topics; nothing else removes them.
+    /// The time between purges of committed records from repartition topics, which have no other
+    /// retention.
     pub purge_interval_ms: i64,
-    /// Replicas of internal topics; -1: the broker's default.
+    /// The replication factor of internal topics; -1: the broker's default.
     pub replication: i32,
     /// Missing source topics are created instead of being an error.
     pub create_sources: bool,
-    /// The most records one poll takes; bounds the memory of what is under way.
+    /// The maximum number of records per poll, which bounds in-flight memory.
     pub poll_records: usize,
-    /// Settings of the topics that the program makes (`topic.retention.ms`, ...). What an internal
-    /// topic needs counts more.
+    /// Configs for created topics (`topic.retention.ms`, ...). Those that internal topics require
+    /// take precedence.
     pub topics: Vec<(String, String)>,
-    /// Whether the rows in the program's sinks are to be its own.
+    /// The policy for a predecessor's rows in the sink topics.
     pub former: Former,
     /// `state.rebuild`: what happens when a store has to be computed again.
     pub rebuild: Rebuild,
@@ -105,11 +102,9 @@ impl Config {
             timestamp_ahead_ms: 86_400_000,
         }
     }
-    /// Reads properties: those of this struct by Kafka Streams' names (`application.id`,
-    /// `commit.interval.ms`, `state.dir`, `replication.factor`, `repartition.purge.interval.ms`)
-    /// and ours (`snapshot.interval.ms`, `create.sources`); those of the topics that it makes
-    /// (`topic.` and the topic's own property); all others are the client's. A name that neither
-    /// has is an error, which names the nearest one.
+    /// Parses the streams properties listed in docs/reference/streams.md, topic configs with the
+    /// prefix `topic.`, and client properties. An unknown name is an error that suggests the
+    /// closest one.
     pub fn from_pairs<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Config> {
@@ -119,7 +114,7 @@ impl Config {
             let (k, v) = (k.as_ref(), v.as_ref());
             let number = || {
                 v.parse::<i64>().ok().filter(|n| *n >= 0).ok_or_else(|| {
-                    Error::invalid_arg(format!("{k}={v}: a number of 0 or more is needed"))
+                    Error::invalid_arg(format!("{k}={v}: expected a non-negative integer"))
                 })
             };
             match k {
@@ -131,11 +126,11 @@ impl Config {
                 "replication.factor" => {
                     c.replication = v
                         .parse()
-                        .map_err(|_| Error::invalid_arg(format!("{k}={v}: a number is needed")))?;
+                        .map_err(|_| Error::invalid_arg(format!("{k}={v}: expected an integer")))?;
                 }
                 "create.sources" => {
                     c.create_sources = v.parse().map_err(|_| {
-                        Error::invalid_arg(format!("{k}={v}: true or false is needed"))
+                        Error::invalid_arg(format!("{k}={v}: expected true or false"))
                     })?;
                 }
                 "max.timestamp.ahead.ms" => c.timestamp_ahead_ms = number()?,
@@ -156,8 +151,8 @@ impl Config {
                 "processing.guarantee" => {
                     return Err(Error::new(
                         Code::NOT_IMPLEMENTED,
-                        "processing.guarantee is at_least_once: exactly-once needs transactions, \
-                         which the broker does not have yet",
+                        "processing.guarantee must be at_least_once: exactly-once needs \
+                         transactions, which the broker does not support yet",
                     ));
                 }
                 _ if k.starts_with("topic.") => c.topics.push(topics::setting(k, v)?),
@@ -169,7 +164,8 @@ impl Config {
         }
         if !wellhead_base::ids::topic_name_valid(&c.application) {
             return Err(Error::invalid_arg(format!(
-                "application.id \"{}\": 1 to 249 of a-z A-Z 0-9 . _ - are needed",
+                "application.id \"{}\" is invalid: use 1 to 249 of the characters a-z A-Z 0-9 \
+                 . _ -",
                 c.application
             )));
         }
@@ -177,20 +173,20 @@ impl Config {
     }
 }
 
-/// What becomes of rows that an earlier program of the same kind (one whose name begins alike) put
-/// into topics that this one writes.
+/// The policy for rows that a predecessor wrote to the sink topics. A predecessor is an application
+/// whose id has the same prefix up to the last dash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Former {
-    /// They stay, and this one's come behind them.
+    /// Keep them and append.
     #[default]
     Joined,
-    /// The program does not begin (TOPIC_ALREADY_EXISTS).
+    /// Fail to start, with TOPIC_ALREADY_EXISTS.
     Refused,
-    /// They go with their topic, which is made anew, and with the state of that program.
+    /// Recreate the topic and delete the predecessor's state.
     Replaced,
 }
 
-/// What happens when an edit of the program needs a store's history.
+/// The policy for a topology edit that requires a store to be recomputed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Rebuild {
@@ -203,37 +199,36 @@ pub enum Rebuild {
     Never,
 }
 
-/// What a program is doing.
+/// The lifecycle state of an application.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It makes topics and joins its group.
+    /// Creating topics and joining the group.
     Starting,
-    /// State comes back.
+    /// Rebalancing or restoring state.
     Restoring,
     Running,
     Stopped,
-    /// It stopped by an error.
+    /// Stopped by an error.
     Failed(Error),
 }
 
-/// Figures of a running program.
+/// The metrics of a running application.
 #[derive(Clone, Debug, Default, serde::Serialize)]
 pub struct Metrics {
     #[serde(flatten)]
     pub counters: Counters,
     pub tasks: usize,
     pub commits: u64,
-    /// About how much memory state takes, bytes.
+    /// The estimated memory usage of all state.
     pub state_bytes: usize,
-    /// How long the last restore took, milliseconds, and how many entries came back (from
-    /// snapshots; from changelogs).
+    /// The duration of the last restore. `restored_*` count its entries.
     pub restore_ms: i64,
-    /// Tasks that went on with the state they had at the last rebalance.
+    /// Tasks that kept their in-memory state across the last rebalance.
     pub kept_tasks: usize,
     pub restored_snapshot: u64,
     pub restored_changelog: u64,
-    /// The watermark of each window, join and processor, in milliseconds, by its store's name.
-    /// As JSON each is a member `watermark.NAME`.
+    /// The watermark of each window, join and processor in milliseconds, by store name. In JSON
+    /// each is a field `watermark.NAME`.
     #[serde(flatten, serialize_with = "prefixed")]
     pub watermarks: BTreeMap<String, i64>,
 }
@@ -256,9 +251,8 @@ pub(crate) enum WorkerRequest {
 pub(crate) struct SharedStatus {
     state: Mutex<State>,
     changed: Condvar,
-    /// Whether the program is to commit and end.
     shutdown: ShutdownSignal,
-    /// What was in no answer when it ended.
+    /// The final report, available after the worker has stopped.
     dropped_records: Mutex<Told>,
 }
 impl SharedStatus {
@@ -270,15 +264,14 @@ impl SharedStatus {
             dropped_records: Mutex::new(Told::default()),
         })
     }
-    /// Waits until `done` says something of the state, which is then the answer. The error of a
-    /// state is no end of the wait.
+    /// Waits until `done` returns a result for the current state.
     fn wait<T>(
         &self,
         timeout: Duration,
         timed_out: impl FnOnce(&State) -> String,
         done: impl Fn(&State) -> Option<Result<T>>,
     ) -> Result<T> {
-        // A time that no clock reaches is for ever.
+        // A timeout that overflows the clock means no deadline.
         let deadline = Instant::now().checked_add(timeout);
         let mut s = self.state.lock();
         loop {
@@ -297,7 +290,7 @@ impl SharedStatus {
     }
     pub fn set(&self, s: State) {
         let mut at = self.state.lock();
-        // The first error is the one that tells why.
+        // Keep the first error, which is the cause.
         if !matches!(*at, State::Failed(_)) {
             *at = s;
         }
@@ -305,15 +298,16 @@ impl SharedStatus {
     }
 }
 
-/// A running program. Dropping it stops it without waiting; `stop` commits first.
+/// A running application, like `KafkaStreams`. `stop` waits for the final commit; dropping the
+/// handle stops the application without waiting.
 ///
-/// A function of the program cannot call it: the program would wait for the function, and the
-/// function for the program. Each such call is refused at once (STATE), but for `state`.
+/// User functions must not call their own application, which would deadlock. Such calls fail at
+/// once with STATE, except for `state`.
 pub struct App {
     plan: Arc<Checked>,
     requests: Sender<WorkerRequest>,
     shutdown: ShutdownTrigger,
-    /// Whether its thread is gone, so that nobody answers.
+    /// Signals that the worker thread has exited.
     terminated: ShutdownSignal,
     status: Arc<SharedStatus>,
     worker: ThreadId,
@@ -321,8 +315,8 @@ pub struct App {
 }
 
 impl App {
-    /// Checks the plan and the properties, and starts the program's thread. Does not wait for the
-    /// broker: `wait_running` does.
+    /// Validates the plan and the configuration, and starts the worker thread. Use `wait_running`
+    /// to wait for the cluster.
     pub fn start(plan: &Plan, functions: Functions, config: Config) -> Result<App> {
         let clients = ClientConfig::new(&config.client)?;
         clients.check(&config.application)?;
@@ -335,7 +329,7 @@ impl App {
         for warning in clients.ignored(&config.application) {
             tracing::warn!("{}: {warning}", config.application);
         }
-        // At most so many questions wait; whoever asks then waits for room.
+        // Callers block while the request queue is full.
         let (requests, inbox): (Sender<WorkerRequest>, Receiver<WorkerRequest>) = bounded(64);
         let ((trigger, shutdown), (exit_guard, terminated)) =
             (shutdown_channel(), shutdown_channel());
@@ -359,13 +353,15 @@ impl App {
                     )
                     .run()
                 };
-                // A panic must not leave the program looking alive.
+                // A panic must set the state to `Failed`.
                 thread_status.set(match ops::catch_panic(run) {
                     Ok(()) => State::Stopped,
                     Err(e) => State::Failed(e),
                 });
             })
-            .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("a thread: {e}")))?;
+            .map_err(|e| {
+                Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot spawn a thread: {e}"))
+            })?;
         Ok(App {
             plan,
             requests,
@@ -382,39 +378,39 @@ impl App {
     pub fn state(&self) -> State {
         self.status.state.lock().clone()
     }
-    /// An error on the program's own thread, so in one of its functions. For callers that go on to
-    /// another thread.
+    /// Fails if called from one of the application's user functions. Call it before handing a
+    /// request to another thread.
     pub fn outside(&self) -> Result<()> {
         if std::thread::current().id() == self.worker {
             return Err(Error::new(
                 Code::STATE,
-                "a function of the program cannot call the program that is running it: join the \
-                 table to the stream, or ask from another thread",
+                "a function cannot call the application that is running it: join the table to \
+                 the stream, or query from another thread",
             ));
         }
         Ok(())
     }
-    /// Waits until the program runs; an error when it failed or stopped, or when `timeout` is over
-    /// (TIMED_OUT).
+    /// Waits until the application is running. Fails if it has stopped or failed, or with
+    /// TIMED_OUT.
     pub fn wait_running(&self, timeout: Duration) -> Result<()> {
         self.outside()?;
         self.status.wait(
             timeout,
-            |s| format!("the program does not run yet: {s:?}"),
+            |s| format!("the application is not running yet: {s:?}"),
             |s| match s {
                 State::Running => Some(Ok(())),
                 State::Failed(e) => Some(Err(e.clone())),
-                State::Stopped => Some(Err(Error::new(Code::STATE, "the program is stopped"))),
+                State::Stopped => Some(Err(Error::new(Code::STATE, "the application is stopped"))),
                 State::Starting | State::Restoring => None,
             },
         )
     }
-    /// Waits until the program ends; its error where it failed. TIMED_OUT while it goes on.
+    /// Waits until the application stops. Returns its error if it failed, or TIMED_OUT.
     pub fn wait_ended(&self, timeout: Duration) -> Result<()> {
         self.outside()?;
         self.status.wait(
             timeout,
-            |_| "the program goes on".to_owned(),
+            |_| "the application is still running".to_owned(),
             |s| match s {
                 State::Stopped => Some(Ok(())),
                 State::Failed(e) => Some(Err(e.clone())),
@@ -430,17 +426,17 @@ impl App {
         self.outside()?;
         let (to, from) = bounded(1);
         let ended = || {
-            // Its thread says how it ended a moment after it let go of the questions.
+            // The worker drops its request queue shortly before it publishes its final state.
             let _ = self.wait_ended(Duration::from_secs(1));
             match self.state() {
                 State::Failed(e) => e,
-                _ => Error::new(Code::STATE, "the program is stopped"),
+                _ => Error::new(Code::STATE, "the application is stopped"),
             }
         };
         let timed_out = || {
             Error::new(
                 Code::TIMED_OUT,
-                format!("the program did not answer in time: {:?}", self.state()),
+                format!("the application did not respond in time: {:?}", self.state()),
             )
         };
         self.requests
@@ -450,23 +446,22 @@ impl App {
             .recv_timeout(&from, timeout)
             .map_err(|e| if e == RecvTimeoutError::Timeout { timed_out() } else { ended() })
     }
-    /// What a table of the plan holds in this process, as one chunk sorted by key. Blocks until the
-    /// program is between two batches.
+    /// The rows of a table in this process, sorted by key. Blocks until the current batch is done.
     pub fn table(&self, node: usize, timeout: Duration) -> Result<Chunk> {
         self.find(node, Keys::all(), timeout)
     }
-    /// Some rows of a table, sorted by key: one key, a range, or a page after the last key of the
-    /// page before. What is read is what the program has processed so far, committed or not, of one
-    /// moment between two batches; a page is of its own moment. The program does nothing else while
-    /// the rows are put together, so large tables are better read in pages than whole.
+    /// An interactive query for a key, a range or a page of a table, sorted by key.
+    ///
+    /// Each call reads a consistent snapshot between two batches, including uncommitted updates.
+    /// Processing pauses meanwhile, so read large tables in pages.
     pub fn find(&self, node: usize, keys: Keys, timeout: Duration) -> Result<Chunk> {
         self.request(|to| WorkerRequest::Find(node, keys, to), timeout)?
     }
     pub fn metrics(&self, timeout: Duration) -> Result<Metrics> {
         self.request(WorkerRequest::Metrics, timeout)
     }
-    /// What is in no answer, and why: rows that could not be read, were late or were skipped in
-    /// this process since the program began. A program that has ended tells it too.
+    /// Counts and examples of the records that were unreadable, late or skipped in this process.
+    /// Also available after the application has stopped.
     pub fn told(&self, timeout: Duration) -> Result<Told> {
         match self.request(WorkerRequest::DroppedRecords, timeout) {
             Err(_) if matches!(self.state(), State::Stopped | State::Failed(_)) => {
@@ -475,21 +470,22 @@ impl App {
             other => other,
         }
     }
-    /// Commits now, and waits for it. An error that tells of the group (REBALANCE_IN_PROGRESS,
-    /// UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION, FENCED_INSTANCE_ID) does not end the program: what
-    /// was not committed is done again from the commit before, here or elsewhere.
+    /// Commits and waits for the result. Group errors (REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID,
+    /// ILLEGAL_GENERATION, FENCED_INSTANCE_ID) are not fatal: the partitions' next owner resumes
+    /// from the previous commit.
     pub fn commit(&self, timeout: Duration) -> Result<()> {
         self.request(WorkerRequest::Commit, timeout)?
     }
-    /// Waits until everything that the program's topics hold now has been processed, written and
-    /// committed. An answer of a table is then at least as new as the moment of the call.
+    /// Waits until all records that the sources hold now are processed and committed. Later queries
+    /// reflect them.
     pub fn catch_up(&self, timeout: Duration) -> Result<()> {
         self.request(WorkerRequest::CatchUp, timeout)?
     }
-    /// Commits, leaves the group and ends. The error by which the program failed, if it did; a last
-    /// commit that the group refuses is none, and whoever goes on does what came after the one
-    /// before it again. One that never ran, as its cluster is away, ends at once; a last commit
-    /// that the cluster does not take is given up a few seconds later, and is an error.
+    /// Commits, leaves the group and stops. Returns the application's error if it failed.
+    ///
+    /// A final commit that a rebalance rejects is not an error: the next owner resumes from the
+    /// previous commit. One that makes no progress for a few seconds is. An application that never
+    /// reached its cluster stops promptly.
     pub fn stop(&self, timeout: Duration) -> Result<()> {
         self.outside()?;
         self.shutdown.trigger();
@@ -503,7 +499,7 @@ impl App {
     }
 }
 
-/// As `auto.offset.reset` says for all streams. Tables are what their topics hold.
+/// Applies `auto.offset.reset=latest` to all streams. Tables are always read from the start.
 fn start_streams_from_latest(plan: &mut Plan) {
     for n in &mut plan.nodes {
         if let NodeOp::Source(s) = &mut n.op {

@@ -1,5 +1,5 @@
-//! Finds out which partitioner wrote a source, and which sources must be repartitioned so that
-//! equal keys meet. Pure: the caller reads the records.
+//! Detects which partitioner wrote a source, and which sources must be repartitioned to be
+//! copartitioned. No I/O: the caller reads the records.
 
 use super::manifest::Placement;
 use crate::engine::{
@@ -86,7 +86,7 @@ pub fn without_self_joins(plan: &Checked) -> Checked {
     out
 }
 
-/// Gives a source's keys as a repartition would write them, which a producer may not have done.
+/// Re-encodes a source's keys as a repartition would. The producer's encoding may differ.
 pub struct KeyReader(Option<(SourceDecoder, Box<dyn Encoder>)>);
 
 impl KeyReader {
@@ -143,7 +143,7 @@ pub struct SampledKey {
     pub consumed: bool,
 }
 
-/// What is known of one source of a group.
+/// The sampled keys and the recorded placement of one source.
 pub struct SourceSample<'a> {
     pub source: &'a Source,
     pub partitions: i32,
@@ -239,7 +239,7 @@ pub fn decide(
     PlacementDecision { partitioner: Some(best), repartitioned, misplaced: misplaced(best) > 0 }
 }
 
-/// Checks the batches of one source while the program runs.
+/// Checks the key placement of one source at run time.
 pub struct PlacementMonitor {
     reader: KeyReader,
     pub placement: Placement,

@@ -1,8 +1,7 @@
-//! What a program wants of a cluster: the doors through which its worker reads, writes and commits.
+//! The worker's interface to a cluster, and its implementation with Wellhead's clients.
 //!
-//! Owns: which of our clients' calls a program makes, how long they may take, and that they hear
-//! its end. The worker knows nothing else of the world, so that the simulation (`sim`) can put a
-//! cluster in its place whose processes die, stall and lose their partitions at any call.
+//! Blocking calls have timeouts and observe shutdown. The worker has no other access to the
+//! cluster, so `sim` can substitute one that injects crashes, stalls and rebalances at any call.
 
 use super::client_config::ClientConfig;
 use super::dead_members;
@@ -15,39 +14,38 @@ use wellhead_client::{
     Admin, DeliveryReport, Event, ProducerRecord, TopicPartition, TopicPartitionOffset,
 };
 
-/// How long anything may take that a program needs in order to go on.
+/// The timeout of requests that the application cannot proceed without.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A probe is repeated, and the program answers queries in between.
+/// Short, so that the worker serves queries between retries.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whether what a reader was told ends a program: records that cannot be read are not passed over.
+/// Whether a consumer error fails the application. Corrupt batches are never skipped.
 pub fn is_fatal(e: &Error) -> bool {
     e.fatal || e.code == Code::BAD_MSG
 }
 
-/// A topic as a program sees it.
+/// Topic metadata.
 pub struct TopicInfo {
     pub name: String,
-    /// Another one when the topic was deleted and made again.
+    /// Changes when the topic is recreated.
     pub id: String,
     pub partitions: i32,
 }
 
 pub trait Cluster {
-    /// A member of the application's group: partitions are given and taken by events. It commits
-    /// when it is told to.
+    /// A member of the application's group, with rebalance events and manual commits.
     fn group_consumer(&self, application: &str) -> Result<Box<dyn Consumer>>;
     /// A consumer without a group.
     fn standalone_consumer(&self) -> Result<Box<dyn Consumer>>;
     fn producer(&self, partitioner: &str) -> Result<Box<dyn Producer>>;
     fn topics(&self) -> Result<Vec<TopicInfo>>;
-    /// Each topic's outcome, in their order.
+    /// Returns each topic's result, in request order.
     fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<(String, Result<()>)>>;
     fn delete_topic(&self, topic: &str) -> Result<()>;
     /// The names of all groups.
     fn groups(&self) -> Result<Vec<String>>;
-    /// What a group committed; nothing where there is no such group.
+    /// A group's committed offsets. Empty if the group does not exist.
     fn group_offsets(&self, group: &str) -> Result<Vec<TopicPartitionOffset>>;
     /// The client ids of a group's members.
     fn members(&self, group: &str) -> Result<Vec<String>>;
@@ -56,9 +54,9 @@ pub trait Cluster {
     fn is_compacted(&self, topic: &str) -> Result<bool>;
     /// The last stable offsets, with a short timeout.
     fn probe(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>>;
-    /// Also where there is none. An error while it has members.
+    /// Succeeds if the group does not exist, and fails while it has members.
     fn delete_group(&self, group: &str) -> Result<()>;
-    /// In the order asked for. `committed`: the end is before the first transaction that is open.
+    /// Returns offsets in request order. `committed` selects the `read_committed` isolation level.
     fn list_offsets(
         &self,
         partitions: &[TopicPartition],
@@ -69,7 +67,7 @@ pub trait Cluster {
     fn delete_records(&self, before: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>>;
 }
 
-/// The methods of `wellhead_client::Consumer` that a program calls.
+/// The methods of `wellhead_client::Consumer` that the worker uses.
 pub trait Consumer {
     fn subscribe(&self, topics: &[&str]) -> Result<()>;
     fn assign(&self, places: &[TopicPartitionOffset]) -> Result<()>;
@@ -85,18 +83,18 @@ pub trait Consumer {
     fn close(&self) -> Result<()>;
 }
 
-/// The methods of `wellhead_client::Producer` that a program calls.
+/// The methods of `wellhead_client::Producer` that the worker uses.
 pub trait Producer {
     fn send(&self, record: &ProducerRecord<'_>) -> Result<()>;
     fn poll_reports(&self, max: usize, wait: Duration) -> Vec<DeliveryReport>;
     fn reports_waiting(&self) -> usize;
-    /// How many records are still not acknowledged.
+    /// Returns the number of unacknowledged records.
     fn flush(&self, wait: Duration) -> usize;
     fn fatal_error(&self) -> Option<Error>;
     fn close(&self);
 }
 
-/// A cluster that is reached over the network, by our own clients.
+/// A real Kafka-protocol cluster.
 pub struct KafkaCluster {
     clients: ClientConfig,
     admin: Admin,
@@ -113,12 +111,11 @@ impl KafkaCluster {
         let admin = Admin::new(clients.admin().iter().cloned())?;
         Ok(KafkaCluster { clients, admin, timeout, shutdown })
     }
-    /// As `reader`, for who goes with it from thread to thread.
+    /// Like `standalone_consumer`, but the result is `Send`.
     pub fn new_standalone_consumer(&self) -> Result<client::Consumer> {
         client::Consumer::new(self.clients.reader())
     }
-    /// Takes members out of the group that will not come back, so that nobody waits for them. Where
-    /// that does not go, the group finds out by itself.
+    /// Removes dead local members from the group. If that fails, their sessions time out as usual.
     fn remove_dead_members(&self, application: &str) -> Result<()> {
         let group = application.to_owned();
         let removed = self.admin_request(move |admin, timeout| {
@@ -145,7 +142,7 @@ impl KafkaCluster {
             Err(e) if self.shutdown.is_requested() => Err(e),
             Err(e) => {
                 tracing::info!(
-                    "{application}: whether members of the group are gone is not known: {}",
+                    "{application}: cannot check the group for dead members: {}",
                     e.message()
                 );
                 Ok(())
@@ -231,7 +228,7 @@ impl Cluster for KafkaCluster {
             Ok::<_, Error>(found)
         };
         let found = list(group.to_owned())?;
-        // See `Earlier`.
+        // See `LegacyGroup`.
         let Some(other) = self.clients.other_group(group).filter(|_| found.is_empty()) else {
             return Ok(found);
         };
@@ -299,30 +296,29 @@ impl Cluster for KafkaCluster {
     }
 }
 
-/// What was to be deleted may be gone already.
+/// Treats the error code `missing` as success.
 fn ignore_code(missing: Code, outcome: Result<()>) -> Result<()> {
     outcome.or_else(|e| if e.code == missing { Ok(()) } else { Err(e) })
 }
 
-/// A consumer whose long calls hear the program's end.
+/// A consumer whose blocking calls observe shutdown.
 struct InterruptibleConsumer {
     consumer: client::Consumer,
     legacy_group: Option<LegacyGroup>,
     shutdown: ShutdownSignal,
 }
 
-/// Where an earlier release committed, when a configuration for several clients named a group: in
-/// that one. State goes on from there.
+/// The `group.id` to which an earlier release committed, if one was configured. The application
+/// resumes from its offsets.
 #[derive(Clone)]
 struct LegacyGroup {
     admin: Admin,
     group: String,
-    /// How the names of the application's internal topics begin.
     topic_prefix: String,
 }
 impl LegacyGroup {
-    /// What the group has for these partitions, if it was this program that committed it: others
-    /// may share the group, but only the program commits places in its changelogs.
+    /// The group's offsets, if this application committed them. Other consumers may share the
+    /// group, but only the application commits offsets for its changelogs.
     fn committed(
         &self,
         partitions: &[TopicPartition],
@@ -337,7 +333,7 @@ impl LegacyGroup {
             return Ok(None);
         }
         tracing::warn!(
-            "{}: goes on where it was in the group {}",
+            "{}: resuming from the offsets of group {}",
             self.topic_prefix.trim_end_matches('-'),
             self.group
         );
@@ -388,7 +384,7 @@ impl Consumer for InterruptibleConsumer {
             Error::new(
                 Code::TIMED_OUT,
                 format!(
-                    "the cluster did not answer within {} s of the program's end",
+                    "the cluster did not respond within {} s of shutdown",
                     COMMIT_GRACE.as_secs()
                 ),
             )

@@ -1,9 +1,7 @@
-//! A query that somebody reads: it runs on its caller's thread, over topics that it reads from
-//! their beginnings, without a group and without a topic of its own. Nothing of it is left behind.
+//! Transient queries. They run on the caller's thread, without a consumer group or internal topics.
 //!
-//! Owns: what is read up to where, and that rows come in the order of their times over partitions
-//! as in a program. Does not own: what becomes of the rows. State lies in memory and begins empty,
-//! so an answer costs reading the topics once.
+//! Partitions are merged in event-time order, as in an application. State is in memory and starts
+//! empty, so each query reads its topics once.
 
 use super::client_config::ClientConfig;
 use super::deploy::sample;
@@ -27,26 +25,27 @@ use wellhead_base::{Error, Result};
 
 use wellhead_client::{Consumer, Event, TopicPartition};
 
-/// The function by which rows come out.
+/// The name of the `foreach` function that collects the output.
 const OUTPUT_FUNCTION: &str = "wellhead query";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Until {
-    /// What the topics hold when it begins: the answer has an end.
+    /// Stop at the end offsets that the topics have when the query starts.
     Now,
-    /// For as long as it is asked.
+    /// Run until the query is dropped.
     Dropped,
 }
 
+/// A transient query over topics, which the caller polls for rows.
 pub struct Query {
     schema: Arc<Schema>,
     table: bool,
     engine: Engine,
     consumer: Consumer,
     rows: Arc<Mutex<Vec<Chunk>>>,
-    /// Partitions of global tables, which everything else waits for.
+    /// Partitions of global tables, which are loaded before all others.
     globals: HashSet<TopicPartition>,
-    /// The ends that are still to be reached; of globals at any rate, of others until now.
+    /// End offsets still to reach: those of global tables, and with `Until::Now` all others.
     remaining: HashMap<TopicPartition, i64>,
     waiting: Vec<TopicPartition>,
     until: Until,
@@ -57,7 +56,7 @@ pub struct Query {
     ended: bool,
 }
 
-/// The plan in which a node's rows come out by `OUT`; what the node is, and its columns.
+/// Attaches `OUTPUT_FUNCTION` to a node. Returns the plan, and the node's kind and schema.
 fn with_output(plan: &Plan, node: NodeId) -> Result<(Arc<Checked>, Kind, Arc<Schema>)> {
     let mut plan = plan.clone();
     let (shape, schema) = {
@@ -73,15 +72,17 @@ fn with_output(plan: &Plan, node: NodeId) -> Result<(Arc<Checked>, Kind, Arc<Sch
         Kind::Stream => node,
         Kind::Table => plan.push(NodeOp::ToStream, vec![node]),
         Kind::Global => {
-            return Err(Error::invalid_arg("a global table is joined with and not read by itself"));
+            return Err(Error::invalid_arg(
+                "a global table cannot be queried by itself: join a stream with it",
+            ));
         }
     };
     plan.push(NodeOp::Foreach { function: OUTPUT_FUNCTION.to_owned() }, vec![from]);
     Ok((Arc::new(plan.check()?), shape, schema))
 }
 
-/// The plan in which equal keys meet. Joined sources are always repartitioned, which is cheap in
-/// memory. Another source is if a sample has a key in two partitions.
+/// Adds the repartitions that copartitioning needs. Joined sources always get one, which is cheap
+/// in memory. Other sources get one if a sample has a key in two partitions.
 fn copartitioned(
     connection: Connection<'_>,
     plan: &Checked,
@@ -117,7 +118,7 @@ fn copartitioned(
     Ok(placement::repartitioned(plan, |topic| chosen.contains(topic)))
 }
 
-/// An engine that has all tasks, and whose rows come out into `out`.
+/// An engine with all tasks, whose output goes to `out`.
 fn engine(
     checked: &Arc<Checked>,
     counts: &BTreeMap<String, i32>,
@@ -147,8 +148,8 @@ fn engine(
 }
 
 impl Query {
-    /// Begins to read for the rows of a node of the plan. `client` are properties of the
-    /// connection. An error when a topic is not there.
+    /// Starts a query for the rows of a node. `client` holds the connection properties. Fails if a
+    /// source topic does not exist.
     pub fn open(
         plan: &Plan,
         node: NodeId,
@@ -218,8 +219,8 @@ impl Query {
         })
     }
 
-    /// The next rows, for which it waits so long at most; several chunks or none. `Until::Now`:
-    /// None behind the last. Rows with `Op::Delete` say that their key is gone.
+    /// Waits up to `wait` for rows; the result may be empty. Returns None after the end of an
+    /// `Until::Now` query. Rows with `Op::Delete` are tombstones.
     pub fn next(&mut self, wait: Duration) -> Result<Option<Vec<Chunk>>> {
         if self.ended {
             return Ok(None);
@@ -238,8 +239,7 @@ impl Query {
                         self.remaining.remove(&tp);
                     }
                 }
-                // Markers and compaction leave offsets without a record, so that the end may be no
-                // record's.
+                // Transaction markers and compaction can leave the last offsets without records.
                 Event::PartitionEof { topic, partition, offset } => {
                     self.engine.set_position(&topic, partition, offset);
                     let tp = TopicPartition::new(topic, partition);
@@ -271,17 +271,16 @@ impl Query {
                     );
                     self.engine.advance_idle(now)?;
                 }
-                Err(e) => tracing::warn!("the query waits for end offsets: {}", e.message()),
+                Err(e) => tracing::warn!("the query is waiting for end offsets: {}", e.message()),
             }
         }
         self.engine.step(self.ended, now)?;
-        // What a plan would write stays here.
+        // Discard the output of sinks.
         self.engine.take_outputs();
         Ok(Some(std::mem::take(&mut *self.rows.lock())))
     }
 
-    /// What is in no answer so far, and why: rows that could not be read, were late or were
-    /// skipped.
+    /// Counts and examples of the records that were unreadable, late or skipped so far.
     pub fn told(&self) -> Told {
         self.engine.dropped_records()
     }
@@ -289,14 +288,14 @@ impl Query {
     pub fn schema(&self) -> &Arc<Schema> {
         &self.schema
     }
-    /// Rows are changes of a table: a later one of a key replaces an earlier one.
+    /// Whether the rows are a table's changes, where a later row replaces an earlier one by key.
     pub fn is_table(&self) -> bool {
         self.table
     }
 
-    /// The whole answer of a query until now: a table's rows as they are at the end, sorted by key;
-    /// a stream's in their order, `limit` of them at most. None when `go_on`, which is asked now
-    /// and then, says no.
+    /// Runs an `Until::Now` query to its end. Returns up to `limit` rows: a table's final rows
+    /// sorted by key, or a stream's rows in order. Returns None if `should_continue`, which is
+    /// polled regularly, returns false.
     pub fn answer(
         mut self,
         limit: usize,
@@ -304,7 +303,7 @@ impl Query {
     ) -> Result<Option<Chunk>> {
         self.finish(limit, should_continue)
     }
-    /// The same for those who ask behind it what was left out (`told`).
+    /// Like `into_result`, but keeps the query for `dropped_records`.
     pub fn finish(
         &mut self,
         limit: usize,
@@ -344,7 +343,7 @@ struct LatestRows {
     key: Vec<Type>,
     chunks: Vec<Chunk>,
     rows: usize,
-    /// Encoded keys to where their rows lie.
+    /// Maps encoded keys to (chunk, row).
     latest: BTreeMap<Vec<u8>, (usize, usize)>,
 }
 impl LatestRows {
@@ -374,7 +373,7 @@ impl LatestRows {
         }
         self.rows += c.len();
         self.chunks.push(c);
-        // Rows that were replaced must not pile up: what is kept is at most about twice what holds.
+        // Compact, so that replaced rows take at most about as much memory as live ones.
         if self.rows > 2 * self.latest.len() + 100_000 {
             let whole = self.to_chunk()?;
             self.rows = whole.len();

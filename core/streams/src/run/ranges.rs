@@ -22,7 +22,7 @@ pub fn partition_of(set: &RecordSet) -> TopicPartition {
     TopicPartition::new(set.topic.clone(), set.partition)
 }
 
-/// A cluster, with what bounds the waits for it.
+/// A cluster, with the clock and the shutdown signal that bound its waits.
 #[derive(Clone, Copy)]
 pub struct Connection<'a> {
     pub cluster: &'a dyn Cluster,

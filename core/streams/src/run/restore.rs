@@ -1,6 +1,8 @@
-//! State comes back: the newest snapshot that fits, then the changelog up to what was committed.
-//! What lies behind that was written by a program that ended before its commit; the keys it names
-//! are given back, to be written again with what they have now.
+//! State restoration (Kafka Streams' `StoreChangelogReader`): loads a matching snapshot, then
+//! replays the changelog up to its committed offset.
+//!
+//! Records beyond that offset come from an unfinished commit. Their keys are returned, so that the
+//! next commit overwrites them with the current values.
 
 use super::fragments::{FragmentAssembler, entry_key};
 use super::input::with_input_batch;
@@ -18,10 +20,10 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
 
-/// The longest that a restore hears nothing from the broker.
+/// A restore fails after this time without any event from the consumer.
 const STALL_TIMEOUT_MS: i64 = 60_000;
 
-/// What is committed with the offset of a store's changelog.
+/// The commit metadata of a store's changelog.
 pub fn store_checkpoint(engine: &mut Engine, task: TaskId, store: &str) -> Checkpoint {
     let time = engine.store_time(task, store);
     Checkpoint::default()
@@ -37,25 +39,26 @@ pub fn restore_error(
     cause: &Error,
 ) -> Error {
     let text = format!(
-        "the store {store} cannot be restored from {changelog}: {}. Run the program that wrote it, \
-         delete that topic to rebuild the store, or run `wellhead streams reset {application}`",
+        "the store {store} cannot be restored from {changelog}: {}. Run the topology that \
+         wrote it, delete that topic to rebuild the store, or run `wellhead streams reset \
+         {application}`",
         cause.message()
     );
     Error::new(cause.code, text)
 }
 
-/// One store to bring back.
+/// One store of one task, with its committed position.
 pub struct StoreToRestore {
     pub task: TaskId,
     pub spec: StoreSpec,
     /// The changelog: an internal topic, or a table's source.
     pub topic: Arc<str>,
-    /// What was committed for it; None: nothing ever was.
+    /// The changelog's committed offset, if any.
     pub committed: Option<i64>,
     pub time: Option<i64>,
-    /// From where on it has closed windows; None: an earlier release committed.
+    /// See `Store::retained_since`. None if an earlier release committed.
     pub since: Option<i64>,
-    /// The task still has what was committed: only what lies behind it is looked at.
+    /// The task still has the committed state, so only the uncommitted tail is read.
     pub in_memory: bool,
 }
 
@@ -82,18 +85,18 @@ pub struct StateRestorer<'a> {
     pub state_dir: Option<&'a Path>,
     /// Topic ids, as text.
     pub topic_ids: &'a BTreeMap<String, String>,
-    /// What an unfinished commit left is looked for, to be written again.
+    /// Whether to collect the keys of unfinished commits.
     pub repair_uncommitted: bool,
     pub shutdown: &'a ShutdownSignal,
 }
 
-/// What is still to be read of one changelog.
+/// The read position in one changelog partition.
 struct ChangelogProgress {
     store: usize,
     next: i64,
-    /// Up to here its records are state ...
+    /// Records below this offset are restored.
     committed: i64,
-    /// ... and up to here they are to be put right.
+    /// Records from `committed` up to this offset need repair.
     end: i64,
 }
 
@@ -121,8 +124,8 @@ impl StateRestorer<'_> {
                 && (trimmed || w.committed > Some(end))
             {
                 tracing::warn!(
-                    "{} has lost records, so the store {} may be incomplete. Stop the program and \
-                     delete that topic to rebuild the store from its sources",
+                    "{} has lost records, so the store {} may be incomplete. Stop the \
+                     application and delete that topic to rebuild the store from its sources",
                     tps[i],
                     w.spec.name
                 );
@@ -136,7 +139,7 @@ impl StateRestorer<'_> {
             {
                 from = offset;
             }
-            // A table's source is its own changelog: what is not committed will be read as input.
+            // A table's source is its own changelog. Its uncommitted records will be read as input.
             let end = if is_source || !self.repair_uncommitted { committed } else { end };
             if !is_source {
                 outcome.ends.push((w.topic.clone(), w.task.partition, end));
@@ -154,7 +157,7 @@ impl StateRestorer<'_> {
         Ok(outcome)
     }
 
-    /// Loads the store's snapshot where it fits; gives the changelog's offset to go on at.
+    /// Loads the store's snapshot if it matches. Returns the changelog offset to continue from.
     fn load_snapshot(
         &self,
         engine: &mut Engine,
@@ -168,7 +171,7 @@ impl StateRestorer<'_> {
         let s = match snapshot::read(&path) {
             Ok(s) => s?,
             Err(e) => {
-                tracing::warn!("{}; the state comes from its changelog", e.message());
+                tracing::warn!("{}; restoring from the changelog", e.message());
                 return None;
             }
         };
@@ -178,7 +181,7 @@ impl StateRestorer<'_> {
             && s.header.partition == w.task.partition;
         if !fits || s.header.offset > committed || s.header.offset < start {
             tracing::info!(
-                "{}: a snapshot of another state; the changelog is read",
+                "{}: the snapshot does not match the committed state; restoring from the changelog",
                 path.display()
             );
             return None;
@@ -189,13 +192,8 @@ impl StateRestorer<'_> {
                 Some(s.header.offset)
             }
             Err(e) => {
-                // Entries that were put in already are written over by the changelog, but one that
-                // is gone there would stay.
-                tracing::warn!(
-                    "{}: {}; the state comes from its changelog",
-                    path.display(),
-                    e.message()
-                );
+                // Discard the partial load: it may contain keys that the changelog no longer has.
+                tracing::warn!("{}: {}; restoring from the changelog", path.display(), e.message());
                 engine.clear_store(w.task, &w.spec.name);
                 None
             }
@@ -220,7 +218,7 @@ impl StateRestorer<'_> {
         };
         let mut last_progress_ms = self.clock.mono_ms();
         while !reading.is_empty() {
-            // All that is read here is committed, and will be read again.
+            // An interrupted restore loses nothing.
             if self.shutdown.is_requested() {
                 return Err(stopped());
             }
@@ -229,8 +227,8 @@ impl StateRestorer<'_> {
                 return Err(Error::new(
                     Code::TIMED_OUT,
                     format!(
-                        "state does not come back: nothing was heard of {} changelog(s) for a \
-                         minute",
+                        "state restore timed out: no records from {} changelog partition(s) \
+                         for a minute",
                         reading.len()
                     ),
                 ));
@@ -274,13 +272,13 @@ impl StateRestorer<'_> {
                             consumer.incremental_unassign(&[tp])?;
                         }
                     }
-                    // The end comes before `end` where compaction or aborted transactions took the
-                    // last records away.
+                    // Compaction or aborted transactions may have removed the last records before
+                    // `end`.
                     Event::PartitionEof { topic, partition, .. } => {
                         reading.remove(&TopicPartition::new(topic, partition));
                     }
                     Event::Error(e) if is_fatal(&e) => return Err(e),
-                    Event::Error(e) => tracing::warn!("while state comes back: {}", e.message()),
+                    Event::Error(e) => tracing::warn!("while restoring state: {}", e.message()),
                     _ => {}
                 }
             }

@@ -1,8 +1,7 @@
-//! How a program hears that it is to end, whatever it waits for.
+//! The shutdown signal, and blocking calls that it can interrupt.
 //!
-//! Owns: the bell that `App` rings, and the waits that hear it. Does not own: what is still done
-//! then (`worker`). A call to a cluster that is away blocks for a minute; it is made on a thread of
-//! its own, which is left to itself when its time is over.
+//! A request to an unreachable cluster blocks for a minute. It therefore runs on its own thread,
+//! which is abandoned after a grace period once shutdown is requested.
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, select};
 use parking_lot::Mutex;
@@ -10,16 +9,15 @@ use std::convert::Infallible;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 
-/// How long a question to the cluster may take that is under way when the bell rings: one that is
-/// there answers sooner.
+/// How long an in-flight request may take after shutdown is requested.
 pub const REQUEST_GRACE: Duration = Duration::from_secs(1);
-/// The same of the last commit, from the last sign that it goes on.
+/// How long the final commit may go without progress.
 pub const COMMIT_GRACE: Duration = Duration::from_secs(5);
 
-/// Rings once, at the latest when it is dropped.
+/// Requests shutdown, at the latest when it is dropped.
 pub struct ShutdownTrigger(Mutex<Option<Sender<Infallible>>>);
 
-/// Whether it rang. Nothing is ever sent: the channel's end is the sign.
+/// Observes a [`ShutdownTrigger`]. No message is sent: closing the channel is the signal.
 #[derive(Clone)]
 pub struct ShutdownSignal(Receiver<Infallible>);
 
@@ -38,9 +36,8 @@ impl ShutdownSignal {
     pub fn is_requested(&self) -> bool {
         self.0.try_recv() == Err(TryRecvError::Disconnected)
     }
-    /// What comes within `timeout`; Disconnected once the bell rang and nothing is there. A channel
-    /// alone would not tell of an answer that nobody gives any more: a question that lies in a
-    /// queue when its reader goes keeps the way of its answer open.
+    /// Receives a reply, or fails with `Disconnected` after the signal. The reply channel alone
+    /// cannot detect a dead worker, because a request left in its queue keeps the sender alive.
     pub fn recv_timeout<T>(
         &self,
         from: &Receiver<T>,
@@ -52,7 +49,7 @@ impl ShutdownSignal {
             default(timeout) => Err(RecvTimeoutError::Timeout),
         }
     }
-    /// What a call gives. None: the bell rang, and the call had not come back `left` later.
+    /// Runs a blocking call. None if it has not returned within `grace` after the signal.
     pub fn run_interruptible<T: Send + 'static>(
         &self,
         grace: Duration,
@@ -63,7 +60,10 @@ impl ShutdownSignal {
             let _ = to.send(call());
         };
         if let Err(e) = std::thread::Builder::new().name("wellhead-call".to_owned()).spawn(work) {
-            return Some(Err(Error::new(Code::CRIT_SYS_RESOURCE, format!("a thread: {e}"))));
+            return Some(Err(Error::new(
+                Code::CRIT_SYS_RESOURCE,
+                format!("cannot spawn a thread: {e}"),
+            )));
         }
         let panicked = || {
             Err(Error::new(Code::FAIL, "a call to the cluster panicked; its message is in the log"))
@@ -79,9 +79,9 @@ impl ShutdownSignal {
     }
 }
 
-/// The end of a program that had nothing to lose. `Worker::run` takes it for an end in order.
+/// Shutdown interrupted startup or a restore. `Worker::run` treats it as a clean stop.
 pub fn stopped() -> Error {
-    Error::new(Code::DESTROY, "the program was stopped before it ran")
+    Error::new(Code::DESTROY, "the application was stopped during startup")
 }
 
 #[cfg(test)]
@@ -89,36 +89,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_that_does_not_come_back_is_left_when_the_bell_rings() {
-        let (bell, ending) = shutdown_channel();
-        assert_eq!(ending.run_interruptible(Duration::ZERO, || Ok(7)).map(Result::unwrap), Some(7));
-        assert!(!ending.is_requested());
+    fn shutdown_abandons_a_blocked_call() {
+        let (trigger, signal) = shutdown_channel();
+        assert_eq!(signal.run_interruptible(Duration::ZERO, || Ok(7)).map(Result::unwrap), Some(7));
+        assert!(!signal.is_requested());
         let (never, stuck) = bounded::<()>(0);
-        bell.trigger();
-        assert!(ending.is_requested());
+        trigger.trigger();
+        assert!(signal.is_requested());
         assert!(
-            ending.run_interruptible(Duration::ZERO, move || Ok(stuck.recv().is_ok())).is_none()
+            signal.run_interruptible(Duration::ZERO, move || Ok(stuck.recv().is_ok())).is_none()
         );
         // One that answers in its time is heard.
-        assert_eq!(ending.run_interruptible(Duration::MAX, || Ok(8)).map(Result::unwrap), Some(8));
+        assert_eq!(signal.run_interruptible(Duration::MAX, || Ok(8)).map(Result::unwrap), Some(8));
         drop(never);
     }
 
     /// A commit with a time limit of for ever had not come back when its program was long over.
     #[test]
-    fn a_question_that_nobody_reads_any_more_is_answered_by_the_end() {
-        let ((asks, inbox), (bell, over)) = (bounded(4), shutdown_channel());
+    fn shutdown_fails_a_queued_request() {
+        let ((asks, inbox), (trigger, over)) = (bounded(4), shutdown_channel());
         let (to, from) = bounded::<u8>(1);
         asks.send(to).expect("there is room");
         assert_eq!(over.recv_timeout(&from, Duration::ZERO), Err(RecvTimeoutError::Timeout));
-        drop((inbox, bell));
+        drop((inbox, trigger));
         assert_eq!(over.recv_timeout(&from, Duration::MAX), Err(RecvTimeoutError::Disconnected));
     }
 
     #[test]
-    fn a_bell_that_is_dropped_rings() {
-        let (bell, ending) = shutdown_channel();
-        drop(bell);
-        assert!(ending.is_requested());
+    fn dropping_the_trigger_requests_shutdown() {
+        let (trigger, signal) = shutdown_channel();
+        drop(trigger);
+        assert!(signal.is_requested());
     }
 }

@@ -1,4 +1,4 @@
-//! Programs that end before they ran: their cluster takes connections and never answers.
+//! Tests of shutdown during startup, against a cluster that accepts connections but never responds.
 
 use super::{App, Config, State};
 use crate::build::{Builder, Source};
@@ -18,7 +18,7 @@ fn start(silent: &TcpListener, more: &[(&str, &str)]) -> Result<App> {
 /// It has read nothing, so that it has nothing to commit; but the call that it was in lasts a
 /// minute, and did not hear of its end.
 #[test]
-fn a_program_that_never_ran_ends_when_it_is_told() {
+fn stop_interrupts_startup() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
     let app = start(&silent, &[]).expect("it starts");
     let early = app.wait_running(Duration::ZERO).unwrap_err();
@@ -31,12 +31,12 @@ fn a_program_that_never_ran_ends_when_it_is_told() {
     for e in
         [app.commit(Duration::MAX).unwrap_err(), app.metrics(Duration::MAX).map(drop).unwrap_err()]
     {
-        assert_eq!((e.code, e.message()), (Code::STATE, "the program is stopped"));
+        assert_eq!((e.code, e.message()), (Code::STATE, "the application is stopped"));
     }
 }
 
 #[test]
-fn a_wrong_property_is_told_at_the_start() {
+fn start_rejects_an_invalid_property() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
     for (property, says) in [
         (("commit.interval", "5"), "commit.interval.ms"),

@@ -1,10 +1,9 @@
-//! A topic that a query makes holds that query's rows: what an edited statement finds there is not
-//! its own.
+//! Tracks which SQL statement wrote a sink topic, so that an edited statement does not append to
+//! its predecessor's output.
 //!
-//! Owns: how a program and its topics know each other. Each commit says by its metadata into which
-//! topics (by their ids) the rows went, so a program that begins can tell whose rows are there, and
-//! whether a topic is still the one that it filled before. Does not own: when this matters
-//! (`Config::former`); a program of an application shares its topics with others as it likes.
+//! Each commit records the sinks' topic ids in its metadata. At startup they show who wrote a
+//! topic, and whether it has been recreated. `Config::former` enables this; ordinary applications
+//! may share their sinks.
 
 use super::admin::reset;
 use super::port::TopicInfo;
@@ -18,13 +17,13 @@ use wellhead_client::{TopicPartition, TopicPartitionOffset};
 
 const SINK_IDS_PREFIX: &str = "into=";
 
-/// The metadata of a commit of inputs.
+/// Encodes the sinks' topic ids for commit metadata.
 pub fn encode_sink_ids(ids: &BTreeSet<String>) -> Option<String> {
     (!ids.is_empty()).then(|| {
         format!("{SINK_IDS_PREFIX}{}", ids.iter().map(String::as_str).collect::<Vec<_>>().join(","))
     })
 }
-/// An offset to commit. The mark comes last, as release 0.2 takes all that follows it for ids.
+/// An offset to commit. The ids come last, because release 0.2 parses them to the end of the text.
 pub fn offset_with_metadata(
     tp: &TopicPartition,
     offset: i64,
@@ -59,14 +58,13 @@ pub fn sinks(plan: &Checked) -> BTreeSet<&str> {
         .collect()
 }
 
-/// How a program goes on that committed before.
+/// Whether the sinks are the topics that the application wrote before.
 #[derive(Debug, PartialEq, Eq)]
 enum Ownership {
-    /// It is new.
+    /// It has never committed.
     None,
     Same,
-    /// A topic of its is gone, or another one has the name: what it did for the former one counts
-    /// no more.
+    /// A sink was deleted or recreated, so the committed progress is invalid.
     Outdated,
 }
 fn ownership(
@@ -77,7 +75,7 @@ fn ownership(
     let into = committed_sink_ids(committed);
     match committed {
         [] => Ownership::None,
-        // An earlier release left no mark.
+        // An earlier release recorded no ids.
         _ if existing.len() == sinks
             && (into.is_empty() || existing.iter().all(|t| into.contains(&t.id))) =>
         {
@@ -87,7 +85,7 @@ fn ownership(
     }
 }
 
-/// Sees to it that a program that begins anew begins with topics of its own. Before they are made.
+/// Rejects or deletes sinks that hold another statement's output. Runs before sinks are created.
 pub fn claim_sinks(connection: Connection<'_>, plan: &Checked, config: &Config) -> Result<()> {
     let cluster = connection.cluster;
 
@@ -102,7 +100,7 @@ pub fn claim_sinks(connection: Connection<'_>, plan: &Checked, config: &Config) 
     if existing.is_empty() {
         return Ok(());
     }
-    // Programs of one kind have names that differ behind the last dash.
+    // Related application ids differ only after the last dash.
     let kind = config.application.rsplit_once('-').map_or("", |(kind, _)| kind);
     for group in
         cluster.groups()?.into_iter().filter(|g| g.starts_with(kind) && *g != config.application)
@@ -111,14 +109,15 @@ pub fn claim_sinks(connection: Connection<'_>, plan: &Checked, config: &Config) 
         let Some(topic) = existing.iter().find(|t| into.contains(&t.id)) else { continue };
         if config.former == Former::Refused {
             let text = format!(
-                "the topic {} holds the rows of an earlier statement, which this one would add to",
+                "the topic {} holds the rows of an earlier statement, which this one would \
+                 append to",
                 topic.name
             );
             return Err(Error::new(Code::TOPIC_ALREADY_EXISTS, text));
         }
         reset(connection, &group)?;
         cluster.delete_topic(&topic.name)?;
-        tracing::info!("{}: made anew, without the rows of an earlier statement", topic.name);
+        tracing::info!("{}: recreated without the rows of an earlier statement", topic.name);
         let deleted = topic.name.clone();
         existing.retain(|t| t.name != deleted);
     }
@@ -139,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_goes_on_while_its_topic_is_the_one_that_it_filled() {
+    fn ownership_follows_the_sink_topic_id() {
         let mark = encode_sink_ids(&BTreeSet::from(["a".to_owned(), "b".to_owned()]));
         assert_eq!(ownership(&[], &[topic("a")], 1), Ownership::None);
         assert_eq!(

@@ -1,9 +1,8 @@
-//! A store's content in one file, so that a restart reads little of the changelog.
+//! Local snapshots of state stores, which shorten the changelog replay at a restart.
 //!
 //! Layout (big-endian): "WHSNAP01"; u32 length and JSON of the header; entries of u32 key length,
-//! u32 value length, key, value; u32 0xffffffff; u64 number of entries; u32 CRC-32C of all before.
-//! A file is written beside its name and renamed, so it is whole or not there; one that is damaged
-//! all the same is not used.
+//! u32 value length, key, value; u32 0xffffffff; u64 number of entries; u32 CRC-32C of all
+//! preceding bytes. Files are replaced by atomic rename, and corrupt files are ignored.
 
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -14,16 +13,14 @@ use wellhead_base::{Code, Error, Result};
 const MAGIC: &[u8; 8] = b"WHSNAP01";
 const END: u32 = u32::MAX;
 
-/// What the content is of. A snapshot is used only where everything but the offset and the time is
-/// the same.
+/// Identifies a snapshot's changelog partition and position. Topic, id and partition must match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     pub topic: String,
-    /// The changelog topic's id, so that a topic that was made anew does not get another one's
-    /// state.
+    /// Detects a recreated changelog topic.
     pub topic_id: String,
     pub partition: i32,
-    /// Everything below this offset of the changelog is in.
+    /// The snapshot includes all changelog records below this offset.
     pub offset: i64,
     /// The store's stream time.
     pub time: Option<i64>,
@@ -37,13 +34,13 @@ fn io(what: &Path, e: std::io::Error) -> Error {
     Error::new(Code::FS, format!("{}: {e}", what.display()))
 }
 
-/// Writes everything that `scan` gives.
+/// Writes the entries that `scan` visits.
 pub fn write(
     path: &Path,
     header: &Header,
     scan: impl FnOnce(&mut dyn FnMut(&[u8], &[u8])),
 ) -> Result<()> {
-    let dir = path.parent().expect("a snapshot lies in the application's folder");
+    let dir = path.parent().expect("a snapshot path has a parent directory");
     fs::create_dir_all(dir).map_err(|e| io(dir, e))?;
     let temporary = path.with_extension("writing");
     let file = File::create(&temporary).map_err(|e| io(&temporary, e))?;
@@ -91,7 +88,7 @@ impl ChecksumWriter {
     }
 }
 
-/// A snapshot that was read and found whole.
+/// A snapshot with a verified checksum.
 pub struct Snapshot {
     pub header: Header,
     bytes: Vec<u8>,
@@ -102,7 +99,7 @@ fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_be_bytes(bytes.get(at..at.checked_add(4)?)?.try_into().ok()?))
 }
 
-/// None: there is none. An error: there is one that cannot be used, and why.
+/// Returns None if the file does not exist, and an error if it is unusable.
 pub fn read(path: &Path) -> Result<Option<Snapshot>> {
     let bytes = match fs::read(path) {
         Ok(b) => b,
@@ -110,26 +107,26 @@ pub fn read(path: &Path) -> Result<Option<Snapshot>> {
         Err(e) => return Err(io(path, e)),
     };
     let damaged = |what: &str| Error::new(Code::BAD_MSG, format!("{}: {what}", path.display()));
-    let body = bytes.len().checked_sub(4).ok_or_else(|| damaged("it is too short"))?;
+    let body = bytes.len().checked_sub(4).ok_or_else(|| damaged("the file is too short"))?;
     if wellhead_record::crc32c(&bytes[..body]) != u32_at(&bytes, body).expect("four bytes are left")
     {
-        return Err(damaged("its checksum does not fit"));
+        return Err(damaged("checksum mismatch"));
     }
     if !bytes.starts_with(MAGIC) {
-        return Err(damaged("it is no snapshot of this version"));
+        return Err(damaged("unsupported snapshot format"));
     }
-    let len = u32_at(&bytes, 8).ok_or_else(|| damaged("it is too short"))? as usize;
-    let head = bytes.get(12..12 + len).ok_or_else(|| damaged("its header is cut off"))?;
-    let header = serde_json::from_slice(head)
-        .map_err(|e| damaged(&format!("its header cannot be read: {e}")))?;
+    let len = u32_at(&bytes, 8).ok_or_else(|| damaged("the file is too short"))? as usize;
+    let head = bytes.get(12..12 + len).ok_or_else(|| damaged("the header is truncated"))?;
+    let header =
+        serde_json::from_slice(head).map_err(|e| damaged(&format!("invalid header: {e}")))?;
     Ok(Some(Snapshot { header, at: 12 + len, bytes }))
 }
 
 impl Snapshot {
-    /// Every entry.
+    /// Visits every entry and returns their number.
     pub fn entries(&self, mut each: impl FnMut(&[u8], &[u8]) -> Result<()>) -> Result<u64> {
         let damaged =
-            || Error::new(Code::BAD_MSG, "a snapshot with a good checksum has a bad entry");
+            || Error::new(Code::BAD_MSG, "the snapshot has a valid checksum but a malformed entry");
         let (mut at, mut n) = (self.at, 0u64);
         loop {
             let klen = u32_at(&self.bytes, at).ok_or_else(damaged)?;

@@ -1,4 +1,5 @@
-//! The topics of a program: sources are looked up, internal ones and sinks are made.
+//! Looks up source topics, and creates internal topics and sinks (Kafka Streams'
+//! `InternalTopicManager`).
 
 use super::Config;
 use super::port::Cluster;
@@ -10,12 +11,11 @@ use wellhead_base::props::{find, nearest as nearest_of, topic};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::NewTopic;
 
-/// A changelog's records are not compacted for a day: what a crash left half written must not push
-/// out what was whole before a restart has put it right.
+/// Keeps compaction from replacing a committed value with an uncommitted one before a restart has
+/// repaired it.
 const COMPACTION_LAG_MS: i64 = 86_400_000;
 
-/// A property `topic.NAME` as the setting that topics get. An unknown name or a wrong value is an
-/// error.
+/// Validates a `topic.NAME` property and converts it to a topic config.
 pub fn setting(property: &str, value: &str) -> Result<(String, String)> {
     let name = property.strip_prefix("topic.").unwrap_or(property);
     let p = find(topic::TABLE, name).ok_or_else(|| {
@@ -27,16 +27,16 @@ pub fn setting(property: &str, value: &str) -> Result<(String, String)> {
     Ok((p.name.to_owned(), p.check(value)?))
 }
 
-/// The settings of a topic that is made for rows of people: records have their event time, however
-/// old, and stay until somebody deletes them; of a table the latest record of each key stays.
+/// The default configs of created source and sink topics. Records keep their event time. A stream's
+/// topic has unlimited retention, and a table's is compacted.
 pub fn settings_of(table: bool) -> Vec<(String, String)> {
     let kept = if table { ("cleanup.policy", "compact") } else { ("retention.ms", "-1") };
     [EVENT_TIME, kept].map(|(k, v)| (k.to_owned(), v.to_owned())).to_vec()
 }
-/// Whatever the broker's default is: rows would come to windows of today.
+/// Overrides the broker's default: `LogAppendTime` would put old rows into current windows.
 const EVENT_TIME: (&str, &str) = ("message.timestamp.type", "CreateTime");
 
-/// Settings under which others count more.
+/// Merges configs. Those in `first` take precedence.
 fn with_overrides(
     mut settings: Vec<(String, String)>,
     first: &[(String, String)],
@@ -46,7 +46,7 @@ fn with_overrides(
     settings
 }
 
-/// Whether what a sink writes is a table under its whole key: then no two rows that hold share one.
+/// Whether the sink writes a table under its full key, which makes compaction safe.
 fn writes_table(n: &CheckedNode, s: &Sink) -> bool {
     let key = n.schema.key_fields();
     n.shape == Kind::Table
@@ -54,13 +54,12 @@ fn writes_table(n: &CheckedNode, s: &Sink) -> bool {
         && s.key.as_ref().is_none_or(|names| key.iter().all(|f| names.contains(&f.name)))
 }
 
-/// Every topic that there is, with its number of partitions.
+/// The partition count of every topic.
 pub fn existing(cluster: &dyn Cluster) -> Result<BTreeMap<String, i32>> {
     Ok(cluster.topics()?.into_iter().map(|t| (t.name, t.partitions)).collect())
 }
 
-/// The partitions of the source topics, which must be there (or are made where the configuration
-/// says so).
+/// The partition counts of the sources. A missing one is an error, unless `create.sources` is set.
 pub fn sources(
     cluster: &dyn Cluster,
     plan: &Checked,
@@ -78,7 +77,8 @@ pub fn sources(
             return Err(Error::new(
                 Code::UNKNOWN_TOPIC_OR_PART,
                 format!(
-                    "the source topic {} is not there{suggestion} (create.sources=true makes it)",
+                    "the source topic {} does not exist{suggestion} (create.sources=true \
+                     creates it)",
                     missing.join(", ")
                 ),
             ));
@@ -107,7 +107,7 @@ pub fn sources(
             have.get(t).map(|n| (t.to_owned(), *n)).ok_or_else(|| {
                 Error::new(
                     Code::UNKNOWN_TOPIC_OR_PART,
-                    format!("the topic {t} was made and is not there yet"),
+                    format!("the topic {t} was created but is not in the metadata yet"),
                 )
             })
         })
@@ -121,7 +121,7 @@ pub fn create(cluster: &dyn Cluster, topics: &[NewTopic]) -> Result<()> {
     for (name, outcome) in cluster.create_topics(topics)? {
         match outcome {
             Ok(()) => {}
-            // Another process of the program was quicker.
+            // Another process created it first.
             Err(e) if e.code == Code::TOPIC_ALREADY_EXISTS => {}
             Err(e) => return Err(Error::new(e.code, format!("creating {name}: {}", e.message()))),
         }
@@ -129,7 +129,7 @@ pub fn create(cluster: &dyn Cluster, topics: &[NewTopic]) -> Result<()> {
     Ok(())
 }
 
-/// Changelogs, repartition topics and sinks, and whether each needs exactly so many partitions.
+/// Changelogs, repartition topics and sinks, and whether each needs that exact partition count.
 fn required_topics(
     plan: &Checked,
     options: &EngineOptions,
@@ -146,7 +146,7 @@ fn required_topics(
         configs,
         ..NewTopic::default()
     };
-    // What the program rests on counts more than what was asked for all topics.
+    // Required configs override the user's `topic.*` properties.
     let internal = |name, count, ours: Vec<(String, String)>| {
         (new(name, count, with_overrides(config.topics.clone(), &ours)), true)
     };
@@ -163,7 +163,7 @@ fn required_topics(
             out.push(internal(options.changelog_topic(&s.name), count, configs));
         }
         match &n.kind {
-            // Rows leave it when they are committed, not by age.
+            // Records are purged after their commit, not by age.
             NodeKind::Move { topic, .. } => {
                 out.push(internal(
                     options.repartition_topic(topic),

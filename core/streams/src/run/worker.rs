@@ -1,4 +1,4 @@
-//! The program's thread: poll, process, write, commit; and what a rebalance asks for.
+//! The worker thread's loop: poll, process, produce, commit (Kafka Streams' `StreamThread`).
 
 mod commit;
 mod idle_member;
@@ -29,18 +29,18 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, OFFSET_BEGINNING, TopicPartition, TopicPartitionOffset};
 
-/// How long the thread waits for records at most before it looks at its clock and its questions.
+/// Bounds the delay of timers and requests while no records arrive.
 const POLL_TIMEOUT: Duration = Duration::from_millis(20);
 /// Other processes see repartitioned rows only after a commit, so it comes this soon.
 const EXCHANGE_COMMIT_MS: i64 = 100;
-/// How long a start waits for the members of an earlier generation to leave, and how often it
-/// looks.
+/// How long startup waits for the members of an earlier generation to leave, and how often it
+/// polls.
 const MEMBERS_WAIT_MS: i64 = 120_000;
 const MEMBERS_POLL: Duration = Duration::from_millis(200);
 
 pub struct Worker {
     cluster: Box<dyn Cluster>,
-    /// The plan as it was written, and with the repartitions that its deployment adds.
+    /// The plan as written. `plan` also has the repartitions that the deployment adds.
     declared_plan: Checked,
     plan: Arc<Checked>,
     functions: Functions,
@@ -56,7 +56,7 @@ pub struct Worker {
     restarted: bool,
 }
 
-/// Somebody who waits until the program has processed what there was.
+/// A pending `catch_up` call.
 struct CatchUpWaiter {
     /// The stamp that the engine must complete. None until partitions are assigned.
     stamp: Option<i64>,
@@ -65,7 +65,7 @@ struct CatchUpWaiter {
     reply: Sender<Result<()>>,
 }
 
-/// What there is once the topics are known.
+/// The state of a worker for one deployment.
 pub struct WorkerState {
     pub engine: Engine,
     consumer: Box<dyn Consumer>,
@@ -73,17 +73,16 @@ pub struct WorkerState {
     writer: RecordWriter,
     topic_ids: BTreeMap<String, String>,
     assigned: BTreeSet<TopicPartition>,
-    /// Every partition that the program reads, over all its processes.
+    /// The input partitions of all processes.
     all_partitions: BTreeSet<TopicPartition>,
     repartition_topics: BTreeSet<String>,
     /// The next offset of each partition to be fed.
     positions: BTreeMap<TopicPartition, i64>,
-    /// Move topics have to be read to these ends before rows move in memory.
+    /// Repartition topics must be read to these offsets before switching to in-memory repartitions.
     draining: Option<BTreeMap<TopicPartition, i64>>,
     repair: Vec<(TaskId, String, Vec<u8>)>,
-    /// What this process committed when its partitions were taken: tasks that come back to it, with
-    /// nobody's commit in between, go on with the state they have. None: the last commit did not go
-    /// through, or there was none.
+    /// The successful commit at the last revocation, if any. A task that is reassigned here keeps
+    /// its in-memory state unless another member has committed for it.
     commit_at_revoke: Option<CommittedOffsets>,
     /// The last commit that succeeded.
     last_commit: CommittedOffsets,
@@ -94,14 +93,14 @@ pub struct WorkerState {
     fed_ms: i64,
     /// Partitions that are paused, since too many of their rows wait for others.
     paused: BTreeSet<TopicPartition>,
-    /// Up to where rows of the repartition topics were deleted.
+    /// The offsets up to which repartition topics were purged.
     purged: BTreeMap<TopicPartition, i64>,
     dirty: bool,
-    /// The last poll brought something, so that the next one does not wait.
+    /// The last poll returned events, so the next one does not block.
     eager: bool,
     metrics: Metrics,
     catch_up_waiters: Vec<CatchUpWaiter>,
-    /// What the metadata of committed inputs says.
+    /// See `sink_ownership`.
     sink_ids: Option<String>,
     deployment: Deployment,
     monitors: BTreeMap<String, PlacementMonitor>,
@@ -118,17 +117,17 @@ pub struct WorkerState {
     probed_ms: i64,
     probe_failed: bool,
     warned_of_partial_table: bool,
-    /// The group gave it nothing: others do the work.
+    /// The group assigned no partitions to this member.
     is_idle_member: bool,
     standby: Option<StandbyState>,
-    /// When the group was last asked how far it has come.
+    /// When the group's committed offsets were last fetched.
     offsets_fetched_ms: i64,
-    /// What the log was told of rows that are in no answer.
+    /// The dropped records that have been logged.
     logged_drops: Told,
 }
 
 impl WorkerState {
-    /// Where each input goes on: at its first record that is not worked on.
+    /// The offset of each input's first unprocessed record.
     fn input_offsets(&self) -> Vec<TopicPartitionOffset> {
         let mine = self.positions.iter().filter(|(tp, _)| self.assigned.contains(tp));
         mine.map(|(tp, next)| {
@@ -145,7 +144,6 @@ impl WorkerState {
             .collect()
     }
 
-    /// Others have all partitions.
     #[cfg(test)]
     pub fn is_idle_member(&self) -> bool {
         self.is_idle_member
@@ -282,8 +280,7 @@ impl Worker {
         Ok(None)
     }
 
-    /// Whether an error only says that the program was told to end before it ran, or while its
-    /// state came back: nothing is lost.
+    /// Whether the error only means that shutdown interrupted startup or a restore.
     pub fn ended_early(&self, e: &Error) -> bool {
         self.status.shutdown.is_requested() && e.code == Code::DESTROY
     }
@@ -375,7 +372,7 @@ impl Worker {
         Ok(Some(running))
     }
 
-    /// Global tables are read to their ends before anything that looks them up.
+    /// Loads global tables completely before any lookup.
     fn load_global_tables(
         &self,
         r: &mut WorkerState,
@@ -412,7 +409,7 @@ impl Worker {
                     }
                     Event::Error(e) if is_fatal(&e) => return Err(e),
                     Event::Error(e) => {
-                        tracing::warn!("while global tables are read: {}", e.message());
+                        tracing::warn!("while loading global tables: {}", e.message());
                     }
                     _ => {}
                 }
@@ -425,7 +422,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Where the partitions end now, before the first open transaction.
+    /// The partitions' last stable offsets.
     fn end_offsets(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<TopicPartition, i64>> {
         Ok(partitions
             .iter()
@@ -434,8 +431,8 @@ impl Worker {
             .collect())
     }
 
-    /// One round: what came is processed and written, what is due is committed, what was asked is
-    /// answered. True at the end, when everything is committed.
+    /// One iteration: polls, processes, commits if due, and serves requests. Returns true after the
+    /// final commit.
     pub fn run_once(&mut self, r: &mut WorkerState) -> Result<bool> {
         let wait = if r.eager { Duration::ZERO } else { POLL_TIMEOUT };
         let events = r.consumer.poll(self.config.poll_records, wait)?;
@@ -503,7 +500,7 @@ impl Worker {
                     done?;
                 }
                 WorkerRequest::CatchUp(reply) => {
-                    r.catch_up_waiters.push(CatchUpWaiter { stamp: None, ends: None, reply })
+                    r.catch_up_waiters.push(CatchUpWaiter { stamp: None, ends: None, reply });
                 }
             }
         }
@@ -522,7 +519,7 @@ impl Worker {
             Event::Revoke { lost, .. } => self.revoke(r, lost)?,
             Event::Error(e) if is_fatal(&e) => return Err(e),
             Event::Error(e) => tracing::warn!("{}: {}", self.config.application, e.message()),
-            // Also where the last offsets are no records, but the marks of a transaction.
+            // Advances past trailing transaction markers.
             Event::PartitionEof { topic, partition, offset } => {
                 r.engine.set_position(&topic, partition, offset);
                 self.check_gap(r, &TopicPartition::new(topic, partition), offset)?;
@@ -532,7 +529,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Works on what was fed and sends what comes of it.
+    /// Processes queued rows and produces the outputs.
     fn process(&mut self, r: &mut WorkerState) -> Result<()> {
         if r.taking_over || r.assigned.is_empty() {
             return r.writer.poll();
@@ -553,8 +550,8 @@ impl Worker {
         r.writer.poll()
     }
 
-    /// The first row of each kind that is in no answer is in the log, too, and at the end how many
-    /// there were; what a program asked for is not.
+    /// Logs the first dropped record of each kind, and the totals at the end. Records that the
+    /// topology handles through a side output are not logged.
     fn log_dropped_records(&self, r: &mut WorkerState, ends: bool) {
         let dropped = r.engine.dropped_records();
         for e in dropped.lost().filter(|e| {
@@ -565,9 +562,9 @@ impl Worker {
         r.logged_drops = dropped;
     }
 
-    /// Answers those who waited until the program has processed what there was when they asked.
+    /// Replies to the `catch_up` calls whose input has been processed.
     fn complete_catch_ups(&mut self, r: &mut WorkerState) -> Result<()> {
-        // Whoever waits for a program that ends is told so by its end.
+        // During shutdown, waiters are released when the thread exits.
         if r.is_idle_member
             && !r.catch_up_waiters.is_empty()
             && !self.status.shutdown.is_requested()
@@ -601,8 +598,7 @@ impl Worker {
         }
 
         let outcome = match self.commit(r) {
-            // A refused commit is no answer yet: what is assigned next tells what is left to wait
-            // for.
+            // The group rejected the commit. Keep waiting for the next assignment.
             Ok(Some(_)) => {
                 r.catch_up_waiters.extend(ready);
                 return Ok(());

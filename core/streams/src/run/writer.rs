@@ -1,9 +1,8 @@
-//! What the program writes: outputs, moved rows and changelogs, and what is known of them when they
-//! are acknowledged.
+//! Produces sink, repartition and changelog records, and tracks the acknowledged changelog offsets
+//! (Kafka Streams' `RecordCollector`).
 //!
-//! Owns: the producer. Invariant: `settle` returns only when everything that was sent is
-//! acknowledged; one failed record fails the program, since a commit behind it would claim what is
-//! not true.
+//! `flush` returns only when every record is acknowledged. Any delivery failure fails the
+//! application, because a later commit would cover a lost record.
 
 use super::fragments::{self, VALUE_BYTES_MAX};
 use super::port::{Producer, TIMEOUT};
@@ -20,8 +19,7 @@ pub struct RecordWriter {
     producer: Box<dyn Producer>,
     clock: Arc<dyn Clock>,
     shutdown: ShutdownSignal,
-    /// Of changelogs: the next offset after what was written, and ranges that somebody else wrote
-    /// in between.
+    /// Per changelog: the end offset, and the ranges that another process wrote in between.
     ends: BTreeMap<(Arc<str>, i32), ChangelogEnd>,
     /// By key, then changelog partition: how many fragments its value has.
     fragmented: BTreeMap<Vec<u8>, BTreeMap<TopicPartition, usize>>,
@@ -33,7 +31,7 @@ struct ChangelogEnd {
     foreign: Vec<(i64, i64)>,
 }
 
-/// Records that are tokens of the changelog; others are not tracked.
+/// The delivery token of changelog records.
 const TRACKED: u64 = 1;
 
 impl RecordWriter {
@@ -50,8 +48,8 @@ impl RecordWriter {
             fragmented: BTreeMap::new(),
         }
     }
-    /// Whether the cluster has taken nothing for longer than anybody waits, since `heard_ms`. Once
-    /// the program is to end that is soon.
+    /// Whether deliveries have stalled for longer than `timeout`, which is shortened during
+    /// shutdown.
     fn timed_out(&self, last_progress_ms: i64, timeout: Duration) -> bool {
         let timeout =
             if self.shutdown.is_requested() { COMMIT_GRACE.min(timeout) } else { timeout };
@@ -70,13 +68,12 @@ impl RecordWriter {
                     if self.take_reports(Duration::from_millis(100))? > 0 {
                         last_progress_ms = None;
                     }
-                    // The producer itself gives up on a record in its time (message.timeout.ms),
-                    // and reports it.
+                    // The producer reports its own timeout (message.timeout.ms).
                     if self.timed_out(*last_progress_ms.get_or_insert(now), Duration::MAX) {
                         return Err(Error::new(
                             Code::TIMED_OUT,
                             format!(
-                                "writing to {}: the cluster takes no more records",
+                                "writing to {}: the cluster is not accepting records",
                                 record.topic
                             ),
                         ));
@@ -104,8 +101,7 @@ impl RecordWriter {
                 key: batch.key(i),
                 value: batch.value(i),
                 headers: &headers,
-                // 0 means now to the producer; a row of the very first millisecond is written a
-                // millisecond later.
+                // The producer treats 0 as the current time, so timestamp 0 is written as 1.
                 timestamp_ms: batch.times[i].max(1),
                 token: 0,
             };
@@ -113,7 +109,7 @@ impl RecordWriter {
         }
         Ok(())
     }
-    /// One change of a store.
+    /// Writes a changelog entry, in fragments if it is large.
     pub fn write_change(
         &mut self,
         topic: &str,
@@ -167,11 +163,10 @@ impl RecordWriter {
             token: TRACKED,
         })
     }
-    /// Where a changelog's content ends for this process, when it takes it over.
+    /// Starts tracking a newly assigned changelog partition at its end offset.
     pub fn track_changelog(&mut self, topic: &Arc<str>, partition: i32, next: i64) {
         self.ends.insert((topic.clone(), partition), ChangelogEnd { next, foreign: Vec::new() });
     }
-    /// Changelogs are somebody else's from now on.
     pub fn untrack_changelogs(&mut self) {
         self.ends.clear();
     }
@@ -179,7 +174,7 @@ impl RecordWriter {
     pub fn ends(&self) -> impl Iterator<Item = (&Arc<str>, i32, i64)> {
         self.ends.iter().map(|((t, p), e)| (t, *p, e.next))
     }
-    /// Offsets that others wrote among ours since the last call: (topic, partition, from, to).
+    /// The ranges that other processes wrote since the last call: (topic, partition, from, to).
     pub fn take_foreign(&mut self) -> Vec<(Arc<str>, i32, i64, i64)> {
         let mut out = Vec::new();
         for ((t, p), e) in &mut self.ends {
@@ -188,7 +183,7 @@ impl RecordWriter {
         out
     }
 
-    /// Gives how many there were.
+    /// Returns the number of reports.
     fn take_reports(&mut self, wait: Duration) -> Result<usize> {
         let reports = self.producer.poll_reports(10_000, wait);
         reports.iter().try_for_each(|r| self.report(r))?;
@@ -210,7 +205,7 @@ impl RecordWriter {
         }
         Ok(())
     }
-    /// Reports that are there, without waiting.
+    /// Handles pending delivery reports without blocking.
     pub fn poll(&mut self) -> Result<()> {
         if self.producer.reports_waiting() > 0 {
             self.take_reports(Duration::ZERO).map(drop)
@@ -218,7 +213,7 @@ impl RecordWriter {
             Ok(())
         }
     }
-    /// Waits until everything is acknowledged, for as long as it goes on.
+    /// Waits until every record is acknowledged. Times out only without progress.
     pub fn flush(&mut self) -> Result<()> {
         let (mut fewest, mut last_progress_ms) = (usize::MAX, self.clock.mono_ms());
         loop {
@@ -240,8 +235,8 @@ impl RecordWriter {
                 return Err(Error::new(
                     Code::TIMED_OUT,
                     format!(
-                        "not committed: {left} records are not acknowledged, and none was for {s} \
-                         s. What came after the last commit is done again"
+                        "not committed: {left} records are not acknowledged after {s} s \
+                         without progress. Input since the last commit will be reprocessed"
                     ),
                 ));
             }

@@ -1,9 +1,8 @@
-//! What operators remember between chunks, and how it comes back after a stop.
+//! State stores: the interface between operators and changelogs, and shared data structures.
 //!
-//! A store's content is a set of keys and values in bytes, whatever shape it has in memory: `drain`
-//! gives the changes of an epoch (they go to the changelog at the commit), `apply` puts one back,
-//! `scan` gives all (a snapshot). Invariant: a fresh store to which every drained change was
-//! applied in order is equal to the one that they came from, but for what expired in both.
+//! Whatever its in-memory form, a store is a map of byte keys to byte values. Invariant: applying
+//! all drained changes in order to an empty store reproduces the original, except for expired
+//! entries.
 
 pub mod rows;
 pub mod table;
@@ -12,31 +11,32 @@ pub use rows::{Layout, Rows};
 pub use table::{DirtySlots, KeyIndex, TableStore};
 use wellhead_base::Result;
 
-/// Told of a key and its value now; None: it is gone.
+/// Receives a changed key with its value, or None for a tombstone.
 pub type OnKey<'a> = dyn FnMut(&[u8], Option<&[u8]>) + 'a;
 
+/// A state store that can be logged to a changelog and restored from it.
 pub trait Store: Send {
-    /// Every key that changed since the last call, once, with its value now (None: it is gone).
+    /// Reports each key that changed since the last call once, with its current value.
     fn drain(&mut self, each: &mut OnKey<'_>);
-    /// Puts back what was drained or scanned. It does not count as a change.
+    /// Restores a drained or scanned entry, without marking it as changed.
     fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()>;
-    /// Every key and value there is.
+    /// Visits every entry.
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8]));
     fn clear(&mut self);
-    /// About how much memory it takes.
+    /// The estimated memory usage.
     fn bytes(&self) -> usize;
-    /// The store's stream time, milliseconds; None where it keeps none. It comes back with
-    /// `set_time`, before any input.
+    /// The stream time in milliseconds, if the store has one. `set_time` restores it before any
+    /// input.
     fn time(&self) -> Option<i64> {
         None
     }
     fn set_time(&mut self, _time: i64) {}
-    /// From where on the changelog has closed windows whole; what is earlier does not come back.
-    /// None: it keeps none.
+    /// The bound from which closed windows are complete in the changelog. Earlier ones are not
+    /// restored. None if the store logs no closed windows.
     fn retained_since(&self) -> Option<i64> {
         None
     }
-    /// Comes behind `set_time`, before any input. None: an earlier release wrote the changelog,
-    /// which kept closed windows less long.
+    /// Called after `set_time` and before any input. None: an earlier release, with a shorter
+    /// retention, wrote the changelog.
     fn set_retained_since(&mut self, _since: Option<i64>) {}
 }

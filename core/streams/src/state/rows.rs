@@ -1,9 +1,8 @@
-//! Rows as bytes: what a store keeps, what a changelog and a repartition topic carry.
-//! docs/internals/format.md draws the layout.
+//! The row encoding of stores, changelogs and repartition topics; see docs/internals/format.md.
 //!
-//! Each column is a byte, 0 for null and 1 for a value, and then the value. `Ordered` rows compare
-//! as bytes the way their values compare (keys); `Plain` rows are a little shorter and quicker
-//! (values). Invariant: what one version wrote the next one reads.
+//! Each column is a presence byte (0: null) followed by the value. `Ordered` preserves the sort
+//! order, for keys; `Plain` is shorter and faster, for values. The encoding is stable across
+//! releases.
 
 use crate::chunk::kernel;
 use crate::types::{Type, nested};
@@ -22,14 +21,14 @@ use wellhead_base::{Code, Error, Result};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// Bytes compare as the values do: nulls first, numbers by value, text by its bytes. So there
-    /// is one zero and one NaN, the greatest.
+    /// Byte order equals value order: nulls first, strings bytewise. Zeros and NaNs are
+    /// canonicalized, and NaN is the greatest float.
     Ordered,
-    /// Text behind its length.
+    /// Strings are length-prefixed.
     Plain,
 }
 
-/// Bytes of many rows, one after the other.
+/// Encoded rows in one buffer.
 #[derive(Clone, Debug, Default)]
 pub struct Rows {
     pub bytes: Vec<u8>,
@@ -109,12 +108,11 @@ fn float_from(bits: u64) -> f64 {
     f64::from_bits(if bits & SIGN == 0 { !bits } else { bits ^ SIGN })
 }
 
-/// What stands in keys for all floats that are equal to it.
+/// Maps -0.0 to 0.0, and every NaN to the same NaN.
 fn canonical_float(x: f64) -> f64 {
     if x.is_nan() { f64::NAN } else { x + 0.0 }
 }
-/// Columns of a key as records carry them, so that equal keys are equal bytes in any format and lie
-/// in one partition.
+/// Canonicalizes floats in key columns, so that equal keys have equal bytes and partitions.
 pub(crate) fn key_columns(columns: &[ArrayRef]) -> Vec<ArrayRef> {
     let odd = |x: &f64| x.to_bits() != canonical_float(*x).to_bits();
     let one = |c: &ArrayRef| -> ArrayRef {
@@ -194,16 +192,16 @@ impl TypedColumn<'_> {
         match self {
             TypedColumn::Bool(a) => out.push(u8::from(a.value(row))),
             TypedColumn::Int(a) => {
-                out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes())
+                out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes());
             }
             TypedColumn::Time(a) => {
-                out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes())
+                out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes());
             }
             TypedColumn::Float(a) if layout == Layout::Ordered => {
                 out.extend_from_slice(&float_ordered(canonical_float(a.value(row))).to_be_bytes());
             }
             TypedColumn::Float(a) => {
-                out.extend_from_slice(&float_ordered(a.value(row)).to_be_bytes())
+                out.extend_from_slice(&float_ordered(a.value(row)).to_be_bytes());
             }
             TypedColumn::Decimal(a) => {
                 out.extend_from_slice(&(a.value(row) as u128 ^ WIDE_SIGN).to_be_bytes());
@@ -211,7 +209,7 @@ impl TypedColumn<'_> {
             TypedColumn::Text(a) => text(out, a.value(row).as_bytes()),
             TypedColumn::Bytes(a) => text(out, a.value(row)),
             TypedColumn::Nested(_, None, members) => {
-                members.iter().for_each(|m| m.put(row, layout, out))
+                members.iter().for_each(|m| m.put(row, layout, out));
             }
             TypedColumn::Nested(_, Some(offsets), children) => {
                 let entries = nested::range(offsets, row);
@@ -224,7 +222,7 @@ impl TypedColumn<'_> {
     }
 }
 
-/// Writes the columns' rows behind those that `rows` has.
+/// Appends the encoded rows to `rows`.
 pub fn encode(types: &[Type], columns: &[ArrayRef], len: usize, layout: Layout, rows: &mut Rows) {
     assert_eq!(types.len(), columns.len(), "a column for each type");
     let cols: Vec<TypedColumn<'_>> = types.iter().zip(columns).map(|(t, c)| typed(t, c)).collect();
@@ -237,11 +235,11 @@ pub fn encode(types: &[Type], columns: &[ArrayRef], len: usize, layout: Layout, 
     }
 }
 
-/// A row's bytes that are not what `encode` writes for these columns.
+/// The error for stored bytes that cannot be decoded.
 pub fn corrupt_row() -> Error {
     Error::new(
         Code::BAD_MSG,
-        "a stored row cannot be read: it was damaged, or written for other columns",
+        "a stored row cannot be read: it is corrupt, or was written with another schema",
     )
 }
 
@@ -334,7 +332,7 @@ impl ColumnBuilder {
         match self {
             ColumnBuilder::Bool(b) => b.append_value(take(from, 1)?[0] != 0),
             ColumnBuilder::Int(b) | ColumnBuilder::Time(b) => {
-                b.append_value((take_u64(from)? ^ SIGN) as i64)
+                b.append_value((take_u64(from)? ^ SIGN) as i64);
             }
             ColumnBuilder::Float(b) => b.append_value(float_from(take_u64(from)?)),
             ColumnBuilder::Decimal(b) => {
@@ -457,8 +455,7 @@ pub fn decode<'a>(
     Ok(builds.into_iter().map(ColumnBuilder::finish).collect())
 }
 
-/// One array of the rows at `pick` = (which array, which row): what operators that put rows of
-/// several sources in turn need.
+/// Gathers rows from several arrays. Each element of `pick` is (array, row).
 pub fn interleave(arrays: &[&ArrayRef], pick: &[(usize, usize)]) -> Result<ArrayRef> {
     let parts: Vec<&dyn Array> = arrays.iter().map(|a| &***a).collect();
     arrow_select::interleave::interleave(&parts, pick).map_err(kernel)

@@ -1,15 +1,14 @@
-//! A table: encoded key to encoded row. The store behind table sources, joins and queries.
+//! The in-memory key-value store of materialized tables, and its hash index.
 //!
-//! Owns: which row a key has, the time it got it, and which keys changed since the last commit.
-//! Does not own: columns (operators encode and decode) and the changelog (the engine drains it).
-//! Keys lie in one arena of slots; a removed key's slot is used again.
+//! It maps encoded keys to encoded rows with timestamps, and tracks changes since the last commit.
+//! Keys are stored in one arena, and the slots of removed keys are reused.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use std::hash::BuildHasher;
 
-/// Hashes of encoded keys. Fixed, so that runs repeat; keys come from users' data, and a slow table
-/// is all that crafted ones get.
+/// Hashes encoded keys with a fixed seed, so that runs are reproducible. Crafted keys can only slow
+/// a table down.
 #[derive(Clone)]
 pub struct KeyHash(FixedState);
 impl Default for KeyHash {
@@ -23,8 +22,7 @@ impl KeyHash {
     }
 }
 
-/// Encoded keys to slot numbers, which are small and used again: per slot, others keep what belongs
-/// to the key.
+/// Maps encoded keys to dense, reusable slot numbers, which index the caller's per-key arrays.
 #[derive(Default)]
 pub struct KeyIndex {
     hash: KeyHash,
@@ -51,7 +49,7 @@ impl KeyIndex {
     pub fn is_empty(&self) -> bool {
         self.index.is_empty()
     }
-    /// One more than the highest slot there ever was: what per-slot columns must have room for.
+    /// The length that per-slot arrays need.
     pub fn slots(&self) -> usize {
         self.slots.len()
     }
@@ -89,7 +87,7 @@ impl KeyIndex {
     pub fn live(&self, slot: u32) -> bool {
         self.slots[slot as usize].live
     }
-    /// Gives the slot up; it may be handed out again.
+    /// Frees the slot for reuse.
     pub fn remove(&mut self, slot: u32) {
         let s = self.slots[slot as usize];
         assert!(s.live, "a slot is removed once");
@@ -116,7 +114,7 @@ impl KeyIndex {
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         (0..self.slots.len() as u32).filter(|s| self.live(*s))
     }
-    /// About how many bytes it holds.
+    /// The estimated memory usage.
     pub fn bytes(&self) -> usize {
         self.arena.capacity()
             + self.slots.capacity() * size_of::<Slot>()
@@ -124,7 +122,7 @@ impl KeyIndex {
     }
 }
 
-/// Slots or keys that changed since they were last taken, each once.
+/// The set of slots that changed since the last `take`, in insertion order.
 #[derive(Default)]
 pub struct DirtySlots {
     list: Vec<u32>,
@@ -158,7 +156,7 @@ impl DirtySlots {
     }
 }
 
-/// What a key has in a table.
+/// A stored row and its timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
     pub row: &'a [u8],
@@ -171,7 +169,7 @@ pub struct TableStore {
     rows: Vec<Vec<u8>>,
     times: Vec<i64>,
     dirty: DirtySlots,
-    /// Keys that went, for the changelog: their slots may have been used again.
+    /// Deleted keys, for the changelog. Their slots may have been reused.
     tombstones: std::collections::HashSet<Vec<u8>>,
 }
 
@@ -230,8 +228,7 @@ impl super::Store for TableStore {
         }
         let mut value = Vec::new();
         for s in self.dirty.take() {
-            // A slot whose key went is among `gone`; one that was used again is dirty for its new
-            // key.
+            // A deleted key is in `tombstones`. A reused slot is dirty for its new key.
             if self.keys.live(s) {
                 value.clear();
                 value.extend_from_slice(&self.times[s as usize].to_be_bytes());

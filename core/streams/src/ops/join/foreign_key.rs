@@ -1,15 +1,15 @@
-//! Two tables by a foreign key: three operators, as the two sides lie in different partitions.
+//! The foreign-key table join (KIP-213). It has three operators, because matching rows are in
+//! different partitions.
 //!
-//! `Wants` (left partition) keeps the left rows and asks for the right row that each wants.
-//! `Answers` (right partition) keeps who wants what, and answers each want and each change of a
-//! right row. `Resolve` (left partition again) drops answers to what a left row no longer is, and
-//! gives the join's changes.
+//! 1. `SubscriptionSender` (left partition) stores each left row and subscribes to its foreign key.
+//! 2. `SubscriptionReceiver` (right partition) stores the subscriptions, and responds to each of
+//!    them and to each change of a right row.
+//! 3. `ResponseResolver` (left partition) drops stale responses and emits the join's changes.
 //!
-//! The left rows lie with the task under the node of `Wants` and are shared with `Resolve`. A row's
-//! version is a hash of its foreign key and its bytes, so a restart or a row that returns cannot
-//! make an old answer look new and wrong: an equal version means an equal row. Every change of a
-//! left row is answered once, also that it went and that it wants nothing, so results come in the
-//! order of answers.
+//! Sender and resolver share the left rows through the task. A row's version is a hash of its
+//! foreign key and content, so equal versions mean equal rows, even across restarts. Every change
+//! of a left row gets one response, including deletions and null foreign keys, so results follow
+//! the order of responses.
 
 use super::sides::{self, NullableRows};
 use super::tables;
@@ -33,18 +33,17 @@ use wellhead_base::Result;
 /// The left row and the right row of a result.
 type JoinedRows<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 
-/// What the left side keeps per key, beside the result that last came out of it.
+/// The stored state of a left key, including its last emitted result.
 #[derive(Default)]
 struct LeftEntry<'a> {
     version: i64,
-    /// A row was there before this one, or this one went: a result may have to be taken back that
-    /// nobody here remembers.
+    /// The key had a row before, so a tombstone may be needed even without a stored result.
     had_previous: bool,
-    /// The foreign key, where the row wants one.
+    /// None if it is null.
     foreign_key: Option<&'a [u8]>,
-    /// None: it went, and the answer that takes the result back is on its way.
+    /// None: the row was deleted, and the response that retracts the result is in flight.
     row: Option<&'a [u8]>,
-    /// The result: the left row it was made of (None: this one) and the right row.
+    /// The last result's left row (None: the current row) and right row.
     result: Option<JoinedRows<'a>>,
 }
 
@@ -63,8 +62,8 @@ impl<'a> LeftEntry<'a> {
         let n = rows::take_len(from)?;
         rows::take(from, n).map(Some)
     }
-    /// Version (8 bytes, big-endian), `again`, then each of foreign key, row, and result behind a
-    /// byte that says whether it is there.
+    /// Writes the version (8 bytes, big-endian) and `had_previous`, then the foreign key, row and
+    /// result, each after a presence byte.
     fn write(&self, out: &mut Vec<u8>) {
         out.clear();
         out.extend_from_slice(&self.version.to_be_bytes());
@@ -94,12 +93,11 @@ impl<'a> LeftEntry<'a> {
     }
 }
 
-/// FNV-1a: the version stands in changelogs, so it must be the same for ever.
+/// FNV-1a. Changelogs store the version, so the function must never change.
 fn version(wants: Option<&[u8]>, row: &[u8]) -> i64 {
-    // The key's encoding says itself where it ends.
+    // The key's encoding is self-delimiting.
     wellhead_base::fnv::hash(&[&[u8::from(wants.is_some())], wants.unwrap_or_default(), row]) as i64
 }
-/// The version of a row that is not there.
 const DELETED_VERSION: i64 = 0;
 
 /// `NodeKind::ForeignLeft`.
@@ -138,7 +136,7 @@ struct SubscriptionBatch {
     headers: SparseHeaders,
 }
 impl SubscriptionBatch {
-    /// Without a version no answer is wanted.
+    /// A message without a version needs no response.
     fn push(
         &mut self,
         key: Option<&[u8]>,
@@ -182,8 +180,7 @@ impl Operator for SubscriptionSender {
             let wanted = old.as_ref().and_then(|o| o.foreign_key);
             let row = (op != Op::Delete).then(|| values.get(i));
             let foreign_key = row.and_then(|_| (!null_key(&on, i)).then(|| foreign.get(i)));
-            // The result that is out was made of an older row; from here on that one is kept beside
-            // it.
+            // The emitted result came from the old row, so store that row with it.
             let result =
                 old.as_ref().and_then(|o| o.result).map(|(left, right)| (left.or(old_row), right));
             let version = row.map_or(DELETED_VERSION, |r| version(foreign_key, r));
@@ -192,8 +189,7 @@ impl Operator for SubscriptionSender {
             table.put(key, &entry, time);
             let (headers, first) = (chunk.headers_of(i), subscriptions.times.len());
             match foreign_key {
-                // Only the row that wants nothing any more needs an answer from where it used to
-                // want something.
+                // An unsubscribe needs a response only if no new subscription follows.
                 None => subscriptions.push(wanted, key, Some(version), false, time),
                 Some(w) => {
                     if wanted.is_some_and(|old| old != w) {
@@ -224,7 +220,7 @@ pub struct SubscriptionReceiver {
     right: TableCodec,
     left: TableCodec,
     table: usize,
-    /// Foreign key and left key, one behind the other, to version and time.
+    /// Maps the concatenated foreign key and left key to version and time.
     subscriptions: BTreeMap<Vec<u8>, (i64, i64)>,
     dirty: BTreeSet<Vec<u8>>,
     responses: ResponseBatch,
@@ -380,11 +376,10 @@ pub struct ResponseResolver {
     responses: TableCodec,
     left: TableCodec,
     right: TableCodec,
-    /// Readers need to know what a change replaces.
     emit_old_values: bool,
 }
 impl ResponseResolver {
-    /// `wants` is the node of `Wants`; `left` and `right` are the joined tables.
+    /// `wants` is the node of the `SubscriptionSender`; `left` and `right` are the joined tables.
     pub fn new(
         node: &CheckedNode,
         wants: usize,
@@ -417,7 +412,7 @@ impl Operator for ResponseResolver {
             (Vec::new(), NullableRows::default(), NullableRows::default(), Vec::new());
         let mut entry = Vec::new();
         for i in 0..chunk.len() {
-            // An answer to a row that is another by now, or that went.
+            // Drop responses for rows that have been changed or deleted since.
             let Some(bytes) = table.get(keys.get(i)).map(|e| (e.row.to_vec(), e.time)) else {
                 continue;
             };
@@ -435,11 +430,10 @@ impl Operator for ResponseResolver {
                 ops.push(op);
             };
             match (stored.result, now) {
-                // As Kafka Streams does, a key that had a row before is taken back without a look
-                // at whether it had a result. A reader that counts what is taken back is told of
-                // real results alone.
+                // Like Kafka Streams, emit a tombstone for an updated key even if it had no result.
+                // Readers that apply retractions get only real ones.
                 (None, None) if stored.had_previous && !self.emit_old_values => {
-                    emit(Op::Delete, None, None)
+                    emit(Op::Delete, None, None);
                 }
                 (None, None) => {}
                 (None, Some(l)) => emit(Op::Insert, Some(l), response),

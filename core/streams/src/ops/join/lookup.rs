@@ -1,9 +1,8 @@
-//! A stream's rows each look up one row: of a table by their key, of a global table by expressions.
+//! Stream-table and stream-global-table joins (Kafka Streams' `KStreamKTableJoin`).
 //!
-//! Owns nothing: the table belongs to the task, or to the engine. Only stream rows give results,
-//! with their own times; the table's changes are seen by the rows that come after them. As in Kafka
-//! Streams a row without a value gives nothing, and one without a key gives something in a left
-//! join only.
+//! The operator is stateless: the task or the engine owns the table. Only stream rows produce
+//! results, which keep their timestamps. As in Kafka Streams, a row without a value is skipped, and
+//! one without a key is emitted only by a left join.
 
 use super::sides::{self, NullableRows};
 use crate::chunk::Chunk;

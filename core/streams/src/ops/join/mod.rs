@@ -1,6 +1,5 @@
-//! Joins: which operator a join is. One file per kind: `lookup` (stream with table or global
-//! table), `graced` (stream with table, waiting), `tables`, `streams` (within a window), `foreign`
-//! (by a foreign key). What they share is in `sides`.
+//! Join operators: `lookup` (stream-table and global), `temporal` (stream-table with a grace
+//! period), `tables`, `streams` (windowed) and `foreign_key`. `sides` has the shared code.
 
 mod foreign_key;
 mod lookup;
@@ -15,7 +14,7 @@ use super::Operator;
 use crate::plan::{Checked, CheckedNode, Join, Kind};
 use wellhead_base::Result;
 
-/// The operator of a join that is one node.
+/// Builds any join but a foreign-key join, which has several nodes.
 pub fn build(node: &CheckedNode, plan: &Checked, j: &Join) -> Result<Box<dyn Operator>> {
     let (left, right) = (&plan.nodes[node.inputs[0].node], &plan.nodes[node.inputs[1].node]);
     Ok(match (left.shape, right.shape) {

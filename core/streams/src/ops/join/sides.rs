@@ -1,4 +1,4 @@
-//! What all joins share: which rows a kind of join gives, and one side's columns made row by row.
+//! Shared parts of all joins: inner, left and outer semantics, and output builders.
 
 use crate::chunk::kernel;
 use crate::ops::TableCodec;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 impl How {
-    /// Whether the join has a row where a key has a left and a right one, or lacks one.
+    /// Whether the join emits a row, given which sides are present.
     pub(crate) fn emits(self, left: bool, right: bool) -> bool {
         match self {
             How::Inner => left && right,
@@ -18,7 +18,7 @@ impl How {
             How::Outer => left || right,
         }
     }
-    /// Whether rows of this side (0: left) come out without a partner.
+    /// Whether unmatched rows of this side (0: left) are emitted.
     pub(crate) fn emits_unmatched(self, side: usize) -> bool {
         self.emits(side == 0, side == 1)
     }
@@ -46,14 +46,14 @@ pub(crate) fn mark_sides(
     }
 }
 
-/// Encoded rows, of which some are none.
+/// Encoded rows that may be null.
 #[derive(Default)]
 pub(crate) struct NullableRows {
     bytes: Rows,
     valid: Vec<bool>,
 }
 impl NullableRows {
-    /// The new row's place.
+    /// Returns the new row's index.
     pub fn push(&mut self, row: Option<&[u8]>) -> usize {
         self.bytes.push(row.unwrap_or_default());
         self.valid.push(row.is_some());
@@ -73,8 +73,8 @@ impl NullableRows {
     }
 }
 
-/// One side of what a join gives, row by row: rows of the chunk in hand (0, row) and rows out of
-/// the state (1, place in `stored`).
+/// Builds one side of a join's output from rows of the current chunk, `(0, row)`, and stored rows,
+/// `(1, index in stored)`.
 #[derive(Default)]
 pub(crate) struct SideBuilder {
     pub stored: NullableRows,
@@ -92,8 +92,7 @@ impl SideBuilder {
         let at = self.stored.push(bytes);
         self.picks.push((1, at));
     }
-    /// The columns: `chunk` has those of the chunk in hand, where rows of it were picked; `decode`
-    /// reads what was stored.
+    /// Builds the columns. `chunk` is the current chunk's columns; `decode` decodes stored rows.
     pub fn columns(
         &self,
         chunk: &[ArrayRef],
@@ -111,7 +110,7 @@ impl SideBuilder {
     }
 }
 
-/// A row of both sides' codecs.
+/// The codecs of the left and right side.
 pub(crate) fn codecs(left: &CheckedNode, right: &CheckedNode) -> [TableCodec; 2] {
     [TableCodec::new(&left.schema), TableCodec::new(&right.schema)]
 }

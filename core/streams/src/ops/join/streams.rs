@@ -1,15 +1,13 @@
-//! Two streams by their keys, within a window of time: inner, left and outer.
+//! The windowed stream-stream join: inner, left and outer (Kafka Streams' `KStreamKStreamJoin`).
 //!
-//! A left row of time t meets right rows of t - before to t + after, both included. Owns: the rows
-//! of both sides while they can still meet one, which of them wait to come out alone, late rows.
-//! Does not own: where late rows go.
+//! A left row at time t matches right rows from t - before to t + after, inclusive. Both sides
+//! advance one stream time. Invariants:
 //!
-//! Invariants. A row meets those that came before it, in the order of their times and then of their
-//! arrival. A row comes out joined, or alone, never both: alone when stream time is past the end of
-//! its own window and grace, before the row that moved stream time there is joined (a row at the
-//! very end is still met, as in Kafka Streams). A row that could meet none whose window is open
-//! (older than the whole window and grace) is late and changes nothing. What comes out does not
-//! depend on how the rows were cut into chunks. Stream time is that of both sides together.
+//! - A row is joined with earlier arrivals in order of time, then arrival.
+//! - A row is emitted matched or unmatched, never both. It is emitted unmatched once stream time is
+//!   strictly past its window and grace period, before the row that advanced the time is joined.
+//! - A row older than the whole window plus the grace period is late and changes nothing.
+//! - The output does not depend on chunk boundaries.
 
 use super::sides::{self, SideBuilder};
 use crate::chunk::{Chunk, Op};
@@ -23,12 +21,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// A slice covers this part of the time that rows are kept: a quarter, so that a row looks into few
-/// slices and few expired rows stay.
+/// Segments per retention period. Four keeps both the lookups per row and the expired rows few.
 const SEGMENTS: i64 = 4;
 const NONE: u32 = u32::MAX;
 const NEVER: i64 = i64::MIN;
-/// In the changelog, in place of "it met none": headers come before the row.
+/// In the changelog, marks an unmatched row that is preceded by headers.
 const HEADERS: u8 = 2;
 
 #[derive(Clone, Copy)]
@@ -41,11 +38,11 @@ struct Entry {
     seq: u64,
     at: usize,
     len: u32,
-    /// How long its headers are, which lie behind it: those of a row that may come out alone.
+    /// The length of the headers after the row. They are stored only for unmatched rows.
     headers: u32,
-    /// It met one, or need not.
+    /// It has matched, or the join does not emit this side's unmatched rows.
     matched: bool,
-    /// It came out alone, or was taken back.
+    /// It was emitted unmatched, or replaced during a restore.
     removed: bool,
     dirty: bool,
 }
@@ -120,7 +117,7 @@ struct Side {
     segments: BTreeMap<i64, Segment>,
 }
 
-/// Where a row lies: side, slice and entry.
+/// Side, segment and entry.
 type RowLocation = (usize, i64, u32);
 
 pub struct StreamStreamJoin {
@@ -133,13 +130,13 @@ pub struct StreamStreamJoin {
     segment_ms: i64,
     stream_time: i64,
     seq: u64,
-    /// Rows that met none yet, by the end of their window and grace and then by arrival.
+    /// Ordered by the end of their window and grace period, then by arrival.
     unmatched: BTreeMap<(i64, u64), RowLocation>,
-    /// What a row meets: scratch.
+    /// Scratch space for a row's matches.
     found: Vec<(i64, u64, i64, u32)>,
 }
 
-/// What a chunk gives, row by row.
+/// The output for one chunk.
 #[derive(Default)]
 struct JoinOutput {
     key: SideBuilder,
@@ -174,26 +171,26 @@ impl StreamStreamJoin {
         s.segment_ms = (s.retention_ms() / SEGMENTS).max(1);
         s
     }
-    /// How long a row may still meet one.
+    /// How long a row can still match.
     fn retention_ms(&self) -> i64 {
         self.before.saturating_add(self.after).saturating_add(self.grace)
     }
     fn is_retained(&self, time: i64) -> bool {
         time.saturating_add(self.retention_ms()) >= self.stream_time
     }
-    /// When a row of a side comes out alone.
+    /// The time after which a row is emitted unmatched.
     fn end(&self, side: usize, time: i64) -> i64 {
         time.saturating_add(if side == 0 { self.after } else { self.before })
             .saturating_add(self.grace)
     }
-    /// The times of the other side's rows that a row meets.
+    /// The time range of matching rows on the other side.
     fn window(&self, side: usize, time: i64) -> (i64, i64) {
         let (back, ahead) =
             if side == 0 { (self.before, self.after) } else { (self.after, self.before) };
         (time.saturating_sub(back), time.saturating_add(ahead))
     }
 
-    /// A row meets what the other side has, then stays for those to come.
+    /// Joins a row with the other side's stored rows, then stores it.
     fn join_row(
         &mut self,
         port: usize,
@@ -262,7 +259,7 @@ impl StreamStreamJoin {
         location
     }
 
-    /// Rows whose window is over come out alone.
+    /// Emits the unmatched rows whose window has closed.
     fn close(&mut self, out: &mut JoinOutput) {
         while let Some(first) =
             self.unmatched.first_entry().filter(|e| e.key().0 < self.stream_time)
@@ -271,7 +268,7 @@ impl StreamStreamJoin {
             let segment = self.sides[side]
                 .segments
                 .get_mut(&s)
-                .expect("a slice is there while a row of it waits");
+                .expect("a segment outlives its unmatched rows");
             let e = segment.entries[n as usize];
             out.key.stored(Some(segment.keys.key(e.slot)));
             out.sides[side].stored(Some(segment.row(&e)));
@@ -291,7 +288,7 @@ impl StreamStreamJoin {
             }
         }
     }
-    /// `chunk` came on `port`; without one everything comes out of the state.
+    /// `chunk` is the current input with its port. Without it, all rows come from the state.
     fn emit_results(
         &self,
         chunk: Option<(usize, &Chunk)>,
@@ -318,7 +315,7 @@ impl StreamStreamJoin {
         cx.emit(Chunk::new(self.schema.clone(), columns, out.times).with_headers(headers));
         Ok(())
     }
-    /// Rows of one side as rows of the join without a partner.
+    /// Converts rows of one side to unmatched output rows.
     fn pad_with_nulls(&self, port: usize, rows: &Chunk) -> Result<Chunk> {
         let nulls = self.sides[1 - port].codec.decode_values((0..rows.len()).map(|_| None))?;
         let (left, right) = if port == 0 {
@@ -349,7 +346,7 @@ impl Operator for StreamStreamJoin {
             if chunk.op(i) == Op::Delete {
                 no_value.over(i);
             } else if null_key(chunk.key_columns(), i) {
-                // It can meet none, so nothing is worth waiting for.
+                // A null key never matches, so there is no reason to wait.
                 if self.how.emits_unmatched(port) {
                     out.key.row(i);
                     out.sides[port].row(i);
@@ -402,8 +399,8 @@ impl Segment {
         key.extend_from_slice(&e.seq.to_be_bytes());
         key.extend_from_slice(self.keys.key(e.slot));
     }
-    /// Its value: whether it met one, and the row; of a row that waits with headers 2, their
-    /// length, the headers and the row.
+    /// An entry's changelog value: the matched flag and the row. An unmatched row with headers has
+    /// `HEADERS`, their length, the headers and the row.
     fn changelog_value(&self, e: &Entry, value: &mut Vec<u8>) {
         value.clear();
         if !e.matched && e.headers > 0 {
@@ -450,7 +447,7 @@ impl Store for StreamStreamJoin {
         }
         let s = time.div_euclid(self.segment_ms);
         let end = self.end(side, time);
-        // A row comes several times where it was changed.
+        // An updated row occurs several times in the changelog.
         let segment = self.sides[side].segments.entry(s).or_default();
         let old = segment.entries_of(key).find(|n| {
             segment.entries[*n as usize].seq == seq && segment.entries[*n as usize].time == time
@@ -460,8 +457,8 @@ impl Store for StreamStreamJoin {
             self.unmatched.remove(&(end, seq));
         }
         if let Some(mut value) = value {
-            // A join that was inner kept rows as met; one that no longer is goes on with those that
-            // are new.
+            // An inner join stores all rows as matched, so an edit to an outer join affects only
+            // new rows.
             let mut headers = &[][..];
             let waits = match rows::take(&mut value, 1)?[0] {
                 HEADERS => {

@@ -1,8 +1,8 @@
-//! Two tables by their keys: inner, left and outer.
+//! The table-table join by primary key: inner, left and outer (Kafka Streams' `KTableKTable*Join`).
 //!
-//! Owns nothing: both tables belong to the task. A change of one side meets what the other side has
-//! now, and the result changes with it; where there was no result and is none, nothing is given. A
-//! result's time is the later one of its two rows.
+//! The task owns both tables. Each change is joined with the other side's current row, and the
+//! result has the later of the two timestamps. Nothing is emitted if there is no result before or
+//! after.
 
 use super::sides::{self, NullableRows};
 use crate::chunk::{Chunk, Op};

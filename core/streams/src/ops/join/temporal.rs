@@ -1,13 +1,11 @@
-//! A stream's rows wait for a table: each looks up the row that its key had at the row's own time,
-//! once stream time is a grace beyond it.
+//! The stream-table join with a grace period (KIP-923). Each stream row is buffered for the grace
+//! period, then joined with the table as of the row's timestamp. Results are in time order.
 //!
-//! Owns: the rows that wait, and what the table's keys had within the grace. Does not own: the
-//! table itself. As Kafka Streams has it for a versioned table, stream time is the stream's alone,
-//! and a row that comes later than the grace is joined at once; what it sees is the oldest state
-//! that is kept, that of a grace ago. Results come in the order of their times.
+//! The operator stores the buffer and the table's recent versions; the task owns the table. As in
+//! Kafka Streams, only the stream advances stream time. A row later than the grace period is joined
+//! at once, with the oldest retained version.
 //!
-//! Invariant: a key without versions here has its row in the table since a grace ago or longer (or
-//! has none since then).
+//! Invariant: a key without versions has not changed within the grace period.
 
 use super::sides::{self, NullableRows};
 use super::tables;
@@ -25,21 +23,21 @@ use wellhead_base::Result;
 
 const NEVER: i64 = i64::MIN;
 
-/// A stream's row that waits.
+/// A buffered stream row.
 struct BufferedRow {
-    /// Encoded; empty where the row has none.
+    /// Encoded; empty for a null key.
     key: Vec<u8>,
     row: Vec<u8>,
     headers: Vec<u8>,
 }
 impl BufferedRow {
-    /// Under which kind of key it stands in the changelog.
+    /// The first byte of its changelog key.
     fn kind(&self) -> u8 {
         if self.headers.is_empty() { 0 } else { 2 }
     }
 }
 
-/// A row that a key had from a time on; None: it had none.
+/// A table row and the time from which it is valid. None is a deletion.
 type Version = (i64, Option<Vec<u8>>);
 
 pub struct TemporalJoin {
@@ -55,9 +53,9 @@ pub struct TemporalJoin {
     buffer: BTreeMap<(i64, u64), BufferedRow>,
     /// In the order of their times.
     versions: HashMap<Vec<u8>, Vec<Version>>,
-    /// When keys got versions, to look again when that is a grace ago.
+    /// The time and key of each version, for expiry.
     recent: BTreeSet<(i64, Vec<u8>)>,
-    /// With the kind of each one's key.
+    /// Includes the first byte of each changelog key.
     dirty_rows: BTreeSet<(u8, (i64, u64))>,
     dirty_keys: HashSet<Vec<u8>>,
 }
@@ -96,7 +94,7 @@ impl TemporalJoin {
     fn horizon(&self) -> i64 {
         self.stream_time.saturating_sub(self.grace)
     }
-    /// What a key had at a time.
+    /// The table's row for a key at a time.
     fn as_of<'a>(
         &'a self,
         table: Option<&'a TableStore>,
@@ -110,7 +108,7 @@ impl TemporalJoin {
             None => table.and_then(|t| t.get(key)).map(|e| e.row),
         }
     }
-    /// `at`: the time at which the table is looked at.
+    /// Joins one row with the table as of `at`.
     fn join(
         &self,
         key: &[u8],
@@ -171,7 +169,7 @@ impl TemporalJoin {
             }
         }
     }
-    /// Forgets versions that nothing can ask for any more.
+    /// Drops versions that no row can look up any more.
     fn expire_versions(&mut self, table: Option<&TableStore>) {
         let horizon = self.horizon();
         while self.recent.first().is_some_and(|(t, _)| *t <= horizon) {
@@ -186,7 +184,7 @@ impl TemporalJoin {
         let oldest_needed = versions.iter().rposition(|(from, _)| *from <= horizon).unwrap_or(0);
         versions.drain(..oldest_needed);
         self.dirty_keys.insert(key.to_vec());
-        // The last one stays only where the table has another, as after rows out of order.
+        // Keep the last version only if it differs from the table, as after out-of-order updates.
         if let [(from, row)] = &versions[..]
             && *from <= horizon
             && row.as_deref() == current
@@ -211,8 +209,7 @@ impl Operator for TemporalJoin {
         let table = cx.tables.get(&self.table);
         for i in 0..chunk.len() {
             let time = chunk.times[i];
-            // A row without a key finds nothing, and waits nevertheless, as results come in the
-            // order of time.
+            // A row with a null key never matches, but is buffered to keep results in time order.
             let null = null_key(chunk.key_columns(), i);
             if null && !self.how.emits(true, false) {
                 skipped.over(i);
@@ -253,10 +250,11 @@ impl Operator for TemporalJoin {
     }
 }
 
-/// Key 0, time, arrival (8 bytes each, big-endian): a row that waits, as the length of its key, the
-/// key, the row. Key 1, table key: its versions, each the time, 0 or 1, and then length and bytes
-/// of the row. Key 2, time, arrival: a row that waits with headers: their length, the headers, and
-/// what key 0 has.
+/// Changelog entries by their first key byte. Numbers have 8 bytes, big-endian.
+///
+/// - 0, time, sequence: a buffered row, as key length, key and row.
+/// - 1, table key: its versions, each as time, presence byte, row length and row.
+/// - 2, time, sequence: like 0, preceded by the length of the headers and the headers.
 fn buffered_key(kind: u8, at: (i64, u64)) -> Vec<u8> {
     [&[kind][..], &at.0.to_be_bytes(), &at.1.to_be_bytes()].concat()
 }

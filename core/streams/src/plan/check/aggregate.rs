@@ -1,4 +1,4 @@
-//! Aggregates: which options go together, how long windows may be, and the columns that come out.
+//! Validates aggregations and their windows, and derives their output schema.
 
 use super::Checker;
 use crate::agg;
@@ -22,7 +22,7 @@ impl Checker<'_> {
             by.push((name.clone(), Expr::Col(name.clone())));
             from.schema.find(name)?;
         }
-        // The rows carry the groups as their key from here on.
+        // Re-key by the grouping columns.
         let keyed = from.schema.key_len() == by.len()
             && from.schema.key_fields().iter().zip(&a.by).all(|(f, n)| f.name == *n);
         let keyed = if keyed { input } else { self.regroup(id, input, &by, a)? };
@@ -80,15 +80,15 @@ impl Checker<'_> {
         Ok(at)
     }
 
-    /// `table`: its input is one.
+    /// `table`: the input is a table.
     fn aggregate_options(a: &Aggregate, table: bool) -> Result<()> {
         if a.columns.is_empty() {
             return Err(Error::invalid_arg(
-                "an aggregate needs at least one column, as n = count()",
+                "an aggregate needs at least one column, such as n = count()",
             ));
         }
         if table && a.window.is_some() {
-            return Err(Error::invalid_arg("a table has no windows: its rows are what holds now"));
+            return Err(Error::invalid_arg("a table cannot be windowed: use to_stream first"));
         }
         if a.emit == Emit::Final && a.window.is_none() {
             return Err(Error::invalid_arg(
@@ -107,13 +107,13 @@ fn span(a: &Aggregate) -> Result<i64> {
         Some(Window::Hopping { size_ms, advance_ms }) => {
             if advance_ms < 1 || advance_ms > size_ms {
                 return Err(Error::invalid_arg(format!(
-                    "a hopping window of {size_ms} ms advances by 1 to {size_ms} ms, not by \
-                     {advance_ms}"
+                    "a hopping window of {size_ms} ms must advance by 1 to {size_ms} ms, not \
+                     by {advance_ms}"
                 )));
             }
             if size_ms / advance_ms > WINDOWS_PER_ROW_MAX {
                 return Err(Error::invalid_arg(format!(
-                    "each row would be in {} windows; {} are the most",
+                    "each row would be in {} windows; the maximum is {}",
                     size_ms / advance_ms,
                     WINDOWS_PER_ROW_MAX
                 )));
@@ -126,7 +126,7 @@ fn span(a: &Aggregate) -> Result<i64> {
     if a.window.is_some() && !(1..=longest).contains(&span) || !(0..=longest).contains(&a.grace_ms)
     {
         return Err(Error::invalid_arg(format!(
-            "a window is 1 to {longest} ms long and its grace 0 to {longest} ms"
+            "a window must be 1 to {longest} ms long and its grace period 0 to {longest} ms"
         )));
     }
     Ok(span)

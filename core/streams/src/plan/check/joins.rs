@@ -1,5 +1,4 @@
-//! Joins: what each is by what its sides are, what has to move or to be kept for it, and what comes
-//! out.
+//! Validates joins, copartitions and materializes their inputs, and derives their output schema.
 
 use super::{CheckedNode, Checker, Edge, Kind, NodeKind, StoreSpec, default_key_format};
 use crate::expr::{Bound, Expr};
@@ -19,7 +18,9 @@ impl Checker<'_> {
     ) -> Result<usize> {
         let (l, r) = (self.nodes[left].clone(), self.nodes[right].clone());
         if j.before_ms < 0 || j.after_ms < 0 || j.grace_ms.is_some_and(|g| g < 0) {
-            return Err(Error::invalid_arg("the windows of a join are not negative"));
+            return Err(Error::invalid_arg(
+                "a join's window and grace period must not be negative",
+            ));
         }
         if self.strict {
             Self::joined_by_key(&l, &r, j)?;
@@ -61,7 +62,7 @@ impl Checker<'_> {
                 reject_outer(j, "stream-table")?;
                 check_key_types(&l, &r)?;
                 let (left, right) = self.copartition(id, left, right)?;
-                // What a move brings is kept behind it, where the stream's rows are.
+                // Materialize after any repartition, in the stream's task.
                 let materialized = self.materialize(id, right);
                 let store = j.grace_ms.map(|g| self.store(id, "join", Some(g)));
                 let located = self.nodes[left].located;
@@ -81,11 +82,11 @@ impl Checker<'_> {
             }
             (Kind::Table, Kind::Table) => {
                 check_key_types(&l, &r)?;
-                // Each row would meet itself, and one change would be two.
+                // Each row would match itself, and each change would be emitted twice.
                 if left == right {
                     return Err(Error::invalid_arg(
-                        "a table is joined with itself by its own key: its columns are there \
-                         already; use with or select",
+                        "a table cannot be joined with itself by its own key: use with or \
+                         select to copy columns",
                     ));
                 }
                 let (left, right) = self.copartition(id, left, right)?;
@@ -95,8 +96,7 @@ impl Checker<'_> {
             }
             (Kind::Table, Kind::Stream) => {
                 return Err(Error::invalid_arg(
-                    "a stream is joined with a table, not a table with a stream: put the stream \
-                     first",
+                    "a table cannot be joined with a stream: put the stream first",
                 ));
             }
             (Kind::Global, _) => {
@@ -122,9 +122,9 @@ impl Checker<'_> {
         let key = || l.schema.key_fields().iter().map(|f| Expr::Col(f.name.clone()));
         if with_table && j.on.as_ref().is_some_and(|on| !on.iter().cloned().eq(key())) {
             return Err(Error::invalid_arg(
-                "a stream and a table are joined by their keys, not on other columns: give the \
-                 stream that key first (select_key), or make the table a global one, which is \
-                 looked up by any column",
+                "a stream and a table are joined by their keys, not on other columns: re-key \
+                 the stream first (select_key), or use a global table, which can be joined on \
+                 any column",
             ));
         }
         Ok(())
@@ -134,7 +134,7 @@ impl Checker<'_> {
         let key = r.schema.key_fields();
         if on.len() != key.len() {
             return Err(Error::invalid_arg(format!(
-                "the right side's key has {} column(s), and {} are looked up",
+                "the right side's key has {} column(s), but the join looks up {}",
                 key.len(),
                 on.len()
             )));
@@ -143,7 +143,7 @@ impl Checker<'_> {
             let t = Bound::new(e, &l.schema)?.ty().clone();
             if t != f.ty {
                 return Err(Error::invalid_arg(format!(
-                    "\"{e}\" is of type {t}, and the key \"{}\" of type {}",
+                    "\"{e}\" is of type {t}, but the key \"{}\" is of type {}",
                     f.name, f.ty
                 )));
             }
@@ -151,7 +151,7 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// Both sides where their keys' hash says, by the same bytes.
+    /// Repartitions the sides as needed, so that both hash the same key bytes.
     fn copartition(&mut self, id: NodeId, left: usize, right: usize) -> Result<(usize, usize)> {
         let (l, r) = (&self.nodes[left], &self.nodes[right]);
         if l.located.is_some()
@@ -167,7 +167,8 @@ impl Checker<'_> {
         };
         let (mut left, mut right) = (left, right);
         let placed = [l, r].map(|side| side.located == Some(by));
-        // With different key formats, a stream moves to its table, and a right table to the left.
+        // With different key formats, a stream adopts its table's format, and a right table the
+        // left's.
         let to_table = placed[1] && (l.shape, r.shape) == (Kind::Stream, Kind::Table);
         if placed[0] && !to_table {
             let format = self.key_format(left);
@@ -194,7 +195,7 @@ impl Checker<'_> {
         Ok((left, right))
     }
 
-    /// The bytes by which a node's rows were placed.
+    /// The key format by which a node's rows are partitioned.
     fn key_format(&self, at: usize) -> Format {
         let n = &self.nodes[at];
         match &n.kind {
@@ -218,8 +219,8 @@ impl Checker<'_> {
         Self::lookup_types(&on, &l, &r)?;
         let right = self.materialize(id, right);
         let store = Some(self.store(id, "foreign-left", None));
-        // A want: key = the foreign key; value = the left key, the version of its row, whether it
-        // still wants.
+        // A subscription is keyed by the foreign key. It has the left key, the row's version, and
+        // whether it subscribes or unsubscribes.
         let mut fields: Vec<Field> = r.schema.key_fields().to_vec();
         let key = fields.len();
         fields.extend([
@@ -240,8 +241,7 @@ impl Checker<'_> {
         });
         let format = self.key_format(right);
         let there = self.repartition(id, subscriptions, key, None, Some(format))?;
-        // An answer: key = the left key; value = the version it answers, and the right row where
-        // there is one.
+        // A response is keyed by the left key. It has the version and the right row, if any.
         let mut fields = l.schema.key_fields().to_vec();
         let key = fields.len();
         fields.extend([Field::new("_version", Type::Int), Field::new("_row", Type::Bytes)]);
@@ -276,7 +276,7 @@ impl Checker<'_> {
 
 fn reject_outer(j: &Join, kind: &str) -> Result<()> {
     if j.how == How::Outer {
-        Err(Error::invalid_arg(format!("a {kind} join is inner or left, not outer")))
+        Err(Error::invalid_arg(format!("a {kind} join must be inner or left, not outer")))
     } else {
         Ok(())
     }
@@ -292,7 +292,7 @@ fn check_key_types(l: &CheckedNode, r: &CheckedNode) -> Result<()> {
     }
     if types(l) != types(r) {
         return Err(Error::invalid_arg(format!(
-            "the keys of a join have the same types, and these are {} and {}",
+            "the keys of a join must have the same types, but the inputs are {} and {}",
             l.schema, r.schema
         )));
     }

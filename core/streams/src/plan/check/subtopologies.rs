@@ -1,4 +1,4 @@
-//! The last step: checked nodes are cut into subtopologies, each with the topics that it reads.
+//! Splits a checked plan into subtopologies at its repartitions.
 
 use super::Checker;
 use crate::format::Format;
@@ -49,7 +49,7 @@ impl Checked {
         self.split_subtopologies();
     }
 
-    /// Cuts the subtopologies: nodes that rows or look-ups connect without a move are one.
+    /// Nodes that are connected without a repartition form one subtopology.
     fn split_subtopologies(&mut self) {
         let mut group = self.connected();
         let mut numbers: BTreeMap<usize, usize> = BTreeMap::new();
@@ -94,7 +94,7 @@ impl Checked {
         self.subtopologies = subtopologies;
     }
 
-    /// Of each node another one that it is connected with; `root` finds the first of them.
+    /// The parent array of a union-find over connected nodes; see `root`.
     fn connected(&self) -> Vec<usize> {
         let mut group: Vec<usize> = (0..self.nodes.len()).collect();
         for at in 0..self.nodes.len() {
@@ -115,7 +115,7 @@ impl Checked {
         group
     }
 
-    /// The topics whose records reach a node without a move.
+    /// The topics whose records reach a node without a repartition.
     fn source_topics(&self, at: usize, out: &mut BTreeSet<String>) {
         let n = &self.nodes[at];
         match &n.kind {

@@ -35,7 +35,7 @@ impl Deployer<'_> {
         let (cluster, application) = (self.connection.cluster, &self.config.application);
         let (options, mut functions) = (self.options(&target.manifest), self.functions.clone());
         if repeats {
-            tracing::warn!("{application}: emits its events again, as some were in transit");
+            tracing::warn!("{application}: emitting events again, because some were in transit");
         } else {
             functions.foreach.values_mut().for_each(|f| *f = Arc::new(|_| Ok(())));
             functions.chunks.values_mut().for_each(|f| *f = Arc::new(|_| Ok(())));
@@ -313,7 +313,8 @@ impl Deployer<'_> {
     }
 }
 
-/// The topics of the tables that a replay of `nodes` computes anew, and those whose events repeat.
+/// The sink topics of the tables that a replay of `nodes` recomputes, and those whose events
+/// repeat.
 fn sinks<'a>(
     target: &'a TargetState,
     nodes: &BTreeSet<usize>,

@@ -1,4 +1,4 @@
-//! Reads what the cluster holds of an application: topics, offsets, the recorded plan, and samples.
+//! Discovers an application's topics, offsets and recorded plan, and samples its sources' keys.
 
 use super::Deployer;
 use super::target::{ObservedState, describe};
@@ -16,7 +16,7 @@ use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_client::TopicPartition;
 
-/// How many records of a partition are sampled at each place.
+/// How many records of a partition are sampled at each position.
 const SAMPLE: i64 = 500;
 
 /// Samples the keys of a source at its start, its end, the committed offset and each suspect.
@@ -104,7 +104,7 @@ impl Deployer<'_> {
         Ok(())
     }
 
-    /// Describes the topics that a release without manifests left for this program.
+    /// Describes the topics that a release without manifests created for this topology.
     fn legacy_manifest(&self, observed: &ObservedState) -> Result<Manifest> {
         let plan = self.program;
         let mut found = describe(plan, &vec![0; plan.subtopologies.len()], &BTreeMap::new());

@@ -1,7 +1,8 @@
-//! The start of a program: compares it with the recorded plan, and brings the state in line.
+//! Application startup: compares the topology with the recorded plan, and migrates or rebuilds
+//! state.
 //!
-//! A change of the internal topics happens while the group has no members. It writes new topics and
-//! then commits once, so a crash at any point leaves the old generation whole. Nothing is deleted.
+//! Internal topics change only while the group has no members. A change writes new topics and then
+//! commits once, so a crash at any point leaves the old generation intact. Nothing is deleted.
 //! docs/guides/state.md describes it for users.
 
 mod convert;
@@ -26,12 +27,12 @@ use target::{ObservedState, TargetState};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartitionOffset;
 
-/// How a program runs.
+/// The physical plan and the topics with which an application runs.
 pub struct Deployment {
     pub plan: Arc<Checked>,
     pub options: EngineOptions,
     pub manifest: Manifest,
-    /// None for a program that records no plan.
+    /// None if the application records no plan.
     pub generation: Option<i64>,
     /// The end of the plan topic when this was decided.
     pub plan_end: i64,
@@ -107,7 +108,7 @@ impl Deployer<'_> {
         writer.append(&manifest::partition(&self.config.application), &value)
     }
 
-    /// Checks a running deployment against the cluster. False: the program must start again.
+    /// Checks a running deployment against the cluster. False: the worker must restart.
     pub fn refresh(&self, writer: &mut RecordWriter, running: &mut Deployment) -> Result<bool> {
         let observed = self.discover()?;
         let Some(active) = &observed.active else { return Ok(observed.counts == running.counts) };
@@ -280,7 +281,7 @@ impl Deployer<'_> {
                 }
                 if source.from_latest && first.is_none_or(|first| first < 0) {
                     return Ok(Some(format!(
-                        "it is not known where the program began to read {tp}"
+                        "the offset at which the application began to read {tp} is unknown"
                     )));
                 }
                 if extent.start > range.start || extent.end < range.end {
@@ -305,9 +306,9 @@ impl Deployer<'_> {
     fn rebuild_error(&self, (store, reason): (&String, &String), obstacle: &str) -> Error {
         let application = &self.config.application;
         let text = format!(
-            "the store {store} of {application} must be rebuilt from its source topics: {reason}. \
-             But {obstacle}. The state is unchanged. Run the previous program, set \
-             state.rebuild=partial to rebuild from the records that are left, run `wellhead \
+            "the store {store} of {application} must be rebuilt from its source topics: \
+             {reason}. But {obstacle}. The state is unchanged. Run the previous topology, set \
+             state.rebuild=partial to rebuild from the remaining records, run `wellhead \
              streams reset {application}`, or use another application.id"
         );
         Error::new(Code::STATE, text)
@@ -373,9 +374,9 @@ impl Deployer<'_> {
             repeats = above.iter().any(|at| matches!(plan.nodes[*at].kind, NodeKind::Move { .. }));
             if repeats && edited {
                 let text = format!(
-                    "{topic} holds rows of the previous program that this one cannot process. Run \
-                     one process of the previous program until it has caught up, or run `wellhead \
-                     streams reset {application}`"
+                    "{topic} holds rows of the previous topology that this one cannot \
+                     process. Run one process of the previous topology until it has caught \
+                     up, or run `wellhead streams reset {application}`"
                 );
                 return Err(Error::new(Code::STATE, text));
             }
@@ -390,7 +391,9 @@ impl Deployer<'_> {
     fn report(&self, observed: &ObservedState, target: &TargetState) {
         let application = &self.config.application;
         for (topic, _) in target.manifest.sources.iter().filter(|(_, s)| s.repartitioned) {
-            tracing::info!("{application}: {topic} is repartitioned, so that equal keys meet");
+            tracing::info!(
+                "{application}: {topic} is repartitioned, so that equal keys share a partition"
+            );
         }
         for topic in &target.misplaced {
             tracing::warn!(
@@ -411,8 +414,8 @@ impl Deployer<'_> {
         {
             if observed.has_state() {
                 tracing::warn!(
-                    "{application}: the store {store} was rebuilt from its sources: {reason}. Keys \
-                     that only the previous program wrote stay in the sink topics"
+                    "{application}: the store {store} was rebuilt from its sources: {reason}. \
+                     Keys that only the previous topology wrote stay in the sink topics"
                 );
             } else {
                 tracing::warn!(
@@ -426,7 +429,7 @@ impl Deployer<'_> {
         unused.retain(|topic| !used.contains(topic));
         if !unused.is_empty() {
             tracing::warn!(
-                "{application} no longer uses {}; delete them when the results are right",
+                "{application} no longer uses {}; delete them once you have verified the results",
                 unused.join(", ")
             );
         }

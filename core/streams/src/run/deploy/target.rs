@@ -1,6 +1,5 @@
-//! Decides how a program runs on what the cluster holds: the placement of its keys, and which
-//! stores continue, migrate or are rebuilt. Pure, apart from the samples that it asks its caller
-//! for.
+//! Plans a deployment: how keys are partitioned, and which stores continue, migrate or are rebuilt.
+//! It does no I/O apart from the samples that it requests from its caller.
 
 use super::{consumed, store_node};
 use crate::engine::{KeyGroup, key_groups};
@@ -157,7 +156,7 @@ impl TargetState {
                 has_state,
                 joined: !subtopology.copartitioned.is_empty(),
             };
-            // Otherwise the running program checks the placement, which makes its start faster.
+            // Otherwise the placement is checked at run time, which makes startup faster.
             let new_repartitions = names[group.sources.len()..]
                 .iter()
                 .any(|name| !observed.recorded.repartitions.contains_key(name));
@@ -264,7 +263,7 @@ impl TargetState {
         }
     }
 
-    /// Extends the changes to what could not continue beside them.
+    /// Extends rebuilds to the stores and repartitions that must stay consistent with them.
     fn include_related(&mut self, observed: &ObservedState) {
         // Equal branches are told apart by a number, which shifts when one of them is removed.
         let shifted = self

@@ -1,5 +1,5 @@
-//! A cluster in memory, on one thread. Every call of a process may be its last one, may come after
-//! the group has given up on it, and may take so long that other processes go on meanwhile.
+//! A single-threaded in-memory cluster. At any call a process may crash, be evicted from its group,
+//! or stall while other processes run.
 
 use super::Id;
 use super::group::{Group, Next};
@@ -259,7 +259,7 @@ fn counts(world: &World) -> BTreeMap<String, i32> {
 
 struct FetchPosition {
     next: i64,
-    /// The end as it was when records last came, and the one that the application was told of.
+    /// The high watermark at the last fetch.
     high: i64,
     reported_eof: i64,
     paused: bool,
@@ -270,7 +270,7 @@ struct ConsumerState {
     topics: BTreeSet<String>,
     positions: BTreeMap<TopicPartition, FetchPosition>,
     owns: bool,
-    /// The application was asked to give up or take partitions, and did not answer yet.
+    /// The application has not yet handled an assignment or revocation.
     asked: bool,
 }
 

@@ -1,8 +1,7 @@
-//! One consumer group under the eager protocol, as its members see it.
+//! A simulated consumer group with the eager rebalance protocol.
 //!
-//! Owns: who is a member, generations, and what is committed. A round begins when somebody joins or
-//! goes; everybody else gives up what they have and joins anew, and who does not in time is out. A
-//! commit of an earlier generation is refused.
+//! A rebalance starts when a member joins or leaves. All members revoke their partitions and
+//! rejoin, and slow ones are evicted. Commits from an earlier generation are rejected.
 
 use super::Id;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +32,7 @@ impl Group {
     pub fn members(&self) -> usize {
         self.members.len()
     }
-    /// Everybody is told what they have.
+    /// Whether every member has its assignment.
     pub fn is_stable(&self) -> bool {
         !self.rebalancing
     }
@@ -42,7 +41,7 @@ impl Group {
         self.rebalancing = true;
     }
 
-    /// The member is gone: it said so, or nobody heard of it for too long.
+    /// The member left, or its session timed out.
     pub fn remove(&mut self, id: Id) {
         if self.members.remove(&id).is_some() {
             self.rebalancing = true;
@@ -99,8 +98,8 @@ impl Group {
         }
     }
     pub fn commit(&mut self, id: Id, offsets: &[TopicPartitionOffset]) -> Result<()> {
-        // Until a round is over the old generation may commit; a member of the new one is somebody
-        // who gave up what it had before.
+        // The old generation may commit until the rebalance completes. A member of the new one has
+        // revoked its previous partitions.
         match self.members.get(&id) {
             Some(Some(_)) => {
                 offsets.iter().for_each(|o| drop(self.offsets.insert(o.tp(), o.clone())));

@@ -1,8 +1,7 @@
-//! Programs of several processes on a cluster in memory, seed by seed: processes are killed, start,
-//! stop, stall between any two calls and are forgotten by their group while they go on writing.
-//! What the tables hold in the end is what the input says.
+//! Deterministic simulation of multi-process applications. Processes start, stop, crash, stall, and
+//! keep writing after eviction from their group. The final tables must match the input.
 //!
-//! `WELLHEAD_SEEDS=n` runs so many seeds of each kind, `WELLHEAD_SEED=x` that one alone.
+//! `WELLHEAD_SEEDS=n` runs n seeds per scenario, and `WELLHEAD_SEED=x` runs one.
 
 mod cluster;
 mod group;
@@ -32,7 +31,7 @@ use wellhead_client::TopicPartition;
 /// A process, by the order in which they started.
 type Id = usize;
 
-/// The second one has something only where a program reads both.
+/// The second topic has records only if the topology reads both.
 const INPUTS: [&str; 2] = ["in", "other"];
 const PARTITIONS: i32 = 3;
 
@@ -44,7 +43,7 @@ struct Process {
     shutdown: ShutdownTrigger,
 }
 
-/// A program: its processes, and what its table has to hold.
+/// An application's processes and its expected table.
 struct SimApplication {
     world: Rc<World>,
     plan: RefCell<Arc<Checked>>,
@@ -58,7 +57,7 @@ struct SimApplication {
 }
 
 impl Process {
-    /// Returns whether it goes on.
+    /// Returns whether the process is still running.
     fn turn(&mut self) -> wellhead_base::Result<bool> {
         let Some(running) = &mut self.running else {
             self.running = self.worker.initialize()?;
@@ -104,7 +103,7 @@ impl SimApplication {
 
     fn process(&self) -> Process {
         let id = self.started.replace(self.started.get() + 1);
-        let ((requests, inbox), (shutdown, ending)) = (bounded(1), shutdown_channel());
+        let ((requests, inbox), (shutdown, signal)) = (bounded(1), shutdown_channel());
         let worker = Worker::new(
             Box::new(SimCluster { world: self.world.clone(), id }),
             self.world.clock.clone(),
@@ -112,7 +111,7 @@ impl SimApplication {
             Functions::default(),
             self.config.borrow().clone(),
             inbox,
-            SharedStatus::new(ending),
+            SharedStatus::new(signal),
         );
         Process { requests, worker, running: None, shutdown }
     }
@@ -237,12 +236,11 @@ impl SimApplication {
         let ends: Vec<_> =
             self.world.topics.borrow().iter().map(|(tp, log)| (tp.clone(), log.end())).collect();
         panic!(
-            "the program does not come to rest: {:?}\ntopics end at {ends:?}",
+            "the application does not settle: {:?}\ntopics end at {ends:?}",
             self.world.group.borrow()
         );
     }
-    /// Who has no partition answers all the same, with what the others committed. Gives how many
-    /// there were.
+    /// Checks that idle members serve the group's committed state. Returns how many there are.
     fn idle_members(&self, want: &BTreeMap<String, i64>) -> usize {
         let mut n = 0;
         for p in self.processes.borrow_mut().values_mut().flatten() {
@@ -293,7 +291,7 @@ enum Rows {
     Merge,
 }
 
-/// What may happen to a program of one kind.
+/// A topology, a process count and the faults to inject.
 #[derive(Clone, Copy, Debug)]
 struct Scenario {
     rows: Rows,
@@ -347,7 +345,7 @@ fn run(seed: u64, kind: Scenario) -> RunOutcome {
         idle_members += program.idle_members(&want);
     };
     check("in the end");
-    // Whoever begins anew has nothing but the changelogs.
+    // A fresh process has only the changelogs.
     program.stop_all();
     std::fs::remove_dir_all(dir.path()).expect("the snapshots go");
     program.produce(5);
@@ -387,7 +385,7 @@ fn a_count_is_exact_whatever_becomes_of_its_processes() {
 }
 
 #[test]
-fn who_has_no_partition_answers_with_what_the_others_committed() {
+fn an_idle_member_serves_the_committed_state() {
     let asked = seeds(Scenario { rows: Rows::Stay, processes: 6, faults: ALL });
     assert!(
         asked > 0 || std::env::var("WELLHEAD_SEED").is_ok(),
@@ -401,17 +399,17 @@ fn rows_that_wait_for_others_are_not_committed() {
 }
 
 #[test]
-fn rows_that_move_within_one_process_count_once_whenever_it_dies() {
+fn local_repartitions_count_once_despite_crashes() {
     seeds(Scenario { rows: Rows::Move, processes: 1, faults: Faults { crashes: 40, ..NONE } });
 }
 
 #[test]
-fn rows_that_move_between_processes_count_once_while_none_dies() {
+fn remote_repartitions_count_once_without_crashes() {
     seeds(Scenario { rows: Rows::Move, processes: 3, faults: Faults { stalls: 300, ..NONE } });
 }
 
 #[test]
-fn rows_that_move_between_processes_count_once_whenever_they_die() {
+fn remote_repartitions_count_once_despite_crashes() {
     seeds(Scenario { rows: Rows::Move, processes: 3, faults: ALL });
 }
 

@@ -1,5 +1,5 @@
-//! A function that panics ends its program as an error does: its group hears of it at once, and
-//! others go on. A member that only falls silent is waited for until its session is over.
+//! A panic in a user function must make the member leave its group at once, so that the others do
+//! not wait for its session timeout.
 
 use super::cluster::{SimCluster, SimRecord, World};
 use super::{NONE, PARTITIONS};
@@ -26,7 +26,7 @@ fn a_program_whose_function_panics_leaves_its_group() {
     let plan = Arc::new(b.plan().and_then(|p| p.check()).expect("a plan"));
     let functions =
         Functions::default().with_foreach("look", |rows| panic!("{} row is odd", rows.num_rows()));
-    let ((_asks, inbox), (_bell, ending)) = (bounded(0), shutdown_channel());
+    let ((_asks, inbox), (_bell, signal)) = (bounded(0), shutdown_channel());
     let cluster = Box::new(SimCluster { world: world.clone(), id: 0 });
     let worker = Worker::new(
         cluster,
@@ -35,7 +35,7 @@ fn a_program_whose_function_panics_leaves_its_group() {
         functions,
         Config::new("program", ""),
         inbox,
-        SharedStatus::new(ending),
+        SharedStatus::new(signal),
     );
     let e = worker.run().expect_err("its function panics");
     assert_eq!(e.message(), "the function \"look\" panicked: 1 row is odd");

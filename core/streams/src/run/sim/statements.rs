@@ -1,5 +1,5 @@
-//! SQL programs give the same results in one undisturbed process as in three that fail, whichever
-//! partitioner wrote their input, and after an edit.
+//! SQL applications must give the same results in three failing processes as in one healthy
+//! process, with any input partitioner and after an edit.
 
 use super::cluster::{Faults, SimRecord, World};
 use super::{ALL, NONE, PARTITIONS, Rows, Scenario, SimApplication, each_seed};

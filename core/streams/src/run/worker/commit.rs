@@ -1,5 +1,4 @@
-//! The commit: outputs, changelogs and offsets say the same, for this process and for whoever goes
-//! on after it.
+//! The commit protocol, which keeps outputs, changelogs and input offsets consistent.
 
 use super::{Worker, WorkerState};
 use crate::engine::TaskId;
@@ -14,13 +13,12 @@ use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
 
-/// How often keys are written again in one commit before the group is heard.
+/// How often one commit overwrites a zombie's changelog records before it yields to the group.
 const REPAIR_ROUNDS_MAX: usize = 3;
 
 impl Worker {
-    /// The barrier. After it the committed offsets, the changelogs and the outputs say the same.
-    /// Gives the error by which the group refused it, if it did: then others go on from the commit
-    /// before.
+    /// Flushes outputs and changelogs, then commits the offsets. Returns the group's error if it
+    /// rejected the commit; the next owner then resumes from the previous commit.
     pub(super) fn commit(&mut self, r: &mut WorkerState) -> Result<Option<Error>> {
         r.committed_ms = self.clock.mono_ms();
         let due =
@@ -31,8 +29,7 @@ impl Worker {
         self.write_all(r)?;
         self.repair(r)?;
         r.writer.flush()?;
-        // Somebody who was thought dead wrote into a changelog of ours: its keys are written again,
-        // behind what it wrote.
+        // A zombie process may have written to these changelogs. Overwrite its keys.
         for round in 1.. {
             let foreign = r.writer.take_foreign();
             if foreign.is_empty() {
@@ -40,8 +37,8 @@ impl Worker {
             }
             self.foreign_keys(r, &foreign)?;
             if round > REPAIR_ROUNDS_MAX {
-                // Either of us is about to hear from the group that it is not its member. What was
-                // found is put right by the next commit.
+                // One of the two writers is about to be fenced. The next commit repairs the
+                // remaining keys.
                 r.dirty = true;
                 return Ok(Some(Error::new(
                     Code::REBALANCE_IN_PROGRESS,
@@ -70,8 +67,8 @@ impl Worker {
                 r.last_commit = offsets.into_iter().map(|o| (o.tp(), o)).collect();
                 Ok(None)
             }
-            // The group went on without this process. What it did since its last commit is done
-            // again by others; its state is dropped when the revocation comes, which it now does.
+            // The group has rebalanced. The next owner reprocesses the uncommitted input, and the
+            // coming revocation drops the local state.
             Some(e)
                 if matches!(
                     e.code,
@@ -113,8 +110,7 @@ impl Worker {
         failed.map_or(Ok(()), Err)
     }
 
-    /// What is committed: where each input goes on, and where each changelog ends, with the time of
-    /// its store.
+    /// The input positions and changelog end offsets, with their metadata.
     fn offsets_to_commit(&self, r: &mut WorkerState) -> Vec<TopicPartitionOffset> {
         let (generation, mut offsets) = (r.deployment.generation, Vec::new());
         for input in r.input_offsets() {
@@ -147,8 +143,8 @@ impl Worker {
         offsets
     }
 
-    /// Deletes moved rows that are committed: their topics keep everything else for ever. What
-    /// fails is tried again with the next commit.
+    /// Deletes committed records from repartition topics, which have unlimited retention. A later
+    /// commit retries failures.
     fn purge(&self, r: &mut WorkerState, committed: &[TopicPartitionOffset]) {
         let now = self.clock.mono_ms();
         if r.repartition_topics.is_empty() || now - r.purged_ms < self.config.purge_interval_ms {
@@ -169,7 +165,7 @@ impl Worker {
                     match done.error {
                         None => drop(r.purged.insert(requested.tp(), requested.offset)),
                         Some(e) => tracing::warn!(
-                            "moved rows of {} [{}] stay: {}",
+                            "cannot purge repartition topic {} [{}]: {}",
                             requested.topic,
                             requested.partition,
                             e.message()
@@ -177,11 +173,11 @@ impl Worker {
                     }
                 }
             }
-            Err(e) => tracing::warn!("moved rows stay: {}", e.message()),
+            Err(e) => tracing::warn!("cannot purge repartition topics: {}", e.message()),
         }
     }
 
-    /// Writes keys again with what they have now.
+    /// Rewrites the keys that need repair with their current values.
     fn repair(&self, r: &mut WorkerState) -> Result<()> {
         let mut by_store: BTreeMap<(TaskId, String), BTreeSet<Vec<u8>>> = BTreeMap::new();
         for (task, store, key) in r.repair.drain(..) {
@@ -212,8 +208,8 @@ impl Worker {
     ) -> Result<()> {
         for (topic, partition, from, to) in foreign {
             tracing::warn!(
-                "{topic} [{partition}]: offsets {from} to {to} are not ours; their keys are \
-                 written again"
+                "{topic} [{partition}]: another process wrote offsets {from} to {to}; \
+                 rewriting their keys"
             );
             let Some((task, store)) = self.store_of(r, topic, *partition) else { continue };
             let c = self.cluster.standalone_consumer()?;
@@ -259,12 +255,12 @@ impl Worker {
         })
     }
 
-    /// One file per store, of what is committed. Right behind a commit.
+    /// Writes one snapshot per store. Call it directly after a commit.
     pub(super) fn write_snapshots(&mut self, r: &mut WorkerState) -> Result<()> {
         r.snapshot_ms = self.clock.mono_ms();
         let Some(dir) = &self.config.state_dir else { return Ok(()) };
         if r.dirty {
-            // The last commit did not go through: memory has more than what is committed.
+            // The last commit failed, so memory holds uncommitted state.
             return Ok(());
         }
         let ends: BTreeMap<(String, i32), i64> =
@@ -288,9 +284,9 @@ impl Worker {
                 let written = snapshot::write(&path, &header, |each| {
                     failed = r.engine.scan(id, &spec.name, each);
                 });
-                // State is safe in its changelog; a snapshot only makes the way back shorter.
+                // Not fatal: the changelog has the state.
                 if let Err(e) = written.and(failed) {
-                    tracing::warn!("no snapshot of {}: {}", spec.name, e.message());
+                    tracing::warn!("cannot write a snapshot of {}: {}", spec.name, e.message());
                 }
             }
         }

@@ -1,9 +1,7 @@
-//! A member without a partition: others do the work, and it answers all the same.
+//! Interactive queries and `catch_up` on a member without partitions.
 //!
-//! Owns: a second engine into which the changelogs are read, up to what the group has committed. It
-//! never takes a turn, so nothing comes of it. Reading begins with the first question and goes on
-//! with the next one that needs it: who asks nothing has no copy. Does not own: what a member with
-//! partitions answers, which is what they hold.
+//! Such a member restores the group's committed state into a second engine, which never processes
+//! input. The first query creates this standby copy, and later queries refresh it.
 
 use super::{POLL_TIMEOUT, Worker, WorkerState};
 use crate::chunk::Chunk;
@@ -17,18 +15,18 @@ use wellhead_base::Result;
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, TopicPartition};
 
-/// How often the group is asked how far it has come, at most (milliseconds).
+/// The minimum time between fetches of the group's offsets.
 const REFRESH_INTERVAL_MS: i64 = 100;
 
 pub struct StandbyState {
     engine: Engine,
-    /// What was committed of each changelog, and of each source that is one, when it was read.
+    /// The committed offset up to which each changelog was restored.
     read: BTreeMap<TopicPartition, i64>,
     refreshed_ms: i64,
 }
 
 impl Worker {
-    /// What a table holds: the tasks' of this process, or without a partition everybody's.
+    /// Queries the local tasks or, on an idle member, the committed state of all tasks.
     pub fn find(&self, r: &mut WorkerState, node: usize, keys: &Keys) -> Result<Chunk> {
         let of_tasks =
             self.plan.of_plan.get(node).is_some_and(|at| self.plan.nodes[*at].shape == Kind::Table);
@@ -40,8 +38,8 @@ impl Worker {
                 && !std::mem::replace(&mut r.warned_of_partial_table, true)
             {
                 tracing::warn!(
-                    "{}: a query found no row, but this process holds only some of the table's \
-                     partitions. Ask each process, or read the table's sink topic",
+                    "{}: a query found no row, but this process holds only some of the \
+                     table's partitions. Query each process, or read the table's sink topic",
                     self.config.application
                 );
             }
@@ -70,8 +68,7 @@ impl Worker {
         found
     }
 
-    /// Reads again what changed since the last look: a task's state is what its changelogs say at
-    /// one commit.
+    /// Restores every task whose committed changelog offsets have changed.
     fn refresh_standby(&self, r: &WorkerState, o: &mut StandbyState) -> Result<()> {
         let all = o.engine.partitions().iter().enumerate();
         let tasks: Vec<TaskId> = all
@@ -109,7 +106,7 @@ impl Worker {
         read.map(drop)
     }
 
-    /// Answers those who wait for what there was when they asked: the group has committed it.
+    /// Replies to the `catch_up` calls whose end offsets the group has committed.
     pub(super) fn complete_idle_catch_ups(&mut self, r: &mut WorkerState) -> Result<()> {
         let now = self.clock.mono_ms();
         if now - r.offsets_fetched_ms < REFRESH_INTERVAL_MS {
@@ -148,8 +145,8 @@ impl Worker {
         r.catch_up_waiters = waits;
         Ok(())
     }
-    /// Whether there is a record in one of these: partition, from, to. Behind the last one may be
-    /// the marks of a transaction, which nobody commits.
+    /// Whether any range (partition, from, to) contains a record. Trailing transaction markers are
+    /// never committed, so offsets alone cannot tell.
     fn holds_records(&self, ranges: &[(TopicPartition, i64, i64)]) -> Result<bool> {
         if ranges.is_empty() {
             return Ok(false);
@@ -160,7 +157,7 @@ impl Worker {
         reader.assign(&ranges.iter().map(|(tp, from, _)| tp.at(*from)).collect::<Vec<_>>())?;
         let started_ms = self.clock.mono_ms();
         while !left.is_empty() {
-            // Who has not heard of an end yet asks again.
+            // Undecided: the caller retries.
             if self.clock.mono_ms() - started_ms > 1000 || self.status.shutdown.is_requested() {
                 return Ok(true);
             }

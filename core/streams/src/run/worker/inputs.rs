@@ -1,5 +1,5 @@
-//! Records on their way into the engine, and what the engine has to know of their partitions: gaps,
-//! key placement, end offsets and idleness.
+//! Feeds records to the engine and monitors their partitions: gaps, key placement, end offsets and
+//! idleness.
 
 use super::{Worker, WorkerState};
 use crate::run::input::with_input_batch;
@@ -16,7 +16,7 @@ use wellhead_client::{Event, RecordSet, TopicPartition};
 const IDLE_INTERVAL_MS: i64 = 100;
 /// How often end offsets are listed without a request, while rows wait.
 const PROBE_INTERVAL_MS: i64 = 1_000;
-/// A program that ends sooner needs no client for the plan topic.
+/// An application that stops sooner needs no consumer for the plan topic.
 const PLAN_READER_DELAY_MS: i64 = 1_000;
 /// Rows that wait this long for other partitions are reported.
 const STALL_MS: i64 = 30_000;
@@ -110,7 +110,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Checks whether the deployment still fits the cluster. If not, the program starts again.
+    /// Checks whether the deployment still matches the cluster. If not, the worker restarts.
     pub(super) fn refresh(
         &mut self,
         r: &mut WorkerState,
@@ -187,7 +187,7 @@ impl Worker {
             }
             Err(_) if r.probe_failed || self.status.shutdown.is_requested() => {}
             Err(e) => tracing::warn!(
-                "{}: waits for the end offsets of its sources: {}",
+                "{}: waiting for the end offsets of the sources: {}",
                 self.config.application,
                 e.message()
             ),

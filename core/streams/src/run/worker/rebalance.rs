@@ -1,5 +1,4 @@
-//! What a rebalance asks for: partitions go after a commit, and come with the state that belongs to
-//! what was committed.
+//! Rebalance handling: commits before a revocation, and restores state after an assignment.
 
 use super::{Worker, WorkerState};
 use crate::engine::{Engine, RepartitionMode, TaskId};
@@ -24,7 +23,7 @@ impl Worker {
             self.commit(r)?;
             self.write_snapshots(r)?;
         }
-        // What is committed is what is in memory, unless the commit did not go through.
+        // Memory matches the committed state, unless the commit failed.
         r.commit_at_revoke = Some(std::mem::take(&mut r.last_commit)).filter(|_| !lost && !r.dirty);
         r.engine.reset_inputs();
         if r.commit_at_revoke.is_none() {
@@ -63,7 +62,8 @@ impl Worker {
             return Ok(());
         }
         let kept = r.commit_at_revoke.take();
-        // A task goes on where all that it reads and keeps was committed by this process last.
+        // A task keeps its state if this process made the last commit for all its inputs and
+        // stores.
         let position = |of: &CommittedOffsets, tp: &TopicPartition| {
             of.get(tp).filter(|o| o.offset >= 0).map(|o| (o.offset, checkpoint(o)))
         };
@@ -111,8 +111,7 @@ impl Worker {
     fn assigned_tasks(r: &WorkerState) -> BTreeSet<TaskId> {
         let mut tasks: BTreeSet<TaskId> =
             r.assigned.iter().filter_map(|t| r.engine.task_of(&t.topic, t.partition)).collect();
-        // Tasks of a subtopology that no topic of its own feeds yet belong to whoever has
-        // everything.
+        // Tasks without an input topic of their own belong to the member that has all partitions.
         if r.assigned == r.all_partitions {
             for (subtopology, n) in r.engine.partitions().iter().enumerate() {
                 tasks.extend((0..*n).map(|partition| TaskId { subtopology, partition }));
@@ -218,7 +217,6 @@ impl Worker {
         Ok(())
     }
 
-    /// The stores of tasks.
     pub(super) fn stores_to_restore<'a>(
         &self,
         engine: &Engine,
@@ -244,8 +242,7 @@ impl Worker {
         }
         stores
     }
-    /// What the group has committed of the stores' changelogs and of other partitions, in one
-    /// request.
+    /// Fetches the committed offsets of the changelogs and of `others` in one request.
     pub(super) fn fetch_committed(
         r: &WorkerState,
         stores: &mut [StoreToRestore],
@@ -262,7 +259,7 @@ impl Worker {
         if let Some(e) = committed.values().find_map(|o| o.error.clone()) {
             return Err(Error::new(
                 e.code,
-                format!("what was committed cannot be read: {}", e.message()),
+                format!("cannot fetch the committed offsets: {}", e.message()),
             ));
         }
         for w in stores {

@@ -1,4 +1,4 @@
-//! What functions give, in each of Arrow's ways, and the errors that name what does not fit.
+//! Tests of coercion from each Arrow representation, and of its error messages.
 
 use super::*;
 use arrow_array::builder::{ListViewBuilder, MapBuilder, StringBuilder, UInt32Builder};
@@ -53,17 +53,14 @@ fn numbers_fit_or_are_errors() {
         Ok(vec![Some(7), None])
     );
     let e = one(arc(UInt64Array::from(vec![1, u64::MAX])), &Type::Int);
-    assert_eq!(
-        e,
-        Err("with 18446744073709551615 in row 1, which is not an int of 64 bits".to_owned())
-    );
+    assert_eq!(e, Err("with 18446744073709551615 in row 1, which is not a 64-bit int".to_owned()));
     // pandas makes floats of integers as soon as one is missing.
     assert_eq!(
         one(arc(Float64Array::from(vec![Some(2.0), None, Some(-0.0)])), &Type::Int),
         Ok(vec![Some(2), None, Some(0)])
     );
     let e = one(arc(Float64Array::from(vec![2.0, 2.5])), &Type::Int);
-    assert_eq!(e, Err("with 2.5 in row 1, which is not an int of 64 bits".to_owned()));
+    assert_eq!(e, Err("with 2.5 in row 1, which is not a 64-bit int".to_owned()));
     // DuckDB's sum() of integers is a decimal without a fraction.
     let sum = |v: Vec<i128>, scale| {
         arc(Decimal128Array::from(v).with_precision_and_scale(38, scale).unwrap())
@@ -72,7 +69,7 @@ fn numbers_fit_or_are_errors() {
     assert_eq!(one(sum(vec![500], 2), &Type::Int), Ok(vec![Some(5)]));
     assert_eq!(
         one(sum(vec![500, 501], 2), &Type::Int),
-        Err("with 5.01 in row 1, which is not an int of 64 bits".to_owned())
+        Err("with 5.01 in row 1, which is not a 64-bit int".to_owned())
     );
     assert!(one(sum(vec![1 << 70], 0), &Type::Int).is_err());
     let seconds = arc(TimestampSecondArray::from(vec![i64::MAX / 10]));
@@ -119,7 +116,7 @@ fn the_same_values_laid_out_otherwise() {
         assert_eq!(ints(&part.as_list::<i32>().value(0)), [None, Some(3)]);
     }
     let e = column(&arc(Time32SecondArray::from(vec![1])), &Type::Int).unwrap_err();
-    assert_eq!(e, "as Time32(s), and the plan says int");
+    assert_eq!(e, "as Time32(s), but it is declared as int");
 }
 
 #[test]
@@ -144,7 +141,7 @@ fn json_is_checked_or_made() {
         &Type::String,
     )
     .unwrap_err();
-    assert!(e.contains("and the plan says string"), "{e}");
+    assert!(e.contains("but it is declared as string"), "{e}");
 
     let mut map = MapBuilder::new(None, UInt32Builder::new(), StringBuilder::new());
     map.keys().append_value(7);
@@ -180,6 +177,6 @@ fn json_is_checked_or_made() {
     assert!(
         json(arc(DurationSecondArray::from(vec![1])))
             .unwrap_err()
-            .ends_with("and the plan says json")
+            .ends_with("but it is declared as json")
     );
 }
