@@ -4,10 +4,10 @@
 //! rewrites expressions also sees the sort keys:
 //! `_modifiers(value, ignore_nulls, limit, [key, descending, nulls_first]...)`.
 
+use super::Agg;
 use super::encoded;
 use crate::chunk::Chunk;
 use crate::expr::{Bound, Expr, Scalar, call, json_order, lit};
-use crate::plan::Agg;
 use crate::state::rows::{Layout, Rows, corrupt_row};
 use crate::types::{Schema, Type};
 use arrow_array::builder::BinaryBuilder;

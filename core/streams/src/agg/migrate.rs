@@ -1,8 +1,9 @@
 //! Converts an accumulator's stored state when its argument's type is widened.
 
+use super::Agg;
 use super::distinct::WITH_VALUES;
 use super::journal::{JournalRow, take_reference};
-use super::percentile::PercentileValue;
+use super::percentile_value::PercentileValue;
 use super::{
     Accumulator, Modifiers, SortKey, accumulator, family, has_unbounded_state, put_bytes, sums,
     take_bytes, take_count,
@@ -10,7 +11,6 @@ use super::{
 use crate::chunk::kernel;
 use crate::decimal;
 use crate::expr::col;
-use crate::plan::Agg;
 use crate::state::rows::{self, Layout, Rows, put_len, take};
 use crate::types::{Field, Schema, Type};
 use wellhead_base::{Code, Error, Result};

@@ -15,6 +15,7 @@ mod multiset;
 mod names;
 mod ordered;
 mod percentile;
+mod percentile_value;
 mod ranked;
 mod sketch;
 #[cfg(test)]
@@ -26,11 +27,11 @@ mod variance;
 
 pub use argument::{Argument, Modifiers, SortKey};
 pub use names::{FUNCTIONS, arg_extreme, arity, family, is_percentile, resolve_name, skips_nulls};
-pub use percentile::{RANK_TOLERANCE, interpolate};
+pub use percentile::RANK_TOLERANCE;
+pub use percentile_value::interpolate;
 
 use crate::decimal::{self, DIGITS_MAX};
 use crate::expr::{Bound, Expr, Scalar};
-use crate::plan::Agg;
 use crate::state::rows::{self, Layout, Rows, corrupt_row, put_len, take, take_len};
 use crate::types::{Schema, Type, nearest};
 use arrow_array::cast::AsArray;
@@ -39,7 +40,24 @@ use arrow_array::{Array, ArrayRef, Float64Array};
 use arrow_schema::DataType;
 use multiset::{MultisetAggregate, MultisetOutput};
 use percentile::Percentile;
+use serde::{Deserialize, Serialize};
 use wellhead_base::{Code, Error, Result};
+
+/// A call of an aggregate function.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Agg {
+    /// One of the functions in docs/reference/aggregates.md.
+    pub function: String,
+    #[serde(default)]
+    pub arg: Option<Expr>,
+    /// The fraction of a quantile, from 0 to 1.
+    #[serde(default)]
+    pub param: Option<f64>,
+    /// For `reduce`, an expression over `acc` and `value`; the first value initializes `acc`. For
+    /// `string_agg`, the separator.
+    #[serde(default)]
+    pub reduce: Option<Expr>,
+}
 
 /// The state of one aggregate for all groups. The caller assigns slots, and must `reset` a slot
 /// before it reuses it.

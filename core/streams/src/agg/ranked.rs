@@ -3,7 +3,7 @@
 //! An insertion or removal moves at most one block's values. A cursor remembers the block of the
 //! last access, so following a percentile as values arrive takes constant time per value.
 
-use super::percentile::PercentileValue;
+use super::percentile_value::PercentileValue;
 use crate::search_steps::record;
 use std::cell::Cell;
 

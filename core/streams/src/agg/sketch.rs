@@ -1,7 +1,7 @@
 //! Approximate distinct counts (HyperLogLog) and percentiles (DDSketch), in bounded memory.
 
 use super::column::{AggregateFunction, reject_retraction};
-use super::percentile::PercentileValue;
+use super::percentile_value::PercentileValue;
 use super::{encoded, floats};
 use crate::state::rows::{Layout, corrupt_row, put_len, take, take_len, take_u64};
 use crate::types::Type;

@@ -5,11 +5,11 @@
 //! so rows that a crashed or fenced sender repeats are counted once. A task's new owner repeats the
 //! marker of the last commit, then commits a higher epoch, whose marker aborts what is left.
 
+use super::exchange_state::RepartitionSender;
 use super::inbox::{NEVER, QueueId, QueueItem};
 use super::repartition::{CommitId, LEGACY_ROW, ROWS_PER_RECORD, RepartitionHeader};
 use super::task::Task;
 use super::{Engine, ExecutionPlan, InputBatch, RepartitionMode, TaskId};
-use std::collections::VecDeque;
 use wellhead_base::Result;
 
 /// The sender of rows that an earlier release wrote.
@@ -18,26 +18,6 @@ pub(super) const LEGACY_SENDER: i32 = -1;
 const AHEAD_ROWS_MAX: usize = 200_000;
 /// A paused sender still runs this often, because it sees only some of its receivers.
 const PAUSE_MS_MAX: i64 = 5_000;
-
-/// One task's side of a repartition that it writes.
-#[derive(Default)]
-pub(super) struct RepartitionSender {
-    /// The last commit that was attempted.
-    pub commit: CommitId,
-    wrote_rows: bool,
-    /// The marker of that commit, and whether it is still to be written.
-    marker: Option<RepartitionHeader>,
-    marker_due: bool,
-    /// Watermark, stamp and size of the chunks that may still wait at their receivers.
-    ahead: VecDeque<(i64, i64, usize)>,
-}
-
-/// Rows of one sender that have no marker yet.
-#[derive(Default)]
-pub(super) struct UncommittedRows {
-    epoch: i64,
-    pub items: Vec<(CommitId, QueueItem)>,
-}
 
 impl Task {
     /// The marker that a sender would write now, if anything has changed.
@@ -63,12 +43,6 @@ impl Task {
                 || last.complete < requested.min(marker.complete)
         });
         (changed || sender.wrote_rows).then_some(marker)
-    }
-}
-
-impl RepartitionSender {
-    fn next_commit(&self) -> CommitId {
-        CommitId { sequence: self.commit.sequence.saturating_add(1), ..self.commit }
     }
 }
 

@@ -9,6 +9,7 @@
 
 mod checkpoint;
 mod exchange;
+mod exchange_state;
 mod future_timestamps;
 mod inbox;
 mod interactive_query;
@@ -17,6 +18,7 @@ mod keying;
 mod progress;
 mod repartition;
 mod schedule;
+mod source_progress;
 mod task;
 mod task_id;
 #[cfg(test)]
@@ -41,12 +43,12 @@ use crate::told::{Fate, Told};
 use future_timestamps::FutureBound;
 use inbox::{NEVER, QueueId, QueueItem};
 pub(crate) use io::SourceReader;
-use progress::{ClockState, HybridClock};
+use progress::HybridClock;
 use repartition::Repartition;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use task::Task;
+use task::{ClockState, Task};
 use timing::Timing;
 use wellhead_base::{Code, Error, Result};
 use wellhead_record::partitioner::Partitioner;

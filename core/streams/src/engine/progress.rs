@@ -6,15 +6,13 @@
 //! it is processed up to the probed end.
 
 use super::inbox::{NEVER, QueueId, QueueItem};
-use super::task::Task;
+use super::source_progress::SourceProgress;
+use super::task::{ClockState, Task};
 use super::{Engine, TaskId};
-use std::collections::VecDeque;
 
 /// A caught-up partition follows the others' event time after this silence, unless its source sets
 /// `idle_after`. The delay lets a producer write to partitions one after another.
 const IDLE_AFTER_MS: i64 = 5_000;
-/// The most probes that a partition remembers.
-const PROBES_MAX: usize = 64;
 
 #[derive(Default)]
 pub(super) struct HybridClock {
@@ -33,34 +31,6 @@ impl HybridClock {
         self.latest = self.latest.saturating_add(1).max(now_ms.saturating_mul(1000));
         self.latest
     }
-}
-
-/// An end offset, with the first and the last stamp at which it was probed.
-struct EndOffsetProbe {
-    end: i64,
-    first: i64,
-    last: i64,
-}
-
-#[derive(Default)]
-pub(super) struct SourceProgress {
-    next_offset: i64,
-    unreached: VecDeque<EndOffsetProbe>,
-    pub fed_ms: Option<i64>,
-}
-
-impl SourceProgress {
-    /// The first stamp at which the record was known to exist.
-    pub fn known_since(&self, offset: i64) -> Option<i64> {
-        self.unreached.iter().find(|probe| offset < probe.end).map(|probe| probe.first)
-    }
-}
-
-/// The greatest event time of a clock in any process, and when its sources last had a record.
-#[derive(Clone, Copy)]
-pub(super) struct ClockState {
-    pub latest: i64,
-    pub active_ms: i64,
 }
 
 impl Task {
@@ -103,17 +73,7 @@ impl Engine {
         self.stamps.probed = stamp;
         for (topic, partition, end) in ends {
             self.update_source(topic, partition, |source| {
-                source.fed_ms.get_or_insert(now_ms);
-                source.unreached.retain(|probe| probe.end <= end);
-                source.unreached.truncate(PROBES_MAX);
-                match source.unreached.back_mut() {
-                    Some(probe) if probe.end == end => probe.last = stamp,
-                    _ => source.unreached.push_back(EndOffsetProbe {
-                        end,
-                        first: stamp,
-                        last: stamp,
-                    }),
-                }
+                source.record_probe(end, stamp, now_ms);
             });
         }
     }
@@ -130,11 +90,10 @@ impl Engine {
         let Some(source) = task.sources.get_mut(&node) else { return };
         f(source);
         let queue = task.inbox.queue(QueueId::new(&self.shared.timing, node, partition));
-        while let Some(probe) = source.unreached.front().filter(|p| p.end <= source.next_offset) {
-            queue.push(QueueItem { complete: probe.last, ..QueueItem::new(None, NEVER, NEVER) });
-            source.unreached.pop_front();
+        while let Some(complete) = source.pop_reached() {
+            queue.push(QueueItem { complete, ..QueueItem::new(None, NEVER, NEVER) });
         }
-        queue.has_unread = !source.unreached.is_empty();
+        queue.has_unread = source.has_unread();
         self.update_run_queues(id);
     }
 

@@ -1,11 +1,11 @@
 //! A task: the operators of one subtopology for one partition (Kafka Streams' `StreamTask`).
 
 use super::ExecutionPlan;
-use super::exchange::{RepartitionSender, UncommittedRows};
+use super::exchange_state::{RepartitionSender, UncommittedRows};
 use super::future_timestamps::FutureBound;
 use super::inbox::{Inbox, NEVER, QueueId, QueueItem};
 use super::io::{InputBatch, Outputs, SinkWriter, SourceReader};
-use super::progress::{ClockState, SourceProgress};
+use super::source_progress::SourceProgress;
 use super::task_id::TaskId;
 use crate::chunk::Chunk;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Passed, Readers};
@@ -16,6 +16,13 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use std::collections::{BTreeMap, HashMap};
 use wellhead_base::{Code, Error, Result};
+
+/// The greatest event time of a clock in any process, and when its sources last had a record.
+#[derive(Clone, Copy)]
+pub(super) struct ClockState {
+    pub latest: i64,
+    pub active_ms: i64,
+}
 
 /// The parts of the engine that a running task uses.
 pub(super) struct TaskContext<'a> {

@@ -4,14 +4,14 @@
 //! As JSON it is `{"nodes":[{"op":{"source":{...}},"inputs":[]}, ...]}`. A node's inputs are the
 //! indexes of earlier nodes.
 
-mod aggregated;
 mod check;
 mod checked;
 mod describe;
 mod names;
 mod warnings;
 
-pub use aggregated::Agg;
+#[doc(inline)]
+pub use crate::agg::Agg;
 pub(crate) use check::{dead_letter_fields, sink_columns, sink_key_format};
 pub use checked::{
     Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec, Subtopology, WINDOW_END, WINDOW_START,

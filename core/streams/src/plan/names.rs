@@ -5,6 +5,7 @@
 //! The hashed text, which includes the `Debug` output of `Window`, must never change.
 
 use super::{NodeId, NodeOp, Plan};
+use crate::agg::{Agg, Modifiers, family};
 use std::collections::{HashMap, HashSet};
 
 pub(super) struct StoreNames {
@@ -111,4 +112,29 @@ fn legacy_spelling(text: &str) -> String {
 /// FNV-1a of 64 bits: names outlive versions, so the hash is one that never changes.
 fn hash(text: &str) -> u64 {
     wellhead_base::fnv::hash(&[text.as_bytes()])
+}
+
+impl Agg {
+    /// The form from which names are derived. Releases 1 and 2 did not distinguish a function's
+    /// variants, or IGNORE NULLS, and the state of their programs must be found again.
+    fn for_naming(&self) -> Agg {
+        let arg = self.arg.as_ref().map(Modifiers::split).map(|(value, modifiers)| {
+            Modifiers { ignore_nulls: false, ..modifiers }.wrap(value.clone())
+        });
+        Agg { function: family(&self.function).to_owned(), arg, ..self.clone() }
+    }
+}
+
+impl Plan {
+    /// The JSON from which an application's name is derived. It is stable across releases.
+    #[doc(hidden)]
+    pub fn json_for_naming(&self) -> String {
+        let mut plan = self.clone();
+        for node in &mut plan.nodes {
+            if let NodeOp::Aggregate(aggregate) = &mut node.op {
+                aggregate.columns.iter_mut().for_each(|(_, a)| *a = a.for_naming());
+            }
+        }
+        plan.to_json()
+    }
 }
