@@ -22,10 +22,8 @@ pub mod calendar;
 pub mod chunk;
 mod decimal;
 pub mod driver;
-#[doc(hidden)]
-pub mod engine;
-#[doc(hidden)]
-pub mod evolve;
+mod engine;
+mod evolve;
 pub mod expr;
 pub mod format;
 pub mod headers;

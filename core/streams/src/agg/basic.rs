@@ -2,7 +2,7 @@
 
 use super::Accumulator;
 use super::column::{AggregateFunction, PerGroupAccumulator, reject_retraction};
-use crate::state::rows::{corrupt_row, take, take_len};
+use crate::state::rows::{corrupt_row, put_bytes, take, take_bytes, take_f64, take_i64};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
@@ -13,13 +13,6 @@ use arrow_array::{
 use std::marker::PhantomData;
 use std::sync::Arc;
 use wellhead_base::Result;
-
-fn take_i64(from: &mut &[u8]) -> Result<i64> {
-    Ok(i64::from_be_bytes(take(from, 8)?.try_into().expect("eight bytes were taken")))
-}
-fn take_f64(from: &mut &[u8]) -> Result<f64> {
-    Ok(f64::from_bits(take_i64(from)? as u64))
-}
 
 /// `count(*)`, or with an argument the number of non-null values.
 pub struct Count {
@@ -196,12 +189,10 @@ impl MinMaxValue for String {
         Arc::new(values.collect::<StringArray>())
     }
     fn write(&self, out: &mut Vec<u8>) {
-        crate::state::rows::put_len(out, self.len());
-        out.extend_from_slice(self.as_bytes());
+        put_bytes(out, self.as_bytes());
     }
     fn read(from: &mut &[u8]) -> Result<Self> {
-        let n = take_len(from)?;
-        String::from_utf8(take(from, n)?.to_vec()).map_err(|_| corrupt_row())
+        String::from_utf8(take_bytes(from)?.to_vec()).map_err(|_| corrupt_row())
     }
 }
 impl MinMaxValue for Vec<u8> {
@@ -216,12 +207,10 @@ impl MinMaxValue for Vec<u8> {
         Arc::new(values.collect::<Vec<_>>().iter().map(|v| v.as_deref()).collect::<BinaryArray>())
     }
     fn write(&self, out: &mut Vec<u8>) {
-        crate::state::rows::put_len(out, self.len());
-        out.extend_from_slice(self);
+        put_bytes(out, self);
     }
     fn read(from: &mut &[u8]) -> Result<Self> {
-        let n = take_len(from)?;
-        Ok(take(from, n)?.to_vec())
+        Ok(take_bytes(from)?.to_vec())
     }
 }
 

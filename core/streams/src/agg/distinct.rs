@@ -5,8 +5,8 @@
 
 use super::column::{AggregateFunction, reject_retraction};
 use super::sketch::{ApproxCountDistinct, HyperLogLog, hash};
-use super::{encoded, put_bytes, take_bytes, take_count};
-use crate::state::rows::{Layout, put_len};
+use super::{encoded, take_count};
+use crate::state::rows::{Layout, put_bytes, put_len, take_bytes};
 use arrow_array::{Array, ArrayRef, Int64Array};
 use std::sync::Arc;
 use wellhead_base::Result;

@@ -8,9 +8,11 @@
 //! Segments are ordinary entries of the store. Compaction and repair reorder entries, so a restore
 //! only collects them, and a journal is replayed when its group is first used.
 
-use super::{Accumulator, put_bytes, take_bytes};
+use super::Accumulator;
 use crate::state::OnKey;
-use crate::state::rows::{self, Layout, Rows, corrupt_row, put_len, take, take_len, take_u64};
+use crate::state::rows::{
+    self, Layout, Rows, corrupt_row, put_bytes, put_len, take, take_bytes, take_len, take_u64,
+};
 use crate::types::Type;
 use arrow_array::{Array, ArrayRef};
 use parking_lot::Mutex;

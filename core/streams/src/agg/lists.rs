@@ -1,10 +1,10 @@
 //! `collect`, `string_agg` and `reduce`: aggregates whose state is their result.
 
 use super::column::{AggregateFunction, reject_retraction};
-use super::{Accumulator, NULL, encoded, retraction_unsupported, take_bytes, take_count};
+use super::{Accumulator, NULL, encoded, retraction_unsupported, take_count};
 use crate::chunk::{Chunk, kernel};
 use crate::expr::Bound;
-use crate::state::rows::{self, Layout, Rows, put_len, take, take_len};
+use crate::state::rows::{self, Layout, Rows, put_bytes, put_len, take, take_bytes};
 use crate::types::{Schema, Type, nested};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, StringArray, UInt32Array};
@@ -75,8 +75,7 @@ impl AggregateFunction for Collect {
     fn write(&self, list: &Rows, out: &mut Vec<u8>) {
         put_len(out, list.len());
         for v in list.iter() {
-            put_len(out, v.len());
-            out.extend_from_slice(v);
+            put_bytes(out, v);
         }
     }
     fn read(&self, from: &mut &[u8]) -> Result<Rows> {
@@ -192,15 +191,13 @@ impl Accumulator for Reduce {
         let v = &self.slots[slot as usize];
         out.push(u8::from(v.is_some()));
         if let Some(v) = v {
-            put_len(out, v.len());
-            out.extend_from_slice(v);
+            put_bytes(out, v);
         }
     }
     fn read(&mut self, slot: u32, from: &mut &[u8]) -> Result<()> {
         self.reset(slot);
         if take(from, 1)?[0] != 0 {
-            let n = take_len(from)?;
-            self.slots[slot as usize] = Some(take(from, n)?.to_vec());
+            self.slots[slot as usize] = Some(take_bytes(from)?.to_vec());
         }
         Ok(())
     }

@@ -5,13 +5,12 @@ use super::distinct::WITH_VALUES;
 use super::journal::{JournalRow, take_reference};
 use super::percentile_value::PercentileValue;
 use super::{
-    Accumulator, Modifiers, SortKey, accumulator, family, has_unbounded_state, put_bytes, sums,
-    take_bytes, take_count,
+    Accumulator, Modifiers, SortKey, accumulator, family, has_unbounded_state, sums, take_count,
 };
 use crate::chunk::kernel;
 use crate::decimal;
 use crate::expr::col;
-use crate::state::rows::{self, Layout, Rows, put_len, take};
+use crate::state::rows::{self, Layout, Rows, put_bytes, put_len, take, take_bytes};
 use crate::types::{Field, Schema, Type};
 use wellhead_base::{Code, Error, Result};
 

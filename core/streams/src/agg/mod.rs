@@ -32,7 +32,7 @@ pub use percentile_value::interpolate;
 
 use crate::decimal::{self, DIGITS_MAX};
 use crate::expr::{Bound, Expr, Scalar};
-use crate::state::rows::{self, Layout, Rows, corrupt_row, put_len, take, take_len};
+use crate::state::rows::{self, Layout, Rows, corrupt_row, take_len};
 use crate::types::{Schema, Type, nearest};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
@@ -340,14 +340,6 @@ fn separator(a: &Agg) -> Option<String> {
 /// An encoded null.
 const NULL: &[u8] = &[0];
 
-pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    put_len(out, bytes.len());
-    out.extend_from_slice(bytes);
-}
-pub(crate) fn take_bytes<'a>(from: &mut &'a [u8]) -> Result<&'a [u8]> {
-    let n = take_len(from)?;
-    take(from, n)
-}
 /// Reads an element count. Each element takes at least one byte, which bounds the count.
 fn take_count(from: &mut &[u8]) -> Result<usize> {
     let n = take_len(from)?;

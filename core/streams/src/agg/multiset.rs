@@ -4,8 +4,8 @@
 use super::argument::entry_value;
 use super::column::AggregateFunction;
 use super::lists::list_column;
-use super::{encoded, put_bytes, take_bytes, take_count};
-use crate::state::rows::{self, Layout, put_len, take_u64};
+use super::{encoded, take_count};
+use crate::state::rows::{self, Layout, put_bytes, put_len, take_bytes, take_u64};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, Int64Array};

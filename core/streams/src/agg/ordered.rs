@@ -3,10 +3,8 @@
 
 use super::column::AggregateFunction;
 use super::lists::{Collect, list_column};
-use super::{
-    Accumulator, NULL, encoded, put_bytes, retraction_unsupported, take_bytes, take_count,
-};
-use crate::state::rows::{self, Layout, put_len, take, take_u64};
+use super::{Accumulator, NULL, encoded, retraction_unsupported, take_count};
+use crate::state::rows::{self, Layout, put_bytes, put_len, take, take_bytes, take_u64};
 use crate::types::Type;
 use arrow_array::ArrayRef;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

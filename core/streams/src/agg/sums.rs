@@ -6,7 +6,7 @@
 use super::{Accumulator, floats};
 use crate::decimal;
 use crate::expr::decimal_column;
-use crate::state::rows::{take, take_u64};
+use crate::state::rows::{take, take_f64, take_u64};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{ArrowPrimitiveType, Decimal128Type, Int64Type};
@@ -29,13 +29,6 @@ fn take_count(from: &mut &[u8]) -> Result<(i64, bool)> {
     let extended = (count < 0) != (count & EXTENSION_FLAG != 0);
     Ok((if extended { count ^ EXTENSION_FLAG } else { count }, extended))
 }
-pub(super) fn take_f64(from: &mut &[u8]) -> Result<f64> {
-    take_u64(from).map(f64::from_bits)
-}
-pub(super) fn take_i64(from: &mut &[u8]) -> Result<i64> {
-    take_u64(from).map(|x| x as i64)
-}
-
 /// An integer type whose additions report overflow.
 pub trait WrappingInteger: Copy + Default + Send + Sync + PartialOrd {
     type Arrow: ArrowPrimitiveType<Native = Self>;

@@ -3,7 +3,8 @@
 
 use super::column::AggregateFunction;
 use super::floats;
-use super::sums::{CompensatedSum, take_f64, take_i64};
+use super::sums::CompensatedSum;
+use crate::state::rows::{take_f64, take_i64};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BooleanArray, Float64Array};
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use crate::chunk::{Chunk, Op, Origin};
 use crate::format::Encoder;
 use crate::headers::SparseHeaders;
 use crate::plan::{CheckedNode, NodeKind};
-use crate::state::rows::{self, Layout, Rows};
+use crate::state::rows::{self, Layout, Rows, put_bytes, take_bytes};
 use crate::types::{Schema, Type};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -77,16 +77,6 @@ impl RepartitionHeader {
             requested: next()?,
         })
     }
-}
-
-fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    rows::put_len(out, bytes.len());
-    out.extend_from_slice(bytes);
-}
-
-fn take_bytes<'a>(from: &mut &'a [u8]) -> Result<&'a [u8]> {
-    let len = rows::take_len(from)?;
-    rows::take(from, len)
 }
 
 fn take_op(from: &mut &[u8]) -> Result<Op> {

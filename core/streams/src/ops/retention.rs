@@ -64,10 +64,10 @@ impl ClosedWindows {
     pub fn oldest(&self) -> Option<(i64, u32)> {
         self.by_end.first().copied()
     }
-    /// The starts and the slots of a group's windows, earliest first.
-    pub fn of_group(&self, group: u32) -> impl Iterator<Item = (i64, u32)> + '_ {
+    /// The slots of a group's windows, earliest first.
+    pub fn of_group(&self, group: u32) -> impl Iterator<Item = u32> + '_ {
         let all = (group, i64::MIN, i64::MIN)..=(group, i64::MAX, i64::MAX);
-        self.slots.range(all).map(|((_, start, _), slot)| (*start, *slot))
+        self.slots.range(all).map(|(_, slot)| *slot)
     }
     pub fn bytes(&self) -> usize {
         self.slots.len() * 60

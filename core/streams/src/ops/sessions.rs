@@ -13,16 +13,16 @@
 
 use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
 use super::retention::ClosedWindows;
-use super::window_slots::{self, ResultValue, WindowResult, WindowSlots};
+use super::window_slots::{ResultValue, WindowResult, WindowSlots};
 use super::{Cx, Operator, Readers};
 use crate::agg::journal::JOURNAL_PREFIX;
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
 use crate::plan::{Aggregate, CheckedNode, Emit, Window};
 use crate::search_steps::record;
-use crate::state::rows::{self, Layout, Rows};
+use crate::state::rows;
 use crate::state::{DirtySlots, KeyIndex, Store};
-use crate::types::{Schema, Type};
+use crate::types::Schema;
 use arrow_array::ArrayRef;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -74,8 +74,6 @@ struct PendingRows {
 }
 
 pub struct SessionWindows {
-    schema: Arc<Schema>,
-    key_types: Vec<Type>,
     emit: Emit,
     gap: i64,
     grace: i64,
@@ -111,13 +109,14 @@ impl SessionWindows {
             unreachable!("the window is a session window")
         };
         Ok(SessionWindows {
-            schema: node.schema.clone(),
-            key_types: input.key_fields().iter().map(|f| f.ty.clone()).collect(),
             emit: spec.emit,
             gap: gap_ms,
             grace: spec.grace_ms,
             emit_old_values: readers.before,
-            accumulators: WindowSlots::new(AggregateColumns::new(node, spec, input, false)?)?,
+            accumulators: WindowSlots::new(
+                AggregateColumns::new(node, spec, input, false)?,
+                &node.schema,
+            )?,
             groups: KeyIndex::default(),
             lists: Vec::new(),
             sessions: Vec::new(),
@@ -250,7 +249,7 @@ impl SessionWindows {
             .collect();
         fresh.sort_unstable();
         fresh.dedup();
-        self.accumulators.save_old_values(&self.schema, &fresh)
+        self.accumulators.save_old_values(&fresh)
     }
     fn flush(&mut self, batch: &mut PendingRows, args: &[Option<ArrayRef>]) -> Result<()> {
         self.save_old_values(&batch.slots)?;
@@ -284,6 +283,13 @@ impl SessionWindows {
             self.merged.push(*other);
         }
         Ok(())
+    }
+
+    /// A window's current result, as an insert.
+    fn result(&self, slot: u32) -> WindowResult<'_> {
+        let Session { group, start, end, .. } = self.sessions[slot as usize];
+        let (key, value) = (self.groups.key(group), ResultValue::Slot(slot));
+        WindowResult { key, start, end, op: Op::Insert, time: end, value }
     }
 
     fn emit_results(&mut self, cx: &mut Cx<'_>) -> Result<()> {
@@ -347,9 +353,7 @@ impl SessionWindows {
                 }
             }
         }
-        if !results.is_empty() {
-            cx.emit(window_slots::results(&self.schema, &self.accumulators, &results)?);
-        }
+        self.accumulators.emit(&results, cx)?;
         for slot in emitted {
             let s = &mut self.sessions[slot as usize];
             s.emitted = Some((s.start, s.end));
@@ -366,31 +370,13 @@ impl SessionWindows {
     /// Closes the sessions that are due and emits their outstanding results.
     fn close(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         self.shut();
-        let mut closed = std::mem::take(&mut self.shut);
+        let closed = std::mem::take(&mut self.shut);
         if closed.is_empty() {
             self.expire();
             return Ok(());
         }
         if self.emit == Emit::Final {
-            let order = |s: &u32| {
-                let x = &self.sessions[*s as usize];
-                (x.end, self.groups.key(x.group))
-            };
-            closed.sort_unstable_by(|a, b| order(a).cmp(&order(b)));
-            let one = |slot: &u32| {
-                let s = &self.sessions[*slot as usize];
-                let key = self.groups.key(s.group);
-                WindowResult {
-                    key,
-                    start: s.start,
-                    end: s.end,
-                    op: Op::Insert,
-                    time: s.end,
-                    value: ResultValue::Slot(*slot),
-                }
-            };
-            let results: Vec<WindowResult<'_>> = closed.iter().map(one).collect();
-            cx.emit(window_slots::results(&self.schema, &self.accumulators, &results)?);
+            self.accumulators.emit_final(closed.iter().map(|slot| self.result(*slot)), cx)?;
         } else {
             self.emit_results(cx)?;
         }
@@ -403,9 +389,7 @@ impl SessionWindows {
 impl Operator for SessionWindows {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let chunk = with_keys(chunk, cx)?;
-        let mut keys = Rows::default();
-        rows::encode(&self.key_types, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut keys);
-        let args = self.accumulators.begin(&chunk)?;
+        let (keys, args) = self.accumulators.begin(&chunk)?;
         let mut batch = PendingRows::default();
         let mut seen = DirtySlots::default();
         let mut late: Vec<u32> = Vec::new();
@@ -492,25 +476,11 @@ impl Operator for SessionWindows {
     }
 
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
-        let groups = window_slots::candidate_groups(&self.groups, keys, &self.schema);
-        let mut results = Vec::new();
-        let open = |g: u32| self.lists[g as usize].open.iter().copied();
-        for slot in groups
-            .iter()
-            .flat_map(|g| self.closed_windows.of_group(*g).map(|(_, slot)| slot).chain(open(*g)))
-        {
-            let s = &self.sessions[slot as usize];
-            let key = self.groups.key(s.group);
-            results.push(WindowResult {
-                key,
-                start: s.start,
-                end: s.end,
-                op: Op::Insert,
-                time: s.end,
-                value: ResultValue::Slot(slot),
-            });
-        }
-        keys.cut(&window_slots::results(&self.schema, &self.accumulators, &results)?).map(Some)
+        let windows_of = |group: u32| {
+            let open = self.lists[group as usize].open.iter().copied();
+            self.closed_windows.of_group(group).chain(open).map(|slot| self.result(slot))
+        };
+        self.accumulators.find(&self.groups, keys, windows_of).map(Some)
     }
 }
 
@@ -636,6 +606,7 @@ mod tests {
     use crate::format::Format;
     use crate::plan::{Agg, NodeOp, Plan, Source, SourceKind};
     use crate::types::Field;
+    use crate::types::Type;
 
     /// A program that was killed leaves what its session had become behind the one that is
     /// committed. The next one writes the committed one again and removes the other: whoever reads

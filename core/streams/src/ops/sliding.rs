@@ -13,7 +13,7 @@
 
 use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
 use super::retention::ClosedWindows;
-use super::window_slots::{self, ResultValue, WindowResult, WindowSlots};
+use super::window_slots::{ResultValue, WindowResult, WindowSlots};
 use super::{Cx, Operator, Readers};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
@@ -47,8 +47,6 @@ struct SlidingWindow {
 }
 
 pub struct SlidingWindows {
-    schema: Arc<Schema>,
-    key_types: Vec<Type>,
     /// The argument types of the aggregates that have an argument.
     args: Vec<Type>,
     has_arg: Vec<bool>,
@@ -88,15 +86,13 @@ impl SlidingWindows {
         let columns = AggregateColumns::new(node, spec, input, false)?;
         let types: Vec<Option<Type>> = columns.arg_types();
         Ok(SlidingWindows {
-            schema: node.schema.clone(),
-            key_types: input.key_fields().iter().map(|f| f.ty.clone()).collect(),
             has_arg: types.iter().map(Option::is_some).collect(),
             args: types.into_iter().flatten().collect(),
             emit: spec.emit,
             size: size_ms,
             grace: spec.grace_ms,
             emit_old_values: readers.before,
-            accumulators: WindowSlots::new(columns)?,
+            accumulators: WindowSlots::new(columns, &node.schema)?,
             groups: KeyIndex::default(),
             group_states: Vec::new(),
             windows: Vec::new(),
@@ -235,7 +231,7 @@ impl SlidingWindows {
             .copied()
             .filter(|s| self.windows[*s as usize].emitted && !self.accumulators.has_old_value(*s))
             .collect();
-        self.accumulators.save_old_values(&self.schema, &fresh)
+        self.accumulators.save_old_values(&fresh)
     }
     fn add_row(
         &mut self,
@@ -279,6 +275,13 @@ impl SlidingWindows {
         Ok(())
     }
 
+    /// A window's current result, as an insert.
+    fn result(&self, slot: u32) -> WindowResult<'_> {
+        let SlidingWindow { group, start, time, .. } = self.windows[slot as usize];
+        let (key, value) = (self.groups.key(group), ResultValue::Slot(slot));
+        WindowResult { key, start, end: self.end(start), op: Op::Insert, time, value }
+    }
+
     fn emit_results(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         let slots = self.pending.take();
         let mut results = Vec::with_capacity(slots.len());
@@ -293,9 +296,7 @@ impl SlidingWindows {
             }
             results.push(of(op, ResultValue::Slot(*slot)));
         }
-        if !results.is_empty() {
-            cx.emit(window_slots::results(&self.schema, &self.accumulators, &results)?);
-        }
+        self.accumulators.emit(&results, cx)?;
         for s in slots {
             self.windows[s as usize].emitted = true;
         }
@@ -313,25 +314,7 @@ impl SlidingWindows {
         }
         if !closed.is_empty() {
             if self.emit == Emit::Final {
-                let order = |s: &u32| {
-                    let p = &self.windows[*s as usize];
-                    (p.start, self.groups.key(p.group))
-                };
-                closed.sort_unstable_by(|a, b| order(a).cmp(&order(b)));
-                let one = |slot: &u32| {
-                    let p = &self.windows[*slot as usize];
-                    let key = self.groups.key(p.group);
-                    WindowResult {
-                        key,
-                        start: p.start,
-                        end: self.end(p.start),
-                        op: Op::Insert,
-                        time: p.time,
-                        value: ResultValue::Slot(*slot),
-                    }
-                };
-                let results: Vec<WindowResult<'_>> = closed.iter().map(one).collect();
-                cx.emit(window_slots::results(&self.schema, &self.accumulators, &results)?);
+                self.accumulators.emit_final(closed.iter().map(|slot| self.result(*slot)), cx)?;
             } else {
                 self.emit_results(cx)?;
             }
@@ -375,9 +358,7 @@ impl Operator for SlidingWindows {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         self.rebuild_outdated()?;
         let chunk = with_keys(chunk, cx)?;
-        let mut keys = Rows::default();
-        rows::encode(&self.key_types, chunk.key_columns(), chunk.len(), Layout::Ordered, &mut keys);
-        let args = self.accumulators.begin(&chunk)?;
+        let (keys, args) = self.accumulators.begin(&chunk)?;
         let mut stored = Rows::default();
         let columns: Vec<ArrayRef> = args.iter().flatten().cloned().collect();
         rows::encode(&self.args, &columns, chunk.len(), Layout::Plain, &mut stored);
@@ -431,25 +412,11 @@ impl Operator for SlidingWindows {
             });
             return outcome.and_then(|()| copy.find(keys));
         }
-        let groups = window_slots::candidate_groups(&self.groups, keys, &self.schema);
-        let mut results = Vec::new();
-        for g in groups {
-            let open =
-                self.group_states[g as usize].windows.iter().map(|(start, slot)| (*start, *slot));
-            for (start, slot) in self.closed_windows.of_group(g).chain(open) {
-                let time = self.windows[slot as usize].time;
-                let key = self.groups.key(g);
-                results.push(WindowResult {
-                    key,
-                    start,
-                    end: self.end(start),
-                    op: Op::Insert,
-                    time,
-                    value: ResultValue::Slot(slot),
-                });
-            }
-        }
-        keys.cut(&window_slots::results(&self.schema, &self.accumulators, &results)?).map(Some)
+        let windows_of = |group: u32| {
+            let open = self.group_states[group as usize].windows.values().copied();
+            self.closed_windows.of_group(group).chain(open).map(|slot| self.result(slot))
+        };
+        self.accumulators.find(&self.groups, keys, windows_of).map(Some)
     }
 }
 

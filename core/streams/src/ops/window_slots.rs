@@ -1,6 +1,7 @@
 //! Accumulator slots and result building, shared by session and sliding windows. The operators map
 //! groups and windows to slots.
 
+use super::Cx;
 use super::grouping::{AggregateColumns, LatestHeaders};
 use crate::agg::Accumulator;
 use crate::chunk::{Chunk, Op, kernel};
@@ -16,6 +17,9 @@ use wellhead_base::Result;
 
 pub(crate) struct WindowSlots {
     pub args: AggregateColumns,
+    /// The output schema: group, window bounds, aggregates.
+    schema: Arc<Schema>,
+    group_types: Vec<Type>,
     columns: Vec<Box<dyn Accumulator>>,
     free: Vec<u32>,
     len: usize,
@@ -27,10 +31,13 @@ pub(crate) struct WindowSlots {
     old_values: HashMap<u32, Vec<u8>>,
 }
 impl WindowSlots {
-    pub fn new(args: AggregateColumns) -> Result<WindowSlots> {
+    pub fn new(args: AggregateColumns, schema: &Arc<Schema>) -> Result<WindowSlots> {
+        let group = &schema.key_fields()[..schema.key_len() - 2];
         let columns = args.new_accumulators()?;
         Ok(WindowSlots {
             args,
+            schema: schema.clone(),
+            group_types: group.iter().map(|f| f.ty.clone()).collect(),
             columns,
             free: Vec::new(),
             len: 0,
@@ -40,10 +47,18 @@ impl WindowSlots {
             old_values: HashMap::new(),
         })
     }
-    /// Starts a chunk and evaluates the aggregates' arguments.
-    pub fn begin(&mut self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
+    /// Starts a chunk. Returns its encoded group keys and the aggregates' arguments.
+    pub fn begin(&mut self, chunk: &Chunk) -> Result<(Rows, Vec<Option<ArrayRef>>)> {
         self.input_headers.clone_from(&chunk.headers);
-        self.args.eval(chunk)
+        let mut keys = Rows::default();
+        rows::encode(
+            &self.group_types,
+            chunk.key_columns(),
+            chunk.len(),
+            Layout::Ordered,
+            &mut keys,
+        );
+        Ok((keys, self.args.eval(chunk)?))
     }
     /// Allocates an empty slot.
     pub fn allocate(&mut self) -> u32 {
@@ -122,8 +137,8 @@ impl WindowSlots {
             + self.args.journals.lock().bytes()
     }
     /// Saves the current results of slots that are about to change.
-    pub fn save_old_values(&mut self, schema: &Schema, slots: &[u32]) -> Result<()> {
-        let types: Vec<Type> = schema.value_fields().iter().map(|f| f.ty.clone()).collect();
+    pub fn save_old_values(&mut self, slots: &[u32]) -> Result<()> {
+        let types: Vec<Type> = self.schema.value_fields().iter().map(|f| f.ty.clone()).collect();
         let mut out = Rows::default();
         rows::encode(&types, &self.output(slots)?, slots.len(), Layout::Plain, &mut out);
         for (i, slot) in slots.iter().enumerate() {
@@ -137,6 +152,83 @@ impl WindowSlots {
     /// Removes a slot's saved result, for `ResultValue::Old`.
     pub fn take_old(&mut self, slot: u32) -> Option<Vec<u8>> {
         self.old_values.remove(&slot)
+    }
+
+    pub fn emit(&self, results: &[WindowResult<'_>], cx: &mut Cx<'_>) -> Result<()> {
+        if !results.is_empty() {
+            cx.emit(self.to_chunk(results)?);
+        }
+        Ok(())
+    }
+
+    /// Emits the results of closed windows, ordered by window end and then by group.
+    pub fn emit_final<'a>(
+        &self,
+        results: impl Iterator<Item = WindowResult<'a>>,
+        cx: &mut Cx<'_>,
+    ) -> Result<()> {
+        let mut results: Vec<_> = results.collect();
+        results.sort_unstable_by_key(|result| (result.end, result.key));
+        self.emit(&results, cx)
+    }
+
+    /// Serves an interactive query. `windows_of` lists the current results of one group.
+    pub fn find<'a, I: Iterator<Item = WindowResult<'a>>>(
+        &self,
+        groups: &KeyIndex,
+        keys: &KeyRange,
+        windows_of: impl Fn(u32) -> I,
+    ) -> Result<Chunk> {
+        let mut candidates: Vec<u32> = match keys.prefix(self.group_types.len()) {
+            Some(group) => groups.find(group).into_iter().collect(),
+            None => groups.iter().collect(),
+        };
+        candidates.sort_unstable_by_key(|group| groups.key(*group));
+        let results: Vec<_> = candidates.into_iter().flat_map(windows_of).collect();
+        keys.cut(&self.to_chunk(&results)?)
+    }
+
+    fn to_chunk(&self, results: &[WindowResult<'_>]) -> Result<Chunk> {
+        let types: Vec<Type> = self.schema.fields().iter().map(|f| f.ty.clone()).collect();
+        let key = self.schema.key_len();
+        let mut columns =
+            rows::decode(&self.group_types, results.iter().map(|g| Some(g.key)), Layout::Ordered)?;
+        columns.push(Arc::new(TimestampMillisecondArray::from_iter_values(
+            results.iter().map(|g| g.start),
+        )));
+        columns.push(Arc::new(TimestampMillisecondArray::from_iter_values(
+            results.iter().map(|g| g.end),
+        )));
+        let (mut slots, mut olds, mut picks) =
+            (Vec::new(), Vec::new(), Vec::with_capacity(results.len()));
+        for g in results {
+            match &g.value {
+                ResultValue::Slot(s) => {
+                    picks.push((0, slots.len()));
+                    slots.push(*s);
+                }
+                ResultValue::Old(o) => {
+                    picks.push((1, olds.len()));
+                    olds.push(o.as_deref());
+                }
+            }
+        }
+        let now = self.output(&slots)?;
+        if olds.is_empty() {
+            columns.extend(now);
+        } else {
+            let old = rows::decode(&types[key..], olds.iter().copied(), Layout::Plain)?;
+            for (n, o) in now.iter().zip(&old) {
+                columns.push(rows::interleave(&[n, o], &picks)?);
+            }
+        }
+        let times: Vec<i64> = results.iter().map(|g| g.time).collect();
+        let headers = self.headers.pick(
+            results.iter().map(|g| if let ResultValue::Slot(s) = g.value { Some(s) } else { None }),
+        );
+        Ok(Chunk::new(self.schema.clone(), columns, times)
+            .with_ops(Some(results.iter().map(|g| g.op).collect()))
+            .with_headers(headers))
     }
 }
 
@@ -154,62 +246,4 @@ pub(crate) struct WindowResult<'a> {
     pub op: Op,
     pub time: i64,
     pub value: ResultValue,
-}
-
-/// The results as a chunk of the aggregate's schema: key, window, values.
-pub(crate) fn results(
-    schema: &Arc<Schema>,
-    accumulators: &WindowSlots,
-    results: &[WindowResult<'_>],
-) -> Result<Chunk> {
-    let types: Vec<Type> = schema.fields().iter().map(|f| f.ty.clone()).collect();
-    let key = schema.key_len();
-    let mut columns =
-        rows::decode(&types[..key - 2], results.iter().map(|g| Some(g.key)), Layout::Ordered)?;
-    columns.push(Arc::new(TimestampMillisecondArray::from_iter_values(
-        results.iter().map(|g| g.start),
-    )));
-    columns
-        .push(Arc::new(TimestampMillisecondArray::from_iter_values(results.iter().map(|g| g.end))));
-    let (mut slots, mut olds, mut picks) =
-        (Vec::new(), Vec::new(), Vec::with_capacity(results.len()));
-    for g in results {
-        match &g.value {
-            ResultValue::Slot(s) => {
-                picks.push((0, slots.len()));
-                slots.push(*s);
-            }
-            ResultValue::Old(o) => {
-                picks.push((1, olds.len()));
-                olds.push(o.as_deref());
-            }
-        }
-    }
-    let now = accumulators.output(&slots)?;
-    if olds.is_empty() {
-        columns.extend(now);
-    } else {
-        let old = rows::decode(&types[key..], olds.iter().copied(), Layout::Plain)?;
-        for (n, o) in now.iter().zip(&old) {
-            columns.push(rows::interleave(&[n, o], &picks)?);
-        }
-    }
-    let times: Vec<i64> = results.iter().map(|g| g.time).collect();
-    let headers = accumulators.headers.pick(
-        results.iter().map(|g| if let ResultValue::Slot(s) = g.value { Some(s) } else { None }),
-    );
-    Ok(Chunk::new(schema.clone(), columns, times)
-        .with_ops(Some(results.iter().map(|g| g.op).collect()))
-        .with_headers(headers))
-}
-
-/// The groups that may contain selected keys, in key order.
-pub(crate) fn candidate_groups(groups: &KeyIndex, wanted: &KeyRange, schema: &Schema) -> Vec<u32> {
-    // The key's last two columns are the window's.
-    let mut found: Vec<u32> = match wanted.prefix(schema.key_len() - 2) {
-        Some(g) => groups.find(g).into_iter().collect(),
-        None => groups.iter().collect(),
-    };
-    found.sort_unstable_by(|a, b| groups.key(*a).cmp(groups.key(*b)));
-    found
 }

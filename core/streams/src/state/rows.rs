@@ -266,6 +266,20 @@ pub(crate) fn take_u64(from: &mut &[u8]) -> Result<u64> {
     Ok(u64::from_be_bytes(take(from, 8)?.try_into().expect("eight bytes were taken")))
 }
 
+pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_len(out, bytes.len());
+    out.extend_from_slice(bytes);
+}
+pub(crate) fn take_bytes<'a>(from: &mut &'a [u8]) -> Result<&'a [u8]> {
+    let n = take_len(from)?;
+    take(from, n)
+}
+pub(crate) fn take_f64(from: &mut &[u8]) -> Result<f64> {
+    take_u64(from).map(f64::from_bits)
+}
+pub(crate) fn take_i64(from: &mut &[u8]) -> Result<i64> {
+    take_u64(from).map(|x| x as i64)
+}
 fn take_ordered(from: &mut &[u8], scratch: &mut Vec<u8>) -> Result<()> {
     scratch.clear();
     loop {

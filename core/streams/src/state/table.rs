@@ -49,10 +49,6 @@ impl KeyIndex {
     pub fn is_empty(&self) -> bool {
         self.index.is_empty()
     }
-    /// The length that per-slot arrays need.
-    pub fn slots(&self) -> usize {
-        self.slots.len()
-    }
     pub fn find(&self, key: &[u8]) -> Option<u32> {
         let hash = self.hash.of(key);
         self.index.find(hash, |s| self.key(*s) == key).copied()
