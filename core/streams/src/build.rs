@@ -109,7 +109,7 @@ impl Builder {
     /// hot.filter("n > 10").to("hottest");
     /// # Ok::<(), wellhead_streams::Error>(())
     /// ```
-    pub fn sql(&self, text: &str) -> Result<Ran> {
+    pub fn sql(&self, text: &str) -> Result<SqlResult> {
         let answers = {
             let mut inner = self.0.borrow_mut();
             let BuilderState { plan, catalog, error } = &mut *inner;
@@ -123,7 +123,7 @@ impl Builder {
             _ => None,
         });
         let rows = made.map(|id| self.rows(id)).transpose()?;
-        Ok(Ran { answers, rows })
+        Ok(SqlResult { answers, rows })
     }
     /// Registers a stream or table under a name for SQL.
     pub fn name(&self, name: &str, rows: &impl HasNode) -> Result<()> {
@@ -187,12 +187,15 @@ pub enum Rows {
     Table(Table),
     Global(Global),
 }
+#[deprecated(since = "0.3.0", note = "renamed to `SqlResult`")]
+pub type Ran = SqlResult;
+
 /// The result of [`Builder::sql`].
-pub struct Ran {
+pub struct SqlResult {
     pub answers: Vec<sql::Answer>,
     pub rows: Option<Rows>,
 }
-impl Ran {
+impl SqlResult {
     /// The last statement's stream.
     pub fn stream(self) -> Result<Stream> {
         match self.rows {
@@ -311,7 +314,7 @@ impl Source {
 
 fn ms(d: Duration) -> i64 {
     if !d.subsec_nanos().is_multiple_of(1_000_000) {
-        return plan::NOT_WHOLE;
+        return plan::FRACTIONAL_MS;
     }
     i64::try_from(d.as_millis()).unwrap_or(i64::MAX)
 }

@@ -25,17 +25,23 @@ pub struct Record {
 }
 
 /// A record to pipe: key, value, timestamp in milliseconds.
-pub type Piped<'a> = (Option<&'a [u8]>, Option<&'a [u8]>, i64);
+pub type InputRecord<'a> = (Option<&'a [u8]>, Option<&'a [u8]>, i64);
 
 /// An output record with its headers.
-pub type Headed = (Record, Vec<(String, Option<Vec<u8>>)>);
+pub type RecordWithHeaders = (Record, Vec<(String, Option<Vec<u8>>)>);
+
+#[deprecated(since = "0.3.0", note = "renamed to `InputRecord`")]
+pub type Piped<'a> = InputRecord<'a>;
+
+#[deprecated(since = "0.3.0", note = "renamed to `RecordWithHeaders`")]
+pub type Headed = RecordWithHeaders;
 
 /// Runs a plan synchronously, without a broker.
 pub struct TestDriver {
     engine: Engine,
     partition_counts: BTreeMap<String, i32>,
     offsets: HashMap<(String, i32), i64>,
-    written: HashMap<String, VecDeque<Headed>>,
+    written: HashMap<String, VecDeque<RecordWithHeaders>>,
     wall_ms: i64,
 }
 
@@ -94,7 +100,12 @@ impl TestDriver {
         self.pipe_batch(topic, 0, &[(key, value, timestamp)])
     }
     /// Processes records of one partition as a single batch.
-    pub fn pipe_batch(&mut self, topic: &str, partition: i32, records: &[Piped<'_>]) -> Result<()> {
+    pub fn pipe_batch(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        records: &[InputRecord<'_>],
+    ) -> Result<()> {
         self.pipe_with_headers(topic, partition, records, &[])
     }
     /// Like `pipe_batch`, with a list of headers per record. Records without a list have no
@@ -103,7 +114,7 @@ impl TestDriver {
         &mut self,
         topic: &str,
         partition: i32,
-        records: &[Piped<'_>],
+        records: &[InputRecord<'_>],
         headers: &[&[Header<'_>]],
     ) -> Result<()> {
         self.check_source_topic(topic)?;
@@ -203,7 +214,7 @@ impl TestDriver {
         Ok(self.take_with_headers(topic, max)?.into_iter().map(|(r, _)| r).collect())
     }
     /// Like `take`, with headers.
-    pub fn take_with_headers(&mut self, topic: &str, max: usize) -> Result<Vec<Headed>> {
+    pub fn take_with_headers(&mut self, topic: &str, max: usize) -> Result<Vec<RecordWithHeaders>> {
         if let Some(q) = self.written.get_mut(topic) {
             return Ok(q.drain(..q.len().min(max)).collect());
         }
@@ -251,8 +262,12 @@ impl TestDriver {
         Ok(out)
     }
     /// Counts and examples of the records that were unreadable, late or skipped.
-    pub fn told(&self) -> Told {
+    pub fn dropped_records(&self) -> Told {
         self.engine.dropped_records()
+    }
+    #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
+    pub fn told(&self) -> Told {
+        self.dropped_records()
     }
     /// Simulates a restart from the changelogs directly after a commit. If the plan was edited, its
     /// state is migrated. The driver keeps no input, so an edit that needs a rebuild is an error; a

@@ -181,7 +181,7 @@ fn dropped_records_are_reported_with_the_first_of_each_kind() {
     click(&mut d, "a", 1, 5_000);
     click(&mut d, "a", 1, 2);
     click(&mut d, "a", 1, 1);
-    let told = d.told();
+    let told = d.dropped_records();
     let lines: Vec<String> = told.entries().iter().map(ToString::to_string).collect();
     assert_eq!(lines.len(), 3, "{told}");
     assert!(

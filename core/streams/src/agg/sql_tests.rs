@@ -1,7 +1,7 @@
 //! Tests of aggregates in whole topologies: their SQL names and their changelog entries.
 
 use crate::build::Builder;
-use crate::driver::{Piped, TestDriver};
+use crate::driver::{InputRecord, TestDriver};
 use crate::ops::Functions;
 use crate::plan::Plan;
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ fn start(plan: &Plan) -> TestDriver {
 /// Pipes rows (key, value, time) as one batch, and returns the last result.
 fn pipe(d: &mut TestDriver, rows: impl Iterator<Item = (i64, Value, i64)>) -> Value {
     let rows: Vec<_> = rows.map(|(k, v, time)| (k.to_string(), v.to_string(), time)).collect();
-    let records: Vec<Piped<'_>> =
+    let records: Vec<InputRecord<'_>> =
         rows.iter().map(|(k, v, time)| (Some(k.as_bytes()), Some(v.as_bytes()), *time)).collect();
     d.pipe_batch("s", 0, &records).unwrap();
     let last = d.read_all("out").into_iter().rev().find_map(|r| r.value).unwrap();

@@ -36,7 +36,7 @@ pub(crate) use timing::upstream_subtopologies;
 use crate::chunk::Chunk;
 use crate::keys::Keys;
 use crate::limits::PAST_RESULTS_MAX;
-use crate::ops::{self, Counters, Functions, Materialize, NO_KEY, Passed};
+use crate::ops::{self, Counters, Functions, Materialize, NO_KEY, SkippedRows};
 use crate::plan::{self, Checked, Kind, NodeKind, NodeOp, StoreSpec};
 use crate::state::{Store, TableStore};
 use crate::told::{Fate, Told};
@@ -424,7 +424,7 @@ impl Engine {
             .find(|n| matches!(self.shared.plan.nodes[*n].kind, NodeKind::Materialize));
         let materialized = materialized.expect("a global source is materialized");
         let table = self.globals.entry(materialized).or_default();
-        let mut skipped = Passed::default();
+        let mut skipped = SkippedRows::default();
         Materialize::new(materialized, &self.shared.plan.nodes[materialized].schema).apply(
             table,
             &read.rows,

@@ -8,7 +8,7 @@ use super::io::{InputBatch, Outputs, SinkWriter, SourceReader};
 use super::source_progress::SourceProgress;
 use super::task_id::TaskId;
 use crate::chunk::Chunk;
-use crate::ops::{self, Counters, Cx, Materialize, Operator, Passed, Readers};
+use crate::ops::{self, Counters, Cx, Materialize, Operator, Readers, SkippedRows};
 use crate::plan::{NodeKind, NodeOp, StoreSpec};
 use crate::state::{Store, TableStore};
 use crate::told::{Example, Fate, Told};
@@ -303,7 +303,7 @@ impl Task {
                 Materialize::new(*kept, &shared.plan.nodes[*kept].schema).apply(
                     table,
                     &rows,
-                    &mut Passed::default(),
+                    &mut SkippedRows::default(),
                 )?;
                 table.drain(&mut |_, _| {});
             }

@@ -2,7 +2,7 @@
 
 use super::{Engine, EngineOptions, InputBatch, OutputBatch, RepartitionMode, TaskId};
 use crate::build::Builder;
-use crate::driver::{Piped, TestDriver};
+use crate::driver::{InputRecord, TestDriver};
 use crate::ops::Functions;
 use crate::plan::Plan;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ fn plan(statement: &str) -> Plan {
     builder.plan().expect("a plan")
 }
 
-fn row(time: i64) -> Piped<'static> {
+fn row(time: i64) -> InputRecord<'static> {
     (Some(b"k"), Some(br#"{"v":1}"#), time)
 }
 
@@ -38,7 +38,7 @@ fn a_second_join_waits_for_what_the_first_holds_back() {
 #[test]
 fn a_self_join_does_not_depend_on_the_batch_size() {
     let plan = plan("CREATE STREAM out AS SELECT x.v FROM a x JOIN a y WITHIN '1s' ON x.k = y.k");
-    let rows: Vec<Piped<'_>> = (0..20).map(|second| row(second * 1000)).collect();
+    let rows: Vec<InputRecord<'_>> = (0..20).map(|second| row(second * 1000)).collect();
     for size in [1, 7, 20] {
         let mut driver = TestDriver::new(&plan, Functions::default()).unwrap();
         rows.chunks(size).for_each(|batch| driver.pipe_batch("a", 0, batch).unwrap());
@@ -75,7 +75,7 @@ fn feed(
     engine: &mut Engine,
     topic: &str,
     offset: i64,
-    (key, value, time): Piped<'_>,
+    (key, value, time): InputRecord<'_>,
 ) -> crate::Result<()> {
     let input = InputBatch {
         keys: &[key],

@@ -9,7 +9,7 @@
 
 use super::grouping::{AggregateColumns, LatestHeaders, emit_late_rows, with_keys};
 use super::retention::WindowRetention;
-use super::{Cx, NO_KEY, Operator, Passed, Readers, table::null_key};
+use super::{Cx, NO_KEY, Operator, Readers, SkippedRows, table::null_key};
 use crate::agg::Accumulator;
 use crate::agg::journal::JOURNAL_PREFIX;
 use crate::chunk::{Chunk, Op, kernel};
@@ -211,10 +211,10 @@ impl GroupBy {
         cx: &mut Cx<'_>,
     ) -> Result<()> {
         let keys = std::mem::take(&mut self.keys);
-        let mut skipped = Passed::default();
+        let mut skipped = SkippedRows::default();
         for i in 0..chunk.len() {
             if null_key(chunk.key_columns(), i) {
-                skipped.over(i);
+                skipped.add(i);
                 continue;
             }
             let adds = chunk.op(i).adds();

@@ -19,7 +19,7 @@ use wellhead_base::{Error, Result};
 
 /// The reason for a call of a batched processor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Why {
+pub enum CallReason {
     Rows = 0,
     /// Event-time timers are due. Each row has a timer's key, and its time in `_timestamp`.
     EventTimers = 1,
@@ -36,12 +36,13 @@ const CANCEL_WALL: i64 = 5;
 
 /// The output rows and state changes that a batched processor returns.
 #[derive(Default)]
-pub struct Gave {
+pub struct ProcessorOutput {
     pub rows: Option<RecordBatch>,
     pub changes: Option<RecordBatch>,
 }
 /// Receives the reason, the event time (None before the first row) and the rows.
-pub type BatchedFn = Arc<dyn Fn(Why, Option<i64>, &RecordBatch) -> Result<Gave> + Send + Sync>;
+pub type BatchedFn =
+    Arc<dyn Fn(CallReason, Option<i64>, &RecordBatch) -> Result<ProcessorOutput> + Send + Sync>;
 
 /// A factory of processors that all call `f`.
 pub fn batched(name: impl Into<String>, f: BatchedFn) -> ProcessFn {
@@ -56,7 +57,7 @@ struct BatchedProcessor {
 impl BatchedProcessor {
     fn call(
         &self,
-        reason: Why,
+        reason: CallReason,
         batch: &RecordBatch,
         state: &mut State<'_>,
     ) -> Result<Option<RecordBatch>> {
@@ -144,7 +145,7 @@ impl Processor for BatchedProcessor {
         batch: &RecordBatch,
         state: &mut State<'_>,
     ) -> Result<Option<RecordBatch>> {
-        self.call(Why::Rows, batch, state)
+        self.call(CallReason::Rows, batch, state)
     }
     fn timers(
         &mut self,
@@ -153,7 +154,7 @@ impl Processor for BatchedProcessor {
         state: &mut State<'_>,
     ) -> Result<Option<RecordBatch>> {
         self.call(
-            if clock == Clock::Event { Why::EventTimers } else { Why::WallTimers },
+            if clock == Clock::Event { CallReason::EventTimers } else { CallReason::WallTimers },
             due,
             state,
         )
@@ -178,7 +179,9 @@ mod tests {
         RecordBatch::try_from_iter(columns).unwrap()
     }
     /// Two rows of one key and one of another, with what the function gives.
-    fn run(f: impl Fn(&RecordBatch) -> Result<Gave> + Send + Sync + 'static) -> Result<()> {
+    fn run(
+        f: impl Fn(&RecordBatch) -> Result<ProcessorOutput> + Send + Sync + 'static,
+    ) -> Result<()> {
         let b = Builder::new();
         b.stream(Source::json("in", &[("n", Type::Int)]).key("k", Type::String))
             .process("mine", &[("n", Type::Int)])
@@ -203,13 +206,13 @@ mod tests {
                 rows.column_by_name("_state").unwrap().as_binary::<i32>().iter().collect();
             if turn.fetch_add(1, std::sync::atomic::Ordering::Relaxed) == 0 {
                 assert_eq!((key, state), (vec![0, 1, 0], vec![None, None, None]));
-                return Ok(Gave {
+                return Ok(ProcessorOutput {
                     rows: None,
                     changes: Some(changes(0, PUT, Some(b"kept"), None)),
                 });
             }
             assert_eq!((key, state), (vec![0, 1], vec![None, Some(&b"kept"[..])]));
-            Ok(Gave::default())
+            Ok(ProcessorOutput::default())
         })
         .unwrap();
     }
@@ -224,8 +227,8 @@ mod tests {
             (changes(0, 9, None, None), "unknown operation 9"),
             (changes(0, PUT, Some(b"x"), None).project(&[0, 1, 2]).unwrap(), "no column time"),
         ] {
-            let e =
-                run(move |_| Ok(Gave { rows: None, changes: Some(batch.clone()) })).unwrap_err();
+            let e = run(move |_| Ok(ProcessorOutput { rows: None, changes: Some(batch.clone()) }))
+                .unwrap_err();
             assert!(
                 e.message().contains(part) && e.message().contains("\"mine\""),
                 "{}",

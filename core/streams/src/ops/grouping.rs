@@ -1,6 +1,6 @@
 //! Shared parts of all aggregations: input filtering, late rows, accumulators and result headers.
 
-use super::{Cx, NO_KEY, Passed, table::null_key, with_values};
+use super::{Cx, NO_KEY, SkippedRows, table::null_key, with_values};
 use crate::agg::journal::{
     JournaledAccumulator, JournaledColumn, Journals, SESSION_JOURNAL_AGE_MS_MAX,
 };
@@ -23,7 +23,7 @@ pub(crate) fn with_keys(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
     }
     let keep: BooleanArray =
         (0..chunk.len()).map(|i| Some(!null_key(chunk.key_columns(), i))).collect();
-    cx.skip(&chunk, Passed::not_in(&keep), NO_KEY);
+    cx.skip(&chunk, SkippedRows::not_in(&keep), NO_KEY);
     chunk.filter(&keep)
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn emit_late_rows(
     if !late.is_empty() {
         let late = chunk.take(late)?;
         cx.late(&late, stream_time);
-        cx.aside(late);
+        cx.emit_late(late);
     }
     Ok(())
 }

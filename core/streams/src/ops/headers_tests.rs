@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::build::{Builder, Source, Stream, count, hop, session, sliding, tumbling, within};
-use crate::driver::{Piped, TestDriver};
+use crate::driver::{InputRecord, TestDriver};
 use crate::headers::Header;
 use crate::plan::{Emit, How};
 use crate::types::Type;
@@ -22,7 +22,7 @@ fn run(b: &Builder, input: &[(&str, &str, &str, i64)]) -> Vec<String> {
     let mut d = TestDriver::new(&plan, functions()).expect("a driver");
     let mut out = Vec::new();
     for (i, (topic, key, value, time)) in input.iter().enumerate() {
-        let (id, record): (_, Piped<'_>) =
+        let (id, record): (_, InputRecord<'_>) =
             (i.to_string(), (Some(key.as_bytes()), Some(value.as_bytes()), *time));
         let headers: &[Header<'_>] =
             &[("id", Some(id.as_bytes())), ("null", None), ("id", Some(b""))];
@@ -173,7 +173,7 @@ fn new_rows_have_none() {
     let b = Builder::new();
     rows(&b, "in").map("half", &[("n", Type::Int)]).to("out");
     let mut d = TestDriver::new(&b.plan().expect("a plan"), functions()).expect("a driver");
-    let record: Piped<'_> = (Some(b"a"), Some(b"{}"), 1);
+    let record: InputRecord<'_> = (Some(b"a"), Some(b"{}"), 1);
     let headers: &[Header<'_>] = &[("id", None)];
     d.pipe_with_headers("in", 0, &[record; 4], &[headers; 4]).expect("it runs");
     assert_eq!(
@@ -197,7 +197,8 @@ fn programs_see_headers_and_write_their_own() {
         .with([("_headers", r#"case when n > 1 then cast('{"ce_type":"large"}' as json) end"#)])
         .to("out");
     let mut d = TestDriver::new(&b.plan().expect("a plan"), functions()).expect("a driver");
-    let record = |value: &'static str| -> Piped<'static> { (None, Some(value.as_bytes()), 1) };
+    let record =
+        |value: &'static str| -> InputRecord<'static> { (None, Some(value.as_bytes()), 1) };
     let order: &[Header<'_>] = &[
         ("ce_type", Some(b"x")),
         ("ce_type", Some(b"order")),

@@ -3,6 +3,7 @@
 //! An operator belongs to one task. It receives chunks on numbered input ports and emits through
 //! its context, which also holds the task's tables. It has no access to topics, clocks or threads.
 
+#[doc(hidden)]
 pub mod aggregate;
 mod batched;
 mod coerce;
@@ -30,9 +31,10 @@ mod window_slots;
 #[cfg(test)]
 mod window_tests;
 
-pub use batched::{BatchedFn, Gave, Why, batched};
+pub use batched::{BatchedFn, CallReason, ProcessorOutput, batched};
 pub use functions::{AnyError, ChunkFn, ForeachFn, Functions, MapFn};
 pub use process::{Clock, ProcessFn, Processor, State};
+#[doc(hidden)]
 pub use table::{Materialize, TableCodec};
 pub(crate) use udf::catch_panic;
 
@@ -44,7 +46,17 @@ use crate::told::{self, Example, Fate, Told};
 use std::collections::HashMap;
 use wellhead_base::{Code, Error, Result};
 
+#[deprecated(since = "0.3.0", note = "renamed to `ProcessorOutput`")]
+pub type Gave = ProcessorOutput;
+
+#[deprecated(since = "0.3.0", note = "renamed to `SkippedRows`")]
+pub type Passed = SkippedRows;
+
+/// Deprecated name of [`CallReason`]. A re-export keeps `use Why::*` working.
+pub use CallReason as Why;
+
 /// The context of an operator call.
+#[doc(hidden)]
 pub struct Cx<'a> {
     /// The task's materialized tables, by node.
     pub tables: &'a mut HashMap<usize, TableStore>,
@@ -70,7 +82,7 @@ impl Cx<'_> {
         )
     }
     /// Counts skipped rows.
-    pub fn skip(&mut self, chunk: &Chunk, rows: Passed, why: &str) {
+    pub fn skip(&mut self, chunk: &Chunk, rows: SkippedRows, why: &str) {
         if rows.count > 0 {
             self.counters.skipped += rows.count as u64;
             let name = self.name();
@@ -105,7 +117,7 @@ impl Cx<'_> {
             )
         };
         let name = self.name();
-        let all = Passed { first: 0, count: rows.len() };
+        let all = SkippedRows { first: 0, count: rows.len() };
         record_dropped(self.told, fate, (rows, all), &name, why);
     }
     pub fn emit(&mut self, chunk: Chunk) {
@@ -114,10 +126,14 @@ impl Cx<'_> {
         }
     }
     /// Sends late rows to the side output.
-    pub fn aside(&mut self, chunk: Chunk) {
+    pub fn emit_late(&mut self, chunk: Chunk) {
         if !chunk.is_empty() {
             self.out.push((1, chunk));
         }
+    }
+    #[deprecated(since = "0.3.0", note = "renamed to `emit_late`")]
+    pub fn aside(&mut self, chunk: Chunk) {
+        self.emit_late(chunk);
     }
 }
 
@@ -125,7 +141,7 @@ impl Cx<'_> {
 pub(crate) fn record_dropped(
     dropped: &mut Told,
     fate: Fate,
-    (chunk, rows): (&Chunk, Passed),
+    (chunk, rows): (&Chunk, SkippedRows),
     operator: &str,
     why: impl FnOnce() -> String,
 ) {
@@ -141,21 +157,26 @@ pub(crate) fn record_dropped(
 
 /// The number of rows of a chunk that an operator skips, and the first of them.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Passed {
+#[doc(hidden)]
+pub struct SkippedRows {
     first: usize,
     count: usize,
 }
-impl Passed {
-    pub fn over(&mut self, row: usize) {
+impl SkippedRows {
+    pub fn add(&mut self, row: usize) {
         if self.count == 0 {
             self.first = row;
         }
         self.count += 1;
     }
+    #[deprecated(since = "0.3.0", note = "renamed to `add`")]
+    pub fn over(&mut self, row: usize) {
+        self.add(row);
+    }
     /// The rows for which `keep` is false.
-    fn not_in(keep: &arrow_array::BooleanArray) -> Passed {
+    fn not_in(keep: &arrow_array::BooleanArray) -> SkippedRows {
         let first = keep.values().iter().position(|k| !k).unwrap_or(0);
-        Passed { first, count: keep.len() - keep.true_count() }
+        SkippedRows { first, count: keep.len() - keep.true_count() }
     }
 }
 
@@ -173,6 +194,7 @@ pub struct Counters {
 }
 
 /// One node of a task.
+#[doc(hidden)]
 pub trait Operator: Send {
     /// Processes a chunk from input `port`.
     fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()>;
@@ -217,6 +239,7 @@ impl std::ops::Add for Counters {
 
 /// The requirements of an operator's downstream readers.
 #[derive(Clone, Copy, Debug, Default)]
+#[doc(hidden)]
 pub struct Readers {
     /// They need the old value of each update.
     pub before: bool,
@@ -225,6 +248,7 @@ pub struct Readers {
 }
 
 /// Builds the operator of a checked node. `before`: its readers need old values.
+#[doc(hidden)]
 pub fn build(
     at: usize,
     plan: &Checked,
@@ -298,6 +322,6 @@ pub(crate) const NO_KEY: &str = "it has no key";
 pub(crate) fn with_values(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
     let Some(ops) = &chunk.ops else { return Ok(chunk) };
     let keep: arrow_array::BooleanArray = ops.iter().map(|o| Some(*o != Op::Delete)).collect();
-    cx.skip(&chunk, Passed::not_in(&keep), NO_VALUE);
+    cx.skip(&chunk, SkippedRows::not_in(&keep), NO_VALUE);
     chunk.filter(&keep)
 }

@@ -1,6 +1,6 @@
 //! Table materialization: stores the latest row per key and adds the old value to each change.
 
-use super::{Cx, NO_KEY, Operator, Passed};
+use super::{Cx, NO_KEY, Operator, SkippedRows};
 use crate::chunk::{Chunk, Op};
 use crate::state::TableStore;
 use crate::state::rows::{self, Layout, Rows};
@@ -61,13 +61,14 @@ impl Materialize {
 
     /// Applies a chunk to the table and counts the skipped rows. Returns the changes with their old
     /// values.
+    #[deprecated(since = "0.3.0", note = "use `Operator::process`")]
     pub fn take_in(
         &self,
         table: &mut TableStore,
         chunk: &Chunk,
         skipped: &mut u64,
     ) -> Result<Chunk> {
-        let mut passed = Passed::default();
+        let mut passed = SkippedRows::default();
         let changes = self.apply(table, chunk, &mut passed)?;
         *skipped += passed.count as u64;
         Ok(changes)
@@ -76,7 +77,7 @@ impl Materialize {
         &self,
         table: &mut TableStore,
         chunk: &Chunk,
-        skipped: &mut Passed,
+        skipped: &mut SkippedRows,
     ) -> Result<Chunk> {
         let keys = self.codec.keys(chunk.key_columns(), chunk.len());
         let values = self.codec.values(chunk.value_columns(), chunk.len());
@@ -92,7 +93,7 @@ impl Materialize {
                 continue;
             }
             if null_key(chunk.key_columns(), i) {
-                skipped.over(i);
+                skipped.add(i);
                 continue;
             }
             let key = keys.get(i);
@@ -133,7 +134,7 @@ impl Materialize {
 impl Operator for Materialize {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let table = cx.tables.entry(self.node).or_default();
-        let mut skipped = Passed::default();
+        let mut skipped = SkippedRows::default();
         let changes = self.apply(table, &chunk, &mut skipped)?;
         cx.skip(&chunk, skipped, NO_KEY);
         cx.emit(changes);

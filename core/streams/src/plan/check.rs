@@ -6,7 +6,7 @@ mod joins;
 mod subtopologies;
 
 use super::checked::{Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec};
-use super::{NOT_WHOLE, Node, NodeId, NodeOp, Plan, RENAMED_KEY, SourceKind, names};
+use super::{FRACTIONAL_MS, Node, NodeId, NodeOp, Plan, RENAMED_KEY, SourceKind, names};
 use crate::expr::{Bound, Expr};
 use crate::format::Format;
 use crate::types::{Field, Schema, Type};
@@ -449,7 +449,7 @@ fn check_node(node: &Node) -> Result<()> {
     if !arity.contains(&node.inputs.len()) {
         return Err(Error::invalid_arg(format!("wrong number of inputs: {}", node.inputs.len())));
     }
-    if node.op.durations().contains(&NOT_WHOLE) {
+    if node.op.durations().contains(&FRACTIONAL_MS) {
         return Err(Error::invalid_arg("a duration must be a whole number of milliseconds"));
     }
     Ok(())

@@ -27,6 +27,8 @@ use wellhead_base::{Error, Result};
 pub type NodeId = usize;
 
 /// Marks a duration that is not a whole number of milliseconds. Validation rejects it.
+pub const FRACTIONAL_MS: i64 = i64::MIN;
+#[deprecated(since = "0.3.0", note = "renamed to `FRACTIONAL_MS`")]
 pub const NOT_WHOLE: i64 = i64::MIN;
 
 /// Boolean columns that a Select directly after a join can read: whether the row has a left side,

@@ -44,8 +44,12 @@ impl AsyncApp {
         self.call(move |app| app.metrics(timeout)).await
     }
     /// As [`App::dropped_records`].
+    pub async fn dropped_records(&self, timeout: Duration) -> Result<Told> {
+        self.call(move |app| app.dropped_records(timeout)).await
+    }
+    #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
     pub async fn told(&self, timeout: Duration) -> Result<Told> {
-        self.call(move |app| app.told(timeout)).await
+        self.dropped_records(timeout).await
     }
     /// As [`App::commit`].
     pub async fn commit(&self, timeout: Duration) -> Result<()> {
@@ -84,7 +88,7 @@ impl AsyncApp {
         &self,
         call: impl FnOnce(&App) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        self.0.outside()?;
+        self.0.check_not_in_callback()?;
         let app = self.0.clone();
         wellhead_net::aside(move || call(&app)).await?
     }

@@ -32,7 +32,7 @@ mod writer;
 pub use crate::told::{self, Told};
 pub use aio::AsyncApp;
 pub use query::{Query, Until};
-pub use topics::settings_of;
+pub use topics::default_topic_config;
 
 use crate::chunk::Chunk;
 use crate::keys::Keys;
@@ -77,7 +77,7 @@ pub struct Config {
     /// take precedence.
     pub topics: Vec<(String, String)>,
     /// The policy for a predecessor's rows in the sink topics.
-    pub former: Former,
+    pub former: ExistingOutput,
     /// `state.rebuild`: what happens when a store has to be computed again.
     pub rebuild: Rebuild,
     /// `max.timestamp.ahead.ms`: a row that jumps further into the future becomes a dead letter.
@@ -97,7 +97,7 @@ impl Config {
             create_sources: false,
             poll_records: 50_000,
             topics: Vec::new(),
-            former: Former::default(),
+            former: ExistingOutput::default(),
             rebuild: Rebuild::default(),
             timestamp_ahead_ms: 86_400_000,
         }
@@ -176,7 +176,7 @@ impl Config {
 /// The policy for rows that a predecessor wrote to the sink topics. A predecessor is an application
 /// whose id has the same prefix up to the last dash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Former {
+pub enum ExistingOutput {
     /// Keep them and append.
     #[default]
     Joined,
@@ -184,6 +184,14 @@ pub enum Former {
     Refused,
     /// Recreate the topic and delete the predecessor's state.
     Replaced,
+}
+
+/// Deprecated name of [`ExistingOutput`]. A re-export keeps `use Former::*` working.
+pub use ExistingOutput as Former;
+
+#[deprecated(since = "0.3.0", note = "renamed to `default_topic_config`")]
+pub fn settings_of(table: bool) -> Vec<(String, String)> {
+    default_topic_config(table)
 }
 
 /// The policy for a topology edit that requires a store to be recomputed.
@@ -380,7 +388,7 @@ impl App {
     }
     /// Fails if called from one of the application's user functions. Call it before handing a
     /// request to another thread.
-    pub fn outside(&self) -> Result<()> {
+    pub fn check_not_in_callback(&self) -> Result<()> {
         if std::thread::current().id() == self.worker {
             return Err(Error::new(
                 Code::STATE,
@@ -390,10 +398,14 @@ impl App {
         }
         Ok(())
     }
+    #[deprecated(since = "0.3.0", note = "renamed to `check_not_in_callback`")]
+    pub fn outside(&self) -> Result<()> {
+        self.check_not_in_callback()
+    }
     /// Waits until the application is running. Fails if it has stopped or failed, or with
     /// TIMED_OUT.
     pub fn wait_running(&self, timeout: Duration) -> Result<()> {
-        self.outside()?;
+        self.check_not_in_callback()?;
         self.status.wait(
             timeout,
             |s| format!("the application is not running yet: {s:?}"),
@@ -407,7 +419,7 @@ impl App {
     }
     /// Waits until the application stops. Returns its error if it failed, or TIMED_OUT.
     pub fn wait_ended(&self, timeout: Duration) -> Result<()> {
-        self.outside()?;
+        self.check_not_in_callback()?;
         self.status.wait(
             timeout,
             |_| "the application is still running".to_owned(),
@@ -423,7 +435,7 @@ impl App {
         make: impl FnOnce(Sender<T>) -> WorkerRequest,
         timeout: Duration,
     ) -> Result<T> {
-        self.outside()?;
+        self.check_not_in_callback()?;
         let (to, from) = bounded(1);
         let ended = || {
             // The worker drops its request queue shortly before it publishes its final state.
@@ -462,13 +474,17 @@ impl App {
     }
     /// Counts and examples of the records that were unreadable, late or skipped in this process.
     /// Also available after the application has stopped.
-    pub fn told(&self, timeout: Duration) -> Result<Told> {
+    pub fn dropped_records(&self, timeout: Duration) -> Result<Told> {
         match self.request(WorkerRequest::DroppedRecords, timeout) {
             Err(_) if matches!(self.state(), State::Stopped | State::Failed(_)) => {
                 Ok(self.status.dropped_records.lock().clone())
             }
             other => other,
         }
+    }
+    #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
+    pub fn told(&self, timeout: Duration) -> Result<Told> {
+        self.dropped_records(timeout)
     }
     /// Commits and waits for the result. Group errors (REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID,
     /// ILLEGAL_GENERATION, FENCED_INSTANCE_ID) are not fatal: the partitions' next owner resumes
@@ -487,7 +503,7 @@ impl App {
     /// previous commit. One that makes no progress for a few seconds is. An application that never
     /// reached its cluster stops promptly.
     pub fn stop(&self, timeout: Duration) -> Result<()> {
-        self.outside()?;
+        self.check_not_in_callback()?;
         self.shutdown.trigger();
         let end = self.wait_ended(timeout);
         if !matches!(self.state(), State::Starting | State::Restoring | State::Running)

@@ -281,8 +281,12 @@ impl Query {
     }
 
     /// Counts and examples of the records that were unreadable, late or skipped so far.
-    pub fn told(&self) -> Told {
+    pub fn dropped_records(&self) -> Told {
         self.engine.dropped_records()
+    }
+    #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
+    pub fn told(&self) -> Told {
+        self.dropped_records()
     }
     /// The columns of the rows.
     pub fn schema(&self) -> &Arc<Schema> {
@@ -296,12 +300,20 @@ impl Query {
     /// Runs an `Until::Now` query to its end. Returns up to `limit` rows: a table's final rows
     /// sorted by key, or a stream's rows in order. Returns None if `should_continue`, which is
     /// polled regularly, returns false.
-    pub fn answer(
+    pub fn into_result(
         mut self,
         limit: usize,
         should_continue: impl FnMut() -> bool,
     ) -> Result<Option<Chunk>> {
         self.finish(limit, should_continue)
+    }
+    #[deprecated(since = "0.3.0", note = "renamed to `into_result`")]
+    pub fn answer(
+        self,
+        limit: usize,
+        should_continue: impl FnMut() -> bool,
+    ) -> Result<Option<Chunk>> {
+        self.into_result(limit, should_continue)
     }
     /// Like `into_result`, but keeps the query for `dropped_records`.
     pub fn finish(

@@ -8,7 +8,7 @@
 use super::admin::reset;
 use super::port::TopicInfo;
 use super::ranges::Connection;
-use super::{Config, Former};
+use super::{Config, ExistingOutput};
 use crate::engine::Checkpoint;
 use crate::plan::{Checked, NodeOp};
 use std::collections::BTreeSet;
@@ -107,7 +107,7 @@ pub fn claim_sinks(connection: Connection<'_>, plan: &Checked, config: &Config) 
     {
         let into = committed_sink_ids(&cluster.group_offsets(&group)?);
         let Some(topic) = existing.iter().find(|t| into.contains(&t.id)) else { continue };
-        if config.former == Former::Refused {
+        if config.former == ExistingOutput::Refused {
             let text = format!(
                 "the topic {} holds the rows of an earlier statement, which this one would \
                  append to",

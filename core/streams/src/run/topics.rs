@@ -29,7 +29,7 @@ pub fn setting(property: &str, value: &str) -> Result<(String, String)> {
 
 /// The default configs of created source and sink topics. Records keep their event time. A stream's
 /// topic has unlimited retention, and a table's is compacted.
-pub fn settings_of(table: bool) -> Vec<(String, String)> {
+pub fn default_topic_config(table: bool) -> Vec<(String, String)> {
     let kept = if table { ("cleanup.policy", "compact") } else { ("retention.ms", "-1") };
     [EVENT_TIME, kept].map(|(k, v)| (k.to_owned(), v.to_owned())).to_vec()
 }
@@ -88,7 +88,7 @@ pub fn sources(
             .map(|t| {
                 let table =
                     plan.sources().any(|(_, s)| s.topic == *t && s.kind != SourceKind::Stream);
-                let configs = with_overrides(settings_of(table), &config.topics);
+                let configs = with_overrides(default_topic_config(table), &config.topics);
                 NewTopic {
                     name: (*t).to_owned(),
                     partitions: -1,
@@ -172,7 +172,8 @@ fn required_topics(
                 ));
             }
             NodeKind::Plan(NodeOp::Sink(s)) => {
-                let configs = with_overrides(settings_of(writes_table(n, s)), &config.topics);
+                let configs =
+                    with_overrides(default_topic_config(writes_table(n, s)), &config.topics);
                 out.push((new(s.topic.clone(), s.partitions.unwrap_or(count), configs), false));
             }
             _ => {}

@@ -14,7 +14,8 @@ use super::ranges::{Connection, partitions_of};
 use super::shutdown::stopped;
 use super::writer::RecordWriter;
 use super::{
-    Config, Former, Metrics, SharedStatus, State, Told, WorkerRequest, sink_ownership, topics,
+    Config, ExistingOutput, Metrics, SharedStatus, State, Told, WorkerRequest, sink_ownership,
+    topics,
 };
 use crate::engine::{Engine, EngineOptions, TaskId};
 use crate::ops::{self, Functions};
@@ -287,7 +288,7 @@ impl Worker {
 
     /// Prepares topics, state, clients and global tables. None: call it again later.
     pub fn initialize(&mut self) -> Result<Option<WorkerState>> {
-        if self.config.former != Former::Joined {
+        if self.config.former != ExistingOutput::Joined {
             // A statement that cannot run replaces nothing.
             topics::sources(&*self.cluster, &self.plan, &self.config)?;
             sink_ownership::claim_sinks(self.connection(), &self.plan, &self.config)?;
@@ -302,7 +303,7 @@ impl Worker {
             self.cluster.topics()?.into_iter().map(|t| (t.name, t.id)).collect();
         let into = sink_ownership::sinks(&self.plan)
             .into_iter()
-            .filter(|_| self.config.former != Former::Joined);
+            .filter(|_| self.config.former != ExistingOutput::Joined);
         let sink_ids = sink_ownership::encode_sink_ids(
             &into.filter_map(|t| topic_ids.get(t).cloned()).collect(),
         );

@@ -17,7 +17,7 @@ use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
 use crate::headers::SparseHeaders;
 use crate::keys::{KeyRange, Smallest};
-use crate::ops::{Cx, NO_KEY, Operator, Passed, TableCodec, table::null_key};
+use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, table::null_key};
 use crate::plan::{CheckedNode, How};
 use crate::state::rows::{self, Rows};
 use crate::state::{Store, TableStore};
@@ -160,7 +160,8 @@ impl Operator for SubscriptionSender {
         let keys = self.left.keys(chunk.key_columns(), chunk.len());
         let values = self.left.values(chunk.value_columns(), chunk.len());
         let table = cx.tables.entry(self.node).or_default();
-        let (mut subscriptions, mut skipped) = (SubscriptionBatch::default(), Passed::default());
+        let (mut subscriptions, mut skipped) =
+            (SubscriptionBatch::default(), SkippedRows::default());
         let mut entry = Vec::new();
         for i in 0..chunk.len() {
             let (op, time, key) = (chunk.op(i), chunk.times[i], keys.get(i));
@@ -168,7 +169,7 @@ impl Operator for SubscriptionSender {
                 continue;
             }
             if null_key(chunk.key_columns(), i) {
-                skipped.over(i);
+                skipped.add(i);
                 continue;
             }
             let bytes = table.get(key).map(|e| e.row.to_vec());

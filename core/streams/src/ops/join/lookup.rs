@@ -7,7 +7,7 @@
 use super::sides::{self, NullableRows};
 use crate::chunk::Chunk;
 use crate::expr::Bound;
-use crate::ops::{Cx, NO_KEY, Operator, Passed, TableCodec, table::null_key, with_values};
+use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, table::null_key, with_values};
 use crate::plan::{CheckedNode, How, Join};
 use crate::types::Schema;
 use arrow_array::ArrayRef;
@@ -61,7 +61,7 @@ impl Operator for LookupJoin {
             if self.global { cx.globals.get(&self.table) } else { cx.tables.get(&self.table) };
         let mut found = NullableRows::default();
         let mut kept: Vec<u32> = Vec::with_capacity(chunk.len());
-        let mut skipped = Passed::default();
+        let mut skipped = SkippedRows::default();
         for i in 0..chunk.len() {
             let null = null_key(&key, i);
             let row = table.filter(|_| !null).and_then(|t| t.get(keys.get(i))).map(|e| e.row);
@@ -69,7 +69,7 @@ impl Operator for LookupJoin {
                 found.push(row);
                 kept.push(i as u32);
             } else if null {
-                skipped.over(i);
+                skipped.add(i);
             }
         }
         let right = self.right.decode_values(found.iter())?;

@@ -12,7 +12,7 @@
 use super::sides::{self, SideBuilder};
 use crate::chunk::{Chunk, Op};
 use crate::headers::SparseHeaders;
-use crate::ops::{Cx, NO_KEY, NO_VALUE, Operator, Passed, TableCodec, table::null_key};
+use crate::ops::{Cx, NO_KEY, NO_VALUE, Operator, SkippedRows, TableCodec, table::null_key};
 use crate::plan::{CheckedNode, How, Join};
 use crate::state::rows;
 use crate::state::{KeyIndex, Store};
@@ -336,7 +336,7 @@ impl Operator for StreamStreamJoin {
         let values = self.sides[port].codec.values(chunk.value_columns(), chunk.len());
         let mut out = JoinOutput::default();
         let mut late: Vec<u32> = Vec::new();
-        let (mut no_key, mut no_value) = (Passed::default(), Passed::default());
+        let (mut no_key, mut no_value) = (SkippedRows::default(), SkippedRows::default());
         for i in 0..chunk.len() {
             let time = chunk.times[i];
             if time > self.stream_time {
@@ -344,7 +344,7 @@ impl Operator for StreamStreamJoin {
                 self.close(&mut out);
             }
             if chunk.op(i) == Op::Delete {
-                no_value.over(i);
+                no_value.add(i);
             } else if null_key(chunk.key_columns(), i) {
                 // A null key never matches, so there is no reason to wait.
                 if self.how.emits_unmatched(port) {
@@ -354,7 +354,7 @@ impl Operator for StreamStreamJoin {
                     out.headers.encode_header(out.times.len(), chunk.headers_of(i));
                     out.times.push(time);
                 } else {
-                    no_key.over(i);
+                    no_key.add(i);
                 }
             } else if !self.is_retained(time) {
                 late.push(i as u32);
@@ -371,7 +371,7 @@ impl Operator for StreamStreamJoin {
         if !late.is_empty() {
             let late = chunk.take(&late)?;
             cx.late(&late, self.stream_time);
-            cx.aside(self.pad_with_nulls(port, &late)?);
+            cx.emit_late(self.pad_with_nulls(port, &late)?);
         }
         self.emit_results(Some((port, &chunk)), out, cx)
     }

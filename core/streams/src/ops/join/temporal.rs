@@ -11,7 +11,7 @@ use super::sides::{self, NullableRows};
 use super::tables;
 use crate::chunk::Chunk;
 use crate::headers::SparseHeaders;
-use crate::ops::{Cx, NO_KEY, Operator, Passed, TableCodec, table::null_key, with_values};
+use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, table::null_key, with_values};
 use crate::plan::{CheckedNode, How, Join};
 use crate::state::rows::{self, Layout, Rows};
 use crate::state::{Store, TableStore};
@@ -205,14 +205,14 @@ impl Operator for TemporalJoin {
         let keys = self.right.keys(chunk.key_columns(), chunk.len());
         let mut whole = Rows::default();
         rows::encode(&self.left, &chunk.columns, chunk.len(), Layout::Plain, &mut whole);
-        let (mut out, mut skipped) = (JoinOutput::default(), Passed::default());
+        let (mut out, mut skipped) = (JoinOutput::default(), SkippedRows::default());
         let table = cx.tables.get(&self.table);
         for i in 0..chunk.len() {
             let time = chunk.times[i];
             // A row with a null key never matches, but is buffered to keep results in time order.
             let null = null_key(chunk.key_columns(), i);
             if null && !self.how.emits(true, false) {
-                skipped.over(i);
+                skipped.add(i);
                 continue;
             }
             let key = if null { &[][..] } else { keys.get(i) };
