@@ -320,9 +320,8 @@ impl TestDriver {
                 if let Some(migration) = migration {
                     entries = migration.convert(entries.into_iter().collect())?;
                 }
-                entries
-                    .iter()
-                    .try_for_each(|(k, v)| next.engine.restore(new, store, k, Some(v)))?;
+                let target = next.engine.store(new, store)?;
+                entries.iter().try_for_each(|(k, v)| target.apply(k, Some(v)))?;
             }
         }
         next.offsets = std::mem::take(&mut self.offsets);

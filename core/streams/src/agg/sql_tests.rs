@@ -53,7 +53,8 @@ fn restored(plan: &Plan, log: impl IntoIterator<Item = Entry>) -> TestDriver {
     let (mut d, store) = (start(plan), store_name(plan));
     let engine = d.engine();
     let task = engine.tasks().find(|t| engine.stores(*t).iter().any(|s| s.name == store)).unwrap();
-    log.into_iter().for_each(|(k, v)| engine.restore(task, &store, &k, v.as_deref()).unwrap());
+    let target = engine.store(task, &store).unwrap();
+    log.into_iter().for_each(|(k, v)| target.apply(&k, v.as_deref()).unwrap());
     d
 }
 

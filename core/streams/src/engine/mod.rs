@@ -494,22 +494,14 @@ impl Engine {
             .filter_map(|n| self.shared.plan.nodes[*n].store.clone())
             .collect()
     }
+    /// Looks up a store. Call it once per batch, not per entry. A restore calls `set_time` first.
+    pub fn store(&mut self, id: TaskId, name: &str) -> Result<&mut dyn Store> {
+        let store = self.tasks.get_mut(&id).and_then(|task| task.store(&self.shared, name));
+        store.ok_or_else(|| Error::new(Code::STATE, format!("task {id} has no store {name}")))
+    }
     /// A store's stream time, for the commit.
     pub fn store_time(&mut self, id: TaskId, store: &str) -> Option<i64> {
-        let shared = self.shared.clone();
-        self.tasks.get_mut(&id)?.with_store(&shared, store, |s| s.time()).flatten()
-    }
-    /// Puts one change of a changelog or a snapshot back. `set_time` comes first.
-    pub fn restore(
-        &mut self,
-        id: TaskId,
-        store: &str,
-        key: &[u8],
-        value: Option<&[u8]>,
-    ) -> Result<()> {
-        let shared = self.shared.clone();
-        let gone = || Error::new(Code::STATE, format!("task {id} has no store {store}"));
-        self.task(id)?.with_store(&shared, store, |s| s.apply(key, value)).ok_or_else(gone)?
+        self.store(id, store).ok()?.time()
     }
     /// Restores a store's stream time. `since` is from `store_retained_since`, or None if an
     /// earlier release committed.
@@ -520,23 +512,14 @@ impl Engine {
         time: i64,
         since: Option<i64>,
     ) -> Result<()> {
-        let shared = self.shared.clone();
-        self.task(id)?.with_store(&shared, store, |s| {
-            s.set_time(time);
-            s.set_retained_since(since);
-        });
+        let store = self.store(id, store)?;
+        store.set_time(time);
+        store.set_retained_since(since);
         Ok(())
     }
     /// The bound from which a store retains its closed windows, for the commit.
     pub fn store_retained_since(&mut self, id: TaskId, store: &str) -> Option<i64> {
-        let shared = self.shared.clone();
-        self.tasks.get_mut(&id)?.with_store(&shared, store, |s| s.retained_since()).flatten()
-    }
-    pub fn clear_store(&mut self, id: TaskId, store: &str) {
-        let shared = self.shared.clone();
-        if let Some(t) = self.tasks.get_mut(&id) {
-            t.with_store(&shared, store, |s| s.clear());
-        }
+        self.store(id, store).ok()?.retained_since()
     }
     /// The partitions whose rows wait for other partitions, and how many. They may be paused.
     pub fn waiting(&self) -> impl Iterator<Item = (&str, i32, usize)> {
@@ -594,8 +577,7 @@ impl Engine {
         store: &str,
         each: &mut dyn FnMut(&[u8], &[u8]),
     ) -> Result<()> {
-        let shared = self.shared.clone();
-        self.task(id)?.with_store(&shared, store, |s| s.scan(each));
+        self.store(id, store)?.scan(each);
         Ok(())
     }
     /// Restores a table from its source topic, which serves as its changelog. Emits nothing.

@@ -272,19 +272,14 @@ impl Task {
             }
         }
     }
-    pub fn with_store<R>(
-        &mut self,
-        shared: &ExecutionPlan,
-        name: &str,
-        f: impl FnOnce(&mut dyn Store) -> R,
-    ) -> Option<R> {
+    pub fn store(&mut self, shared: &ExecutionPlan, name: &str) -> Option<&mut dyn Store> {
         let at = shared.plan.subtopologies[self.id.subtopology]
             .nodes
             .iter()
             .find(|n| shared.plan.nodes[**n].store.as_ref().is_some_and(|s| s.name == name))?;
         match self.tables.get_mut(at) {
-            Some(t) => Some(f(t)),
-            None => self.operators.get_mut(at)?.store().map(f),
+            Some(t) => Some(t),
+            None => self.operators.get_mut(at)?.store(),
         }
     }
     pub fn restore_source(

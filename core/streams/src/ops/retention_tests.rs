@@ -113,7 +113,7 @@ fn incomplete_windows_of_an_earlier_release_are_not_restored() {
         let store = e.stores(id).remove(0).name;
         e.set_time(id, &store, 4 * HOUR, since).expect("a store");
         for (key, value) in d.changelog(&store).expect("its changes") {
-            e.restore(id, &store, &key, Some(&value)).expect("an entry");
+            e.store(id, &store).unwrap().apply(&key, Some(&value)).expect("an entry");
         }
         assert_eq!(
             hours(&e.view(table).expect("rows")).iter().map(|h| h.0).collect::<Vec<_>>(),

@@ -41,7 +41,24 @@ pub struct FragmentAssembler {
 }
 
 impl FragmentAssembler {
+    /// Consumes a record, and calls `apply` if it completes an entry.
+    #[inline]
     pub fn push(
+        &mut self,
+        key: &[u8],
+        value: Option<&[u8]>,
+        apply: impl FnOnce(Option<&[u8]>) -> Result<()>,
+    ) -> Result<()> {
+        let fragmented = key.starts_with(MAGIC) || value.is_some_and(|v| v.starts_with(MAGIC));
+        if fragmented || !self.broken.is_empty() {
+            self.reassemble(key, value, apply)
+        } else {
+            apply(value)
+        }
+    }
+
+    #[cold]
+    fn reassemble(
         &mut self,
         key: &[u8],
         value: Option<&[u8]>,

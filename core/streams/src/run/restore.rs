@@ -11,6 +11,7 @@ use super::shutdown::{ShutdownSignal, stopped};
 use super::snapshot;
 use crate::engine::{Checkpoint, Engine, TaskId};
 use crate::plan::StoreSpec;
+use crate::state::Store;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use std::time::Duration;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
-use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
+use wellhead_client::{Event, RecordSet, TopicPartition, TopicPartitionOffset};
 
 /// A restore fails after this time without any event from the consumer.
 const STALL_TIMEOUT_MS: i64 = 60_000;
@@ -186,7 +187,8 @@ impl StateRestorer<'_> {
             );
             return None;
         }
-        match s.entries(|k, v| engine.restore(w.task, &w.spec.name, k, Some(v))) {
+        let store = engine.store(w.task, &w.spec.name).ok()?;
+        match s.entries(|k, v| store.apply(k, Some(v))) {
             Ok(n) => {
                 *count += n;
                 Some(s.header.offset)
@@ -194,7 +196,7 @@ impl StateRestorer<'_> {
             Err(e) => {
                 // Discard the partial load: it may contain keys that the changelog no longer has.
                 tracing::warn!("{}: {}; restoring from the changelog", path.display(), e.message());
-                engine.clear_store(w.task, &w.spec.name);
+                store.clear();
                 None
             }
         }
@@ -240,30 +242,25 @@ impl StateRestorer<'_> {
                         let tp = TopicPartition::new(set.topic.clone(), set.partition);
                         let Some(r) = reading.get_mut(&tp) else { continue };
                         let w = &stores[r.store];
+                        let below = |end: i64| set.offsets().partition_point(|o| *o < end);
+                        let committed = below(r.committed);
                         if w.spec.source.is_some() {
-                            let below = set.iter().take_while(|x| x.offset < r.committed).count();
-                            with_input_batch(&set, below, |input| {
+                            with_input_batch(&set, committed, |input| {
                                 engine.restore_source(&w.topic, w.task.partition, input)
                             })?;
-                            outcome.from_changelog += below as u64;
+                            outcome.from_changelog += committed as u64;
                         } else {
+                            let store = engine.store(w.task, &w.spec.name)?;
                             let assembler = assemblers.entry(r.store).or_default();
-                            for x in set.iter().filter(|x| x.offset < r.end) {
-                                let Some(key) = x.key else { continue };
-                                if x.offset < r.committed {
-                                    assembler
-                                        .push(key, x.value, |value| {
-                                            engine.restore(w.task, &w.spec.name, key, value)
-                                        })
-                                        .map_err(|e| failed(w, e))?;
-                                    outcome.from_changelog += 1;
-                                } else {
-                                    repair.insert((
-                                        w.task,
-                                        w.spec.name.clone(),
-                                        entry_key(key).to_vec(),
-                                    ));
-                                }
+                            outcome.from_changelog +=
+                                replay(&set.slice(0..committed), assembler, store)
+                                    .map_err(|e| failed(w, e))?;
+                            for key in set.slice(committed..below(r.end)).keys().flatten() {
+                                repair.insert((
+                                    w.task,
+                                    w.spec.name.clone(),
+                                    entry_key(key).to_vec(),
+                                ));
                             }
                         }
                         r.next = r.next.max(set.last_offset() + 1);
@@ -289,4 +286,19 @@ impl StateRestorer<'_> {
         outcome.repair = repair.into_iter().collect();
         consumer.close()
     }
+}
+
+/// Applies committed changelog records to a store. Returns the number of records with a key.
+fn replay(
+    records: &RecordSet,
+    assembler: &mut FragmentAssembler,
+    store: &mut dyn Store,
+) -> Result<u64> {
+    let mut count = 0;
+    for (key, value) in records.keys().zip(records.values()) {
+        let Some(key) = key else { continue };
+        assembler.push(key, value, |value| store.apply(key, value))?;
+        count += 1;
+    }
+    Ok(count)
 }

@@ -181,6 +181,11 @@ impl TableStore {
         Some(Entry { row: &self.rows[s], time: self.times[s] })
     }
     pub fn put(&mut self, key: &[u8], row: &[u8], time: i64) {
+        let slot = self.upsert(key, row, time);
+        self.dirty.mark(slot);
+    }
+    /// Stores a row without marking it as changed. Returns its slot.
+    fn upsert(&mut self, key: &[u8], row: &[u8], time: i64) -> u32 {
         let (s, new) = self.keys.insert(key);
         let i = s as usize;
         if i >= self.rows.len() {
@@ -193,7 +198,7 @@ impl TableStore {
         self.rows[i].clear();
         self.rows[i].extend_from_slice(row);
         self.times[i] = time;
-        self.dirty.mark(s);
+        s
     }
     /// Whether the key was there.
     pub fn remove(&mut self, key: &[u8]) -> bool {
@@ -241,8 +246,7 @@ impl super::Store for TableStore {
             }
             Some(mut v) => {
                 let time = super::rows::take_u64(&mut v)? as i64;
-                self.put(key, v, time);
-                self.dirty.take();
+                self.upsert(key, v, time);
             }
         }
         Ok(())

@@ -152,13 +152,12 @@ impl Deployer<'_> {
         let mut engine =
             Engine::new(plan, self.functions.clone(), options, &counts, RepartitionMode::Local)?;
         engine.open(id)?;
+        let store = engine.store(id, store)?;
         let mut fits = true;
         self.connection.read(ranges, |set| {
             for record in set.iter() {
-                engine.clear_store(id, store);
-                fits &= record
-                    .key
-                    .is_none_or(|key| engine.restore(id, store, key, record.value).is_ok());
+                store.clear();
+                fits &= record.key.is_none_or(|key| store.apply(key, record.value).is_ok());
             }
             Ok(())
         })?;
