@@ -292,8 +292,9 @@ impl TestDriver {
                     return Err(Error::new(
                         Code::STATE,
                         format!(
-                            "store {store} must be rebuilt from its input, because {reason}. A test \
-                         driver keeps no input: create a new one and pipe the records again"
+                            "store {store} must be rebuilt from its input, because {reason}. A \
+                             test driver keeps no input: create a new one and pipe the records \
+                             again"
                         ),
                     ));
                 }

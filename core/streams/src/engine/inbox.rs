@@ -70,7 +70,7 @@ pub(super) struct InputQueue {
     pub items: VecDeque<QueueItem>,
     /// No later row has a lower key.
     pub frontier: i64,
-    /// The greatest `Item::complete` that was processed, and that has arrived.
+    /// The greatest `QueueItem::complete` that was processed, and that has arrived.
     pub complete: i64,
     pub promised: i64,
     /// A source partition with unread records.

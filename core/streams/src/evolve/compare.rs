@@ -20,7 +20,7 @@ pub enum StoreChange {
 }
 
 /// Returns the name and change of each store, in the order of [`super::describe`]. A recorded store
-/// continues in at most one of them; one that continues in none was removed from the program.
+/// continues in at most one of them; one that continues in none was removed from the topology.
 pub fn compare(recorded: &[StoreLayout], plan: &Checked) -> Vec<(String, StoreChange)> {
     match_stores(recorded, &logged_stores(plan), plan)
 }

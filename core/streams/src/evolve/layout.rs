@@ -71,7 +71,7 @@ pub fn describe(plan: &Checked) -> Vec<StoreLayout> {
     logged_stores(plan).into_iter().map(|(_, layout)| layout).collect()
 }
 
-/// The layouts that releases 1 and 2, which recorded none, used for the same program.
+/// The layouts that releases 1 and 2, which recorded none, used for the same topology.
 pub fn legacy_layouts(plan: &Checked) -> Vec<StoreLayout> {
     let mut layouts = describe(plan);
     for layout in &mut layouts {

@@ -116,7 +116,7 @@ impl Lineage {
         match (&node.kind, &plan.plan.nodes[node.origin].op) {
             (NodeKind::Materialize, _) => {}
             (NodeKind::Move { by, key_format, .. }, op) => {
-                // The runtime may repartition a source. That is not part of the program.
+                // The runtime may repartition a source. That is not part of the topology.
                 let from = &plan.nodes[node.inputs[0].node].kind;
                 if !matches!(from, NodeKind::Plan(NodeOp::Source(_)))
                     || matches!(op, NodeOp::Repartition { .. })

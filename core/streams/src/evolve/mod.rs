@@ -1,4 +1,4 @@
-//! State evolution: what happens to an application's stores when its program is edited. No I/O.
+//! State evolution: what happens to an application's stores when its topology is edited. No I/O.
 //!
 //! - `lineage` traces each column back to the source topics, so that names do not matter.
 //! - `layout` describes each store of a plan. An application records these descriptions.

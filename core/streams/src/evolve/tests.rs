@@ -18,7 +18,7 @@ fn sql(kind: &str, ty: &str, query: &str) -> Plan {
     b.plan().unwrap()
 }
 
-/// Returns what these rows make the program write.
+/// Returns what these rows make the topology write.
 fn feed(d: &mut TestDriver, topics: &[&str], rows: Range<i64>, keys: i64) -> Vec<String> {
     for i in rows {
         let v = if i % 7 == 3 { "null".to_owned() } else { (i * 37 % 1013 - 50).to_string() };

@@ -37,7 +37,7 @@ impl Processor for Counter {
                 state.put(row, &(n + 1).to_be_bytes());
             }
         }
-        // Half of what comes goes on, so there are no rows to take keys and times from.
+        // The row count changes, so the output needs its own keys and timestamps.
         let keep: arrow_array::BooleanArray =
             (0..batch.num_rows()).map(|i| Some(values.value(i) == "pass")).collect();
         let out = arrow_select::filter::filter_record_batch(batch, &keep).unwrap();

@@ -608,9 +608,8 @@ mod tests {
     use crate::types::Field;
     use crate::types::Type;
 
-    /// A program that was killed leaves what its session had become behind the one that is
-    /// committed. The next one writes the committed one again and removes the other: whoever reads
-    /// all of it has one session.
+    /// A crash leaves an uncommitted, longer session in the changelog. Until its tombstone is read,
+    /// a restore holds two sessions with the same start.
     #[test]
     fn uncommitted_session_growth_is_discarded() {
         let mut p = Plan::default();

@@ -111,7 +111,7 @@ fn a_row_looks_at_its_own_task() {
         )
         .unwrap();
         search_steps::count_during(|| {
-            (0..500).for_each(|i| pipe(&mut d, &format!("key{i}"), "x", i))
+            (0..500).for_each(|i| pipe(&mut d, &format!("key{i}"), "x", i));
         })
     };
     let (few, many) = (looks(3), looks(300));

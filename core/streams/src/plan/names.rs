@@ -116,7 +116,7 @@ fn hash(text: &str) -> u64 {
 
 impl Agg {
     /// The form from which names are derived. Releases 1 and 2 did not distinguish a function's
-    /// variants, or IGNORE NULLS, and the state of their programs must be found again.
+    /// variants, or IGNORE NULLS, and the state of their applications must be found again.
     fn for_naming(&self) -> Agg {
         let arg = self.arg.as_ref().map(Modifiers::split).map(|(value, modifiers)| {
             Modifiers { ignore_nulls: false, ..modifiers }.wrap(value.clone())

@@ -90,6 +90,6 @@ impl AsyncApp {
     ) -> Result<T> {
         self.0.check_not_in_callback()?;
         let app = self.0.clone();
-        wellhead_net::aside(move || call(&app)).await?
+        wellhead_net::spawn_blocking(move || call(&app)).await?
     }
 }

@@ -199,8 +199,8 @@ mod tests {
         pairs.iter().rev().find(|(k, _)| k == name).map(|(_, v)| v.as_str())
     }
 
-    /// Each of these was overridden by a configuration that a program shares with other clients:
-    /// with enable.auto.commit a crash lost 60 of 60 counted records.
+    /// A configuration that is shared with other clients must not change these properties.
+    /// With enable.auto.commit, for example, a crash would lose counted records.
     #[test]
     fn overridden_properties_are_ignored_with_a_warning() {
         let properties = [

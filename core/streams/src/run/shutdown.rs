@@ -99,12 +99,12 @@ mod tests {
         assert!(
             signal.run_interruptible(Duration::ZERO, move || Ok(stuck.recv().is_ok())).is_none()
         );
-        // One that answers in its time is heard.
+        // A call that finishes within the grace period returns its result.
         assert_eq!(signal.run_interruptible(Duration::MAX, || Ok(8)).map(Result::unwrap), Some(8));
         drop(never);
     }
 
-    /// A commit with a time limit of for ever had not come back when its program was long over.
+    /// A commit without a timeout must return once the application has stopped.
     #[test]
     fn shutdown_fails_a_queued_request() {
         let ((asks, inbox), (trigger, over)) = (bounded(4), shutdown_channel());

@@ -236,7 +236,7 @@ mod tests {
     use crate::types::Type;
     use std::time::Duration;
 
-    /// Name and settings of the topics that a program makes.
+    /// Name and settings of the topics that an application creates.
     fn made(b: &Builder, config: &Config) -> BTreeMap<String, BTreeMap<String, String>> {
         let plan = b.plan().and_then(|p| p.check()).expect("a sound plan");
         let partitions = vec![1; plan.subtopologies.len()];

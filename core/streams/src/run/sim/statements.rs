@@ -251,7 +251,7 @@ fn a_source_may_grow_and_change_its_partitioner_while_the_program_runs() {
     });
 }
 
-/// A program that has processed one backlog and stopped.
+/// An application that has processed one backlog and stopped.
 fn stopped() -> (Rc<SimApplication>, BTreeMap<String, i64>) {
     let program = program(1, &format!("{STREAMS}{TOTALS}"), 1, NONE);
     program.append(&backlog(&mut Rng::seeded(1), 0, BY_KEY, false));
