@@ -385,8 +385,8 @@ The names are Apache Kafka 4.3's. A broker takes its properties from `wellhead s
 while the broker runs, for example with `kafka-configs.sh --alter`.
 
 Invalid values and unknown names are rejected. The exceptions are values with which release 0.1.0
-ran: a gzip level or a retention of 0 applies with a warning, and an invalid value of a property that
-0.1.0 ignored is ignored with a warning.
+ran: a gzip level or a retention of 0 applies with a warning, and an invalid value of a property
+that 0.1.0 ignored is ignored with a warning.
 
 ## Broker
 ",
@@ -400,7 +400,8 @@ ran: a gzip level or a retention of 0 applies with a warning, and an invalid val
     }
     text.push_str(
         "\n## Without effect\nThese properties are validated as in Kafka and then ignored. \
-         The broker logs those that are set:\nits own at startup, and a topic's when they change.\n\nTopic:\n",
+         The broker logs those that are set:\nits own at startup, and a topic's when \
+         they change.\n\nTopic:\n",
     );
     names(&mut text, topic::TABLE.iter().filter(|p| !p.has_effect).map(|p| p.name));
     text.push_str("Broker:\n");

@@ -162,7 +162,9 @@ async fn list_chunk(
     };
     let response = tokio::select! {
         biased;
-        response = cluster.call(Target::Node(node), RequestClass::Control, timeout, &request) => response,
+        response = cluster.call(Target::Node(node), RequestClass::Control, timeout, &request) => {
+            response
+        }
         reason = cluster.broker_departed(node) => Err(reason),
     };
     match response {

@@ -157,7 +157,9 @@ impl AdminCall {
         tokio::select! {
             biased;
             answer = self.bounded(requested) => answer.map(|(_, response)| response),
-            reason = self.cluster.broker_departed(node.unwrap_or(-1)), if node.is_some() => Err(reason),
+            reason = self.cluster.broker_departed(node.unwrap_or(-1)), if node.is_some() => {
+                Err(reason)
+            }
         }
     }
 

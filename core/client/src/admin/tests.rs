@@ -89,12 +89,12 @@ impl Drop for Fleet {
     }
 }
 
-type ScriptedReply = Option<Frame>;
-type Handler = dyn Fn(&mut Map, i32, &RequestHeader, &Bytes) -> ScriptedReply + Send + Sync;
+type MaybeFrame = Option<Frame>;
+type Handler = dyn Fn(&mut Map, i32, &RequestHeader, &Bytes) -> MaybeFrame + Send + Sync;
 
 fn fleet(
     size: i32,
-    handler: impl Fn(&mut Map, i32, &RequestHeader, &Bytes) -> ScriptedReply + Send + Sync + 'static,
+    handler: impl Fn(&mut Map, i32, &RequestHeader, &Bytes) -> MaybeFrame + Send + Sync + 'static,
 ) -> Fleet {
     let handler: Arc<Handler> = Arc::new(handler);
     let map = Map {

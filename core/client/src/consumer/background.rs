@@ -124,9 +124,10 @@ async fn metadata(inner: &Arc<Inner>) {
     loop {
         // The subscription and the group leadership may change at any time.
         let due = requested + refresh_every(inner, &interests(inner));
+        let wake_at = due.min(tokio::time::Instant::now() + GROUP_LEADER_REFRESH);
         let wanted = tokio::select! {
             () = inner.metadata_wanted.notified() => true,
-            () = tokio::time::sleep_until(due.min(tokio::time::Instant::now() + GROUP_LEADER_REFRESH)) => false,
+            () = tokio::time::sleep_until(wake_at) => false,
         };
         if lock(inner).closed {
             return;

@@ -157,7 +157,7 @@ async fn until_replaced<T>(
             biased;
             done = &mut work => return Some(done),
             r = metadata.changed(), if silent => if r.is_err() || !nodes(inner).contains(&node) {
-                tracing::info!(node, "abandoning an unresponsive broker: its partitions have new leaders");
+                tracing::info!(node, "failing over from an unresponsive broker to the new leaders");
                 return None;
             },
             () = tokio::time::sleep_until(look) => {

@@ -294,8 +294,9 @@ impl Inner {
 
 /// The error for a commit by a member that was removed from its group.
 pub(super) fn expelled() -> Error {
-    let reason = "the group removed this member and reassigned its partitions: its session expired, or \
-         it did not poll for max.poll.interval.ms. It rejoins at the next poll";
+    let reason = "the group removed this member and reassigned its partitions: its session \
+                  expired, or it did not poll for max.poll.interval.ms. It rejoins at the next \
+                  poll";
     Error::new(Code::UNKNOWN_MEMBER_ID, reason)
 }
 

@@ -94,7 +94,8 @@ async fn process_requests(
             request = end.requests.recv(), if room => {
                 let Some(request) = request else { return CloseReason::Normal };
                 if request.len() < 8 {
-                    return CloseReason::Error(format!("invalid request size of {} bytes", request.len()).into());
+                    let reason = format!("invalid request size of {} bytes", request.len());
+                    return CloseReason::Error(reason.into());
                 }
                 let (bytes, max) = (request.len(), shared.options.request_bytes_max);
                 if bytes > max {

@@ -183,7 +183,8 @@ impl<'a> TcpConnection<'a> {
                     if self.input.buf.is_empty() {
                         return Ok(CloseReason::Normal);
                     }
-                    return Err(CloseReason::Error("the peer disconnected in the middle of a request".into()));
+                    let reason = "the peer disconnected in the middle of a request";
+                    return Err(CloseReason::Error(reason.into()));
                 },
                 () = &mut draining, if !stopping => stopping = true,
                 () = &mut ended => return Ok(CloseReason::Normal),

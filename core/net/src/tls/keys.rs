@@ -156,12 +156,19 @@ fn binary(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
     if x509_parser::parse_x509_certificate(bytes).is_ok_and(|(rest, _)| rest.is_empty()) {
         return Ok(KeyMaterial { certificates: vec![bytes.to_vec().into()], key: None });
     }
-    let archive = Pkcs12Archive::from_pkcs12(bytes, password.unwrap_or_default()).map_err(|_| {
-let requested = if password.is_some() { "the password may be wrong" } else { "it may need a password" };
-format!("it is neither PEM nor a PKCS#12 keystore that can be opened ({requested}). To convert a \
-             keystore: openssl pkcs12 -legacy -in OLD.p12 -out NEW.pem; a DER key: openssl pkey \
-             -inform DER -in OLD.der -out NEW.pem")
-})?;
+    let archive =
+        Pkcs12Archive::from_pkcs12(bytes, password.unwrap_or_default()).map_err(|_| {
+            let hint = if password.is_some() {
+                "the password may be wrong"
+            } else {
+                "it may need a password"
+            };
+            format!(
+                "it is neither PEM nor a PKCS#12 keystore that can be opened ({hint}). To convert \
+                 a keystore: openssl pkcs12 -legacy -in OLD.p12 -out NEW.pem; a DER key: openssl \
+                 pkey -inform DER -in OLD.der -out NEW.pem"
+            )
+        })?;
     let key = archive.keys.first();
     let own = key.and_then(|k| k.local_key_id.as_ref()).map(|id| id.0.clone());
     let mut certificates = archive.certs;
