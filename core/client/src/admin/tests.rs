@@ -382,7 +382,7 @@ fn nothing_may_be_named_twice() {
     let e = a.create_topics(&[new_topic("a"), new_topic("a")], LONG, false).unwrap_err();
     assert_eq!((e.code, e.message()), (Code::INVALID_ARG, "topic a is listed twice"));
     let e = a.delete_group_offsets("g", &[tp("t", 0), tp("t", 0)], LONG).unwrap_err();
-    assert_eq!((e.code, e.message()), (Code::INVALID_ARG, "partition t [0] is named twice"));
+    assert_eq!((e.code, e.message()), (Code::INVALID_ARG, "partition t [0] is listed twice"));
     for e in [
         a.describe_groups(&["g", "g"], LONG).unwrap_err(),
         a.delete_topics(&["g", "g"], LONG).unwrap_err(),
