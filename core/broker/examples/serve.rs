@@ -1,5 +1,5 @@
-//! The smallest server: `serve DIR [property=value ...]` runs until SIGTERM or Ctrl-C. The command
-//! `wellhead serve` is the one for users; this one has no dependency above the broker.
+//! A minimal server: `serve DIR [property=value ...]` runs until SIGTERM or Ctrl-C. Unlike
+//! `wellhead serve`, it depends only on the broker crate.
 
 use std::path::Path;
 use wellhead_broker::Broker;

@@ -1,6 +1,5 @@
-//! Answers the join protocol (`cluster::join`). Owns: the ids of new nodes, admission to the
-//! quorum, replacement of a member's directory, and the first node's change from standalone to
-//! member. Does not own: who votes (`cluster::voters`), authentication (`contact`).
+//! The server side of the join protocol (`cluster::join`): assigns node ids, admits nodes to the
+//! metadata quorum, replaces a member's directory, and turns a standalone node into a cluster.
 
 use crate::cluster::join::{
     AddressChanges, Applicant, JoinRequest, JoinResponse, addresses, copy_refusal, find_running,
@@ -19,11 +18,11 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_net::{Address, Endpoint, Peer};
 use wellhead_quorum::Member;
 
-/// An assigned id is reserved for so long.
+/// How long an assigned node id stays reserved.
 const RESERVATION_MS: i64 = 60_000;
 
 impl Node {
-    /// Answers the [`JoinRequest`] of a peer that has proven the cluster's secret.
+    /// Handles a [`JoinRequest`] from a peer that authenticated with the cluster secret.
     pub(crate) fn join(
         self: &Arc<Self>,
         peer: Arc<Peer>,
@@ -34,7 +33,7 @@ impl Node {
             let response = match serde_json::from_slice(&request) {
                 Ok(request) => node.handle_join(&peer, request).await,
                 Err(e) => Err(Error::invalid_arg(format!(
-                    "this node cannot read what a node of another version asks: {e}"
+                    "cannot parse the join request, which may be from another version: {e}"
                 ))),
             };
             let failed = |e: Error| match e.code {
@@ -114,7 +113,7 @@ impl Node {
         match self.cluster() {
             Some(cluster) => Ok(cluster.clone()),
             None if self.member() || self.endpoints().is_empty() => {
-                Err(Error::new(Code::NOT_CONTROLLER, "the node there is still starting"))
+                Err(Error::new(Code::NOT_CONTROLLER, "the seed node is still starting"))
             }
             None => self.found_cluster(peer).await,
         }
@@ -138,17 +137,16 @@ impl Node {
                     .collect();
                 JoinResponse::Redirect { spots: endpoints, moved }
             }
-            None => JoinResponse::Wait {
-                why: "no node leads the cluster's metadata at the moment".to_owned(),
-                moved,
-            },
+            None => {
+                JoinResponse::Wait { why: "the cluster has no active controller".to_owned(), moved }
+            }
         })
     }
 
-    /// The first join: what this node has becomes the cluster's.
+    /// On the first join, this node's metadata becomes the cluster's.
     pub(crate) async fn found_cluster(self: &Arc<Self>, peer: &Peer) -> Result<Arc<Cluster>> {
         if self.metadata.log_state().is_ok_and(|l| l.log_end == 0) {
-            // A directory without any metadata would be taken for one that waits to be let in.
+            // A directory without metadata would be mistaken for one that awaits admission.
             self.command(|image, _| image.allocate_producer_ids()).await??;
         }
         check_supported()?;
@@ -161,7 +159,7 @@ impl Node {
             inter_broker(&endpoints, self.config.inter_broker_listener.as_deref());
         any_reachable(inter_broker_endpoints, &peer.remote)?;
         self.set_endpoints(endpoints.clone());
-        // First of all: a crash from here on leaves a member, which begins where it stopped.
+        // This comes first: after a crash, the node restarts as a member and resumes.
         self.blocking
             .in_place(|| self.dirs.mark_as_member())
             .map_err(|e| Error::new(e.code(), e.to_string()))?;
@@ -171,7 +169,7 @@ impl Node {
         )
         .await?;
         drop(guard);
-        tracing::info!("this node is the first of cluster {}", self.dirs.cluster_id());
+        tracing::info!("this node founded cluster {}", self.dirs.cluster_id());
         cluster.start();
         Ok(cluster)
     }
@@ -211,8 +209,7 @@ impl Node {
             .unwrap_or(next);
         if !free(&id) {
             return Err(Error::invalid_arg(format!(
-                "node {id} is another one already: leave node.id out, and the cluster gives a free \
-                 one"
+                "node id {id} is already in use: omit node.id, and the cluster assigns a free one"
             )));
         }
         reserved.push(ReservedId { id, address, until_ms: now_ms + RESERVATION_MS });
@@ -292,13 +289,15 @@ impl Node {
         }
         if recorded != Some(&new) {
             any_reachable(inter_broker_endpoints, &peer.remote)?;
-            cluster.links.check_reachable(&addresses(inter_broker_endpoints)).await.map_err(|reason| {
-                Error::invalid_arg(format!(
-                    "the cluster cannot reach this node where it says that it is: {reason}. Start it \
-                     with --listen HOST:PORT, or advertised.listeners, where HOST is a name or \
-                     address that the others reach"
-                ))
-            })?;
+            cluster.links.check_reachable(&addresses(inter_broker_endpoints)).await.map_err(
+                |reason| {
+                    Error::invalid_arg(format!(
+                        "the cluster cannot reach this node at its advertised address: {reason}. \
+                     Set --listen HOST:PORT or advertised.listeners to an address that the \
+                     other nodes can reach"
+                    ))
+                },
+            )?;
             cluster.quorum.add(new.clone()).await.map_err(quorum_error)?;
         }
         let mut warnings = self.config_mismatches(applicant);
@@ -337,22 +336,21 @@ impl Node {
             |ours: &AdvertisedEndpoint| applicant.spots.iter().all(|s| s.listener != ours.listener);
         warnings.extend(self.endpoints().into_iter().find(missing).map(|ours| {
             format!(
-                "clients that come by the listener {} of the other nodes do not see this one, \
-                 which has none of that name: start it as the others are, with --tls and --login \
-                 where they have them",
+                "this node has no listener {}, so clients of that listener on the other nodes \
+                 cannot see it: start it with the same listeners, including --tls and --sasl",
                 ours.listener
             )
         }));
         warnings
     }
 
-    /// Takes out a node that was stopped and holds nothing, with its vote.
+    /// Removes a stopped node without replicas from the metadata and the quorum.
     pub(crate) async fn unregister_node(&self, cluster: &Arc<Cluster>, id: i32) -> Result<()> {
         let status = cluster.quorum.status();
         let member =
             status.voters.iter().chain(&status.learners).find(|m| m.node_id == id).cloned();
         match cluster.decide(move |controller, _, image, _| controller.remove(image, id)).await? {
-            // Of a try that was cut short.
+            // An earlier attempt was interrupted.
             Err(e) if e.code == Code::BROKER_ID_NOT_REGISTERED && member.is_some() => {}
             done => done?,
         }
@@ -392,14 +390,14 @@ fn is_loopback(host: &str) -> bool {
 
 /// Other nodes need one listener that they can reach; the rest may be for local clients.
 fn any_reachable(endpoints: &[AdvertisedEndpoint], other: &Endpoint) -> Result<()> {
-    let mut reason = "a node of a cluster listens somewhere".to_owned();
+    let mut reason = "a cluster member needs a listener".to_owned();
     for endpoint in endpoints {
         let Err(unreachable) = reachable(endpoint, other) else { return Ok(()) };
         reason = unreachable;
     }
     Err(Error::invalid_arg(format!(
-        "{reason}. Start that node with --listen HOST:PORT, where HOST is a name or address that the \
-         others reach"
+        "{reason}. Start that node with --listen HOST:PORT, using an address that the other \
+         nodes can reach"
     )))
 }
 
@@ -432,8 +430,7 @@ fn endpoint_of(a: &Address) -> Option<AdvertisedEndpoint> {
     }
 }
 
-/// The listeners with the host filled in where a node listens on every address: the one by which it
-/// and `end`, its side of the connection, are connected.
+/// Replaces wildcard hosts with the address of `end`, the node's side of a connection.
 fn resolve_wildcards(endpoints: &[AdvertisedEndpoint], end: &Endpoint) -> Vec<AdvertisedEndpoint> {
     let host = match end {
         Endpoint::Tcp(a) => Some(a.ip().to_canonical().to_string()),
@@ -448,7 +445,7 @@ fn resolve_wildcards(endpoints: &[AdvertisedEndpoint], end: &Endpoint) -> Vec<Ad
     endpoints.iter().filter_map(fill).collect()
 }
 
-/// A node that tells a loopback address is found by this machine alone.
+/// A loopback address is reachable only from the same machine.
 fn reachable(endpoint: &AdvertisedEndpoint, other: &Endpoint) -> std::result::Result<(), String> {
     let is_remote = match other {
         Endpoint::Tcp(a) => !a.ip().to_canonical().is_loopback(),
@@ -456,7 +453,7 @@ fn reachable(endpoint: &AdvertisedEndpoint, other: &Endpoint) -> std::result::Re
     };
     match &endpoint.host {
         Some(host) if is_remote && is_loopback(host) => Err(format!(
-            "a node says that it is at {host}:{}, where only its own machine finds it",
+            "a node advertises {host}:{}, which is reachable only from its own machine",
             endpoint.port
         )),
         _ => Ok(()),

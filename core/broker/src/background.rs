@@ -1,7 +1,5 @@
-//! What a node does by itself: retention, compaction, recovery after an unclean stop, a look at the
-//! files of keys. Owns: when. Does not own: what (`log`, `security`). One task each; the work
-//! itself runs on a thread that may block, one partition after the other, so that it never takes
-//! more than one core from the clients.
+//! Background tasks: retention, compaction (Kafka's `LogCleaner`), scrubbing, log recovery and key
+//! reloading. Periodic work handles one partition at a time, so a task uses at most one core.
 
 use crate::authentication::owner;
 use crate::cluster::quorum::MetadataQuorum;
@@ -18,7 +16,6 @@ use wellhead_log::{LogConfig, PartitionLog, ScrubCursor};
 use wellhead_quorum::QUORUM_TOPIC;
 use wellhead_state::image::{METADATA_TOPIC, OFFSETS_TOPIC};
 
-/// Files with keys and certificates are looked at so often.
 const KEY_RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the scrub checks whether a pass is due, and how much it reads at once.
 const SCRUB_CHECK: Duration = Duration::from_secs(2);
@@ -35,8 +32,7 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
             loop {
                 tokio::time::sleep(period(&node).max(Duration::from_millis(10))).await;
                 let blocking = node.clone();
-                // A failed join is a panic in one partition's work, which the next round may get
-                // past.
+                // If the work panicked, the next round may succeed.
                 let _ = node.spawn_blocking(move || work(&blocking)).await;
             }
         })
@@ -51,12 +47,12 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
     tasks.push(node.runtime.spawn(scrub(node.clone())));
     warn_stray_partitions(node);
     report_missing(node);
-    // A member tells its controller (`cluster::places`).
+    // A member reports them to the controller instead (`cluster::dir_assignments`).
     if node.dirs.is_jbod() && !node.member() {
         let noting = node.clone();
         tasks.push(node.runtime.spawn(async move {
             if let Err(e) = noting.record_dir_assignments().await {
-                tracing::warn!("which directory has which partition could not be noted: {e}");
+                tracing::warn!("cannot record the partitions' log directories: {e}");
             }
         }));
     }
@@ -87,8 +83,8 @@ fn compaction_period(node: &Node) -> Duration {
     dynamic_millis(&node.config, &node.metadata.image(), "log.cleaner.backoff.ms")
 }
 
-/// Directories of partitions that no topic has: left by a deletion that a crash cut short, or the
-/// metadata is not theirs. They are kept, since the second case would lose data.
+/// Folders of unknown partitions come from an interrupted deletion or from mismatched metadata.
+/// They are kept, since deleting them could lose data.
 fn warn_stray_partitions(node: &Node) {
     let image = node.metadata.image();
     let known = |topic: &str, partition: i32| {
@@ -133,8 +129,7 @@ fn report_missing(node: &Node) {
     }
 }
 
-/// The logs of the partitions whose topic's config is wanted. What was never written has no
-/// directory and needs no work, nor the memory of an open partition.
+/// The logs whose config matches. Partitions without files are skipped, so they are not opened.
 fn logs(node: &Node, wanted: impl Fn(&LogConfig) -> bool) -> Vec<Arc<PartitionLog>> {
     let topics: HashSet<Arc<str>> = {
         let image = node.metadata.image();
@@ -196,7 +191,7 @@ async fn run_log_cleaner(node: Arc<Node>) {
             let mut more = true;
             while more && !node.stopping() {
                 let (working, log) = (node.clone(), log.clone());
-                // A failed join is a panic in one partition's work; the others go on.
+                // A panic in one partition must not stop the others.
                 let done = node.spawn_blocking(move || compact(&working, &log)).await;
                 let (bytes, left) = done.unwrap_or((0, false));
                 let rate = dynamic_text(
@@ -265,13 +260,12 @@ async fn scrub_metadata(node: &Node) {
     }
 }
 
-/// How long so many bytes keep the cleaner busy at this rate a second. A day at most, since the
-/// rate may change.
+/// The time for `bytes` at `rate` bytes per second; at most a day, since the rate may change.
 fn throttle_time(bytes: u64, rate: f64) -> Duration {
     Duration::from_secs_f64((bytes as f64 / rate.max(1.0)).min(86_400.0))
 }
 
-/// One step of one log: the bytes that it read and wrote, and whether there is more to do.
+/// One compaction step. Returns the bytes read and written, and whether work remains.
 fn compact(node: &Node, log: &PartitionLog) -> (u64, bool) {
     // With a full ISR every replica has what is visible. Otherwise one may lack any tombstone.
     let visible = log.high_watermark();
@@ -305,7 +299,7 @@ fn compact(node: &Node, log: &PartitionLog) -> (u64, bool) {
     }
 }
 
-/// Looks after files of keys and certificates that change, until the node is gone.
+/// Reloads changed keys and certificates until the node is dropped.
 async fn reload_keys(node: Weak<Node>) {
     loop {
         tokio::time::sleep(KEY_RELOAD_INTERVAL).await;

@@ -1,20 +1,19 @@
-//! Where work that blocks on the disk runs: on threads in production, in line in a simulation.
+//! Runs blocking disk I/O: on a thread pool in production, inline in simulations.
 
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-/// Where work that blocks on the disk runs.
+/// Where blocking work runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Blocking {
-    /// On threads of the runtime's that may block.
+    /// On the runtime's blocking pool.
     Threads,
-    /// As a task among the others: with a runtime of one thread everything then happens in an order
-    /// that repeats.
+    /// As an ordinary task, which is deterministic on a single-threaded runtime.
     Inline,
 }
 
 impl Blocking {
-    /// Runs `f`, which blocks, where it may. It goes on when the handle is dropped.
+    /// `f` keeps running if the handle is dropped.
     pub fn spawn<T: Send + 'static>(
         self,
         runtime: &Handle,
@@ -25,8 +24,7 @@ impl Blocking {
             Blocking::Inline => runtime.spawn(async move { f() }),
         }
     }
-    /// Runs `f`, which blocks, here; the runtime is told, so that the other tasks of this worker go
-    /// on elsewhere.
+    /// Runs `f` on this thread, while the runtime moves the worker's other tasks elsewhere.
     pub fn in_place<T>(self, f: impl FnOnce() -> T) -> T {
         match self {
             Blocking::Threads => tokio::task::block_in_place(f),

@@ -1,6 +1,5 @@
-//! A broker in this process: opens a data directory, serves it in process and, where asked, on TCP,
-//! and closes it in order. Owns: the order of start and stop, the listeners. Does not own: what is
-//! served (`node`, `api`).
+//! The embeddable broker (Kafka's `BrokerServer`): opens a node, binds its listeners, and shuts it
+//! down gracefully.
 
 mod exposure;
 
@@ -34,14 +33,14 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_log::{CommitMode, LogError, open_files_limit, real_disk};
 use wellhead_net::{Server, ServerOptions, check_not_forked, in_process, runtime};
 
-/// How long a new node waits until it takes part in its cluster.
+/// How long `open` waits for a new member to be unfenced.
 const JOIN_WAIT: Duration = Duration::from_secs(10);
-/// How long requests under way may take when the broker is closed.
+/// How long `close` waits for requests in flight.
 const CLOSE_GRACE: Duration = Duration::from_secs(5);
-/// The same where its disk has failed: most of them wait for that.
+/// The same after a disk failure, when most of them cannot finish.
 const FAILED_GRACE: Duration = Duration::from_millis(500);
 
-/// An open broker. Dropping it closes it.
+/// A running broker. Dropping it closes it.
 pub struct Broker {
     node: Arc<Node>,
     name: String,
@@ -49,12 +48,12 @@ pub struct Broker {
     admin: Option<SocketAddr>,
     registry: Option<SocketAddr>,
     running: Arc<Mutex<Option<Running>>>,
-    /// It has ended by itself: why its node failed.
+    /// Set once the broker has shut down after a fatal error.
     failed: watch::Receiver<Option<Error>>,
     born: ForkGeneration,
 }
 
-/// What runs until the broker is closed.
+/// The servers and background tasks.
 struct Running {
     server: Server,
     controller_server: Option<Server>,
@@ -73,15 +72,14 @@ impl Running {
     }
 }
 
-/// Ends the broker when its node cannot go on, and then tells why: a port that refuses is what the
-/// others go by.
+/// Closes the listeners after a fatal error: other nodes detect the failure by refused connections.
 async fn shut_down_on_failure(
     node: Weak<Node>,
     running: Weak<Mutex<Option<Running>>>,
     sender: watch::Sender<Option<Error>>,
 ) {
     let Some(mut failure) = node.upgrade().map(|n| n.failure()) else { return };
-    // An error says that the node is gone.
+    // The node was dropped.
     if failure.wait_for(Option::is_some).await.is_err() {
         return;
     }
@@ -96,15 +94,15 @@ async fn shut_down_on_failure(
 }
 
 impl Broker {
-    /// Opens `dir` (made if needed) with Kafka's broker properties and serves it: in this process
-    /// under `embedded:<dir>`, and on the addresses of `listeners`. Blocks until clients are
-    /// served, which takes milliseconds after a clean close.
+    /// Starts a broker on `dir`, which is created if needed, with Kafka's broker properties. It
+    /// serves `embedded:<dir>` in this process and the addresses in `listeners`. Blocks until it is
+    /// ready, which takes milliseconds after a clean shutdown.
     pub fn open(dir: &Path, properties: &[(String, String)]) -> Result<Broker> {
         let config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
         Self::open_with(dir, config)
     }
 
-    /// `open` for whatever names a directory, and for `wellhead_base::Properties`.
+    /// Like [`Self::open`], with generic argument types.
     pub fn start<K: AsRef<str>, V: AsRef<str>>(
         dir: impl AsRef<Path>,
         properties: impl IntoIterator<Item = (K, V)>,
@@ -169,8 +167,7 @@ impl Broker {
         let (name, listening, admin, registries, controller_server) = match opened {
             Ok(parts) => parts,
             Err(e) => {
-                // Leave everything as it was found: the names and ports that were to be had, and
-                // the directory.
+                // Release the embedded name, the ports and the directory.
                 let (closing, stop) =
                     (node.clone(), async move { server.stop(Duration::ZERO).await });
                 let _ = block_on(&runtime, async move {
@@ -195,7 +192,7 @@ impl Broker {
         let registry = registries.first().map(|at| *node.registry_address.get_or_init(|| *at));
         owner::publish(dir, &node);
         let running = Arc::new(Mutex::new(Some(Running { server, controller_server, tasks })));
-        // It ends with the node, which it does not own.
+        // The task holds only weak references, so it ends with the node.
         let (sender, failed) = watch::channel(None);
         runtime.spawn(shut_down_on_failure(
             Arc::downgrade(&node),
@@ -220,8 +217,8 @@ impl Broker {
         Ok(broker)
     }
 
-    /// A new node is there once the others count on it: topics can have replicas on it, and it
-    /// knows them when it starts again. Where that takes longer it goes on trying, and says why.
+    /// Waits until the controller has unfenced a new member, so that it can host replicas. After
+    /// the timeout, the node keeps trying in the background and logs why.
     fn join(&self, runtime: &Handle) {
         let node = self.node.clone();
         let joined = async move {
@@ -234,9 +231,8 @@ impl Broker {
         let _ = block_on(runtime, async move { Ok(tokio::time::timeout(JOIN_WAIT, joined).await) });
     }
 
-    /// Looks at data directories and leaves them as they are: the error with which [`Self::open`]
-    /// would refuse them with these properties, or what it would warn of, a sentence each. One that
-    /// is not there yet is fine; one that a broker has open is an error.
+    /// Checks the data directories without changing them. Returns the error that [`Self::open`]
+    /// would return, or its warnings. A missing directory is fine; one that is in use is an error.
     pub fn inspect(dir: &Path, properties: &[(String, String)]) -> Result<Vec<String>> {
         let mut config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
         join::adopt_node_id(dir, &mut config)?;
@@ -244,8 +240,8 @@ impl Broker {
         Node::inspect(dir, &config, &real_disk(), &clock, Rng::seeded(seed()?))
     }
 
-    /// The token with which other nodes join the node that has its data in `dir`, whether it runs
-    /// or not. Made once; whoever has it can join the cluster and read everything in it.
+    /// The token with which other nodes join the node in `dir`, which need not be running. It is
+    /// created on first use, and grants full access to the cluster.
     pub fn cluster_token(dir: &Path) -> Result<String> {
         join::token(dir)
     }
@@ -264,13 +260,13 @@ impl Broker {
         Some(wellhead_net::Address::Tcp { host, port }.to_string())
     }
 
-    /// Name and password by which the owner of a data directory logs in at its node where clients
-    /// have to (SCRAM or PLAIN), and may do everything.
+    /// The SASL user name and password (SCRAM or PLAIN) of the data directory's owner, who has full
+    /// access to the node.
     pub fn owner_login(dir: &Path) -> Result<(String, String)> {
         owner::credentials(dir)
     }
-    /// What a client's configuration takes to reach the node in `dir` as its owner; None where it
-    /// asks for nothing.
+    /// The client configuration for connecting to the node in `dir` as its owner. None if its
+    /// listener is plaintext.
     pub fn owner_access(dir: &Path) -> Result<Option<Access>> {
         owner::access(dir, None)
     }
@@ -282,8 +278,8 @@ impl Broker {
     pub fn owner_registry_access(dir: &Path, url: &str) -> Result<Option<Access>> {
         owner::registry_access(dir, url)
     }
-    /// Where the node in `dir` has a certificate for these names; it is issued if there is none.
-    /// A node that joins a cluster should use [`Self::cluster_certificate`].
+    /// The files of the certificate for `names` in `dir`, which is issued if necessary. A node that
+    /// joins a cluster should use [`Self::cluster_certificate`].
     pub fn certificate(dir: &Path, names: &[String]) -> Result<Certificate> {
         if certificate::needs_ca(dir) {
             Ca::install(dir, None)?;
@@ -316,8 +312,8 @@ impl Broker {
         Ok(exposure::unauthenticated(&Config::read(properties.iter().map(|(k, v)| (k, v)))?))
     }
 
-    /// What a client's configuration takes as `bootstrap.servers`: the first TCP address, or the
-    /// embedded name.
+    /// The value for a client's `bootstrap.servers`: the first TCP address, or else the embedded
+    /// address.
     pub fn bootstrap_servers(&self) -> String {
         self.listening
             .first()
@@ -327,7 +323,7 @@ impl Broker {
     pub fn embedded_address(&self) -> String {
         wellhead_net::Address::Embedded(self.name.clone()).to_string()
     }
-    /// The TCP addresses that it listens on, with their ports.
+    /// The bound TCP addresses.
     pub fn listen_addrs(&self) -> &[SocketAddr] {
         &self.listening
     }
@@ -335,12 +331,11 @@ impl Broker {
     pub fn advertised_ports(&self) -> Vec<u16> {
         self.node.endpoints().iter().map(|endpoint| endpoint.port).collect()
     }
-    /// Where /metrics, /healthz and /readyz are answered, if `wellhead.admin.listener` says so.
+    /// The address of `/metrics`, `/healthz` and `/readyz`, if `wellhead.admin.listener` is set.
     pub fn admin_addr(&self) -> Option<SocketAddr> {
         self.admin
     }
-    /// What a client's configuration takes as `schema.registry.url`, if `registry.listeners` says
-    /// that schemas are kept here.
+    /// The value for a client's `schema.registry.url`, if `registry.listeners` is set.
     pub fn registry_url(&self) -> Option<String> {
         let scheme = if self.node.config.registry.first()?.protocol.tls { "https" } else { "http" };
         self.registry.map(|a| format!("{scheme}://{}", reachable(a)))
@@ -349,12 +344,12 @@ impl Broker {
     pub fn cluster_id(&self) -> String {
         self.node.metadata.image().cluster_id().to_owned()
     }
-    /// Why the broker has ended by itself, if it has: a member of a cluster cannot go on when the
-    /// disk with its part of the metadata fails. Other nodes take over then.
+    /// The fatal error that shut the broker down, if any. For example, a cluster member stops when
+    /// its metadata disk fails, and its partitions fail over.
     pub fn failure(&self) -> Option<Error> {
         self.failed.borrow().clone()
     }
-    /// Calls `then` when there is a [`Self::failure`]; never, if the broker is closed before.
+    /// Calls `then` after a [`Self::failure`], unless the broker is closed first.
     pub fn when_failed(&self, then: impl FnOnce() + Send + 'static) {
         let mut failed = self.failed.clone();
         self.node.runtime.spawn(async move {
@@ -363,18 +358,18 @@ impl Broker {
             }
         });
     }
-    /// The node behind it.
+    /// The broker's internal state.
     pub fn node(&self) -> &Arc<Node> {
         &self.node
     }
 
-    /// Stops accepting, answers what is under way, makes everything durable and unlocks the
-    /// directory. Blocks, seconds at most. Closing twice is fine. An error says that the end was
-    /// not clean: nothing acknowledged is lost, and the next open recovers.
+    /// Shuts down gracefully: finishes requests in flight, syncs the logs and unlocks the
+    /// directory. Blocks for seconds at most, and is idempotent. An error means an unclean
+    /// shutdown: no acknowledged record is lost, and the next start recovers the logs.
     pub fn close(&self) -> Result<()> {
         let Some(running) = self.running.lock().take() else { return Ok(()) };
         if check_not_forked(self.born).is_err() {
-            // A fork's copy: the threads are not here, and the directory is the parent's.
+            // A forked child has no runtime threads, and the directory belongs to its parent.
             std::mem::forget(running);
             return Ok(());
         }
@@ -437,20 +432,19 @@ fn warn_about_security(node: &Node) {
 fn seed() -> Result<u64> {
     let mut b = [0; 8];
     getrandom::fill(&mut b).map_err(|e| {
-        Error::new(Code::FAIL, format!("the operating system gives no random bytes: {e}"))
+        Error::new(Code::FAIL, format!("cannot get random bytes from the operating system: {e}"))
     })?;
     Ok(u64::from_le_bytes(b))
 }
 
-/// Whether this process opens the directory for the first time. Whoever shared a process with the
-/// broker that had it before has ended with that process, since the directory was locked.
+/// Whether this process opens the directory for the first time. If so, the previous broker's
+/// process has exited, and its embedded clients with it.
 fn is_first_open(name: &str) -> bool {
     static OPENED: PerProcess<Mutex<HashSet<String>>> = PerProcess::new();
     OPENED.get_or_init(Mutex::default).lock().insert(name.to_owned())
 }
 
-/// The directory's name for `embedded:` addresses: absolute and without links, so that one
-/// directory has one name.
+/// The name in `embedded:` addresses, which is unique per directory.
 fn canonical(dir: &Path) -> String {
     dir.canonicalize().unwrap_or_else(|_| PathBuf::from(dir)).to_string_lossy().into_owned()
 }
@@ -460,7 +454,7 @@ fn server_options(config: &Config) -> ServerOptions {
     let default = ServerOptions::default();
     ServerOptions {
         request_bytes_max: config.int("socket.request.max.bytes").max(1) as usize,
-        // Neither -1 nor 0 is a bound.
+        // -1 and 0 mean unlimited.
         buffered_bytes_max: usize::try_from(config.int("queued.max.request.bytes"))
             .ok()
             .filter(|n| *n > 0)
@@ -478,8 +472,6 @@ fn server_options(config: &Config) -> ServerOptions {
     }
 }
 
-/// Whoever may write into the data directory may take away and change what is in it, behind the
-/// broker's back.
 fn warn_if_writable_by_others(dir: &Path) {
     const OTHERS_WRITE: u32 = 0o002;
     let mode = std::fs::metadata(dir)
@@ -487,29 +479,27 @@ fn warn_if_writable_by_others(dir: &Path) {
     if mode & OTHERS_WRITE != 0 {
         tracing::warn!(
             mode = format!("{:o}", mode & 0o7777),
-            "every user of this machine may write into the data directory {}",
+            "the data directory {} is world-writable",
             dir.display()
         );
     }
 }
 
-/// Connections must leave descriptors to the logs: a log that cannot open its next segment stops
-/// its partition, a refused connection is tried again. So they get at most a third of what the
-/// process may open.
+/// Connections get at most a third of the file descriptors. A client can retry a rejected
+/// connection, but a log that cannot open a segment goes offline.
 fn connection_limit(wanted: usize, open_files: usize) -> usize {
     let fitting = (open_files / 3).max(1);
     if wanted > fitting {
         tracing::info!(
             max_connections = wanted,
             open_files,
-            "this process may open too few files for max.connections: {fitting} are accepted"
+            "the open file limit is too low for max.connections: accepting at most {fitting}"
         );
     }
     fitting
 }
 
-/// A port that somebody has is the commonest reason not to start: it is told before the data
-/// directory is recovered for nothing.
+/// Reports a port conflict, the most common startup error, before a slow log recovery.
 fn check_ports_free(config: &Config) -> Result<()> {
     for l in config.listeners.iter().chain(&config.controller_listeners) {
         for address in l.addresses.iter().filter(|a| a.port() != 0) {
@@ -517,7 +507,7 @@ fn check_ports_free(config: &Config) -> Result<()> {
                 Err(e) if e.kind() == std::io::ErrorKind::AddrInUse => {
                     return Err(listen_error(&l.text, &e));
                 }
-                // Whatever else is wrong with it, the listener itself says.
+                // Binding the listener reports other errors.
                 _ => {}
             }
         }

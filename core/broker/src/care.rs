@@ -1,8 +1,4 @@
-//! What ails the data directories of a node that is down, and the way past it. For whoever keeps a
-//! node.
-//!
-//! Owns: that all of a node's directories are asked. Does not own: what is damaged and what it
-//! costs to go on (`log`), what a start refuses (`Broker::inspect`).
+//! Offline inspection and repair of a stopped node's data directories.
 
 mod recovery;
 mod shrink;
@@ -43,17 +39,16 @@ pub fn is_metadata(topic: &str) -> bool {
     [METADATA_TOPIC, QUORUM_TOPIC].contains(&topic)
 }
 
-/// What is wrong with a directory, the worst first; nothing when it is whole. Changes nothing. With
-/// `every_record` all of it is read, which alone finds a flipped bit in what was closed cleanly.
-/// Blocks on the disk.
+/// The problems in a directory, most severe first. With `every_record`, all checksums are verified,
+/// which is the only way to find corruption in a cleanly closed log. Changes nothing. Blocks on the
+/// disk.
 pub fn findings(dir: &Path, every_record: bool) -> Vec<Finding> {
     inspect(dir, real_disk(), every_record)
 }
 
-/// Gives up what cannot be read of one partition, so that all else of it is served: the answer
-/// names the offsets. The damaged bytes are kept beside the log. Without `execute` nothing is
-/// changed, and the answer is what would be given up. Blocks on the disk; fails while a broker has
-/// the directory open.
+/// Skips the corrupt parts of a partition so that the rest can be served, and returns the skipped
+/// offsets. The corrupt bytes are kept beside the log. Without `execute`, this is a dry run. Blocks
+/// on the disk, and fails while a broker has the directory open.
 pub fn give_up(
     dirs: &[PathBuf],
     topic: &str,
@@ -63,12 +58,12 @@ pub fn give_up(
     let name = format!("{topic}-{partition}");
     if is_metadata(topic) && dirs.iter().any(|dir| is_member(dir)) {
         return Err(Error::invalid_arg(format!(
-            "{name} holds the cluster's metadata, of which no part can be given up. Start the \
-             node: it fetches the metadata again. If no other voter has it, run `wellhead cluster \
-             recover` (docs/guides/recovery.md)"
+            "{name} holds the cluster's metadata, of which no part can be skipped. Start the \
+             node: it fetches the metadata again. If no other voter has it, run `wellhead \
+             cluster recover` (docs/guides/recovery.md)"
         )));
     }
-    // A partition whose folder is lost is known by the checkpoints of the directory that had it.
+    // If the folder is missing, its directory's checkpoints still list the partition.
     let has = |dir: &&PathBuf| dir.join(&name).exists();
     let known = |dir: &&PathBuf| {
         findings(dir, false)

@@ -1,19 +1,16 @@
-//! Which partitions have something to say to a follower's session. A node fetches thousands of
-//! partitions in one session, and an append to one of them must not cost a look at all.
-//!
-//! Owns: who is told of a partition's appends and watermarks, and what each session has not looked
-//! at since. Does not own: sessions (`sessions`), what is said (`api::fetch`).
+//! Change notifications from partitions to followers' fetch sessions. A session may have thousands
+//! of partitions, so an append must not trigger a scan of all of them.
 
 use crate::waiters::Waiters;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
-/// One session's: the partitions that moved, by their places in it.
+/// The slots of one session's changed partitions.
 #[derive(Debug, Default)]
 pub struct ChangedPartitions {
     slots: Mutex<BTreeSet<u64>>,
-    /// Woken when there are some, and when the session's next request has come.
+    /// Woken by a change, and by the session's next request.
     pub waiters: Arc<Waiters>,
 }
 
@@ -23,13 +20,13 @@ impl ChangedPartitions {
             self.waiters.wake();
         }
     }
-    /// Those that moved since the last call.
+    /// Returns and clears the changes.
     pub fn take(&self) -> BTreeSet<u64> {
         std::mem::take(&mut *self.slots.lock())
     }
 }
 
-/// A partition's place in a session; dropping it ends the news of it.
+/// The sessions that follow a partition, each with the partition's slot.
 #[derive(Debug, Default)]
 pub struct FollowerSessions {
     sessions: Mutex<Vec<(Weak<ChangedPartitions>, u64)>>,
@@ -45,7 +42,7 @@ impl FollowerSessions {
     pub fn remove(&self, changes: &Arc<ChangedPartitions>, slot: u64) {
         self.sessions.lock().retain(|(n, p)| *p != slot || n.as_ptr() != Arc::as_ptr(changes));
     }
-    /// Records came, or a new watermark, or another leader.
+    /// Signals new records, a new high watermark or a new leader.
     pub fn wake(&self) {
         self.sessions
             .lock()

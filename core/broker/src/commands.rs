@@ -1,7 +1,4 @@
-//! Changes of the metadata that this node asks for. A node that is alone decides and keeps them
-//! itself; a member's go to the controller. Owns: that choice, and for one that is alone what comes
-//! before and after a command on its disk. Does not own: the decisions (`state::image`), the
-//! metadata log (`metadata`), the controller (`cluster`).
+//! Runs metadata commands: locally on a standalone node, or through the controller in a cluster.
 
 use crate::cluster::{Membership, controller_client, internal_topics};
 use crate::local::LocalNode;
@@ -15,8 +12,7 @@ use wellhead_state::image::{
     self, CreateTopics, CreatedTopic, Decision, MetadataImage, NewTopic, Record,
 };
 
-/// Runs a command on the metadata, durably, and what follows from it: configs of open logs, files
-/// of deleted topics. Goes on when the caller goes away.
+/// Commits a command and applies it to open logs and files. Dropping the future does not cancel it.
 pub(crate) async fn run<R: Send + 'static>(
     membership: &Arc<Membership>,
     decide: impl FnOnce(&MetadataImage, &mut Rng) -> Decision<R> + Send + 'static,
@@ -28,7 +24,7 @@ pub(crate) async fn run<R: Send + 'static>(
             return Err(Error::new(Code::NOT_CONTROLLER, "this node is still starting"));
         }
         let metadata = &membership.local.metadata;
-        // It may become a member while others have their turn.
+        // The node may become a member while it waits for the lock.
         let guard = if membership.cluster().is_none() {
             Some(metadata.lock_commands().await)
         } else {
@@ -39,7 +35,7 @@ pub(crate) async fn run<R: Send + 'static>(
             return cluster.decide(|_, _, image, rng| decide(image, rng)).await;
         }
         let Some(guard) = guard else {
-            return Err(Error::new(Code::UNKNOWN, "no member, and no turn"));
+            return Err(Error::new(Code::UNKNOWN, "the metadata command lock is not held"));
         };
         let (before, after) = (membership.local.clone(), membership.clone());
         metadata
@@ -54,10 +50,8 @@ pub(crate) async fn run<R: Send + 'static>(
     task.await.unwrap_or_else(|_| Err(Error::new(Code::UNKNOWN, "the broker is stopping")))
 }
 
-/// Puts aside whatever lies where partitions are about to be made. It is nobody's: what a
-/// deletion left that a power cut interrupted. It may have lost its topic id, and then it would
-/// pass for the new topic's own once the topic exists. Where there are several directories each
-/// new partition gets one.
+/// Assigns log directories to new partitions, and sets aside leftovers of interrupted deletions.
+/// Those may have lost their topic id, and would be mistaken for the new topic's files.
 fn prepare_directories(
     local: &LocalNode,
     image: &MetadataImage,
@@ -99,8 +93,8 @@ fn prepare_directories(
     }
 }
 
-/// What follows from a command. The work that it returns is over before the next command, so that a
-/// topic made again under a name that was just deleted does not meet the old one's logs.
+/// The returned task finishes before the next command, so that a recreated topic never sees the old
+/// one's logs.
 fn after_commit(membership: &Membership, applied: AppliedRecords) -> Option<JoinHandle<()>> {
     membership.settings_changed(&applied);
     if applied.removed.is_empty() {
@@ -110,8 +104,7 @@ fn after_commit(membership: &Membership, applied: AppliedRecords) -> Option<Join
     Some(membership.local.spawn_blocking(move || local.delete_files(&applied.removed)))
 }
 
-/// Makes the topics of these names that do not exist; those that are internal with their own
-/// partitions and configs. One result per distinct name.
+/// Auto-creates topics; internal ones get their own configs. Returns one result per distinct name.
 pub(crate) async fn create_missing(
     membership: &Arc<Membership>,
     names: Vec<String>,
@@ -146,7 +139,7 @@ fn new_topic(local: &LocalNode, name: String) -> NewTopic {
             ],
         ),
         wellhead_registry::TOPIC => {
-            // It gets the rest when their nodes come (`cluster::internal`).
+            // Replicas are added as nodes join (`cluster::internal_topics`).
             let staying =
                 |image: &MetadataImage| image.nodes().len() - image.decommissioning_nodes().len();
             let nodes = staying(&local.metadata.image());

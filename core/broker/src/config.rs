@@ -1,7 +1,5 @@
-//! A node's configuration: Kafka's broker properties, checked, and what follows from them for each
-//! topic. Owns: where a topic property's value comes from (topic, broker, default) and its reading
-//! into a `LogConfig`. Does not own: the property table (base), dynamic configs (the metadata
-//! image).
+//! A node's validated configuration (Kafka's `KafkaConfig`). The property tables are in
+//! `wellhead_base`, and dynamic configs are in the metadata image.
 
 mod resolve;
 pub(crate) mod seeds;
@@ -28,11 +26,9 @@ use wellhead_state::image::MetadataImage;
 pub struct Config {
     properties: Properties,
     pub node_id: i32,
-    /// The cluster that an empty directory belongs to from now on, once one of its nodes has
-    /// agreed.
+    /// The cluster that has accepted this node's empty directory.
     pub joining_cluster_id: Option<String>,
-    /// Where the metadata end with which it goes on without Apache Kafka's controllers: the offset
-    /// of the next record, and an epoch.
+    /// The end offset and epoch of the snapshot for a takeover from Kafka's controllers.
     pub takeover_snapshot: Option<(i64, i32)>,
     /// The seed list.
     pub seeds: Vec<Address>,
@@ -42,9 +38,9 @@ pub struct Config {
     pub(crate) controller_listeners: Vec<Listener>,
     /// `inter.broker.listener.name`, if it names one of `listeners`.
     pub(crate) inter_broker_listener: Option<String>,
-    /// Apache Kafka's brokers that may take part.
+    /// Apache Kafka brokers that may join.
     pub kafka: KafkaNodes,
-    /// Apache Kafka's controllers, where this node is a broker of theirs.
+    /// Set if this node runs under Apache Kafka's controllers.
     pub kafka_controllers: Vec<Address>,
     pub auto_create_topics: bool,
     pub delete_topics: bool,
@@ -53,25 +49,24 @@ pub struct Config {
     /// `replica.selector.class` sends consumers to a replica in their rack.
     pub rack_aware: bool,
     pub listeners: Vec<Listener>,
-    /// Who may come in by each of them, in the same order.
+    /// In the order of `listeners`.
     pub listener_security: Vec<ListenerSecurity>,
     pub authorizer: Authorizer,
-    /// `log.dirs`, else `log.dir`. The directory that a broker is opened with goes before them,
-    /// unless it is one of them.
+    /// `log.dirs`, or else `log.dir`. Used only if it contains the directory that the broker is
+    /// opened with.
     pub log_dirs: Vec<PathBuf>,
     /// `metadata.log.dir`.
     pub metadata_log_dir: Option<PathBuf>,
-    /// Where `admin` answers.
+    /// `wellhead.admin.listener`.
     pub admin: Option<Listener>,
-    /// Where the schema registry answers.
+    /// `registry.listeners`.
     pub registry: Vec<Listener>,
-    /// Who may connect, as it was last set.
+    /// The current connection limits.
     admission: RwLock<Arc<ConnectionQuotas>>,
-    /// How fast replicas are filled that are being moved.
     pub throttles: ReplicationThrottles,
 }
 
-/// Classes that would refuse some topics and settings.
+/// Java policy classes, which are not run.
 const POLICIES: [&str; 2] = ["create.topic.policy.class.name", "alter.config.policy.class.name"];
 
 /// Prefixes of the properties that limit authenticated sessions.
@@ -79,8 +74,8 @@ const AUTHENTICATION: [&str; 3] =
     ["connections.max.reauth.", "connection.failed.authentication.", "delegation.token."];
 
 impl Config {
-    /// Reads Kafka's broker properties. An unknown or wrong one is an error. What Kafka knows and
-    /// nothing here depends on is said in the log, in one line.
+    /// Parses Kafka's broker properties. Unknown or invalid ones are errors. Those without effect
+    /// are logged in one line.
     pub fn read<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Config> {
@@ -146,8 +141,8 @@ impl Config {
         }
         if !read.text("config.providers").is_empty() {
             return Err(Error::invalid_arg(
-                "config.providers is for a file of properties (wellhead serve --config FILE); \
-                 here, give the values themselves",
+                "config.providers works only in a properties file (wellhead serve --config \
+                 FILE); pass the values directly",
             ));
         }
         let given = |name: &str| Some(read.text(name)).filter(|t| !t.is_empty());
@@ -172,14 +167,14 @@ impl Config {
                 && listener_security.iter().all(|d| d.tls().is_none())
             {
                 let reason = format!(
-                    "{name}={text}: https shows the certificate of a listener with TLS, and there \
+                    "{name}={text}: https uses the certificate of a TLS listener, and there \
                      is none (wellhead serve --tls)"
                 );
                 return Err(Error::invalid_arg(reason));
             }
             Ok(all)
         };
-        // What counts for those who write records counts for those who write schemas.
+        // The registry is as protected as the Kafka listeners.
         let secured = SecurityProtocol {
             tls: listeners.iter().any(|l| l.protocol.tls),
             sasl: listeners.iter().any(|l| l.protocol.sasl),
@@ -228,12 +223,11 @@ impl Config {
         })
     }
 
-    /// Says once what was set and changes nothing.
     fn warn_ineffective(&self, names: &[String]) {
         for policy in POLICIES {
             if let Some(class) = self.given(policy) {
                 tracing::warn!(
-                    "{policy}: {class} is Java and is not run here, so nothing is refused by it"
+                    "{policy}: the Java class {class} cannot be run, so the policy is not enforced"
                 );
             }
         }
@@ -243,19 +237,19 @@ impl Config {
         }
     }
 
-    /// Who may connect.
+    /// The current connection limits.
     pub fn admission(&self) -> Arc<ConnectionQuotas> {
         self.admission.read().clone()
     }
-    /// Takes note of properties that were changed while the node runs, or before it was started.
+    /// Applies the dynamic configs in `image`.
     pub fn apply_dynamic(&self, image: &MetadataImage) {
         match admission(|name| dynamic_text(self, image, name)) {
             // No admin client could connect to undo this setting.
             Ok(new) if refuses_all(&new) && !refuses_all(&self.admission()) => {
-                tracing::warn!("the bounds of connections stay as they were: {REFUSES_ALL}");
+                tracing::warn!("the connection limits are unchanged: {REFUSES_ALL}");
             }
             Ok(new) => *self.admission.write() = Arc::new(new),
-            Err(e) => tracing::warn!("the bounds of connections stay as they were: {e}"),
+            Err(e) => tracing::warn!("the connection limits are unchanged: {e}"),
         }
         self.renew_certificates(image);
         self.authorizer.image_loaded(image);
@@ -263,7 +257,7 @@ impl Config {
             self.throttles.set(side, dynamic_int(self, image, side.rate()));
         }
     }
-    /// Takes on keys and certificates whose files have changed, and others that the metadata name.
+    /// Reloads certificates whose files or dynamic configs have changed.
     pub(crate) fn renew_certificates(&self, image: &MetadataImage) {
         security::reload_certificates(
             &self.listener_security,
@@ -272,7 +266,7 @@ impl Config {
         );
     }
 
-    /// The value of a whole-number property; -1 where it has none. `name` must be in the table.
+    /// An integer property, or -1 if it is unset. `name` must be in the table.
     pub fn int(&self, name: &str) -> i64 {
         PropertyReader(&self.properties).int(name)
     }
@@ -315,7 +309,7 @@ fn refuses_all(admission: &ConnectionQuotas) -> bool {
     admission.per_ip_max == 0 && admission.per_ip_overrides.is_empty()
 }
 
-/// The bounds of connections, from the texts of their properties.
+/// Parses the connection limits.
 fn admission(text: impl Fn(&str) -> String) -> Result<ConnectionQuotas> {
     let number = |name: &str| text(name).parse::<usize>().unwrap_or(usize::MAX);
     let (per_ip_max, per_ip_overrides) = (
@@ -331,8 +325,8 @@ fn admission(text: impl Fn(&str) -> String) -> Result<ConnectionQuotas> {
     })
 }
 
-/// Reads `ADDRESS:NUMBER` or `HOST:NUMBER`, comma-separated. An IPv6 address may stand in brackets
-/// or not; a host counts with each address that it has.
+/// Parses a comma-separated list of `HOST:NUMBER`. IPv6 brackets are optional, and a host name
+/// covers all its addresses.
 fn connections_per_ip(text: &str) -> Result<Vec<(IpAddr, usize)>> {
     let mut out = Vec::new();
     for entry in text.split(',').filter(|e| !e.is_empty()) {
@@ -347,7 +341,7 @@ fn connections_per_ip(text: &str) -> Result<Vec<(IpAddr, usize)>> {
         let number = number
             .trim()
             .parse::<u32>()
-            .map_err(|_| bad("expected a number of connections behind the last colon"))?
+            .map_err(|_| bad("expected a number of connections after the last colon"))?
             as usize;
         let host = host.trim();
         let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);

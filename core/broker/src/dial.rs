@@ -1,5 +1,5 @@
-//! How a node reaches another one: the seam between what nodes say to each other and what carries
-//! it. In production it is `net`; the simulation of a whole cluster brings a network that fails.
+//! The transport for outgoing inter-broker connections: TCP in production, a faulty network in the
+//! cluster simulation.
 
 pub(crate) mod interfaces;
 
@@ -10,8 +10,7 @@ use wellhead_net::{Address, ConnectOptions, Connection, NetError, tls};
 
 /// Makes connections to other nodes.
 pub trait Dialer: Send + Sync {
-    /// A connection to who listens there, whoever that is. It takes as long as the network takes.
-    /// Encrypted, where `tls` says how.
+    /// Connects without authentication. The caller applies its own timeout.
     fn dial(
         &self,
         to: &Address,
@@ -30,15 +29,14 @@ pub trait Dialer: Send + Sync {
     }
 }
 
-/// By TCP, and within the process.
+/// Connects over TCP or in process.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TcpDialer;
 
 /// Longer than any caller waits for a connection.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: usize = 128 * 1024 * 1024;
-/// A follower may wait for its leader's answer for half a minute, so that TCP itself has to notice
-/// that the other machine is gone.
+/// A follower waits up to 30 s for a response, so TCP itself must detect a dead peer.
 const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Dialer for TcpDialer {

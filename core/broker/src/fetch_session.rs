@@ -1,14 +1,8 @@
-//! Fetch sessions (KIP-227): what a consumer fetches is remembered, so that a request names only
-//! changes and a response only news. Owns: the cache of sessions, their ids and epochs, the order
-//! in which their partitions are read. Does not own: reading (`api/fetch`). Pure: time and
-//! randomness come in.
+//! The cache of incremental fetch sessions (KIP-227). No I/O.
 //!
-//! Invariants: a session's id is never 0; its epoch goes 0 (asked for), 1, 2 ... `i32::MAX`, 1; a
-//! request with another epoch than the next one changes nothing. A partition that had records goes
-//! to the end, so that a full response does not starve the others.
-//!
-//! A follower's session may have thousands of partitions, and each append ends its wait: it looks
-//! at those alone that moved, that its request named, or that it was not told all of.
+//! A session id is never 0. Its epoch counts from 1 and wraps to 1, and a request with the wrong
+//! epoch changes nothing. A partition that returned records moves to the end, so that none starves.
+//! A follower's session reads only its pending partitions.
 
 use crate::changes::ChangedPartitions;
 use crate::partitions::Partition;
@@ -19,19 +13,16 @@ use wellhead_base::env::Rng;
 use wellhead_base::{Code, TopicId};
 use wellhead_state::replica::LogMatch;
 
-/// A session unused for this long may make room for a new one, in milliseconds
-/// (`min.incremental.fetch.session.eviction.ms`).
+/// An idle session may be evicted after this time (`min.incremental.fetch.session.eviction.ms`).
 const EVICTION_MS: i64 = 120_000;
-/// So often those partitions of a follower's session count as asked for again that were refused:
-/// their roles may have come meanwhile.
+/// How often a follower's rejected partitions are retried, since their roles may have changed.
 const RETRY_REJECTED_MS: i64 = 500;
-/// The epoch of a request that asks for a session.
+/// Requests a new session.
 pub const EPOCH_INITIAL: i32 = 0;
-/// The epoch of a request that wants none.
+/// Requests no session, or closes one.
 pub const EPOCH_FINAL: i32 = -1;
 
-/// A topic as a session knows it: by name up to version 12 (id zero), by id from 13 on (name
-/// empty).
+/// A topic's name up to Fetch version 12, or its id from version 13. The other field is empty.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TopicKey {
     pub name: Arc<str>,
@@ -46,21 +37,20 @@ pub struct CachedPartition {
     pub fetch_offset: i64,
     pub bytes_max: i32,
     pub current_leader_epoch: i32,
-    /// Of the last record before the offset; -1 where the request does not say it.
+    /// The epoch of the last fetched record, or -1.
     pub last_epoch: i32,
-    /// Where a follower's own log starts.
     pub follower_log_start: i64,
-    /// What this follower's last request came to.
+    /// The result of the follower's last position update.
     pub follower_result: Result<LogMatch, Code>,
-    /// Of a follower: where its partition says that it moved, and as what.
+    /// For a follower: the session's change set, and this partition's slot.
     pub changes: Option<(Arc<ChangedPartitions>, u64)>,
-    /// What the last response said; -1 before, and after an error.
+    /// As of the last response; -1 initially and after an error.
     pub high_watermark: i64,
     pub log_start: i64,
-    /// The partition once it was found. Not an owner: a session outlives its consumer, and the
-    /// files of a topic that was deleted meanwhile must not.
+    /// Weak, because a session outlives its consumer and must not keep a deleted topic's files
+    /// open.
     pub handle: Weak<Partition>,
-    /// Whether there was such a partition.
+    /// Whether the partition has ever existed during the session.
     pub found: bool,
 }
 
@@ -90,8 +80,7 @@ impl CachedPartition {
     }
 }
 
-/// The partitions of one fetch, in the order in which they are read; also of a fetch without a
-/// session.
+/// The partitions of a fetch in read order. A sessionless fetch uses a temporary one.
 #[derive(Default)]
 pub struct FetchSession {
     by_slot: BTreeMap<u64, CachedPartition>,
@@ -99,28 +88,26 @@ pub struct FetchSession {
     next_slot: u64,
     /// The epoch of the next request.
     epoch: i32,
-    /// Whether topics go by id.
+    /// Whether topics are identified by id.
     by_id: bool,
-    /// Of a follower's session: what moved since it looked.
+    /// This and the following fields are used only for followers.
     pub changes: Arc<ChangedPartitions>,
-    /// Places of those that it was not told all of, as far as is known.
+    /// Slots that may have unsent data.
     pending: BTreeSet<u64>,
-    /// Where it goes on, so that a full response does not starve the others.
+    /// Where the next read starts, so that no partition starves.
     resume_slot: u64,
-    /// Places of those that the last request named.
+    /// The slots in the last request.
     requested: Vec<u64>,
-    /// When those were heard that had been refused, and when all of them.
     retried_rejected_ms: i64,
     updated_all_ms: i64,
 }
 
 impl FetchSession {
-    /// The epoch of the next request: a request that waits and finds another one is not the newest
-    /// any more.
+    /// The epoch of the next request. If it changes, a waiting request has been superseded.
     pub fn epoch(&self) -> i32 {
         self.epoch
     }
-    /// Adds the partition, or changes what is asked of it.
+    /// Adds or updates a partition, and returns its slot.
     pub fn put(&mut self, e: CachedPartition) -> u64 {
         let key = (e.topic.clone(), e.partition);
         if let Some(slot) = self.slots.get(&key)
@@ -129,8 +116,7 @@ impl FetchSession {
             known.fetch_offset = e.fetch_offset;
             known.bytes_max = e.bytes_max;
             if known.current_leader_epoch != e.current_leader_epoch {
-                // What a follower was told in the old one it may not have taken on, and nothing
-                // moves it to ask again.
+                // Resends the offsets: the follower may have ignored a response from the old epoch.
                 (known.high_watermark, known.log_start) = (-1, -1);
             }
             known.current_leader_epoch = e.current_leader_epoch;
@@ -142,7 +128,6 @@ impl FetchSession {
         self.next_slot += 1;
         self.next_slot - 1
     }
-    /// What a request names.
     fn add_all(&mut self, entries: Vec<CachedPartition>, from_follower: bool) {
         for e in entries {
             let slot = self.put(e);
@@ -165,8 +150,8 @@ impl FetchSession {
         }
     }
 
-    /// The places of those that a follower's request speaks of. Every `all_ms` these are all of
-    /// them: those that it does not name stand where they stood, which keeps them in sync.
+    /// The slots whose follower position to update. Every `all_ms` this is all of them, which keeps
+    /// idle partitions in the ISR.
     pub fn slots_to_update(&mut self, now_ms: i64, all_ms: i64) -> Vec<u64> {
         let mut slots = std::mem::take(&mut self.requested);
         if now_ms - self.updated_all_ms >= all_ms {
@@ -184,7 +169,7 @@ impl FetchSession {
         }
         slots
     }
-    /// The places of those that a follower may have to be told of.
+    /// The slots to read, in order.
     pub fn pending(&mut self) -> Vec<u64> {
         self.pending.append(&mut self.changes.take());
         self.pending
@@ -196,18 +181,15 @@ impl FetchSession {
     pub fn mark_pending(&mut self, slot: u64) {
         self.pending.insert(slot);
     }
-    /// It was told all of this one, up to now.
     pub fn clear_pending(&mut self, slot: u64) {
         self.pending.remove(&slot);
     }
-    /// Begins with this one the next time.
     pub fn resume_at(&mut self, slot: u64) {
         self.resume_slot = slot;
     }
     pub fn entry(&mut self, slot: u64) -> Option<&mut CachedPartition> {
         self.by_slot.get_mut(&slot)
     }
-    /// Puts the partition at the end of the order.
     pub fn move_to_end(&mut self, topic: &TopicKey, partition: i32) {
         if let Some(slot) = self.slots.get_mut(&(topic.clone(), partition))
             && let Some(e) = self.by_slot.remove(slot)
@@ -228,33 +210,32 @@ impl FetchSession {
     }
 }
 
-/// A session that requests share; the lock is held while a response is put together and never
-/// across a wait.
+/// Locked while a response is built, but never across a wait.
 pub type SharedSession = Arc<Mutex<FetchSession>>;
 
-/// What a request asks of the sessions.
+/// The session fields of a Fetch request.
 pub struct SessionRequest {
     pub session_id: i32,
     pub epoch: i32,
     pub by_id: bool,
-    /// Asked by a node for its replicas, which would pay for each fetch without a session.
+    /// Followers have priority in the cache.
     pub from_follower: bool,
     pub entries: Vec<CachedPartition>,
     pub forgotten: Vec<(TopicKey, i32)>,
 }
 
-/// What is to be read.
+/// The session of one request.
 pub struct FetchContext {
     pub session: SharedSession,
-    /// The id to answer with; 0: no session.
+    /// 0 without a session.
     pub id: i32,
-    /// The session's epoch since this request.
+    /// The session's epoch after this request.
     pub epoch: i32,
-    /// Only partitions with news belong into the response.
+    /// The response omits unchanged partitions.
     pub incremental: bool,
 }
 
-/// The cache.
+/// A node's fetch sessions.
 pub struct FetchSessionCache {
     max: usize,
     cached: HashMap<i32, CachedSession>,
@@ -276,7 +257,7 @@ impl FetchSessionCache {
         self.cached.is_empty()
     }
 
-    /// Finds, makes, changes or ends a session as the request asks.
+    /// Creates, updates or closes a session.
     pub fn request(
         &mut self,
         requested: SessionRequest,
@@ -319,7 +300,7 @@ impl FetchSessionCache {
         session.changes.waiters.wake();
         let epoch = session.epoch;
         let id = if session.is_empty() {
-            // Nothing is left to read: as Kafka, the session ends here.
+            // As in Kafka, an empty session is closed.
             self.cached.remove(&requested.session_id);
             0
         } else {
@@ -329,7 +310,7 @@ impl FetchSessionCache {
         Ok(FetchContext { session: shared, id, epoch, incremental: id != 0 })
     }
 
-    /// Gives the session a place and an id; 0 when there is no room.
+    /// Returns the new session id, or 0 if the cache is full.
     fn insert(
         &mut self,
         session: &SharedSession,

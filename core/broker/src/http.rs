@@ -1,9 +1,7 @@
-//! The node's HTTP: a listener, its connections with their bounds, and one way to answer for
-//! whoever has pages or an interface. Does not own: HTTP itself (`hyper`), what is answered.
+//! The HTTP server for the admin listener and the schema registry, built on `hyper`.
 //!
-//! Whoever listens on loopback alone is asked by this machine alone: a request whose `Host` is a
-//! name of elsewhere comes from a web page that a browser here was shown (DNS rebinding), and is
-//! refused.
+//! To prevent DNS rebinding, a request over loopback is rejected if its `Host` is an external
+//! domain.
 
 mod connections;
 
@@ -33,37 +31,33 @@ use wellhead_net::tls;
 
 const HEADER_BYTES_MAX: usize = 16 * 1024;
 
-/// An answer on its way.
 pub type ResponseFuture = Pin<Box<dyn Future<Output = Response<Full<Bytes>>> + Send>>;
 
-/// What answers on a listener. It is behind a pointer so that the code of a connection is there
-/// once.
+/// A listener's handler and limits. The handler is boxed to avoid duplicating the connection code.
 pub struct HttpService {
-    /// For messages: what is answered here.
+    /// For log messages.
     pub name: &'static str,
-    /// Connections at once; a further one replaces an idle one, or is refused.
+    /// At this limit, a new connection replaces an idle one or is rejected.
     pub connections_max: usize,
-    /// A request's head must come within this, the first one and each that follows on the
-    /// connection.
+    /// Applies to every request, so it also limits idle time.
     pub header_timeout: Duration,
-    /// A connection ends after this whatever it does.
+    /// A connection is closed after this time even if it is active.
     pub connection_lifetime: Duration,
-    /// The certificate that is shown now; None for plain HTTP.
+    /// Returns the current certificate; None for plain HTTP.
     pub tls: Option<Box<dyn Fn() -> Option<tls::Server> + Send + Sync>>,
-    /// The [`Client`] is among the request's extensions.
+    /// The request's extensions contain an [`HttpClient`].
     pub handler: Box<dyn Fn(Request<Incoming>) -> ResponseFuture + Send + Sync>,
 }
 
-/// Who is at the other side of a connection.
+/// The peer of an HTTP connection.
 #[derive(Clone)]
 pub struct HttpClient {
     pub address: IpAddr,
-    /// Of the certificate that it has shown.
+    /// The subject of its client certificate.
     pub subject: Option<String>,
 }
 
-/// Binds the listener's first address and answers on it until the task is aborted, its connections
-/// with it.
+/// Serves the listener's first address. Aborting the task also closes its connections.
 pub fn listen(
     runtime: &Handle,
     listener: &Listener,
@@ -109,7 +103,7 @@ async fn accept(http: Arc<HttpService>, listener: CloseOnFork<TcpListener>) {
                     }),
                 );
             }
-            // Out of descriptors, perhaps: others need them more.
+            // Backs off, since file descriptors may be exhausted.
             Err(e) => {
                 tracing::warn!("a connection for {} could not be accepted: {e}", http.name);
                 tokio::time::sleep(Duration::from_millis(500)).await;
@@ -131,7 +125,7 @@ fn refuse(stream: TcpStream, reason: &str) {
     let _ = stream.write_all(response.as_bytes());
 }
 
-/// A connection, encrypted or not, so that the code that serves it is there once.
+/// A plain or TLS stream.
 trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
@@ -151,7 +145,9 @@ async fn handshake(
         Ok(Ok((stream, subject))) => {
             serve(http, Box::new(stream), client(subject), on_loopback, activity).await;
         }
-        Ok(Err(reason)) => tracing::debug!("{from} asks for {}: {reason}", http.name),
+        Ok(Err(reason)) => {
+            tracing::debug!("TLS handshake with {from} for {} failed: {reason}", http.name)
+        }
         Err(_) => {}
     }
 }
@@ -168,8 +164,8 @@ async fn serve(
         request.extensions_mut().insert(from.clone());
         let foreign = on_loopback && !request.headers().get(HOST).is_none_or(is_local_host);
         let answer: ResponseFuture = if foreign {
-            let reason = "This listens on this machine's own address; ask for it by localhost or its \
-                       number.\n";
+            let reason =
+                "Invalid Host header for a loopback listener: use localhost or an IP address.\n";
             Box::pin(
                 async move { response(StatusCode::FORBIDDEN, reason, "text/plain; charset=utf-8") },
             )
@@ -200,7 +196,7 @@ pub fn response(
     response
 }
 
-/// A number, or a name without a dot, with or without a port: nobody else's domain is such a name.
+/// An IP address or a name without dots, with an optional port. Neither can be a public domain.
 fn is_local_host(host: &HeaderValue) -> bool {
     let Ok(host) = host.to_str() else { return false };
     host.parse::<SocketAddr>().is_ok() || {

@@ -1,6 +1,4 @@
-//! Whose a data directory is and in which format it is written: `meta.properties`. Owns: the
-//! format's number and where it stands, the ids of cluster, node and directory. Does not own: the
-//! file itself (`log`), what else is in the directory.
+//! `meta.properties`: a data directory's format version and its cluster, node and directory ids.
 
 pub(crate) mod backup;
 
@@ -9,28 +7,26 @@ use std::path::Path;
 use wellhead_base::env::Rng;
 use wellhead_base::{Error, Result, TopicId};
 
-/// The format of data directories that this version writes for a node that is alone.
-/// CONTRIBUTING.md says when and how it is raised.
+/// The data format of a standalone node. CONTRIBUTING.md explains when to raise it.
 pub const DATA_FORMAT: u32 = 1;
 
-/// The format of a cluster's member: its metadata are kept by a quorum, and a version that does not
-/// know that would serve them as its own. A later one is refused.
+/// The format of a cluster member, which a version without quorum support must not open. Later
+/// formats are rejected.
 pub const MEMBER_FORMAT: u32 = 2;
 
-/// Where the number stands. Kafka does not read this key, and a directory without it is of format
-/// 1, as Kafka's are.
+/// Kafka ignores this key. A directory without it has format 1.
 pub const FORMAT_KEY: &str = "wellhead.format";
 
-/// The versions of the file that Kafka has: 0 was ZooKeeper's time.
+/// Kafka's versions of the file; 0 is from ZooKeeper mode.
 const FILE_VERSIONS: [&str; 2] = ["0", "1"];
 
-/// What the file says.
+/// The parsed content of `meta.properties`.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct DirIdentity {
     pub cluster: Option<String>,
     pub node: Option<i32>,
     pub directory: Option<TopicId>,
-    /// Kafka wrote it when it kept the cluster's metadata in ZooKeeper.
+    /// Written by Kafka in ZooKeeper mode.
     pub from_zookeeper: bool,
     /// The node is, or is about to be, a member of a cluster.
     pub member: bool,
@@ -49,15 +45,14 @@ pub fn data_format(dir: &Path, meta: &BTreeMap<String, String>) -> Result<u32> {
     match text.parse::<u32>() {
         Ok(format @ 1..=MEMBER_FORMAT) => Ok(format),
         _ => Err(refused(&format!(
-            "the format {text:?}, and this version ({}) knows none later than {MEMBER_FORMAT}",
+            "the format {text:?}, and this version ({}) supports formats up to {MEMBER_FORMAT}",
             env!("CARGO_PKG_VERSION")
         ))),
     }
 }
 
 impl DirIdentity {
-    /// Reads the properties of the directory `dir`. The error says why this version, or this node,
-    /// must not open it.
+    /// Fails if this version or this node must not open the directory.
     pub fn read(dir: &Path, meta: &BTreeMap<String, String>, node_id: i32) -> Result<DirIdentity> {
         let member = data_format(dir, meta)? == MEMBER_FORMAT;
         let get = |key: &str| meta.get(key).filter(|v| !v.is_empty());
@@ -80,7 +75,7 @@ impl DirIdentity {
                  another directory"
             ));
         }
-        // One that is none is made anew.
+        // An invalid id is regenerated.
         let directory = get("directory.id").and_then(|text| TopicId::parse(text));
         let from_zookeeper = !meta.is_empty() && !meta.contains_key("node.id");
         Ok(DirIdentity {
@@ -92,7 +87,7 @@ impl DirIdentity {
         })
     }
 
-    /// The properties with what was missing; None when nothing was.
+    /// The properties with missing values filled in; None if they are complete.
     pub fn complete(&self, meta: &BTreeMap<String, String>) -> Option<BTreeMap<String, String>> {
         let whole = self.cluster.is_some()
             && self.node.is_some()
@@ -110,7 +105,7 @@ impl DirIdentity {
     }
 }
 
-/// A new id. Kafka avoids those that begin with a dash: command lines take them for options.
+/// Like Kafka, avoids a leading dash, which command lines would parse as an option.
 pub fn new_id(rng: &mut Rng) -> TopicId {
     loop {
         let id = TopicId::from_random(rng.bytes());

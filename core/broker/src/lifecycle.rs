@@ -1,9 +1,7 @@
-//! How a node comes up and goes down: what it gets from outside, the order in which its parts open
-//! and close. Owns: that order. Does not own: what is refused (`look`), listeners (`broker`), and
-//! what runs between (`node`).
+//! A node's startup and shutdown order.
 //!
-//! The seeded simulation opens the same node on another [`Env`]: a disk in memory, a clock and a
-//! runtime that stand still until they are told to move, commits and blocking work in line.
+//! Simulations open the same node with another [`Env`]: an in-memory disk, a virtual clock, and
+//! inline commits and blocking work.
 
 pub use crate::blocking::Blocking;
 
@@ -27,11 +25,10 @@ use wellhead_log::{CommitMode, LogDirOptions, LogError};
 use wellhead_quorum::Quorum;
 use wellhead_state::image::MetadataImage;
 
-/// At an orderly end the metadata log is snapshotted when it has grown by this much, so that the
-/// next start reads little.
+/// A graceful shutdown writes a snapshot after this much growth, to speed up the next start.
 const SNAPSHOT_AT_CLOSE_BYTES: u64 = 256 * 1024;
 
-/// What a node gets from outside.
+/// A node's external dependencies.
 pub struct Env {
     pub disk: Arc<dyn Disk>,
     pub clock: Arc<dyn Clock>,
@@ -39,28 +36,26 @@ pub struct Env {
     pub runtime: Handle,
     pub blocking: Blocking,
     pub commit: CommitMode,
-    /// How many files the process may have open.
+    /// The process's file descriptor limit.
     pub open_files: u64,
-    /// How it reaches other nodes.
     pub dial: Arc<dyn Dialer>,
 }
 
-/// How many partitions may wait for their own sync: each keeps up to three files open, and a third
-/// of what the process may have open is theirs.
+/// How many partitions may have unsynced files. Each holds up to three descriptors, and together
+/// they get a third of the limit.
 fn journal_partitions(open_files: u64) -> usize {
     (open_files / 9).clamp(20, 4_000) as usize
 }
 
 impl Node {
-    /// Opens `dir` (made if needed), and all of `log.dirs` where it is one of them: locks,
-    /// checkpoints, identity, metadata. Nothing runs yet. A directory that is refused is left as it
-    /// was found. Blocks on the disk.
+    /// Opens or creates the data directories and loads the metadata, without starting any task. A
+    /// rejected directory is left unchanged. Blocks on the disk.
     pub fn open(dir: &Path, config: Config, env: Env) -> Result<Arc<Node>> {
         let Env { disk, clock, mut rng, runtime, blocking, commit, open_files, dial } = env;
         let paths = LogDirPaths::new(dir, &config);
         let options = LogDirOptions {
             commit,
-            // Sockets and files that wait for their sync have the others.
+            // The rest is for sockets and unsynced files.
             open_files_max: (open_files / 4).clamp(16, 512) as usize,
             checkpoint_interval_ms: config.int("log.flush.offset.checkpoint.interval.ms").max(1),
             journal_partitions_max: (journal_partitions(open_files) / paths.dirs.len()).max(1),
@@ -109,7 +104,7 @@ impl Node {
             }
             for (log, topic, partition) in dirs.stray_duplicates(&*disk, &report.metadata.image)? {
                 tracing::warn!(
-                    "{} has {topic}-{partition} of a topic that was deleted; it is put aside",
+                    "{} has {topic}-{partition} of a deleted topic; it is set aside",
                     log.path().display()
                 );
                 log.clear(&[(topic, partition)])?;
@@ -149,8 +144,7 @@ impl Node {
         }
     }
 
-    /// What [`Self::open`] would say of these directories, which stay as they are: the error that
-    /// it would fail with, or what it would warn of, a sentence each. Blocks on the disk.
+    /// A dry run of [`Self::open`]: returns its error or its warnings. Blocks on the disk.
     pub fn inspect(
         dir: &Path,
         config: &Config,
@@ -168,8 +162,8 @@ impl Node {
             .collect())
     }
 
-    /// The node can be reached: in its own process by the name `home`, by others at `spots`. A
-    /// member opens its part of the cluster now.
+    /// Records the node's embedded name and endpoints once they are bound. A member then opens its
+    /// quorum.
     pub async fn listens(
         self: &Arc<Self>,
         home: &str,
@@ -179,8 +173,7 @@ impl Node {
         if self.member() { Cluster::resume(&self.membership).await } else { Ok(()) }
     }
 
-    /// Starts what the node does by itself. Requests are answered from here on. The tasks end by
-    /// `close`.
+    /// Starts the background tasks. Pass them to [`Self::close`].
     pub fn start(self: &Arc<Self>) -> Vec<JoinHandle<()>> {
         {
             let _context = self.runtime.enter();
@@ -193,16 +186,14 @@ impl Node {
         tasks
     }
 
-    /// Before the orderly end, while clients are still served: other nodes take over what this one
-    /// leads.
+    /// Controlled shutdown: moves leadership away while clients are still being served.
     pub async fn hand_over(&self) {
         if let Some(cluster) = self.cluster() {
             cluster.controlled_shutdown().await;
         }
     }
 
-    /// The orderly end, after `begin_stop` and when no request is under way any more: everything
-    /// durable, the directory unlocked.
+    /// Syncs and unlocks the directories. Call it after `begin_stop`, with no request in flight.
     pub async fn close(self: &Arc<Self>, tasks: &[JoinHandle<()>]) -> Result<(), LogError> {
         tasks.iter().for_each(JoinHandle::abort);
         self.coordinator.stop().await;

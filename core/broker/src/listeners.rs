@@ -1,10 +1,7 @@
-//! The listeners of a node as Kafka's properties describe them. Owns: which are opened, at which
-//! addresses, and what the clients of each are told to connect to. Does not own: the sockets
-//! (`broker`, `net`).
+//! Parses `listeners`, `advertised.listeners` and `listener.security.protocol.map`.
 //!
-//! A listener has a name and the name a protocol (`listener.security.protocol.map`). One without a
-//! name (`HOST:PORT`, which Kafka does not know) speaks plain text and takes what is advertised
-//! first. What belongs to the protocols is `security`'s.
+//! Unlike Kafka, a listener may be an unnamed `HOST:PORT`. It is plaintext and uses the first
+//! advertised address.
 
 pub(crate) mod bind;
 
@@ -14,11 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use wellhead_base::{Error, Result};
 
-/// What a listener speaks.
+/// A listener's `security.protocol`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct SecurityProtocol {
     pub tls: bool,
-    /// Clients log in.
     pub sasl: bool,
 }
 
@@ -36,25 +32,24 @@ impl SecurityProtocol {
     pub fn name(self) -> &'static str {
         Self::ALL[self.id().unsigned_abs() as usize].0
     }
-    /// Kafka's number of it.
+    /// Kafka's `SecurityProtocol.id`.
     pub fn id(self) -> i16 {
         i16::from(self.tls) + 2 * i16::from(self.sasl)
     }
 }
 
-/// One listener as it was asked for, with the addresses that its host has.
+/// A configured listener with its resolved addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listener {
     pub text: String,
-    /// In capitals, as Kafka compares them.
+    /// In upper case, as in Kafka.
     pub name: Option<String>,
     pub protocol: SecurityProtocol,
     pub addresses: Vec<SocketAddr>,
-    /// What its clients are told.
     advertised: Option<Advertised>,
 }
 
-/// A host and a port that clients are told; None for what is to be seen from where they connected.
+/// An advertised host and port. None means the local address of the client's connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Advertised {
     host: Option<String>,
@@ -62,8 +57,8 @@ struct Advertised {
 }
 
 impl Listener {
-    /// Reads `HOST:PORT`, with `http://` or `https://` before it, for what has no name and is not
-    /// advertised. `usual` is what it speaks where the text does not say it.
+    /// Parses an HTTP listener, `[http://|https://]HOST:PORT`. `usual` applies if there is no
+    /// scheme.
     pub fn of_http(property: &str, text: &str, usual: SecurityProtocol) -> Result<Listener> {
         let entry = Entry::read(property, text)?;
         let tls = match entry.name.as_deref() {
@@ -74,9 +69,7 @@ impl Listener {
                 return Err(invalid_value(
                     property,
                     text,
-                    &format!(
-                        "{name} is for the listeners of Kafka's protocol; here it is http or https"
-                    ),
+                    &format!("{name} is only for Kafka listeners; use http or https"),
                 ));
             }
         };
@@ -116,7 +109,7 @@ impl Listener {
         self.addresses.iter().any(|a| !a.ip().to_canonical().is_loopback())
     }
 
-    /// Where a client that connected to `local` finds this node.
+    /// The address to advertise to a client that connected to `local`.
     pub fn endpoint(&self, local: SocketAddr) -> (String, i32) {
         let matching = self.advertised.as_ref();
         let host = matching.and_then(|a| a.host.clone()).unwrap_or_else(|| local.ip().to_string());
@@ -124,7 +117,7 @@ impl Listener {
     }
 }
 
-/// The texts of the properties that say something about listeners.
+/// The raw values of the listener properties.
 #[derive(Debug, Default)]
 pub struct ListenerProperties {
     pub listeners: String,
@@ -147,12 +140,12 @@ pub fn read(texts: &ListenerProperties) -> Result<Vec<Listener>> {
     let listeners = entries("listeners", &texts.listeners)?;
     let advertised = entries("advertised.listeners", &texts.advertised)?;
     if listeners.is_empty() && items(&texts.listeners).next().is_some() {
-        let reason = "controller.listener.names has all of them, so that no client could connect; add \
-                   one for clients";
+        let reason = "all listeners are in controller.listener.names, so no client could connect; add \
+             one for clients";
         return Err(invalid_value("listeners", &texts.listeners, reason));
     }
     let protocols = protocols(&texts.protocols, &listeners)?;
-    // Without a name everything may be meant.
+    // An unnamed listener matches any name.
     if !listeners.is_empty() && listeners.iter().all(|l| l.name.is_some()) {
         let names: Vec<&str> = listeners.iter().filter_map(|l| l.name.as_deref()).collect();
         let known = |property: &str, text: &str, name: &str| {
@@ -180,7 +173,8 @@ pub fn read(texts: &ListenerProperties) -> Result<Vec<Listener>> {
         .into_iter()
         .map(|l| {
             let nth = seen.entry(l.name.clone()).or_default();
-            // Two of one name, which Kafka refuses, take what is advertised under it one by one.
+            // Listeners with the same name, which Kafka rejects, take its advertised addresses in
+            // order.
             let matching: Vec<&Entry> = advertised
                 .iter()
                 .filter(|a| l.name.is_none() || a.name.is_none() || a.name == l.name)
@@ -233,7 +227,7 @@ fn protocols(map: &str, listeners: &[Entry]) -> Result<BTreeMap<String, Security
                     out.insert(name.to_owned(), protocol);
                     continue;
                 }
-                Some(_) => format!("expected one of {names} behind the colon"),
+                Some(_) => format!("expected one of {names} after the colon"),
                 None => "expected NAME:PROTOCOL".to_owned(),
             };
         let error = invalid_value("listener.security.protocol.map", pair, &reason);
@@ -252,17 +246,17 @@ fn protocol_of(
     let Some(name) = l.name.as_deref() else { return Ok(SecurityProtocol::default()) };
     let reason = || {
         format!(
-            "nothing says what {name} speaks; add {name}:PLAINTEXT, or another protocol, to \
-             listener.security.protocol.map"
+            "listener {name} has no security protocol; add {name}:PLAINTEXT, or another \
+             protocol, to listener.security.protocol.map"
         )
     };
     protocols.get(name).copied().ok_or_else(|| invalid_value("listeners", &l.text, &reason()))
 }
 
-/// `NAME://HOST:PORT` or `HOST:PORT`, taken apart.
+/// A parsed `NAME://HOST:PORT` or `HOST:PORT`.
 struct Entry {
     text: String,
-    /// In capitals, as Kafka compares them.
+    /// In upper case, as in Kafka.
     name: Option<String>,
     host: String,
     port: u16,
@@ -284,7 +278,7 @@ impl Entry {
         Ok(Entry { text: text.to_owned(), name, host: host.to_owned(), port })
     }
 
-    /// An address of every interface is nowhere to connect to; the one that the client found is.
+    /// A wildcard address cannot be advertised.
     fn advertised(&self) -> Advertised {
         let wildcard = self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
         let host = (!self.host.is_empty() && !wildcard).then(|| self.host.clone());
@@ -294,7 +288,7 @@ impl Entry {
     /// Looks up the addresses of the host.
     fn open(self, protocol: SecurityProtocol, advertised: Option<Advertised>) -> Result<Listener> {
         let Entry { text, host, port, name } = self;
-        // Kafka reads no host as every interface.
+        // As in Kafka, an empty host means all interfaces.
         let host = if host.is_empty() { "0.0.0.0" } else { &host };
         let resolved = (host, port).to_socket_addrs().map_err(|e| {
             Error::invalid_arg(format!(
@@ -316,20 +310,20 @@ impl Entry {
     }
 }
 
-/// One of a node's listeners, as others reach it.
+/// A listener's address as advertised to other nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdvertisedEndpoint {
     pub listener: String,
-    /// None: the address that the connection comes from or goes to.
+    /// None for a wildcard listener, whose host is taken from the connection.
     pub host: Option<String>,
     pub port: u16,
-    /// Kafka's number of what it speaks.
+    /// Kafka's `SecurityProtocol.id`.
     #[serde(default)]
     pub protocol: i16,
 }
 
 impl AdvertisedEndpoint {
-    /// What `listener`, the one of this number, is to other nodes when it is bound to `bound`.
+    /// `number` is the listener's index.
     pub(crate) fn of(number: usize, listener: &Listener, bound: SocketAddr) -> AdvertisedEndpoint {
         let (host, port) = listener.endpoint(bound);
         let wildcard = host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());

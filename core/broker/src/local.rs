@@ -1,10 +1,7 @@
-//! What a node has by itself, whether it is alone or a member: its settings, directories, metadata
-//! and open partitions, who it is and where it is found. Owns: the opening of a partition, and what
-//! new settings and deletions mean for open logs and files. Does not own: how the metadata change
-//! (`commands`, `cluster`), groups, other nodes.
+//! A node's local state: configuration, directories, metadata and open partitions.
 //!
-//! Groups, replication and the cluster work on this, and do not know the node that keeps them.
-//! Their tasks hold it weakly, so that its directories are given up with the node.
+//! Replication, the cluster and the coordinators build on it. Their tasks hold weak references, so
+//! that dropping the node releases its directories.
 
 use crate::blocking::Blocking;
 use crate::config::{Config, log_config};
@@ -27,7 +24,7 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::LogConfig;
 use wellhead_state::image::{MetadataImage, Record, Resource, Topic};
 
-/// See the module.
+/// The state that a node has with or without a cluster.
 pub struct LocalNode {
     pub config: Config,
     pub clock: Arc<dyn Clock>,
@@ -40,20 +37,19 @@ pub struct LocalNode {
     /// The process's runtime.
     pub runtime: Handle,
     pub(crate) blocking: Blocking,
-    /// Kafka's id of the directory with the metadata.
+    /// The `directory.id` of the metadata directory.
     pub directory_id: TopicId,
     pub(crate) rng: Mutex<Rng>,
     pub(crate) dial: Arc<dyn Dialer>,
-    /// A partition is told its role, as in a cluster, and is not led just because it is here.
+    /// Partitions wait for a role from the metadata instead of starting as leaders.
     roles_assigned: AtomicBool,
     stopping: AtomicBool,
-    /// Why it has to end though nobody asked for that; see [`Self::fail`].
+    /// See [`Self::fail`].
     failure: watch::Sender<Option<Error>>,
-    /// This life of the process, for the controller.
+    /// Identifies this process to the controller.
     pub(crate) incarnation: TopicId,
-    /// The name under which it is found in its own process.
+    /// The name in its `embedded:` address.
     embedded_name: OnceLock<String>,
-    /// Where other nodes find it.
     endpoints: Mutex<Vec<AdvertisedEndpoint>>,
     /// The bound address of the first schema registry listener.
     pub(crate) registry_address: OnceLock<std::net::SocketAddr>,
@@ -71,7 +67,7 @@ pub struct RepairMetrics {
     pub scrubbed_bytes: Counter,
 }
 
-/// What a node is made of.
+/// The components of a new node.
 pub struct NodeParts {
     pub config: Config,
     pub clock: Arc<dyn Clock>,
@@ -129,7 +125,7 @@ impl LocalNode {
         *self.endpoints.lock() = endpoints;
     }
 
-    /// The node cannot go on: who opened it is told and closes it. The first reason counts.
+    /// Reports a fatal error, upon which the node's owner closes it. The first error wins.
     pub(crate) fn fail(&self, reason: Error) {
         let set_once =
             |now: &mut Option<Error>| now.is_none() && now.replace(reason.clone()).is_none();
@@ -137,7 +133,7 @@ impl LocalNode {
             tracing::error!("{reason}");
         }
     }
-    /// What [`Self::fail`] was told, and when.
+    /// Subscribes to [`Self::fail`].
     pub fn failure(&self) -> watch::Receiver<Option<Error>> {
         self.failure.subscribe()
     }
@@ -149,7 +145,6 @@ impl LocalNode {
         self.stopping.load(Ordering::SeqCst)
     }
 
-    /// Runs `f`, which blocks on the disk, where it may.
     pub fn spawn_blocking<T: Send + 'static>(
         &self,
         f: impl FnOnce() -> T + Send + 'static,
@@ -157,7 +152,7 @@ impl LocalNode {
         self.blocking.spawn(&self.runtime, f)
     }
 
-    /// A partition that is opened from now on waits to be told its role.
+    /// Partitions that are opened from now on wait for a role.
     pub(crate) fn expect_roles(&self) {
         self.roles_assigned.store(true, Ordering::Release);
     }
@@ -174,8 +169,7 @@ impl LocalNode {
         self.metadata.image().topic(name).cloned()
     }
 
-    /// A partition by its topic's name. Opens its log on first use; touches no file of one never
-    /// written.
+    /// Opens the log on first use, without creating any file.
     pub fn partition(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, Code> {
         let found = {
             let image = self.metadata.image();
@@ -200,8 +194,8 @@ impl LocalNode {
         Ok(found)
     }
 
-    /// After an unclean stop a partition's first use recovers it, here and with no lock held. After
-    /// a clean one that is a matter of microseconds and happens where it is needed.
+    /// After an unclean shutdown, the first use recovers the log here, where no lock is held. After
+    /// a clean one, loading takes microseconds and is done lazily.
     fn ensure_recovered(&self, partition: &Partition) {
         if !self.dirs.was_clean() {
             partition.recover(self.blocking);
@@ -240,7 +234,7 @@ impl LocalNode {
             {
                 return Err(Code::NOT_LEADER_FOR_PARTITION);
             }
-            // It leads nothing until `cluster::roles` says so.
+            // `cluster::roles` assigns its role.
             self.partitions.get_or_open_idle(topic.id, partition, state.leader_epoch, open)
         } else {
             self.partitions.get_or_open(topic.id, partition, state.leader_epoch, open)
@@ -255,7 +249,7 @@ impl LocalNode {
         log_config(&self.config, image, Some(topic))
     }
 
-    /// Takes on the settings that these records, which are in the image by now, have changed.
+    /// Applies the config changes in `records`, which are already in the image.
     pub(crate) fn reconfigure(&self, records: &[Record]) {
         self.config.authorizer.records_applied(&self.metadata.image());
         for warning in config_warnings(records) {
@@ -296,7 +290,10 @@ impl LocalNode {
         let open: Vec<Arc<Partition>> =
             all.filter_map(|(id, p)| self.partitions.remove(id, p)).collect();
         if let Err(e) = self.dirs.delete(removed) {
-            tracing::warn!(topics = removed.len(), "files of deleted topics stay: {e}");
+            tracing::warn!(
+                topics = removed.len(),
+                "cannot delete the files of deleted topics: {e}"
+            );
         }
         for p in &open {
             p.waiters.wake();

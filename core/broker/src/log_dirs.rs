@@ -1,15 +1,12 @@
-//! The data directories of a node, as one. Owns: which of them has a partition, where a new one
-//! goes, what is out of service because its directory is. Does not own: what is in a directory
-//! (`log`), whose it is (`identity`).
+//! A node's log directories (Kafka's `LogManager`, with JBOD).
 //!
-//! A partition is where its files are. Before it has any it belongs where the metadata say, as
-//! Kafka's `PartitionRecord.directories`, and where they say nothing, in the first directory; a
-//! node with several notes it for each partition. So a directory that is missing takes its own
-//! partitions out of service, and none of them is taken for new.
+//! A partition belongs to the directory that has its files. Without files, it belongs to the
+//! directory in `PartitionRecord.directories`, or else to the first. So a missing directory takes
+//! only its own partitions offline, and they are never recreated empty.
 //!
-//! In a cluster the others have what a directory loses, and a replica that nothing hangs on begins
-//! anew in another one. So new replicas go to the directories in turn, and the controller is told
-//! where they are (`cluster::places`).
+//! In a cluster, a replica that is not needed for durability may be fetched again into another
+//! directory. New replicas are placed round-robin and reported to the controller
+//! (`cluster::dir_assignments`).
 
 use crate::config::Config;
 use crate::identity::{DirIdentity, FORMAT_KEY, MEMBER_FORMAT, backup, new_id};
@@ -23,17 +20,17 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::{LogConfig, LogDir, LogDirOptions, LogError, PartitionLog, preflight};
 use wellhead_state::image::{METADATA_TOPIC, MetadataImage, Partition, Topic};
 
-/// The directories that a node is to open.
+/// The paths of a node's directories.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogDirPaths {
-    /// For partitions: at least one, each once.
+    /// For partitions; distinct and not empty.
     pub dirs: Vec<PathBuf>,
-    /// Where the cluster's metadata are to be.
+    /// For the metadata log.
     pub metadata: PathBuf,
 }
 
 impl LogDirPaths {
-    /// `dir` alone, or all of `log.dirs` where it is one of them.
+    /// All of `log.dirs` if it contains `dir`, otherwise only `dir`.
     pub fn new(dir: &Path, config: &Config) -> LogDirPaths {
         let mut dirs: Vec<PathBuf> = Vec::new();
         if config.log_dirs.iter().any(|d| d == dir) {
@@ -48,19 +45,19 @@ impl LogDirPaths {
         let metadata = config.metadata_log_dir.clone().unwrap_or_else(|| dirs[0].clone());
         LogDirPaths { dirs, metadata }
     }
-    /// Each with whether partitions may be made there.
+    /// Each path, and whether it may hold partitions.
     pub fn all(&self) -> impl Iterator<Item = (&PathBuf, bool)> {
         let apart = Some((&self.metadata, false)).filter(|_| !self.dirs.contains(&self.metadata));
         self.dirs.iter().map(|d| (d, true)).chain(apart)
     }
 }
 
-/// What the metadata say of where a replica of this node lies.
+/// A local replica's directory according to the metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaDir {
-    /// Zero where they say nothing.
+    /// Zero if unassigned.
     pub directory: TopicId,
-    /// It is new, or others have all that it may have held: it may begin anew.
+    /// The replica is new or not needed for durability, so it may start empty.
     pub fresh: bool,
 }
 
@@ -76,15 +73,14 @@ impl ReplicaDir {
 /// One directory.
 pub struct DataDir {
     pub path: PathBuf,
-    /// Kafka's id of it, from `meta.properties`; zero where that could not be read.
+    /// Its `directory.id`; zero if `meta.properties` is unreadable.
     pub id: TopicId,
-    /// Partitions of topics may be made here, which is not so where only the metadata are.
+    /// False for a dedicated metadata directory.
     takes_partitions: bool,
-    /// Or why it cannot be opened.
     pub log: Result<LogDir, LogError>,
 }
 
-/// See the module.
+/// All directories of a node, including offline ones.
 pub struct LogDirs {
     all: Vec<DataDir>,
     metadata: usize,
@@ -92,23 +88,20 @@ pub struct LogDirs {
     member: bool,
     /// It became a member since it was opened.
     joined: AtomicBool,
-    /// Directories that Kafka's broker had and that are not here: what is found nowhere may be in
-    /// one of them.
+    /// Some of the Kafka broker's directories are missing, and may hold any partition that is not
+    /// found.
     kafka_dirs_missing: bool,
 }
 
 impl DataDir {
-    /// It can be read and written.
     pub fn is_online(&self) -> bool {
         self.log.as_ref().is_ok_and(|l| l.offline().is_none())
     }
 }
 
 impl LogDirs {
-    /// Opens them all: locks, checkpoints, identities. One that cannot be opened is kept with its
-    /// error, unless it is the one with the metadata. An error says why the node must not start on
-    /// these directories. `joins` is the cluster that new ones belong to from now on. Blocks on the
-    /// disk.
+    /// Locks and opens the directories. One that fails is kept as offline, unless it has the
+    /// metadata. New directories get the cluster id `joins`. Blocks on the disk.
     pub fn open(
         paths: &LogDirPaths,
         disk: &Arc<dyn Disk>,
@@ -119,8 +112,8 @@ impl LogDirs {
         rng: &mut Rng,
     ) -> Result<LogDirs> {
         let mut known = Vec::new();
-        // All of them before the first is opened: one that is another cluster's must not cost the
-        // others a recovery.
+        // Checks all identities first, so that a foreign directory does not leave the others
+        // needing recovery.
         for (path, _) in paths.all() {
             known.push(match backup::meta_properties(&**disk, path) {
                 Ok(meta) => Ok((DirIdentity::read(path, &meta, node_id)?, meta)),
@@ -146,8 +139,8 @@ impl LogDirs {
             }
             if let Some(other) = identity.directory.and_then(|id| ids.insert(id, path)) {
                 return Err(Error::invalid_arg(format!(
-                    "the data directories {} and {} have one directory.id: one is a copy of the \
-                     other, or both are the same directory; leave one of them out of log.dirs",
+                    "the data directories {} and {} have the same directory.id: they are \
+                     copies or the same directory; remove one from log.dirs",
                     other.display(),
                     path.display()
                 )));
@@ -174,7 +167,7 @@ impl LogDirs {
                 }
                 Ok(log)
             });
-            // Somebody works with it: that is no matter of one disk.
+            // Another broker is running, which is not a disk failure.
             if let Err(e @ LogError::Locked(_)) = &log {
                 close_all(&all);
                 return Err(open_error(path, e));
@@ -208,7 +201,7 @@ impl LogDirs {
             .collect();
         match with[..] {
             [] => match self.all.iter().find_map(|d| Some((d, d.log.as_ref().err()?))) {
-                // They may be where nobody can look.
+                // The metadata may be in the failed directory.
                 Some((failed, e)) => Err(open_error(&failed.path, e)),
                 None => Ok(named),
             },
@@ -218,7 +211,7 @@ impl LogDirs {
                 }
                 if one != named {
                     tracing::warn!(
-                        "the cluster's metadata stay in {}, where they are",
+                        "the cluster's metadata stays in its current directory {}",
                         self.all[one].path.display()
                     );
                 }
@@ -230,9 +223,8 @@ impl LogDirs {
         }
     }
 
-    /// Looks whether each partition is in one directory only. Gives those that lie beside the ones
-    /// of the topics that there are: a deleted topic's, which a directory brought back that was
-    /// away.
+    /// Fails if a partition is in two directories. Returns duplicates that belong to a deleted
+    /// topic, which a directory can bring back after being offline.
     pub fn stray_duplicates(
         &self,
         disk: &dyn Disk,
@@ -265,7 +257,7 @@ impl LogDirs {
         Ok(leftovers)
     }
 
-    /// Takes note of the directories that Kafka's broker had.
+    /// Records the directory ids that the Apache Kafka broker had registered.
     pub fn set_kafka_dirs(&mut self, ids: &BTreeSet<TopicId>) {
         self.kafka_dirs_missing = ids.iter().any(|id| self.all.iter().all(|d| d.id != *id));
     }
@@ -277,28 +269,28 @@ impl LogDirs {
     pub fn all(&self) -> &[DataDir] {
         &self.all
     }
-    /// There are several, so that a partition's place is worth a note.
+    /// Whether there are several directories.
     pub fn is_jbod(&self) -> bool {
         self.all.len() > 1
     }
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
-    /// The node is a member of a cluster, whose quorum keeps the metadata.
+    /// Whether the node was a cluster member when it was opened.
     pub fn is_member(&self) -> bool {
         self.member
     }
-    /// The broker epoch under which a member stopped in order the last time; -1 where it did not.
+    /// The broker epoch at the last clean shutdown, or -1.
     pub fn previous_broker_epoch(&self) -> i64 {
         self.metadata().0.previous_epoch()
     }
-    /// For the marker of the orderly end, which says that all that was written here is whole.
+    /// Sets the epoch for the clean shutdown marker, which certifies that the logs are complete.
     pub fn record_broker_epoch(&self, epoch: i64) {
         if self.offline().is_none() {
             self.online().for_each(|(_, log)| log.set_broker_epoch(epoch));
         }
     }
-    /// Notes in each directory that the node is a member from now on, durably. Blocks on the disk.
+    /// Durable. Blocks on the disk.
     pub fn mark_as_member(&self) -> Result<(), LogError> {
         self.online().try_for_each(|(_, log)| {
             let mut meta = log.meta_properties()?;
@@ -317,13 +309,13 @@ impl LogDirs {
             }
         }
     }
-    /// The one with the cluster's metadata.
+    /// The metadata directory and its id.
     pub fn metadata(&self) -> (&LogDir, TopicId) {
         let dir = &self.all[self.metadata];
         (dir.log.as_ref().expect("without it the node does not start"), dir.id)
     }
 
-    /// The directory that has this partition, or is to have it.
+    /// The directory that has this partition or should get it.
     pub fn dir_for(
         &self,
         topic: &str,
@@ -331,7 +323,7 @@ impl LogDirs {
         assigned: ReplicaDir,
     ) -> Result<&DataDir, LogError> {
         let has = |d: &&DataDir| d.log.as_ref().is_ok_and(|l| l.has(topic, partition));
-        // The one that is noted goes first: a disk that was away may bring an older copy back.
+        // Prefers the assigned directory: a remounted disk may have an older copy.
         if let Some(dir) = self
             .all
             .iter()
@@ -346,7 +338,7 @@ impl LogDirs {
             return match self.all.iter().find(|d| d.id == assigned.directory) {
                 Some(dir) if dir.log.is_ok() => Ok(dir),
                 _ => offline(format!(
-                    "it lies in the directory with the id {}, which is not among log.dirs or \
+                    "it is in the directory with the id {}, which is not among log.dirs or \
                      cannot be opened",
                     assigned.directory
                 )),
@@ -357,7 +349,8 @@ impl LogDirs {
         }
         if self.kafka_dirs_missing {
             return offline(
-                "it lies in a directory of Kafka's that is not among log.dirs".to_owned(),
+                "it is in one of the Kafka broker's directories, which is not among log.dirs"
+                    .to_owned(),
             );
         }
         match self.all.iter().find(|d| d.takes_partitions) {
@@ -369,12 +362,11 @@ impl LogDirs {
         }
     }
 
-    /// Where a replica goes that has no files, on a member with several directories: always to the
-    /// same one, as long as they are the same.
+    /// The directory for a replica without files; deterministic for a given set of directories.
     fn round_robin(&self, topic: &str, partition: i32, fresh: bool) -> Result<&DataDir, LogError> {
         if !fresh && let Some(failed) = self.all.iter().find(|d| !d.is_online()) {
             return Err(LogError::Offline(
-                format!("it may lie in {}, which is out of service", failed.path.display()).into(),
+                format!("it may be in {}, which is out of service", failed.path.display()).into(),
             ));
         }
         let takes: Vec<&DataDir> =
@@ -387,12 +379,11 @@ impl LogDirs {
             .ok_or_else(|| LogError::Offline("no directory for partitions is in service".into()))
     }
 
-    /// The id of the directory in which this log is.
     pub fn dir_id_of(&self, log: &PartitionLog) -> Option<TopicId> {
         self.all.iter().find(|d| log.path().parent() == Some(&*d.path)).map(|d| d.id)
     }
 
-    /// The log of a partition, in the directory that has it or is to have it.
+    /// Opens a partition's log in the directory from [`Self::dir_for`].
     pub fn partition(
         &self,
         topic: &str,
@@ -407,7 +398,7 @@ impl LogDirs {
         }
     }
 
-    /// The partitions of `image` whose directory is not here: how many, and the first with why.
+    /// A warning about partitions whose directory is missing.
     pub fn describe_offline(&self, image: &MetadataImage) -> Option<String> {
         let me = image.settings().node_id;
         let partitions = image.topics().flat_map(|t| {
@@ -432,8 +423,7 @@ impl LogDirs {
         ))
     }
 
-    /// Where new partitions go, one after the other: each to the directory that has the fewest, as
-    /// with Kafka.
+    /// As in Kafka, each new partition goes to the directory with the fewest.
     pub fn assign_new(&self, image: &MetadataImage, count: usize) -> Vec<TopicId> {
         let mut dirs: Vec<(usize, TopicId)> = self
             .all
@@ -441,7 +431,7 @@ impl LogDirs {
             .filter(|d| d.takes_partitions && d.is_online())
             .map(|d| (0, d.id))
             .collect();
-        // What is noted nowhere is in the first, as a rule.
+        // Unassigned partitions are normally in the first directory.
         let first = self.all.iter().find(|d| d.takes_partitions).map_or(TopicId::ZERO, |d| d.id);
         for p in image.topics().flat_map(|t| &t.partitions) {
             let assigned = p.directory_of(image.settings().node_id);
@@ -458,12 +448,11 @@ impl LogDirs {
         (0..count).map_while(|_| fewest(&mut dirs)).collect()
     }
 
-    /// Puts aside whatever bears these partitions' names, in each directory.
+    /// Sets aside the folders with these names in every directory.
     pub fn set_aside(&self, partitions: &[(String, i32)]) -> Result<(), LogError> {
         self.online().try_for_each(|(_, log)| log.clear(partitions))
     }
-    /// The partitions that lie here and of which `wanted`, given topic, number and the topic's id,
-    /// says that they are not to. Of those whose files tell no id nothing is said.
+    /// The partitions on disk that `wanted` rejects. Folders without a topic id are skipped.
     pub fn find_strays(
         &self,
         disk: &dyn Disk,
@@ -482,7 +471,7 @@ impl LogDirs {
         }
         out
     }
-    /// Puts aside what bears these partitions' names and is not their topics'.
+    /// Sets aside the folders with these names that lack the expected topic id.
     pub fn set_aside_mismatched(
         &self,
         disk: &dyn Disk,
@@ -536,7 +525,7 @@ impl LogDirs {
         missing.dedup();
         missing
     }
-    /// Each was closed cleanly the last time, or is new.
+    /// Whether every directory is new or was shut down cleanly.
     pub fn was_clean(&self) -> bool {
         self.online().all(|(_, log)| log.was_clean())
     }
@@ -554,18 +543,18 @@ impl LogDirs {
             loading.into_iter().flat_map(|l| l.join().unwrap_or_default()).collect()
         })
     }
-    /// Why one of them takes no more appends, or cannot be read.
+    /// The error of the first offline directory.
     pub fn offline(&self) -> Option<LogError> {
         self.all.iter().find_map(|d| match &d.log {
             Ok(log) => log.offline(),
             Err(e) => Some(e.clone()),
         })
     }
-    /// Why one of them takes no records at the moment: its disk is full.
+    /// A message if any directory's disk is full.
     pub fn full(&self) -> Option<String> {
         self.online().find_map(|(_, log)| log.full())
     }
-    /// How long group commits took, of all of them.
+    /// Group commit durations across all directories.
     pub fn commits(&self) -> HistogramSnapshot {
         self.online().fold(HistogramSnapshot::default(), |mut sum, (_, log)| {
             let one = log.commits().read();
@@ -583,7 +572,7 @@ impl LogDirs {
     pub fn checkpoint(&self) -> Result<(), LogError> {
         self.online().try_for_each(|(_, log)| log.checkpoint())
     }
-    /// Makes everything durable and unlocks them, each as far as it can. The first error.
+    /// Syncs and unlocks every directory, and returns the first error.
     pub fn close(&self) -> Result<(), LogError> {
         let closed: Vec<Result<(), LogError>> = self.online().map(|(_, log)| log.close()).collect();
         closed.into_iter().collect()
@@ -600,14 +589,14 @@ fn close_all(dirs: &[DataDir]) {
 
 fn duplicate_error(topic: &str, partition: i32, one: &Path, other: &Path) -> Error {
     Error::invalid_arg(format!(
-        "the partition {topic}-{partition} lies in two data directories, {} and {}: move the one \
-         that is not to be served out of them",
+        "the partition {topic}-{partition} is in two data directories, {} and {}: move the \
+         unwanted copy away",
         one.display(),
         other.display()
     ))
 }
 
-/// Why a data directory cannot be opened, for the person who asked for it.
+/// A user-facing error for a directory that cannot be opened.
 pub(crate) fn open_error(dir: &Path, e: &LogError) -> Error {
     let dir = dir.display();
     match e {
@@ -619,7 +608,7 @@ pub(crate) fn open_error(dir: &Path, e: &LogError) -> Error {
             ),
         ),
         LogError::Io { source, what, path } => {
-            // These words alone are for what another directory would help against.
+            // "cannot open" is reserved for errors that choosing another directory would fix.
             let (cannot, hint) = match source.kind() {
                 std::io::ErrorKind::PermissionDenied | std::io::ErrorKind::ReadOnlyFilesystem => {
                     ("open", ": it must be writable")

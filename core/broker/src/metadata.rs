@@ -1,11 +1,10 @@
-//! The metadata log: what the cluster is made of, durably. Owns: the log `__cluster_metadata-0`,
-//! its snapshots, the image that its records make. Does not own: what a command does
-//! (`state::image`).
+//! The metadata log `__cluster_metadata-0`, its snapshots and its in-memory image, in KRaft's
+//! format.
 //!
-//! Invariants: commands run one at a time; a command's records are one batch, appended and synced
-//! before the image changes and the client hears of it; the image is what a replay of snapshot and
-//! log would make. A snapshot is complete or not there: it is written beside, synced, renamed. The
-//! log below a snapshot is dropped after the snapshot is durable.
+//! - Commands run one at a time. Each appends one batch, which is synced before the image changes
+//!   or the client gets a response.
+//! - The image always equals a replay of the snapshot and the log.
+//! - Snapshots are written atomically, and are durable before the log below them is deleted.
 
 pub(crate) mod revocation;
 pub(crate) mod salvage;
@@ -30,14 +29,14 @@ use wellhead_state::image::{
     Decision, ImageLoader, ImageSettings, METADATA_TOPIC, MetadataImage, Record, encode_records,
 };
 
-/// A command that is not durable after this long is worth a log line.
+/// A slower command is logged.
 const COMMAND_WAIT: Duration = Duration::from_secs(30);
 /// Bytes read at a time while the log is replayed.
 const REPLAY_BYTES: usize = 4 << 20;
-/// What a metadata batch may hold when it is read back.
+/// The largest decompressed metadata batch.
 const BATCH_BYTES_MAX: usize = 256 << 20;
-/// Kafka's types of control records (`ControlRecordType`). The header's value is a version and the
-/// time of the last record in it (0: not told), the footer's a version.
+/// Kafka's `ControlRecordType`. The header holds a version and a timestamp (0 here), the footer a
+/// version.
 const SNAPSHOT_HEADER: i16 = 3;
 const SNAPSHOT_FOOTER: i16 = 4;
 /// Records in one batch of a snapshot.
@@ -52,19 +51,16 @@ pub struct MetadataStore {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     rng: Mutex<Rng>,
-    /// Held by the command that runs: it decides, appends, waits, replays. Bytes appended since the
-    /// last snapshot.
+    /// Serializes commands. Holds the bytes appended since the last snapshot.
     running: tokio::sync::Mutex<u64>,
     snapshot_bytes: u64,
     applied: AtomicI64,
-    /// There are access control entries.
     has_acls: AtomicBool,
-    /// There are quotas.
     has_quotas: AtomicBool,
     sealed: AtomicBool,
 }
 
-/// Held by who may run a command.
+/// The exclusive right to run a command.
 pub struct CommandGuard<'a>(tokio::sync::MutexGuard<'a, u64>);
 
 /// The records of an applied command, and the topics that they removed.
@@ -74,7 +70,7 @@ pub struct AppliedRecords {
     pub removed: Vec<(Arc<str>, TopicId, usize)>,
 }
 
-/// Where the log is.
+/// The metadata log's epoch and offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogState {
     pub leader_epoch: i32,
@@ -82,20 +78,19 @@ pub struct LogState {
     pub high_watermark: i64,
 }
 
-/// What the metadata log and its snapshot come to.
+/// The result of replaying the snapshot and the log.
 pub struct ReplayedMetadata {
     pub image: MetadataImage,
-    /// Kafka's controller wrote some of it.
     pub written_by_kafka: bool,
     /// The data directories that Kafka's broker had.
     pub directories: BTreeSet<TopicId>,
-    /// Where the snapshot ends, the log begins and ends; and the bytes between.
+    /// The snapshot's end offset, the log start offset and the log end offset.
     span: (i64, i64, i64),
     bytes: u64,
 }
 
 impl ReplayedMetadata {
-    /// Nothing was looked at: `image` is empty.
+    /// For metadata that was not replayed.
     pub fn unknown(image: MetadataImage) -> Self {
         ReplayedMetadata {
             image,
@@ -111,7 +106,7 @@ impl ReplayedMetadata {
     }
 }
 
-/// How long the log and its segments may become.
+/// Size limits for a segment and for the log between snapshots.
 #[derive(Debug, Clone, Copy)]
 pub struct MetadataLogLimits {
     pub segment_bytes: u64,
@@ -187,8 +182,7 @@ pub fn replay(
 }
 
 impl MetadataStore {
-    /// Opens the log that `seen` was read from; if it is not the same any more it is read again.
-    /// Blocks on the disk.
+    /// Reuses the preflight's replay unless the log has changed since. Blocks on the disk.
     pub fn open(
         log_dir: &LogDir,
         disk: Arc<dyn Disk>,
@@ -219,7 +213,7 @@ impl MetadataStore {
         rng: Rng,
     ) -> Result<MetadataStore> {
         let dir = log_dir.path().join(format!("{METADATA_TOPIC}-0"));
-        // What we append follows on what a controller of Kafka's appended, if one did.
+        // Continues in the last epoch of Kafka's controller, if there was one.
         let epoch = log.latest_epoch().unwrap_or(0);
         Ok(MetadataStore {
             has_acls: AtomicBool::new(!replayed.image.acls().is_empty()),
@@ -238,8 +232,7 @@ impl MetadataStore {
         })
     }
 
-    /// The metadata of a cluster's member: the quorum fills them ([`Self::install`],
-    /// [`Self::apply`]).
+    /// For a cluster member, whose quorum calls [`Self::install`] and [`Self::apply`].
     pub fn of_member(
         log_dir: &LogDir,
         disk: Arc<dyn Disk>,
@@ -259,10 +252,9 @@ impl MetadataStore {
         )
     }
 
-    /// The image as it is now. Hold it shortly and never across an await: commands wait for it.
+    /// The current image. The guard blocks commands, so never hold it across an await.
     pub fn image(&self) -> RwLockReadGuard<'_, MetadataImage> {
-        // Who has it may call what looks at it again. A change that waits goes first else, and both
-        // wait for ever.
+        // Readers may nest, which would otherwise deadlock with a waiting writer.
         self.image.read_recursive()
     }
 
@@ -275,11 +267,11 @@ impl MetadataStore {
         self.has_acls.store(!image.acls().is_empty(), Ordering::Release);
         self.has_quotas.store(!image.quotas().is_empty(), Ordering::Release);
     }
-    /// Whether clients may take so much and no more.
+    /// Lock-free.
     pub fn has_quotas(&self) -> bool {
         self.has_quotas.load(Ordering::Acquire)
     }
-    /// Whether access control entries say who may do what.
+    /// Lock-free.
     pub fn has_acls(&self) -> bool {
         self.has_acls.load(Ordering::Acquire)
     }
@@ -290,13 +282,11 @@ impl MetadataStore {
         &self.partition.log
     }
 
-    /// Waits until no command runs, and holds up the next one.
     pub async fn lock_commands(&self) -> CommandGuard<'_> {
         CommandGuard(self.running.lock().await)
     }
 
-    /// Everything is as this image says.
-    /// The last record in it is the one at `offset`.
+    /// Replaces the image with one whose last record is at `offset`.
     pub fn install(&self, image: MetadataImage, offset: i64) {
         let mut current = self.image.write();
         self.update_flags(&image);
@@ -305,7 +295,7 @@ impl MetadataStore {
         drop(current);
         self.set_applied(offset);
     }
-    /// Of a cluster's member: the last offset that the image has; -1 before the first.
+    /// A member's last applied offset, or -1.
     pub fn applied(&self) -> i64 {
         self.applied.load(Ordering::Acquire)
     }
@@ -313,8 +303,7 @@ impl MetadataStore {
         self.applied.store(offset, Ordering::Release);
     }
 
-    /// Replays records that are durable. An error says that they do not fit, after which the image
-    /// is of no use.
+    /// Applies committed records. After an error, the image is unusable.
     pub fn apply(&self, records: Vec<Record>) -> std::result::Result<AppliedRecords, String> {
         let mut image = self.image.write();
         let removed = records
@@ -335,7 +324,6 @@ impl MetadataStore {
         Ok(AppliedRecords { records, removed })
     }
 
-    /// The log as those who replicate it would see it.
     pub fn log_state(&self) -> std::result::Result<LogState, Code> {
         let offsets = self.partition.log.offsets().map_err(|e| e.code())?;
         Ok(LogState {
@@ -350,10 +338,9 @@ impl MetadataStore {
         (self.partition.log.high_watermark() - 1).max(0)
     }
 
-    /// Runs one command: decides on the image, lets `before` make way for what was decided, makes
-    /// its records durable, replays them, calls `applied`, waits for the work that it may return
-    /// (the next command waits too), and gives the response. Must run to its end: run it as a task
-    /// of its own, which a caller that goes away does not cancel.
+    /// Runs a command on a standalone node: `decide`, `before`, append and sync, apply, then
+    /// `applied`, whose task also delays the next command. Not cancellation-safe: run it in its own
+    /// task.
     pub async fn execute<R>(
         &self,
         guard: CommandGuard<'_>,
@@ -367,8 +354,7 @@ impl MetadataStore {
         if records.is_empty() {
             return Ok(response);
         }
-        // Commands run one after the other, so that nothing changes between this look at the image
-        // and the records.
+        // The command lock keeps the image unchanged since the decision.
         before(&self.image.read(), &mut records)?;
         if let Some(first) = self.image.read().first_record() {
             records.insert(0, first);
@@ -379,10 +365,11 @@ impl MetadataStore {
         if !bugs::on(Bug::MetadataBeforeDurable) {
             self.wait_durable(appended.last_offset).await?;
         }
-        // Decided on this very image: a record that does not fit it is a defect of ours. Going on
-        // would serve an image that a restart would not give.
+        // A failure is a bug, and the image would differ from a replay.
         let done = self.apply(records).map_err(|e| {
-            tracing::error!("a metadata record does not fit the image it was decided on: {e}");
+            tracing::error!(
+                "cannot apply a metadata record to the image that it was derived from: {e}"
+            );
             Error::new(Code::UNKNOWN, e)
         })?;
         if let Some(work) = applied(done) {
@@ -398,28 +385,26 @@ impl MetadataStore {
         Ok(response)
     }
 
-    /// Waits until `offset` is durable, however long: the image must not fall behind records that
-    /// may yet become durable.
+    /// Has no timeout: the image must not miss records that may still become durable.
     async fn wait_durable(&self, offset: i64) -> Result<()> {
         loop {
             match self.partition.wait_committed(offset, Instant::now() + COMMAND_WAIT).await {
                 Ok(()) => return Ok(()),
                 Err(Code::REQUEST_TIMED_OUT) => tracing::warn!(
-                    "the disk has not made a metadata command durable for {} s",
+                    "a metadata command has been waiting for the disk for {} s",
                     COMMAND_WAIT.as_secs()
                 ),
                 Err(c) => {
                     return Err(Error::new(
                         c,
-                        "the metadata log could not be written; the broker's log says why",
+                        "the metadata log could not be written; see the broker's log",
                     ));
                 }
             }
         }
     }
 
-    /// Writes a snapshot when the log has grown by at least `bytes` since the last one. For the
-    /// orderly end.
+    /// At shutdown, writes a snapshot if the log has grown by `bytes` since the last one.
     pub async fn snapshot_if_grown(&self, bytes: u64) {
         let mut since_snapshot = self.running.lock().await;
         if *since_snapshot >= bytes && self.partition.log.failed().is_none() {
@@ -466,8 +451,8 @@ impl MetadataStore {
                 self.disk.remove_file(&old).map_err(io)?;
             }
         }
-        // The last record stays: a log without records has no leader epoch, and Kafka opens it only
-        // when it begins at its end.
+        // Keeps the last record: an empty log has no leader epoch, and Kafka opens it only if its
+        // start equals its end.
         self.partition.log.delete_records((offset - 1).max(0))?;
         Ok(())
     }
@@ -480,7 +465,7 @@ fn unreadable(path: &Path, reason: &str) -> Error {
     )
 }
 
-/// Why a directory that can be read is not served.
+/// The error for a readable but unusable directory.
 pub fn cannot_serve(dir: &Path, reason: &str) -> Error {
     Error::invalid_arg(format!("the data directory {} cannot be served: {reason}", dir.display()))
 }
@@ -524,8 +509,7 @@ pub(crate) fn encode_batch(records: &[Record], base_offset: i64, now_ms: i64) ->
     Ok(builder.finish()?)
 }
 
-/// A batch with one control record: its type, and as its value version 0 of Kafka's record with the
-/// fields that are 0.
+/// A batch with one control record.
 fn control_batch(kind: i16, value: &[u8], base_offset: i64, now_ms: i64) -> Result<Vec<u8>> {
     let mut builder = BatchBuilder::new(BuilderOptions {
         base_offset,
@@ -537,7 +521,7 @@ fn control_batch(kind: i16, value: &[u8], base_offset: i64, now_ms: i64) -> Resu
     Ok(builder.finish()?)
 }
 
-/// Replays the records from offset `from` on of the batches in `bytes`; bytes used.
+/// Replays the records from offset `from`, and returns the number of bytes consumed.
 pub(crate) fn replay_batches(
     bytes: &[u8],
     from: i64,
@@ -562,7 +546,7 @@ pub(crate) fn replay_batches(
     Ok(batches.consumed())
 }
 
-/// The snapshots of a directory: the offset each ends before, and its path.
+/// The end offset and path of each snapshot in `dir`.
 fn snapshots(disk: &dyn Disk, dir: &Path) -> std::io::Result<Vec<(i64, PathBuf)>> {
     if !disk.exists(dir) {
         return Ok(Vec::new());
@@ -594,7 +578,7 @@ fn read_file(disk: &dyn Disk, path: &Path) -> std::io::Result<Vec<u8>> {
     let len = file.len()?;
     if len > METADATA_SNAPSHOT_BYTES_MAX {
         return Err(std::io::Error::other(format!(
-            "it has {len} bytes, and at most {METADATA_SNAPSHOT_BYTES_MAX} make sense"
+            "it has {len} bytes, and the limit is {METADATA_SNAPSHOT_BYTES_MAX}"
         )));
     }
     let mut bytes = vec![0; len as usize];

@@ -1,47 +1,40 @@
-//! Connections that have just come and have not shown yet what they are for.
+//! A heuristic that detects several clients starting at once, so that a new group can delay its
+//! first rebalance by a few milliseconds. Nothing else depends on it.
 //!
-//! Owns: which connections said no more than hello (ApiVersions, Metadata, FindCoordinator) within
-//! the last moment, whether or not they are still open, and the guess from their number whether
-//! several clients are starting at once. Does not own: what is done about it (a new group waits for
-//! company, see `state::group`).
-//!
-//! A client looks around on one or two connections before it joins a group on another one: the
-//! bootstrap connection, which some close and open anew once they know the broker's id, and the
-//! broker's. So up to [`OWN_CONNECTIONS`] of them are the joiner's own, and more are somebody
-//! else's. A connection that shows that it is a producer's or an admin's takes one of its client's
-//! with it. Nothing here is exact, and nothing depends on it but a wait of milliseconds.
+//! It counts recent connections, open or closed, that have sent only ApiVersions, Metadata or
+//! FindCoordinator. A joining client accounts for up to [`OWN_CONNECTIONS`] of them; any more
+//! belong to other clients. A connection that turns out to be a producer's or an admin client's
+//! also removes that client's bootstrap connection.
 
 use std::collections::VecDeque;
 use wellhead_wire::ApiKey;
 
-/// A newcomer counts for this long; librdkafka, the slowest to make up its mind, takes 50 to 120 ms
-/// from its hello to its join on a quiet machine.
+/// How long a connection counts. librdkafka, the slowest client, takes 50 to 120 ms from
+/// ApiVersions to JoinGroup on an idle machine.
 const FRESH_MS: i64 = 1_000;
-/// Connections on which one client may be looking around besides the one it joins on.
+/// A client's bootstrap and broker connections, besides the one to its coordinator.
 const OWN_CONNECTIONS: usize = 2;
-/// More are not remembered: by then there is company in any case.
 const TRACKED_MAX: usize = 64;
 
-/// A client's id is told apart by so many of its first bytes.
+/// Client ids are truncated to this length.
 const CLIENT_ID_BYTES: usize = 64;
 
 #[derive(Debug)]
 struct NewConnection {
     connection: u64,
-    /// What the client calls itself; many of one kind have the same.
+    /// Not unique.
     client_id: String,
     /// Monotonic milliseconds.
     since_ms: i64,
 }
 
-/// The newcomers, oldest first. A pure machine: connections and the time come in.
+/// Unclassified connections, oldest first.
 #[derive(Debug, Default)]
 pub struct NewConnections {
     fresh: VecDeque<NewConnection>,
 }
 
 impl NewConnections {
-    /// A request came on a connection. Called for each, so it is quick when nobody is new.
     pub fn on_request(&mut self, connection: u64, client_id: &str, api: ApiKey, now_ms: i64) {
         match api {
             ApiKey::ApiVersions => {
@@ -53,13 +46,13 @@ impl NewConnections {
                     self.fresh.push_back(NewConnection { connection, client_id, since_ms: now_ms });
                 }
             }
-            // It is still looking around.
+            // The client is still bootstrapping.
             ApiKey::Metadata | ApiKey::DescribeTopicPartitions | ApiKey::FindCoordinator => {}
             _ => self.classify(connection, api),
         }
     }
 
-    /// A connection has shown what it is for.
+    /// The request shows the connection's purpose.
     fn classify(&mut self, connection: u64, api: ApiKey) {
         let Some(at) = self.fresh.iter().position(|f| f.connection == connection) else { return };
         let Some(known) = self.fresh.remove(at) else { return };
@@ -75,7 +68,7 @@ impl NewConnections {
         self.fresh.is_empty()
     }
 
-    /// Whether other clients seem to be starting beside the one that now joins a group.
+    /// Whether other clients seem to be starting besides the one that is joining.
     pub fn others_starting(&mut self, now_ms: i64) -> bool {
         self.expire(now_ms);
         self.fresh.len() > OWN_CONNECTIONS

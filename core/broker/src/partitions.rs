@@ -1,9 +1,5 @@
-//! The node's partitions as handlers use them: a log and those who wait for it. Owns: the registry
-//! of open partitions, when their waiters are woken. Does not own: what exists (the metadata
-//! image), the bytes (`log`), what a partition does as one of several replicas (`replicas`).
-//!
-//! Invariant: a waiter registers first and looks second, and the log advances first and wakes
-//! second, so no advance is missed.
+//! A partition on this node (Kafka's `Partition`): its log, its replica state, and the requests
+//! that wait for it. A record is committed once it is below the high watermark.
 
 pub use crate::waiters::{Wait, Waiters};
 
@@ -23,18 +19,17 @@ use wellhead_base::{Code, TopicId};
 use wellhead_log::{AppendError, AppendInfo, AppendOrigin, AppendResult, LogError, PartitionLog};
 use wellhead_state::replica::Replica;
 
-/// One partition.
+/// An open partition.
 pub struct Partition {
     pub log: Arc<PartitionLog>,
-    /// What the metadata said when it was opened, and for as long as nobody assigns it; see
-    /// [`Partition::standing`].
+    /// The epoch when it was opened. [`Partition::leader_state`] has the current one.
     pub leader_epoch: i32,
-    /// Woken when what is visible moved, or who leads.
+    /// Woken when the high watermark or the leader changes.
     pub waiters: Arc<Waiters>,
-    /// Told also of records that are not visible yet.
+    /// Also woken by uncommitted appends.
     pub followers: Arc<FollowerSessions>,
     pub(crate) replica_state: Arc<ReplicaState>,
-    /// Since it was opened: records and bytes of producers, and bytes that readers were sent.
+    /// Counters since the partition was opened.
     pub records_in: Counter,
     pub bytes_in: Counter,
     pub bytes_out: Counter,
@@ -62,9 +57,8 @@ impl Partition {
         }
     }
 
-    /// Reads the log's files where that may take long, which is after an unclean stop: the runtime
-    /// is told, so that the other tasks of this worker go on elsewhere. A failure is kept by the
-    /// log and answered by whatever is asked of it next.
+    /// Loads the log, which may be slow after an unclean shutdown. The log keeps any error and
+    /// returns it on its next use.
     pub fn recover(&self, blocking: Blocking) {
         if !self.loaded.load(Ordering::Acquire) {
             let _ = blocking.in_place(|| self.log.load());
@@ -72,24 +66,23 @@ impl Partition {
         }
     }
 
-    /// What this node is to the partition now. Costs one atomic load.
+    /// Lock-free.
     pub fn leader_state(&self) -> LeaderState {
         self.replica_state.leader_state()
     }
-    /// Whether this node leads it: NOT_LEADER_OR_FOLLOWER if not. Costs one atomic load.
+    /// Lock-free.
     pub fn check_leader(&self) -> Result<(), Code> {
         if self.leader_state().is_leader() { Ok(()) } else { Err(Code::NOT_LEADER_FOR_PARTITION) }
     }
-    /// The leader epoch that this node was told last.
+    /// The current leader epoch.
     pub fn leader_epoch(&self) -> i32 {
         self.leader_state().leader_epoch()
     }
-    /// Whether this node leads it, and still in this very epoch.
     pub fn is_leader_in(&self, epoch: i32) -> bool {
         let leader_state = self.leader_state();
         leader_state.is_leader() && leader_state.leader_epoch() == epoch
     }
-    /// Whether another replica could lead as well as this one does.
+    /// Whether this node leads and the ISR has other members.
     pub fn others_in_sync(&self) -> bool {
         matches!(&self.replica_state.state.lock().replica, Replica::Leader(l) if l.role().isr.len() > 1)
     }
@@ -104,7 +97,7 @@ impl Partition {
     ) -> Result<AppendResult, AppendError> {
         self.append_as(self.leader_state(), batches, origin, clock)
     }
-    /// The same of what was decided in this leader epoch, and holds in no other.
+    /// Appends only if this node still leads in `epoch`.
     pub(crate) fn append_in_epoch(
         &self,
         epoch: i32,
@@ -140,7 +133,7 @@ impl Partition {
             now_ms: clock.wall_ms(),
         };
         let appended = self.log.append(batches, info).map_err(|e| {
-            // Another replica leads in a moment (`cluster::room`): the producer is to ask again.
+            // Another replica will take over (`cluster::disk_full`), so the error is retriable.
             let retriable = e.is_full() && self.others_in_sync();
             if retriable { AppendError { code: Code::KAFKA_STORAGE_ERROR, ..e } } else { e }
         })?;
@@ -152,16 +145,16 @@ impl Partition {
         Ok(appended)
     }
 
-    /// Whether the record at `offset`, written in this leader epoch, is visible here and so on
-    /// every replica that may lead; None while it may still become so.
+    /// Whether the record at `offset`, appended in `leader_epoch`, is committed. None while that is
+    /// undecided.
     pub fn acknowledged(&self, offset: i64, leader_epoch: i32) -> Option<Result<(), Code>> {
         let visible = self.log.high_watermark() > offset;
-        // After it: another leadership is known here before the log changes for it.
+        // Read after the high watermark: a leader change is published before the log changes.
         let leader_state: LeaderState = self.leader_state();
         Some(if !leader_state.is_leader() {
             Err(Code::NOT_LEADER_FOR_PARTITION)
         } else if visible {
-            // Another leader may have put another record there meanwhile.
+            // Another leader may have replaced the record.
             let same = leader_state.leader_epoch() == leader_epoch
                 || self.log.epoch_of(offset) == leader_epoch;
             if same { Ok(()) } else { Err(Code::NOT_LEADER_FOR_PARTITION) }
@@ -174,11 +167,11 @@ impl Partition {
         })
     }
 
-    /// Waits until `offset` is visible, this node leads no more, the log failed, or `deadline`.
+    /// Waits until `offset` is committed, leadership is lost, the log fails, or `deadline` passes.
     pub async fn wait_committed(&self, offset: i64, deadline: Instant) -> Result<(), Code> {
         self.wait_committed_in(offset, self.leader_state().leader_epoch(), deadline).await
     }
-    /// The same of a record that was written in this leader epoch.
+    /// The same for a record that was appended in `leader_epoch`.
     pub async fn wait_committed_in(
         &self,
         offset: i64,
@@ -201,12 +194,11 @@ impl Partition {
     }
 }
 
-/// What was appended to some partitions at one moment and was not visible yet.
+/// The uncommitted appends of several partitions at one point in time.
 #[derive(Default)]
 pub struct PendingAppends(Vec<(Arc<Partition>, i64)>);
 
 impl PendingAppends {
-    /// Adds what is appended to `partition` by now.
     pub fn add(&mut self, partition: &Arc<Partition>) {
         if let Ok(o) = partition.log.offsets()
             && o.high_watermark < o.log_end
@@ -217,9 +209,8 @@ impl PendingAppends {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
-    /// Waits until all of it is visible, or cannot become so, or `SETTLE_MS_MAX` passed. A producer
-    /// with acks=1 is answered at its append; who then asks where the log ends is told an end that
-    /// has the record, as by a Kafka broker without followers.
+    /// Waits at most `SETTLE_MS_MAX`. An acks=1 producer gets its response before the commit, but
+    /// must then see an end offset that includes its record, as on a single Kafka broker.
     pub async fn wait_committed(self) {
         let deadline = Instant::now() + Duration::from_millis(DURABILITY_WAIT_MS_MAX);
         for (partition, last) in self.0 {
@@ -228,7 +219,7 @@ impl PendingAppends {
     }
 }
 
-/// The partitions that were used since the start.
+/// The open partitions.
 #[derive(Default)]
 pub struct Partitions {
     open: RwLock<HashMap<(TopicId, i32), Arc<Partition>>>,
@@ -238,8 +229,7 @@ impl Partitions {
     pub fn get(&self, topic: TopicId, partition: i32) -> Option<Arc<Partition>> {
         self.open.read().get(&(topic, partition)).cloned()
     }
-    /// The partition, opened with `open` if it was not. The caller holds the metadata image, in
-    /// which the topic exists, so that a deletion of the topic comes wholly before or wholly after.
+    /// The caller holds an image that contains the topic, which excludes a concurrent deletion.
     pub fn get_or_open(
         &self,
         topic: TopicId,
@@ -249,8 +239,7 @@ impl Partitions {
     ) -> Result<Arc<Partition>, LogError> {
         self.get_or_insert(topic, partition, || Ok(Partition::new(open()?, leader_epoch)))
     }
-    /// The same in a cluster: this node leads it once [`Partition::assign`] has said so, and not
-    /// before.
+    /// For a cluster: the partition has no leader until [`Partition::assign`].
     pub fn get_or_open_idle(
         &self,
         topic: TopicId,

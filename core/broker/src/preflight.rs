@@ -1,9 +1,7 @@
-//! What a node finds in its data directories before it opens them: what it would refuse, and what
-//! it has to say. Owns: those decisions.
+//! Checks the data directories before a node opens them.
 //!
-//! Everything happens on an [`Overlay`], with the code that opens the directories in earnest, so
-//! that it sees what a recovery will come to, and a directory that is refused has not been changed
-//! by a byte.
+//! The real opening code runs on an in-memory [`Overlay`]. So the checks see the result of log
+//! recovery, and a rejected directory is left unchanged.
 
 use crate::config::Config;
 use crate::log_dirs::{LogDirPaths, LogDirs, open_error};
@@ -18,7 +16,7 @@ use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, OverlayDisk};
 use wellhead_quorum::{QUORUM_TOPIC, Quorum, QuorumDamage, is_initialized, under_repair};
 use wellhead_state::image::{ImageSettings, METADATA_TOPIC, MetadataImage};
 
-/// What there is, and what an operator should know of it, each a sentence.
+/// The replayed metadata, and warnings for the operator.
 pub struct PreflightReport {
     pub metadata: ReplayedMetadata,
     /// Of a member's metadata; opening the node sets it aside.
@@ -27,8 +25,7 @@ pub struct PreflightReport {
     pub lost_identity: Option<String>,
 }
 
-/// Looks at the directories and leaves them as they are. The error is the one with which the node
-/// does not start. Blocks on the disk.
+/// An error means that the node must not start. Blocks on the disk.
 pub fn check(
     paths: &LogDirPaths,
     config: &Config,
@@ -37,7 +34,7 @@ pub fn check(
     options: &LogDirOptions,
     rng: &mut Rng,
 ) -> Result<PreflightReport> {
-    // Whoever has one open would change it meanwhile. Held until this is over.
+    // Keeps other brokers from changing the directories during the checks.
     let mut locks = Vec::new();
     for lock in paths.all().map(|(dir, _)| dir.join(".lock")).filter(|lock| disk.exists(lock)) {
         match disk.lock(&lock) {
@@ -45,7 +42,7 @@ pub fn check(
                 let dir = lock.parent().unwrap_or(&lock);
                 return Err(open_error(dir, &LogError::Locked(dir.to_owned())));
             }
-            // What else is wrong with it, the open says.
+            // Opening the directory reports other errors.
             lock => locks.extend(lock),
         }
     }
@@ -55,7 +52,7 @@ pub fn check(
     let shadow: Arc<dyn Disk> = OverlayDisk::of(disk.clone());
     let options =
         LogDirOptions { commit: CommitMode::Manual, recover_at_close_ms: 0, ..options.clone() };
-    // The open in earnest says the same again.
+    // Suppresses logging, which the real open repeats.
     with_default(&Dispatch::none(), || {
         let mut dirs = LogDirs::open(
             paths,
@@ -74,7 +71,7 @@ pub fn check(
                 damage = Quorum::check(&shadow, log_dir, &log, &metadata::verify_snapshot)
                     .map_err(|e| quorum_error(&e))?;
             }
-            // What the metadata are the quorum says, once it is open.
+            // The quorum supplies the metadata once it is open.
             let metadata = ReplayedMetadata::unknown(MetadataImage::new(settings(config, &dirs)));
             return Ok(PreflightReport {
                 metadata,
@@ -132,10 +129,7 @@ fn first_join_interrupted(config: &Config, dirs: &LogDirs, disk: &Arc<dyn Disk>)
 }
 
 pub fn quorum_error(e: &std::io::Error) -> Error {
-    Error::new(
-        Code::FS,
-        format!("this node's part in the cluster's metadata cannot be opened: {e}"),
-    )
+    Error::new(Code::FS, format!("cannot open this node's copy of the cluster's metadata: {e}"))
 }
 
 pub fn settings(config: &Config, dirs: &LogDirs) -> ImageSettings {
@@ -154,7 +148,6 @@ pub fn metadata_log_limits(config: &Config) -> MetadataLogLimits {
     }
 }
 
-/// What is out of service from the start, a sentence each.
 pub fn offline_warnings(dirs: &LogDirs, image: &MetadataImage) -> Vec<String> {
     let failed = dirs.all().iter().filter_map(|d| Some((d, d.log.as_ref().err()?)));
     let mut warnings: Vec<String> = failed
@@ -164,7 +157,7 @@ pub fn offline_warnings(dirs: &LogDirs, image: &MetadataImage) -> Vec<String> {
     warnings
 }
 
-/// Partitions without the metadata that name them are no new directory.
+/// Partitions without metadata must not be mistaken for a new directory.
 fn check_has_metadata(dirs: &LogDirs, disk: &dyn Disk) -> Result<()> {
     let (log_dir, _) = dirs.metadata();
     if log_dir.has(METADATA_TOPIC, 0) {
@@ -202,22 +195,18 @@ fn without_metadata(dir: &Path, what: &str, disk: &dyn Disk) -> Error {
     let zookeepers = preflight::meta_properties(disk, dir)
         .is_ok_and(|m| m.contains_key("broker.id") && !m.contains_key("node.id"));
     let advice = if zookeepers {
-        "An Apache Kafka that kept them in ZooKeeper has to be migrated to KRaft first, or its \
-         topics copied by a client"
+        "Migrate this ZooKeeper-mode Apache Kafka to KRaft first, or copy its topics with a client"
     } else {
-        "Bring it back from the same backup, or name the directory that has it as metadata.log.dir"
+        "Restore it from the same backup, or set metadata.log.dir to the directory that has it"
     };
     cannot_serve(
         dir,
-        &format!(
-            "{what}, and the cluster's metadata, {METADATA_TOPIC}-0, are missing, without which \
-             nobody knows the topics. {advice}"
-        ),
+        &format!("{what}, but the cluster's metadata, {METADATA_TOPIC}-0, is missing. {advice}"),
     )
 }
 
-/// Kafka notes aborted transactions beside the log, and where an open one began; a reader of
-/// committed records needs both, and nobody here would tell it yet.
+/// `read_committed` consumers need aborted and open transactions, which this broker does not track
+/// yet.
 fn check_no_transactions(dirs: &LogDirs, disk: &dyn Disk) -> Result<()> {
     for dir in dirs.all() {
         let Ok(log) = &dir.log else { continue };
@@ -229,9 +218,9 @@ fn check_no_transactions(dirs: &LogDirs, disk: &dyn Disk) -> Result<()> {
                     format!("{name} holds aborted transactions, which are not supported yet")
                 }
                 TransactionScan::Open { producer_id, first_offset } => format!(
-                    "{name} holds a transaction without an end, of producer {producer_id} from \
-                     offset {first_offset} on, and transactions are not supported yet. Start \
-                     Apache Kafka on it once more, let the transaction be committed, and stop it"
+                    "{name} holds an open transaction of producer {producer_id} from offset \
+                     {first_offset} on, and transactions are not supported yet. Start Apache \
+                     Kafka on it again, let the transaction commit, and stop it"
                 ),
             };
             return Err(cannot_serve(&dir.path, &reason));
@@ -240,8 +229,7 @@ fn check_no_transactions(dirs: &LogDirs, disk: &dyn Disk) -> Result<()> {
     Ok(())
 }
 
-/// A directory that was in use and has lost its `meta.properties`: what is in it is served, under a
-/// new id.
+/// A directory that has lost its `meta.properties` is served under a new cluster id.
 fn lost_identity_warning(paths: &LogDirPaths, dirs: &LogDirs, disk: &dyn Disk) -> Option<String> {
     let known = |dir: &Path| {
         preflight::meta_properties(disk, dir).is_ok_and(|m| m.contains_key("cluster.id"))

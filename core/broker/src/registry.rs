@@ -1,5 +1,4 @@
-//! The schema registry's door: HTTP, logins and rights, bounds on bodies and time. Does not own:
-//! connections (`http`), the answers and which node gives them (`schemas`).
+//! The schema registry's HTTP listener: authentication, ACLs, and limits on size and time.
 
 use crate::authentication::{AuthError, http_request};
 use crate::config::Listener;
@@ -19,17 +18,16 @@ use wellhead_base::Result;
 use wellhead_registry::{RestResponse, TOPIC};
 
 const CONNECTIONS_MAX: usize = 512;
-/// Clients keep connections for later; one that rests for longer is closed.
+/// Also the idle timeout of keep-alive connections.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(120);
-/// Long enough for none to end while it is in use.
+/// Long enough not to interrupt an active client.
 const CONNECTION_LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// A request's body must come within this.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 const BODY_BYTES_MAX: usize = 4 << 20;
 
 const JSON: &str = "application/vnd.schemaregistry.v1+json";
 
-/// Answers on the listener until the task is aborted.
+/// Serves the listener until the task is aborted.
 pub fn listen(node: &Arc<Node>, listener: &Listener) -> Result<(SocketAddr, JoinHandle<()>)> {
     let (shared, requires_auth) = (node.clone(), listener.protocol.sasl);
     let response = move |request: Request<Incoming>| -> http::ResponseFuture {
@@ -51,7 +49,7 @@ fn to_http_response(answer: RestResponse) -> Response<Full<Bytes>> {
     response(status, answer.body, JSON)
 }
 
-/// Whether a body is one of a client: a web page of elsewhere can send others without being asked.
+/// Prevents CSRF: a web page can send other content types without a CORS preflight.
 fn is_json(request: &Request<Incoming>) -> bool {
     let given = request
         .headers()
@@ -64,7 +62,6 @@ fn is_json(request: &Request<Incoming>) -> bool {
         || given.starts_with("application/octet-stream")
 }
 
-/// `guarded`: whether clients log in.
 async fn handle(
     node: Arc<Node>,
     requires_auth: bool,
@@ -107,13 +104,13 @@ async fn handle(
         Ok(Err(e)) if e.is::<LengthLimitError>() => {
             return to_http_response(error_response(
                 413,
-                format!("a request's body has at most {BODY_BYTES_MAX} bytes"),
+                format!("the request body exceeds {BODY_BYTES_MAX} bytes"),
             ));
         }
         Ok(Err(_)) | Err(_) => {
             return to_http_response(error_response(
                 408,
-                format!("the request's body did not come within {} s", BODY_TIMEOUT.as_secs()),
+                format!("the request body was not received within {} s", BODY_TIMEOUT.as_secs()),
             ));
         }
     };
@@ -121,7 +118,7 @@ async fn handle(
     if !may_write && !authorizer.authorize(Operation::Read, Kind::Topic, TOPIC) {
         return to_http_response(forbidden("read"));
     }
-    // What was begun is brought to its end, whether or not the client waits for it.
+    // The request runs to completion even if the client disconnects.
     let answered = node.schemas.clone().handle(RegistryRequest { method, target, body, may_write });
     let answer = node.runtime.spawn(answered).await.unwrap_or_else(|_| interrupted());
     if answer.status == StatusCode::FORBIDDEN.as_u16() {

@@ -1,9 +1,7 @@
-//! What a partition's requests, its fetcher and its log's hook share: the machine, and in one word
-//! what each request must know.
+//! The replica state machine, plus leader epoch and flags in one atomic for lock-free reads.
 //!
-//! Locks: the machine's is held for moments and never over a write or a cut, since the hook that
-//! takes it runs on the thread which makes everybody's records durable. `following` is held over
-//! those, and the hook does not take it.
+//! The `state` lock is never held during an append or truncation, because the log's callback takes
+//! it on the group commit thread. `follower_write` covers those, and the callback does not take it.
 
 use crate::changes::FollowerSessions;
 use crate::waiters::Waiters;
@@ -13,7 +11,7 @@ use std::sync::{Arc, Weak};
 use wellhead_log::PartitionLog;
 use wellhead_state::replica::{Replica, ReplicaEnds};
 
-/// What this node is to a partition.
+/// The leader epoch, whether this node leads, and whether the ISR is large enough.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderState(i64);
 
@@ -29,7 +27,6 @@ impl LeaderState {
                 | flag(has_min_isr, Self::HAS_MIN_ISR),
         )
     }
-    /// Of one that nobody assigned: this node has the only replica.
     pub(crate) fn sole_replica(epoch: i32) -> LeaderState {
         LeaderState::new(epoch, true, true)
     }
@@ -39,7 +36,7 @@ impl LeaderState {
     pub fn is_leader(self) -> bool {
         self.0 & Self::IS_LEADER != 0
     }
-    /// The ISR has `min.insync.replicas` members, so that acks=all can be promised.
+    /// Whether the ISR has at least `min.insync.replicas` members, as acks=all requires.
     pub fn has_min_isr(self) -> bool {
         self.0 & Self::HAS_MIN_ISR != 0
     }
@@ -47,7 +44,7 @@ impl LeaderState {
 
 pub(crate) struct State {
     pub replica: Replica,
-    /// The newest that was assigned; -1 before.
+    /// -1 until a role is assigned.
     pub partition_epoch: i32,
     /// It has been in the ISR under a leader since it was opened.
     pub was_in_sync: bool,
@@ -57,16 +54,15 @@ pub(crate) struct State {
     pub pending_start: Option<(i32, i64)>,
 }
 
-/// See the module.
+/// The state that a partition's requests, its fetcher and its log's callback share.
 pub struct ReplicaState {
     leader_state: AtomicI64,
-    /// There is a machine to ask. Read by the hook of every log.
+    /// False for a sole replica, which needs no state machine.
     pub(crate) replicated: AtomicBool,
     pub(crate) state: Mutex<State>,
-    /// Held while the leader's answer changes the log.
+    /// Held while a leader's response is applied to the log.
     pub(crate) follower_write: Mutex<()>,
-    /// Those who wait for what is visible, or for the end of a leadership; a follower's fetcher,
-    /// too.
+    /// Woken by high watermark and leader changes, and by a follower's syncs.
     pub(crate) waiters: Arc<Waiters>,
     /// Followers that wait for records or a watermark.
     pub(crate) followers: Arc<FollowerSessions>,
@@ -97,7 +93,6 @@ impl ReplicaState {
     pub(crate) fn leader_state(&self) -> LeaderState {
         LeaderState(self.leader_state.load(Ordering::Acquire))
     }
-    /// Nobody is known to lead.
     pub(crate) fn set_leaderless(&self, epoch: i32) {
         self.set_leader_state(LeaderState::new(epoch, false, false));
     }
@@ -105,7 +100,7 @@ impl ReplicaState {
         self.leader_state.store(leader_state.0, Ordering::Release);
     }
 
-    /// The log's hook.
+    /// The log's callback after an append or a sync.
     pub(crate) fn on_log_advance(&self, log: &Weak<PartitionLog>) {
         if !self.replicated.load(Ordering::Acquire) {
             return self.waiters.wake();
@@ -113,7 +108,7 @@ impl ReplicaState {
         let Some(log) = log.upgrade() else { return };
         let moved = match &mut self.state.lock().replica {
             Replica::Leader(leader) => {
-                // What a log that cannot be used says of its end is no news.
+                // An unusable log has no valid end offsets.
                 if let Ok(e) = log.ends() {
                     leader
                         .on_log_advanced(ReplicaEnds { appended: e.appended, durable: e.durable });
@@ -134,8 +129,7 @@ impl ReplicaState {
     }
 }
 
-/// How far the log is; nowhere while it cannot be used, which it says itself to whoever asks it for
-/// records.
+/// Zero for an unusable log, which reports its error on the next read.
 pub(crate) fn log_ends(log: &PartitionLog) -> ReplicaEnds {
     log.ends().map_or(ReplicaEnds::default(), |e| ReplicaEnds {
         appended: e.appended,
@@ -143,7 +137,7 @@ pub(crate) fn log_ends(log: &PartitionLog) -> ReplicaEnds {
     })
 }
 
-/// Shows readers what the machine allows. True when the high watermark moved.
+/// Returns whether the high watermark moved.
 pub(crate) fn set_high_watermark(log: &PartitionLog, watermark: i64) -> bool {
     log.set_high_watermark(watermark).unwrap_or_else(|e| {
         log.report(&e);

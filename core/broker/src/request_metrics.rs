@@ -1,5 +1,4 @@
-//! What was asked of a node and how long its answers took. Owns: the measuring of a request. Does
-//! not own: names on a page (`admin`).
+//! Request latency histograms (Kafka's `RequestMetrics`).
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,15 +8,14 @@ use wellhead_base::meter::{Histogram, HistogramSnapshot};
 use wellhead_net::ServiceReply;
 use wellhead_wire::ApiKey;
 
-/// APIs by key, up to the largest that Kafka has.
+/// Above Kafka's highest API key.
 const KEYS: usize = 96;
 
-/// Of each API, from a request's arrival until its answer is ready to be sent. What waits by its
-/// client's wish (a fetch for records, a join for other members) waits in there too.
+/// The time per API from a request's arrival until its response is ready, including fetch and
+/// rebalance waits.
 #[derive(Debug)]
 pub struct RequestMetrics {
     by_api: Box<[Histogram]>,
-    /// Logins that were refused.
     pub failed_authentications: AtomicU64,
 }
 impl Default for RequestMetrics {
@@ -30,7 +28,7 @@ impl Default for RequestMetrics {
 }
 
 impl RequestMetrics {
-    /// The APIs that were asked for.
+    /// Omits APIs without requests.
     pub fn read(&self) -> Vec<(ApiKey, HistogramSnapshot)> {
         let each = self
             .by_api
@@ -46,13 +44,13 @@ impl RequestMetrics {
     }
 }
 
-/// Something that has meters and a clock.
+/// The owner of the metrics and the clock.
 pub(crate) trait Metered: Send + Sync + 'static {
     fn meters(&self) -> &RequestMetrics;
     fn clock(&self) -> &dyn Clock;
 }
 
-/// `answer`, which notes its time when it is ready.
+/// Records the latency when the response is ready.
 pub(crate) fn metered<M: Metered>(
     owner: &Arc<M>,
     key: i16,

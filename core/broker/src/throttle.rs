@@ -1,9 +1,7 @@
-//! How fast replicas are filled that are being moved: `leader.` and
-//! `follower.replication.throttled.rate` for the replicas that a topic's
-//! `*.replication.throttled.replicas` name. Kafka's tool that moves partitions sets and removes
-//! them.
+//! Replication quotas (KIP-73): `*.replication.throttled.rate` limits the replicas in a topic's
+//! `*.replication.throttled.replicas`. Kafka's reassignment tool sets both.
 //!
-//! Invariant: a replica in sync is never held back, since producers and readers wait for it.
+//! An ISR member is never throttled, since producers and consumers wait for it.
 
 use parking_lot::Mutex;
 use std::time::Duration;
@@ -12,10 +10,10 @@ use wellhead_state::image::MetadataImage;
 
 /// No rate is set.
 const UNLIMITED: i64 = i64::MAX;
-/// A rate is looked at again after this time at the latest.
+/// The longest delay, since the rate may change.
 const RECHECK_MS: i64 = 1_000;
 
-/// Which end of the copying counts its bytes.
+/// The side of replication that a quota limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ThrottleSide {
     Leader,
@@ -37,13 +35,12 @@ impl ThrottleSide {
     }
 }
 
-/// What may pass: up to the bytes of a second at once. A batch goes whole, and what it takes too
-/// much is waited for afterwards.
+/// Holds up to one second of bytes. A batch is never split; the excess becomes debt.
 #[derive(Debug)]
 struct TokenBucket {
-    /// Bytes in a second.
+    /// Bytes per second.
     rate: i64,
-    /// In thousandths of a byte, which a millisecond brings as many of as the rate has bytes.
+    /// In thousandths of a byte, so that each millisecond adds `rate`.
     left: i128,
     at_ms: i64,
 }
@@ -58,7 +55,7 @@ impl TokenBucket {
             self.left = self.left.clamp(0, i128::from(rate) * 1_000);
         }
     }
-    /// Bytes that may pass now, or how many milliseconds nothing may.
+    /// The available bytes, or the milliseconds to wait.
     fn available(&mut self, now_ms: i64) -> Result<i64, i64> {
         if self.rate == UNLIMITED {
             return Ok(UNLIMITED);
@@ -102,15 +99,14 @@ impl ReplicationThrottles {
             ThrottleSide::Follower => &self.follower,
         }
     }
-    /// The rate in bytes a second.
+    /// In bytes per second.
     pub fn set(&self, side: ThrottleSide, rate: i64) {
         self.quota(side).lock().set(rate);
     }
-    /// Whether any rate is set: without one nobody need look at a topic's settings.
     pub fn is_limited(&self, side: ThrottleSide) -> bool {
         self.quota(side).lock().rate != UNLIMITED
     }
-    /// Bytes that may pass now, or how long nothing may.
+    /// The available bytes, or the time to wait.
     pub fn available(&self, side: ThrottleSide, now_ms: i64) -> Result<i64, Duration> {
         self.quota(side)
             .lock()
@@ -122,7 +118,7 @@ impl ReplicationThrottles {
     }
 }
 
-/// Whether the replica that `follower` fills counts here, on node `me`.
+/// Whether node `me` throttles the replication of this partition to `follower`.
 pub fn is_throttled(
     image: &MetadataImage,
     side: ThrottleSide,

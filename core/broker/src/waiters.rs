@@ -1,15 +1,14 @@
-//! Waiting for any of several things to move: logs, sessions, the stop of the node. Owns: who
-//! waits, and waking them. Does not own: what they wait for.
+//! Wake-ups for delayed operations (Kafka's purgatory).
 //!
-//! Invariant: a waiter registers first and looks second, and what moves advances first and wakes
-//! second, so no advance is missed.
+//! A waiter registers before it checks its condition, and a writer changes the state before it
+//! wakes, so no wake-up is lost.
 
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// Who is to be woken when something moved.
+/// The operations that wait for one event source.
 #[derive(Debug, Default)]
 pub struct Waiters {
     list: Mutex<Vec<Arc<Notify>>>,
@@ -32,8 +31,7 @@ impl Waiters {
     }
 }
 
-/// One request's wait for any of several things. It is woken at least once for each advance since
-/// it registered; dropping it takes it from every list.
+/// Waits for any of several sources. Dropping it unregisters from all of them.
 #[derive(Debug, Default)]
 pub struct Wait {
     notify: Arc<Notify>,
@@ -48,7 +46,7 @@ impl Wait {
         waiters.add(&self.notify);
         self.on.push(waiters.clone());
     }
-    /// Until woken, or `deadline`: false.
+    /// Returns false on timeout.
     pub async fn woken(&self, deadline: Instant) -> bool {
         tokio::time::timeout_at(deadline, self.notify.notified()).await.is_ok()
     }

@@ -1,12 +1,11 @@
-//! What is said of settings that a client changes while the node runs: those that change nothing
-//! here, and those that take records away at once. Kafka's answer to the client has no place for
-//! either, so it goes to the log.
+//! Warnings about dynamic configs that have no effect or delete all records. They are logged,
+//! because Kafka's responses cannot carry warnings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::props::{self, broker, topic};
 use wellhead_state::image::{Record, Resource};
 
-/// The sentences for what a command changed, one of a kind, however many topics it was for.
+/// One warning of each kind per command, however many topics it changes.
 pub fn config_warnings(records: &[Record]) -> Vec<String> {
     let mut ineffective: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     let mut emptied: BTreeSet<(&str, &str)> = BTreeSet::new();

@@ -1,5 +1,4 @@
-//! Settings of a running node, over its sockets: what is described, what may be changed and what
-//! that does, which address each listener's clients are told.
+//! Tests of describing and altering configs, and of advertised listeners.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -1,5 +1,4 @@
-//! Nodes that know each other, and strangers that claim to: over real sockets, with Kafka's
-//! messages.
+//! Tests of inter-broker connections and node authentication over real sockets.
 
 use bytes::Bytes;
 use std::net::{SocketAddr, TcpListener};

@@ -1,5 +1,4 @@
-//! One node from outside: through the in-process transport and through a raw socket, with Kafka's
-//! messages.
+//! Black-box tests of one node, over the in-process transport and raw sockets.
 
 #[path = "node/answers.rs"]
 mod answers;

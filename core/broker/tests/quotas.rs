@@ -1,4 +1,4 @@
-//! What a change of topics takes of its client's quota.
+//! Tests of the controller mutation quota.
 
 use wellhead_broker::Broker;
 use wellhead_net::{Address, ConnectOptions, Connection, runtime};

@@ -1,4 +1,4 @@
-//! What is served to whom: every API that is there is looked at, so that a new one has to say it.
+//! Checks that every API declares its audience and its ACL permissions.
 
 use wellhead_broker::Broker;
 use wellhead_broker::api::{Audience, TABLE};

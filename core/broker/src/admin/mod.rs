@@ -1,10 +1,5 @@
-//! What an operator's tools ask over HTTP: `/metrics` in the OpenMetrics text format that
-//! Prometheus reads, `/healthz`, `/readyz`, `/restartz`.
-//!
-//! Owns: the paths. Does not own: connections (`http`), what the page says (`page`, `text`).
-//!
-//! Nothing can be changed through it, and nothing secret is on its pages; names of topics and
-//! groups are.
+//! The admin HTTP listener: `/metrics` (OpenMetrics, for Prometheus), `/healthz`, `/readyz` and
+//! `/restartz`. It is read-only and exposes no secrets, but it shows topic and group names.
 
 mod cluster;
 pub(crate) mod lag;
@@ -25,15 +20,12 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wellhead_base::Result;
 
-/// Connections at once; a further one replaces an idle one, or is refused.
+/// At this limit, a new connection replaces an idle one or is rejected.
 const CONNECTIONS_MAX: usize = 32;
-/// A request's head must come within this, and a connection ends after `CONNECTION` whatever it
-/// does.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 const CONNECTION_LIFETIME: Duration = Duration::from_secs(300);
 
-/// Binds the listener's first address and answers on it until the task is aborted, its connections
-/// with it.
+/// Serves the listener's first address. Aborting the task also closes its connections.
 pub fn listen(
     node: &Arc<Node>,
     listener: &Listener,
@@ -62,7 +54,8 @@ async fn handle(
     connections: usize,
 ) -> Response<Full<Bytes>> {
     if request.method() != Method::GET && request.method() != Method::HEAD {
-        let mut response = plain(StatusCode::METHOD_NOT_ALLOWED, "Only GET is answered here.\n");
+        let mut response =
+            plain(StatusCode::METHOD_NOT_ALLOWED, "Only GET and HEAD are supported.\n");
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return response;
     }
@@ -78,7 +71,7 @@ async fn handle(
                     "application/openmetrics-text; version=1.0.0; charset=utf-8",
                 ),
                 Err(_) => {
-                    plain(StatusCode::INTERNAL_SERVER_ERROR, "The page could not be written.\n")
+                    plain(StatusCode::INTERNAL_SERVER_ERROR, "The metrics could not be encoded.\n")
                 }
             }
         }
@@ -91,33 +84,38 @@ async fn handle(
             StatusCode::OK,
             "Wellhead. /metrics (?by=topic omits partitions), /healthz, /readyz, /restartz\n",
         ),
-        _ => plain(StatusCode::NOT_FOUND, "There are /metrics, /healthz, /readyz and /restartz.\n"),
+        _ => plain(
+            StatusCode::NOT_FOUND,
+            "Not found. Try /metrics, /healthz, /readyz or /restartz.\n",
+        ),
     }
 }
 
-/// Records can be written: an error says why not. Restarting the process may help.
+/// Liveness: fails if records cannot be written. A restart may help.
 fn health(node: &Node) -> Result<(), String> {
     node.dirs.offline().map_or(Ok(()), |e| Err(format!("the data directory is offline: {e}")))
 }
 
-/// Clients can be sent here.
+/// Readiness: whether clients can be routed to this node.
 fn ready(node: &Node) -> Result<(), String> {
     if node.stopping() {
         return Err("the node is stopping".into());
     }
     if node.cluster().is_some_and(|c| !c.was_unfenced()) {
-        return Err("the node does not take part in its cluster yet".into());
+        return Err("the node has not joined its cluster yet".into());
     }
     if node.cluster().is_some_and(|c| !c.unreachable_followers().is_empty()) {
-        return Err("the node is cut off from its cluster".into());
+        return Err("the node is isolated from its cluster".into());
     }
     if let Some(full) = node.dirs.full() {
         return Err(full);
     }
     if node.recovering() {
-        return Err("partitions are still being recovered after an unclean stop; those that are \
-                    asked for come first"
-            .into());
+        return Err(
+            "log recovery after an unclean shutdown is in progress; requested partitions are \
+             recovered first"
+                .into(),
+        );
     }
     Ok(())
 }

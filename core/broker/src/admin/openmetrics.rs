@@ -1,5 +1,5 @@
-//! The page in OpenMetrics' text format, by Prometheus' own encoder. Owns: names, units, help and
-//! labels. Names follow Prometheus' rules: base units (seconds, bytes), `_total` behind counters.
+//! Metric names, units, help texts and labels, encoded as OpenMetrics. Names follow the Prometheus
+//! conventions: base units, and `_total` for counters.
 
 use super::lag::Lag;
 use super::snapshot::{GroupMetrics, MetricsSnapshot, PartitionMetrics, TopicMetrics};
@@ -23,9 +23,8 @@ pub fn write(page: MetricsSnapshot) -> Result<String, fmt::Error> {
 
 type Labels<'a> = Vec<(&'static str, &'a str)>;
 
-/// A label's value, which may come from anybody: clients name their groups. The encoder writes
-/// values as they are, and a quote, a backslash or a line feed in one of them makes the whole page
-/// unreadable.
+/// An untrusted label value, such as a group id. The encoder does not escape values, and one quote,
+/// backslash or newline would make the whole response unparsable.
 struct EscapedLabel<'a>(&'a str);
 impl EncodeLabelValue for EscapedLabel<'_> {
     fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
@@ -40,7 +39,7 @@ impl EncodeLabelValue for EscapedLabel<'_> {
     }
 }
 
-/// One metric of the page.
+/// One metric with all its label sets.
 struct MetricFamily<'a> {
     name: &'static str,
     help: &'static str,
@@ -134,26 +133,26 @@ impl MetricsSnapshot {
             },
             MetricFamily {
                 name: "wellhead_uptime",
-                help: "Since the node was opened",
+                help: "Time since the node started",
                 unit: Some(Unit::Seconds),
                 rows: unlabeled(Value::GaugeF(self.uptime_seconds)),
             },
             MetricFamily {
                 name: "wellhead_connections",
-                help: "Open connections of clients",
+                help: "Open client connections",
                 unit: None,
                 rows: unlabeled(Value::Gauge(self.connections as i64)),
             },
             MetricFamily {
                 name: "wellhead_logins_failed",
-                help: "Logins that were refused since the start",
+                help: "Failed authentication attempts",
                 unit: None,
                 rows: unlabeled(Value::Counter(self.failed_authentications)),
             },
             MetricFamily {
                 name: "wellhead_request_duration",
-                help: "From a request's arrival until its answer is ready, with what it waits by \
-                       its client's wish (a fetch for records, a join for members)",
+                help: "Time from a request's arrival until its response is ready, including \
+                     fetch and rebalance waits",
                 unit: Some(Unit::Seconds),
                 rows: self
                     .requests
@@ -163,8 +162,7 @@ impl MetricsSnapshot {
             },
             MetricFamily {
                 name: "wellhead_commit_duration",
-                help: "Group commits: the syncs (fdatasync) by which records of class fsync become \
-                       durable",
+                help: "Duration of group commits (fdatasync) for topics with fsync durability",
                 unit: Some(Unit::Seconds),
                 rows: unlabeled(Value::Histogram(self.commits.clone())),
             },
@@ -176,7 +174,7 @@ impl MetricsSnapshot {
             },
             MetricFamily {
                 name: "wellhead_recovering",
-                help: "1 while partitions are recovered after an unclean stop",
+                help: "1 during log recovery after an unclean shutdown",
                 unit: None,
                 rows: unlabeled(Value::Gauge(i64::from(self.recovering))),
             },
@@ -189,9 +187,14 @@ impl MetricsSnapshot {
                 unit: Some(Unit::Bytes),
                 rows: unlabeled(Value::Gauge(n.min(i64::MAX as u64) as i64)),
             };
-            bytes("wellhead_disk_size", "The file system of the data directory", size)
+            bytes("wellhead_disk_size", "Size of the data directory's file system", size)
                 .write(encoder)?;
-            bytes("wellhead_disk_free", "What of it may still be used", free).write(encoder)?;
+            bytes(
+                "wellhead_disk_free",
+                "Available space on the data directory's file system",
+                free,
+            )
+            .write(encoder)?;
         }
         Ok(())
     }
@@ -224,29 +227,19 @@ impl MetricsSnapshot {
             .collect();
         MetricFamily {
             name: "wellhead_topic_info",
-            help: "The durability class: what acks=all says of a record of this topic (fsync: on \
-                   the disk; page-cache: a power cut may take it)",
+            help: "The topic's durability class (fsync: acks=all means on disk; page-cache: a \
+                 power failure may lose acknowledged records)",
             unit: None,
             rows: durability,
         }
         .write(encoder)?;
         type Of = fn(&PartitionMetrics) -> u64;
         let counters: [(&'static str, &'static str, Option<Unit>, Of); 3] = [
-            ("wellhead_produced_records", "Records of producers since the start", None, |p| {
-                p.records_in
+            ("wellhead_produced_records", "Records produced", None, |p| p.records_in),
+            ("wellhead_produced", "Bytes produced, as stored in the log", Some(Unit::Bytes), |p| {
+                p.bytes_in
             }),
-            (
-                "wellhead_produced",
-                "Bytes of producers since the start, as they lie in the log",
-                Some(Unit::Bytes),
-                |p| p.bytes_in,
-            ),
-            (
-                "wellhead_fetched",
-                "Bytes that readers were sent since the start",
-                Some(Unit::Bytes),
-                |p| p.bytes_out,
-            ),
+            ("wellhead_fetched", "Bytes sent to consumers", Some(Unit::Bytes), |p| p.bytes_out),
         ];
         for (name, help, unit, getter) in counters {
             let rows = self
@@ -263,9 +256,12 @@ impl MetricsSnapshot {
         }
         type OfTopic = fn(&TopicMetrics) -> u64;
         let gauges: [(&'static str, &'static str, Option<Unit>, OfTopic); 2] = [
-            ("wellhead_topic_size", "All partitions of the topic", Some(Unit::Bytes), |t| {
-                t.partitions.iter().map(|p| p.size_bytes).sum()
-            }),
+            (
+                "wellhead_topic_size",
+                "Size of the topic's partitions on this node",
+                Some(Unit::Bytes),
+                |t| t.partitions.iter().map(|p| p.size_bytes).sum(),
+            ),
             (
                 "wellhead_topic_partitions_offline",
                 "Partitions of the topic that have no leader or are out of service on this node",
@@ -296,18 +292,27 @@ impl MetricsSnapshot {
             .collect();
         type OfPartition = fn(&PartitionMetrics) -> i64;
         let each: [(&'static str, &'static str, Option<Unit>, OfPartition); 4] = [
-            ("wellhead_partition_size", "One partition's log", Some(Unit::Bytes), |p| {
+            ("wellhead_partition_size", "Size of the partition's log", Some(Unit::Bytes), |p| {
                 p.size_bytes as i64
             }),
-            ("wellhead_partition_log_start_offset", "The first record that is kept", None, |p| {
-                p.log_start
-            }),
-            ("wellhead_partition_high_watermark", "The end of what readers see", None, |p| {
-                p.high_watermark
-            }),
-            ("wellhead_partition_log_end_offset", "The end of what was written", None, |p| {
-                p.log_end
-            }),
+            (
+                "wellhead_partition_log_start_offset",
+                "Offset of the first retained record",
+                None,
+                |p| p.log_start,
+            ),
+            (
+                "wellhead_partition_high_watermark",
+                "Offset up to which consumers can read",
+                None,
+                |p| p.high_watermark,
+            ),
+            (
+                "wellhead_partition_log_end_offset",
+                "Offset of the next record to be appended",
+                None,
+                |p| p.log_end,
+            ),
         ];
         for (name, help, unit, getter) in each {
             let rows = numbers

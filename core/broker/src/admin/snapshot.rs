@@ -1,5 +1,4 @@
-//! What a node is like at one moment, as plain values. Owns: where each figure comes from. Does not
-//! own: how it is written (`text`).
+//! Collects a node's metrics as plain values, which `openmetrics` encodes.
 
 use super::cluster::{self, Gauge};
 use super::lag::{self, CommittedOffset, Lag};
@@ -12,7 +11,7 @@ use wellhead_state::group::{Group, GroupMetadataManager};
 use wellhead_state::image::Topic;
 use wellhead_wire::ApiKey;
 
-/// See the module.
+/// All metrics of one scrape.
 #[derive(Debug, Default)]
 pub struct MetricsSnapshot {
     pub uptime_seconds: f64,
@@ -22,8 +21,7 @@ pub struct MetricsSnapshot {
     pub commits: HistogramSnapshot,
     pub online: bool,
     pub recovering: bool,
-    /// Bytes of the data directory's file system, and how many of them may be used; None where it
-    /// does not say. Of several, the one with the least room.
+    /// Total and available bytes of the data directory with the least free space, if known.
     pub disk: Option<(u64, u64)>,
     pub cluster: Vec<Gauge>,
     pub replicas_repaired: u64,
@@ -31,7 +29,7 @@ pub struct MetricsSnapshot {
     pub topics: Vec<TopicMetrics>,
     pub groups: Vec<GroupMetrics>,
     pub process: ProcessMetrics,
-    /// Each partition is told apart.
+    /// Whether to report per-partition metrics.
     pub by_partition: bool,
 }
 
@@ -66,7 +64,7 @@ pub struct GroupMetrics {
     pub lags: Vec<(CommittedOffset, Option<Lag>)>,
 }
 
-/// Of the process, as Prometheus' own clients name it; None where this system does not say.
+/// The standard Prometheus process metrics; None where the platform lacks them.
 #[derive(Debug, Default)]
 pub struct ProcessMetrics {
     pub resident_bytes: Option<u64>,
@@ -74,8 +72,7 @@ pub struct ProcessMetrics {
     pub open_files: Option<u64>,
 }
 
-/// Reads all of it. Partitions that were not used since the start are opened for it; what blocks on
-/// the disk runs where it may.
+/// Opens any partition that has not been used since startup.
 pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> MetricsSnapshot {
     let groups = groups(node).await;
     let blocking_node = node.clone();
@@ -197,7 +194,7 @@ fn process() -> ProcessMetrics {
     let read = |file: &str| std::fs::read_to_string(format!("/proc/self/{file}")).ok();
     let cpu = || {
         let stat = read("stat")?;
-        // The name in brackets may have anything in it.
+        // The command name in parentheses may contain any character.
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
         let ticks = |i: usize| fields.get(i)?.parse::<u64>().ok();
         Some(

@@ -1,5 +1,5 @@
-//! DescribeAcls, CreateAcls, DeleteAcls. Where nobody says who he is, entries about users would
-//! mean nothing: then this node says that it has no authorizer, as a Kafka without one does.
+//! DescribeAcls, CreateAcls and DeleteAcls. Without authentication or an authorizer, they fail with
+//! SECURITY_DISABLED, as in Kafka.
 
 use super::audited;
 use super::codes::{code_and_message, default_message, wire_code};
@@ -25,15 +25,14 @@ use wellhead_wire::messages::{
     DescribeAclsRequest, DescribeAclsResponse,
 };
 
-/// Kafka's number of "any" in a filter, and of a pattern that speaks of the filter's name.
+/// Kafka's filter values ANY and MATCH.
 const ANY: i8 = 1;
 const MATCH: i8 = 2;
 
-/// Whether the client may ask at all.
 fn authorize(node: &Node, context: &RequestContext, operation: Operation) -> Result<(), Error> {
     if node.config.authorizer.is_security_disabled(&node.metadata, &node.config.listener_security) {
-        let reason = "No Authorizer is configured: nobody says who he is here. A listener with logins \
-                   or certificates (SASL_SSL), or authorizer.class.name, changes that.";
+        let reason = "No Authorizer is configured and no listener authenticates clients. Enable SASL \
+             or mTLS on a listener, or set authorizer.class.name.";
         return Err(Error::new(Code::SECURITY_DISABLED, reason));
     }
     context
@@ -42,7 +41,7 @@ fn authorize(node: &Node, context: &RequestContext, operation: Operation) -> Res
         .map_err(|code| Error::new(code, default_message(code)))
 }
 
-/// A filter's numbers: any, or one that is known. Err: a later Kafka's, which matches nothing here.
+/// Parses an enum field of a filter; None means ANY.
 fn filter_field<T>(id: i8, of: impl Fn(i8) -> Option<T>, what: &str) -> Result<Option<T>, Error> {
     match id {
         ANY => Ok(None),
@@ -84,7 +83,7 @@ pub(super) fn describe(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let r: DescribeAclsRequest = body.decode(&context)?;
-    // Before version 1 there were literal names alone.
+    // Version 0 has only literal patterns.
     let pattern =
         if context.version() == 0 { Pattern::Literal as i8 } else { r.pattern_type_filter };
     let wanted = authorize(node, &context, Operation::Describe).and_then(|()| {

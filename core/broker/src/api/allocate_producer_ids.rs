@@ -1,5 +1,4 @@
-//! AllocateProducerIds: a broker gets the next block of producer ids, which it gives out one by
-//! one. Answered by the controller, for nodes alone.
+//! AllocateProducerIds (inter-broker): the controller assigns a broker a block of producer ids.
 
 use super::codes::wire_code;
 use super::request::{RequestBody, RequestContext};

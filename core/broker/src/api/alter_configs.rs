@@ -1,4 +1,4 @@
-//! AlterConfigs: replaces all that was set on a topic or a broker.
+//! AlterConfigs: replaces all dynamic configs of a topic or broker.
 
 use super::codes::{code_and_message, default_message};
 use super::request::{RequestBody, RequestContext};
@@ -56,7 +56,7 @@ pub(super) fn handle(
     }))
 }
 
-/// Whether a client may change the settings of this resource.
+/// Checks the AlterConfigs ACL of a resource.
 pub(super) fn authorize_alter(
     authorizer: &RequestAuthorizer,
     resource_type: i8,
@@ -72,8 +72,8 @@ pub(super) fn authorize_alter(
     allowed.map_err(|code| Error::new(code, default_message(code)))
 }
 
-/// Runs the command and gives each resource asked for its result, once; those of a type that has no
-/// configs here are refused.
+/// Runs the command and returns one result per distinct resource. Unsupported resource types get an
+/// error.
 pub(super) async fn apply_changes(
     node: &Arc<Node>,
     requested: Vec<(i8, String)>,

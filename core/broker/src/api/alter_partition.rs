@@ -1,5 +1,4 @@
-//! AlterPartition: the leader of partitions asks for other ISRs. Answered by the controller, for
-//! nodes alone.
+//! AlterPartition (inter-broker): a leader asks the controller to shrink or expand the ISR.
 
 use super::codes::wire_code;
 use super::request::{RequestBody, RequestContext};
@@ -16,7 +15,7 @@ use wellhead_wire::messages::alter_partition_request::{
 use wellhead_wire::messages::alter_partition_response::{PartitionData, TopicData};
 use wellhead_wire::messages::{AlterPartitionRequest, AlterPartitionResponse};
 
-/// From this version on the members come with their broker epochs.
+/// The first version with broker epochs in the ISR (KIP-903).
 const VERSION_WITH_EPOCHS: i16 = 3;
 
 pub(super) fn handle(

@@ -1,5 +1,4 @@
-//! AlterPartitionReassignments: partitions get other replicas. With one node a partition can only
-//! be assigned to what holds it; in a cluster the controller begins the move.
+//! AlterPartitionReassignments (KIP-455). A standalone node accepts only the current assignment.
 
 use super::codes::{code_and_message, default_message, wire_code};
 use super::request::{RequestBody, RequestContext};

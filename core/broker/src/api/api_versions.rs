@@ -1,5 +1,5 @@
-//! ApiVersions: what is served. A client sends it first, perhaps in a version that is not known
-//! here; it is answered in the oldest form then, which every client reads.
+//! ApiVersions. A request with an unsupported version gets a version 0 response, which every client
+//! can parse.
 
 use super::request::{RequestBody, RequestContext};
 use super::{Audience, TABLE};
@@ -66,7 +66,7 @@ fn software(request: &ApiVersionsRequest) -> Option<ClientSoftware> {
     (name == "wellhead").then_some(ClientSoftware::Wellhead)
 }
 
-/// The answer to a version that is not known.
+/// The response to an unsupported version.
 pub(super) fn unsupported(context: RequestContext) -> ServiceReply {
     match encode_response(
         &response(Code::UNSUPPORTED_VERSION, false),
@@ -74,11 +74,13 @@ pub(super) fn unsupported(context: RequestContext) -> ServiceReply {
         context.header.correlation_id,
     ) {
         Ok(bytes) => ServiceReply::Now(Frame::from(bytes)),
-        Err(e) => ServiceReply::Close(format!("ApiVersions cannot be answered: {e}").into()),
+        Err(e) => {
+            ServiceReply::Close(format!("cannot encode the ApiVersions response: {e}").into())
+        }
     }
 }
 
-/// `to_a_node`: what is for nodes alone is named, too.
+/// Inter-broker APIs are listed only for other nodes.
 fn response(code: Code, to_a_node: bool) -> ApiVersionsResponse {
     let api_keys = TABLE
         .iter()

@@ -1,5 +1,4 @@
-//! AssignReplicasToDirs: a broker with several data directories says which one has which replica.
-//! Answered by the controller, for nodes alone.
+//! AssignReplicasToDirs (inter-broker, KIP-858): a broker reports each replica's log directory.
 
 use super::codes::wire_code;
 use super::request::{RequestBody, RequestContext};

@@ -1,5 +1,5 @@
-//! BrokerHeartbeat: a broker lives, has read the metadata log up to here, and may want to stop.
-//! Answered by the controller, for nodes alone.
+//! BrokerHeartbeat (inter-broker): renews a broker's session, reports its metadata offset, and may
+//! request a controlled shutdown.
 
 use super::codes::wire_code;
 use super::request::{RequestBody, RequestContext};

@@ -1,5 +1,5 @@
-//! BrokerRegistration: a node takes part as a broker. Answered by the controller, for nodes alone;
-//! the answer has no room for words, so that the reason of a refusal is in the controller's log.
+//! BrokerRegistration (inter-broker). The response has no error message, so the controller logs why
+//! it rejects a broker.
 
 use super::codes::wire_code;
 use super::request::{RequestBody, RequestContext};
@@ -46,14 +46,13 @@ pub(super) fn handle(
     }))
 }
 
-/// An Apache Kafka with several directories was never tried here: nobody knows whether its replicas
-/// would be told apart.
+/// Apache Kafka brokers with several log directories are untested, so they are rejected.
 fn too_many_directories(new: &BrokerRegistration) -> Option<Error> {
     let n = new.directories.len();
     let reason = || {
         format!(
-            "it has {n} data directories, and a broker of Apache Kafka takes part with one: let \
-             its log.dirs name one"
+            "it has {n} data directories, but an Apache Kafka broker can join only with one: \
+             change its log.dirs"
         )
     };
     (n != 1).then(|| Error::new(Code::INVALID_REGISTRATION, reason()))

@@ -1,16 +1,12 @@
-//! The brokers of a cluster as the clients of one listener are told of them: who takes part and
-//! where, who leads, which replicas are out of reach. Shared by all APIs that tell where things
-//! are.
-//!
-//! Who is fenced is left out, and who lacks the client's listener, as by Kafka. A node that is
-//! alone has nobody registered and tells of itself.
+//! The cluster's brokers as clients of one listener see them. As in Kafka, fenced brokers and
+//! brokers without that listener are omitted. A standalone node reports only itself.
 
 use crate::node::Node;
 use wellhead_base::Code;
 use wellhead_net::{Address, ClientSoftware, Endpoint, Peer};
 use wellhead_state::image::{self, MetadataImage, Partition};
 
-/// The name under which a listener without one is registered.
+/// The registered name of an unnamed listener.
 const DEFAULT_LISTENER: &str = "PLAINTEXT";
 
 /// One broker, at the address that the client can use.
@@ -21,28 +17,25 @@ pub(super) struct BrokerInfo {
     pub port: i32,
     pub rack: Option<String>,
     pub fenced: bool,
-    /// It is fenced, but was not a while ago, and the client needs to know where it was.
+    /// Still listed for clients that need it; see `cluster::liveness`.
     pub recently_fenced: bool,
 }
 
-/// See the module.
+/// The brokers and the controller to report to one client.
 #[derive(Debug)]
 pub(super) struct BrokerView {
-    /// Those that have the client's listener, by id.
+    /// Sorted by id.
     with_listener: Vec<BrokerInfo>,
-    /// Those that do not.
     without_listener: Vec<i32>,
-    /// Where changes of the metadata are to be sent. Our own client is told -1 while nobody makes
-    /// them, or this node has lost touch with who does: it asks the other nodes then.
+    /// Where to send admin requests. Wellhead's client gets -1 if there is no controller or this
+    /// node is isolated, and then asks other nodes.
     pub controller: i32,
 }
 
 impl BrokerView {
-    /// As `peer` is told now.
     pub fn for_client(node: &Node, image: &MetadataImage, peer: &Peer) -> BrokerView {
         let me = node.node_id();
-        // A member that has just been started knows nothing yet. It names nobody, and clients ask
-        // again.
+        // A member without metadata lists no brokers, so clients retry.
         let has_metadata = !node.member() || image.topics().len() > 0;
         if image.is_standalone() && has_metadata {
             let (host, port) = node.endpoint(peer);
@@ -103,27 +96,25 @@ impl BrokerView {
         view
     }
 
-    /// The first of these that takes part, or else any that does. Kafka names a broker even while
-    /// there is no controller, since each passes changes on, and its clients count on that:
-    /// librdkafka asks once more for a controller and then waits until its time is up.
+    /// The first active broker in `best`, or else any. Kafka names a broker even without a
+    /// controller, since all brokers forward requests. librdkafka relies on that: it retries once
+    /// and then waits until it times out.
     fn first_active(&self, best: impl Iterator<Item = i32>) -> i32 {
         let mut all = best.chain(self.with_listener.iter().map(|b| b.id));
         all.find(|id| self.broker(*id).is_some()).unwrap_or(-1)
     }
 
-    /// Those that take part.
     pub fn active(self) -> impl Iterator<Item = BrokerInfo> {
         self.with_listener.into_iter().filter(|b| !b.fenced)
     }
-    /// And those that did a while ago, for clients that need it (`cluster::presence`).
     pub fn active_or_recently_fenced(self) -> impl Iterator<Item = BrokerInfo> {
         self.with_listener.into_iter().filter(|b| !b.fenced || b.recently_fenced)
     }
-    /// Those that do not as well.
+    /// Includes fenced brokers.
     pub fn all(self) -> impl Iterator<Item = BrokerInfo> {
         self.with_listener.into_iter()
     }
-    /// One that takes part.
+    /// None unless the broker is active.
     pub fn broker(&self, id: i32) -> Option<&BrokerInfo> {
         let at = self.with_listener.binary_search_by_key(&id, |b| b.id).ok()?;
         Some(&self.with_listener[at]).filter(|b| !b.fenced)
@@ -143,7 +134,7 @@ impl BrokerView {
     }
 }
 
-/// Where a broker's listener of this name is; without a name, of the one that most have.
+/// The address of a broker's listener, or of its default listener.
 fn endpoint(broker: &image::Broker, listener: Option<&str>) -> Option<(String, i32)> {
     let named =
         |name: &str| broker.endpoints.iter().find(|e| e.listener.eq_ignore_ascii_case(name));

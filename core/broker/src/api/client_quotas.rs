@@ -1,5 +1,4 @@
-//! DescribeClientQuotas and AlterClientQuotas: what clients may take of each node
-//! (`security::quotas`).
+//! DescribeClientQuotas and AlterClientQuotas (KIP-546). `security::quotas` enforces the quotas.
 
 use super::audited;
 use super::codes::{code_and_message, default_message};
@@ -161,7 +160,7 @@ fn check(components: &[ComponentData]) -> Result<(), (Code, String)> {
             _ => {
                 return Err((
                     Code::UNSUPPORTED_VERSION,
-                    format!("There is no entity type '{kind}': user, client-id and ip are known."),
+                    format!("Unknown entity type '{kind}': expected user, client-id or ip."),
                 ));
             }
         }
@@ -170,13 +169,13 @@ fn check(components: &[ComponentData]) -> Result<(), (Code, String)> {
             (EXACT, None) => return bad(format!("The {kind} to match has no name.")),
             (DEFAULT | ANY, Some(name)) => {
                 return bad(format!(
-                    "The {kind} is not matched by its name, and yet there is one: '{name}'."
+                    "The match type for {kind} takes no name, but '{name}' was given."
                 ));
             }
-            (other, _) => return bad(format!("There is no match type {other}.")),
+            (other, _) => return bad(format!("Unknown match type {other}.")),
         }
         if !types.insert(kind) {
-            return bad(format!("The entity type '{kind}' comes twice."));
+            return bad(format!("Duplicate entity type '{kind}'."));
         }
     }
     if types.contains("ip") && types.len() > 1 {

@@ -1,8 +1,8 @@
-//! Errors as responses carry them.
+//! Converts errors to the codes and messages of responses.
 
 use wellhead_base::{Code, Error};
 
-/// What Kafka's brokers say of an error by itself; the client's words begin with whose error it is.
+/// A code's description without the client-side "Broker: " prefix.
 pub(super) fn default_message(code: Code) -> String {
     let text = code.description();
     format!("{}.", text.strip_prefix("Broker: ").unwrap_or(text))
@@ -21,7 +21,7 @@ pub(super) fn wire_code(e: &Error) -> Code {
     if e.code.is_local() { Code::UNKNOWN } else { e.code }
 }
 
-/// Kafka's answer to `current_leader_epoch` of a request against our leader epoch.
+/// Validates a request's `current_leader_epoch` (KIP-320).
 pub(super) fn check_leader_epoch(requested: i32, ours: i32) -> Result<(), Code> {
     match requested {
         a if a < 0 || a == ours => Ok(()),

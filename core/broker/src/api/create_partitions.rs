@@ -1,4 +1,4 @@
-//! CreatePartitions: more partitions for topics that exist.
+//! CreatePartitions: adds partitions to existing topics.
 
 use super::codes::{code_and_message, default_message, wire_code};
 use super::request::{RequestBody, RequestContext};

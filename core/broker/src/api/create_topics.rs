@@ -101,7 +101,7 @@ pub(super) fn handle(
     }))
 }
 
-/// Whether this client may see the settings of what it made.
+/// The response includes a topic's configs only with the DescribeConfigs permission.
 fn describe_configs_error(authorizer: &RequestAuthorizer, name: &str) -> Code {
     let visible = authorizer.permits(Operation::DescribeConfigs, acl::Kind::Topic, name);
     if visible { Code::NO_ERROR } else { Code::TOPIC_AUTHORIZATION_FAILED }

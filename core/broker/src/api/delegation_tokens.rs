@@ -1,5 +1,5 @@
-//! The four calls for delegation tokens. Whoever has said who he is, and not by such a token, may
-//! have one: it lets others in as him for a while.
+//! The delegation token APIs (KIP-48). A user who authenticated without a token can create one,
+//! which lets its holder act as that user until it expires.
 
 use super::audited;
 use super::request::{RequestBody, RequestContext};
@@ -42,7 +42,7 @@ fn token_principal(node: &Node, peer: &Peer) -> Result<Principal, Code> {
     }
 }
 
-/// Type and name of one that is written out.
+/// Splits `TYPE:NAME`.
 fn split_principal(principal: &str) -> (String, String) {
     let (kind, name) = principal.split_once(':').unwrap_or(("User", principal));
     (kind.to_owned(), name.to_owned())
@@ -86,7 +86,7 @@ pub(super) fn create(
         renewers: renewers.iter().map(|(kind, name)| format!("{kind}:{name}")).collect(),
         lifetime_ms: request.max_lifetime_ms,
     };
-    // From version 3 on the response tells owner and requester apart.
+    // The requester fields exist from version 3.
     let requester_fields =
         if context.version() >= 3 { (requester.kind(), requester.name()) } else { ("", "") };
     let empty = CreateDelegationTokenResponse {
@@ -134,7 +134,7 @@ pub(super) fn create(
     }))
 }
 
-/// Carries out what somebody wants with a token that he has: until when it is good then.
+/// Returns the token's new expiry time.
 async fn renew_or_expire(
     node: &Arc<Node>,
     peer: &Peer,

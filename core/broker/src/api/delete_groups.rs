@@ -1,4 +1,4 @@
-//! DeleteGroups: empty groups with their offsets; answered when that is durable.
+//! DeleteGroups: deletes empty groups and their offsets, and responds once that is committed.
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;

@@ -1,5 +1,5 @@
-//! DeleteRecords: moves the start of partitions forward, up to what is visible or becomes so while
-//! it waits. The answer waits until the ISR has done the same (KIP-107).
+//! DeleteRecords (KIP-107): advances log start offsets, at most to the high watermark. The response
+//! waits until the ISR has done the same.
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
@@ -25,8 +25,7 @@ pub(super) fn handle(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let mut request: DeleteRecordsRequest = body.decode(&context)?;
-    // As Kafka: of a partition that is named twice the last word counts, and a topic without
-    // partitions is nothing.
+    // As in Kafka, the last entry for a partition wins, and topics without partitions are ignored.
     for t in &mut request.topics {
         let mut seen = HashSet::new();
         t.partitions.reverse();
@@ -42,7 +41,7 @@ pub(super) fn handle(
         }
     }
     let node = node.clone();
-    // Files are removed and a checkpoint is synced: not on a worker of the runtime.
+    // Deleting files and syncing the checkpoint must not block a runtime worker.
     Ok(context.respond_exclusive(async move {
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.max(0) as u64);
         pending.wait_committed().await;
@@ -114,8 +113,7 @@ fn delete(
 fn delete_one(node: &Node, topic: &str, partition: i32, offset: i64) -> Result<i64, Code> {
     let partition = node.partition(topic, partition)?;
     partition.check_leader()?;
-    // As Kafka: a topic that is only compacted keeps its history. One without any clean-up is
-    // cleaned by hand.
+    // As in Kafka, a compact-only topic is protected; one without a cleanup policy is not.
     let cleanup = partition.log.config().cleanup;
     if cleanup.compact && !cleanup.delete {
         return Err(Code::POLICY_VIOLATION);
@@ -128,7 +126,7 @@ fn delete_one(node: &Node, topic: &str, partition: i32, offset: i64) -> Result<i
         return Err(Code::OFFSET_OUT_OF_RANGE);
     }
     let start = partition.log.delete_records(before).map_err(|e| e.code())?;
-    // They follow, also where nothing is written any more.
+    // Followers must learn the new start even if nothing more is appended.
     partition.followers.wake();
     Ok(start)
 }

@@ -41,7 +41,7 @@ pub(super) fn handle(
             .collect();
         return Ok(context.respond(&DeleteTopicsResponse { throttle_time_ms: 0, responses }));
     }
-    // Who may not know of a topic hears nothing of its name.
+    // A topic's name is revealed only with the Describe permission.
     let authorizer = context.authorizer(node);
     let mut refused = Vec::new();
     let topics: Vec<DeleteTopic> = {

@@ -1,5 +1,4 @@
-//! DescribeConfigs: every config of a topic or of this node, where its value comes from and what it
-//! means.
+//! DescribeConfigs: the configs of a topic, this broker or its loggers, with their sources.
 
 use super::codes::default_message;
 use super::request::{RequestBody, RequestContext};
@@ -40,7 +39,7 @@ pub(super) fn handle(
         .resources
         .into_iter()
         .map(|r| {
-            // No keys are all keys, whether the list is missing or empty.
+            // A missing or empty list selects all keys.
             let wanted = |name: &str| {
                 r.configuration_keys
                     .as_ref()
@@ -62,7 +61,7 @@ pub(super) fn handle(
                     &r.resource_name,
                     r.configuration_keys.as_deref().unwrap_or_default(),
                 ),
-                // Known to Kafka and without any config here.
+                // Valid resource types that have no configs here.
                 CLIENT_METRICS | GROUP => Ok(Vec::new()),
                 other => Err(Error::new(
                     Code::INVALID_REQUEST,
@@ -87,7 +86,7 @@ pub(super) fn handle(
     Ok(context.respond(&DescribeConfigsResponse { throttle_time_ms: 0, results }))
 }
 
-/// What the client wants to see of each config.
+/// Optional parts of each config entry.
 #[derive(Clone, Copy)]
 struct DescribeOptions {
     synonyms: bool,
@@ -117,8 +116,7 @@ fn describe_topic(
     Ok(topic::TABLE.iter().filter(|p| wanted(p.name)).map(describe).collect())
 }
 
-/// Every property of a broker, whether it has an effect here or not: tools ask for those that they
-/// know from Kafka.
+/// Includes properties without effect, because Kafka tools request them.
 fn broker_properties() -> impl Iterator<Item = &'static Property> {
     broker::TABLE.iter().chain(broker::UNUSED)
 }
@@ -160,7 +158,7 @@ fn describe_broker(
         let value = broker_synonyms(&node.config, &image, p);
         config_entry(p, value, !p.dynamic, options)
     };
-    // Keys and certificates of listeners that were set while the node runs.
+    // Dynamically configured listener keys and certificates.
     let of_listeners = image
         .broker_configs(Some(node.config.node_id))
         .into_iter()
@@ -181,7 +179,7 @@ fn describe_broker(
     Ok(broker_properties().filter(|p| wanted(p.name)).map(describe).chain(of_listeners).collect())
 }
 
-/// The name of a resource that belongs to this node only.
+/// Checks that a resource name is this broker's id.
 pub(super) fn check_broker(node: &Node, name: &str) -> Result<(), Error> {
     let reason = match name.parse::<i32>() {
         Ok(id) if id == node.node_id() => return Ok(()),
@@ -194,7 +192,7 @@ pub(super) fn check_broker(node: &Node, name: &str) -> Result<(), Error> {
     Err(Error::new(Code::INVALID_REQUEST, reason))
 }
 
-/// The levels as they are in force, whoever set them.
+/// The effective log levels.
 fn describe_loggers(node: &Node, broker: &str, keys: &[String]) -> Described {
     // Kafka's `ConfigSource` of a level.
     const LOGGER: i8 = 6;
@@ -212,7 +210,7 @@ fn describe_loggers(node: &Node, broker: &str, keys: &[String]) -> Described {
         .collect())
 }
 
-/// The log is asked line by line whether it would take one: that is true under every host.
+/// Probes the `tracing` subscriber, which may belong to an embedding application.
 fn levels() -> Vec<(&'static str, &'static str)> {
     macro_rules! level {
         ($target:literal) => {
@@ -272,7 +270,7 @@ fn config_entry(
         },
         config_type: type_id(p),
         documentation: options.documentation.then(|| p.doc.to_owned()),
-        // Of a version that is not served any more.
+        // Only in a version that is no longer supported.
         is_default: false,
     }
 }

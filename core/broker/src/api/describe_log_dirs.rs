@@ -29,7 +29,7 @@ pub(super) fn handle(
         }));
     }
     let shared = node.clone();
-    // Logs that were not used since the start are opened for their size.
+    // Opens logs that have not been used since startup.
     Ok(context.respond_later(async move {
         let node = shared.clone();
         let results =
@@ -71,7 +71,7 @@ fn describe_one(
         name: name.clone(),
         partitions: partitions.iter().filter_map(|p| size(name, *p)).collect(),
     });
-    // Where there is one directory a topic without partitions that can be read is named, too.
+    // With a single directory, topics without readable partitions are listed too.
     let topics = topics.filter(|t| !node.dirs.is_jbod() || !t.partitions.is_empty()).collect();
     let (total_bytes, usable_bytes) = space(&dir.path);
     DescribeLogDirsResult {
@@ -115,7 +115,7 @@ fn requested_partitions(
     out
 }
 
-/// Bytes of the file system and bytes that may be used of it; -1 where it does not say.
+/// Total and available bytes of the file system; -1 if unknown.
 fn space(path: &std::path::Path) -> (i64, i64) {
     match rustix::fs::statvfs(path) {
         Ok(s) => {

@@ -1,5 +1,5 @@
-//! DescribeQuorum: the metadata log, its leader and its voters. A node that is alone is all of
-//! them; in a cluster the leader answers, who knows how far the others are.
+//! DescribeQuorum: the leader, voters and observers of the metadata quorum. A standalone node
+//! reports itself as the only voter.
 
 use super::codes::default_message;
 use super::request::{RequestBody, RequestContext};
@@ -18,8 +18,7 @@ use wellhead_wire::messages::describe_quorum_response::{
 };
 use wellhead_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 
-/// The version in which voters are told with their directory, their address, and errors with a
-/// message.
+/// The first version with directory ids, addresses and error messages.
 const VERSION_WITH_NODES: i16 = 2;
 
 pub(super) fn handle(
@@ -44,7 +43,7 @@ pub(super) fn handle(
     }
     let now = node.clock.wall_ms();
     let (mut partition, mut nodes) = match node.cluster() {
-        // One that is cut off still thinks that it leads.
+        // An isolated leader may not know that it was replaced.
         Some(cluster) => describe_quorum(
             &QuorumStatus { is_leader: cluster.quorum.has_majority(), ..cluster.quorum.status() },
             now,
@@ -96,8 +95,7 @@ fn describe_standalone(
     (partition, vec![QuorumNode { node_id: node.node_id(), listeners }])
 }
 
-/// What the quorum's leader says of it. Offsets are those of the voters' own log, which has an
-/// entry for each metadata command and each change of the members.
+/// Offsets refer to the Raft log, which has one entry per metadata command or membership change.
 fn describe_quorum(status: &QuorumStatus, now: i64) -> (PartitionData, Vec<QuorumNode>) {
     let offset = |index: Option<u64>| index.map_or(0, |i| i as i64 + 1);
     let leader = status.leader.as_ref().filter(|_| status.is_leader);
@@ -117,7 +115,7 @@ fn describe_quorum(status: &QuorumStatus, now: i64) -> (PartitionData, Vec<Quoru
         } else {
             offset(status.matched.get(&m.number()).copied().flatten())
         };
-        // When one that lags had everything is not kept.
+        // The last caught-up time of a lagging replica is not tracked.
         let caught_up = if log_end_offset >= end { now } else { -1 };
         ReplicaState {
             replica_id: m.node_id,
@@ -127,7 +125,7 @@ fn describe_quorum(status: &QuorumStatus, now: i64) -> (PartitionData, Vec<Quoru
             last_caught_up_timestamp: caught_up,
         }
     };
-    // Who hears of three voters takes it that any one of them may die.
+    // Omits voters that are still being added: three listed voters must mean that any one may fail.
     let settled = |m: &&Member| !status.pending_voters.contains(m);
     let partition = PartitionData {
         error_message: None,
@@ -150,7 +148,7 @@ fn describe_quorum(status: &QuorumStatus, now: i64) -> (PartitionData, Vec<Quoru
     (partition, status.voters.iter().chain(&status.learners).map(node).collect())
 }
 
-/// The answer about anything else.
+/// The response for any topic other than the metadata log.
 fn unknown_topics(requested: Vec<Asked>) -> DescribeQuorumResponse {
     let partition = |partition_index: i32| PartitionData {
         partition_index,

@@ -1,5 +1,4 @@
-//! DescribeTopicPartitions: topics page by page, in the order of their names, with a cursor to go
-//! on from.
+//! DescribeTopicPartitions (KIP-966): topics in name order, paginated with a cursor.
 
 use super::broker_view::BrokerView;
 use super::operations;
@@ -26,7 +25,7 @@ pub(super) fn handle(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let request: DescribeTopicPartitionsRequest = body.decode(&context)?;
-    // A cursor that no response gave out.
+    // Rejects a cursor that no response could have returned.
     let named = |c: &str| request.topics.is_empty() || request.topics.iter().any(|t| t.name == c);
     if request.cursor.as_ref().is_some_and(|c| c.partition_index < 0 || !named(&c.topic_name)) {
         let topics = request
@@ -55,7 +54,7 @@ fn page(
         .cursor
         .as_ref()
         .map_or(("", 0), |c| (c.topic_name.as_str(), c.partition_index.max(0) as usize));
-    // Which names, from the cursor on, in order; all of them when none is named.
+    // An empty list selects all topics.
     let mut names: Vec<&str> =
         request.topics.iter().map(|t| t.name.as_str()).filter(|n| *n >= first).collect();
     names.sort_unstable();

@@ -1,5 +1,4 @@
-//! ElectLeaders. A node that is alone leads every partition already, so that no election is needed
-//! anywhere; in a cluster the controller holds it.
+//! ElectLeaders (KIP-460): preferred and unclean elections. A standalone node needs none.
 
 use super::codes::wire_code;
 use super::request::{RequestBody, RequestContext};
@@ -74,7 +73,7 @@ async fn elect(
         }
     };
     let mut results = results.into_iter();
-    // Where all partitions were asked for, those that have their leader are left out.
+    // A request for all partitions omits those that need no election.
     let is_reported = |r: &PartitionResult| !all || r.error_code != Code::ELECTION_NOT_NEEDED.get();
     let of = |t: TopicPartitions| {
         let partition_result = t
@@ -104,14 +103,14 @@ fn partition_result(partition_id: i32, result: Result<(), Error>) -> PartitionRe
     }
 }
 
-/// What a node that is alone says, and what is said to an election that is `known` to nobody.
+/// The response of a standalone node, or to an unknown election type.
 fn election_not_needed(
     image: &MetadataImage,
     request: ElectLeadersRequest,
     known: bool,
 ) -> ElectLeadersResponse {
     let replica_election_results = match request.topic_partitions {
-        // All there are: what has its leader is left out, and all have.
+        // No partition needs an election, so all are omitted.
         None if known => image
             .topics()
             .map(|t| ReplicaElectionResult {
@@ -131,7 +130,7 @@ fn election_not_needed(
                         );
                     }
                     let reason = format!(
-                        "There is no election of type {}: 0 is preferred, 1 is unclean.",
+                        "Unknown election type {}: 0 is preferred, 1 is unclean.",
                         request.election_type
                     );
                     partition_result(partition, Err(Error::new(Code::INVALID_REQUEST, reason)))

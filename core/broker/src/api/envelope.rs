@@ -1,8 +1,7 @@
-//! Envelope: a request that a client sent to another node and that only the controller can decide.
-//! Its answer is the client's, header and all.
+//! Envelope (KIP-590): a client request that a broker forwards to the controller.
 //!
-//! To Kafka's response a field is added that Kafka's readers pass over: how far the metadata log
-//! had come, so that the other node can wait until it knows what it confirms.
+//! The response has an extra tagged field, which Kafka ignores: the Raft log index after the
+//! request. The forwarding broker waits until it has applied that index.
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
@@ -21,14 +20,16 @@ use wellhead_wire::{ApiKey, DecodeError, EncodeError, Reader, Writer};
 const DECIDED_INDEX_TAG: u32 = 10_000;
 const KEY: i16 = ApiKey::Envelope as i16;
 
-/// What came of a request that was passed on.
+/// The result of a forwarded request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum ForwardResult {
-    /// The client's answer, and how far the quorum's log had come by then.
-    Response { response: Bytes, decided: Option<u64> },
-    /// Another node is the controller by now.
+    /// The response for the client, and the Raft log index after it.
+    Response {
+        response: Bytes,
+        decided: Option<u64>,
+    },
     NotController,
-    /// It is no request that is passed on, or none at all.
+    /// The request is malformed or cannot be forwarded.
     Rejected(Code),
 }
 
@@ -37,7 +38,7 @@ pub(super) fn request(client: &Peer, frame: Bytes) -> EnvelopeRequest {
     let address = match &client.remote {
         Endpoint::Tcp(SocketAddr::V4(a)) => a.ip().octets().to_vec(),
         Endpoint::Tcp(SocketAddr::V6(a)) => a.ip().octets().to_vec(),
-        // Apache Kafka wants one.
+        // Apache Kafka requires an address.
         Endpoint::Embedded(_) => Ipv4Addr::LOCALHOST.octets().to_vec(),
     };
     EnvelopeRequest {
@@ -47,7 +48,7 @@ pub(super) fn request(client: &Peer, frame: Bytes) -> EnvelopeRequest {
     }
 }
 
-/// Who asks, as Apache Kafka's controllers read it.
+/// In the format of Kafka's `DefaultKafkaPrincipalBuilder`.
 fn encode_principal(principal: &Principal) -> Option<Bytes> {
     let data = DefaultPrincipalData {
         r#type: principal.kind().into(),
@@ -59,8 +60,7 @@ fn encode_principal(principal: &Principal) -> Option<Bytes> {
     data.encode(&mut w, 0).ok().map(|()| w.into_bytes())
 }
 
-/// What another node says of its client. Only one of ours may say that he is the cluster's
-/// operator.
+/// Only an authenticated member may forward a request as the operator.
 fn decode_principal(encoded: Option<&Bytes>, from_member: bool) -> Option<Principal> {
     let mut r = Reader::new(encoded?);
     let version = r.i16().ok()?;
@@ -86,7 +86,7 @@ pub(super) fn handle(
     };
     let at = &context.peer;
     let remote = ip.map_or_else(|| at.remote.clone(), |ip| Endpoint::Tcp(SocketAddr::new(ip, 0)));
-    // Not a node's any more: the client asks.
+    // The request runs with the client's identity, not the forwarding node's.
     let client = Peer::new(at.id, remote, at.local.clone(), at.listener);
     if let Some(principal) =
         decode_principal(request.request_principal.as_ref(), at.node.get().is_some())
@@ -95,14 +95,14 @@ pub(super) fn handle(
     }
     let client = Arc::new(client);
     let answered = super::handle_forwarded(node, &client, BytesMut::from(request.request_data));
-    // Several go on at once, and to their end, whatever becomes of the connection.
+    // Forwarded requests run concurrently, and finish even if the connection closes.
     let task = node.runtime.spawn(async move {
         match resolve(answered).await {
             Ok(response) => {
                 ForwardResult::Response { response, decided: cluster.quorum.status().last }
             }
             Err(reason) => {
-                tracing::warn!("a request that another node passed on was refused: {reason}");
+                tracing::warn!("rejected a forwarded request: {reason}");
                 ForwardResult::Rejected(Code::INVALID_REQUEST)
             }
         }
@@ -119,7 +119,7 @@ async fn resolve(mut response: ServiceReply) -> Result<Bytes, String> {
                 return frame.into_bytes().map_err(|e| e.to_string());
             }
             ServiceReply::Later(later) | ServiceReply::Exclusive(later) => response = later.await,
-            ServiceReply::NoResponse => return Err("it has no answer".into()),
+            ServiceReply::NoResponse => return Err("it has no response".into()),
             ServiceReply::Close(reason) => return Err(reason.into_owned()),
         }
     }
@@ -153,7 +153,7 @@ fn write(id: i32, result: &ForwardResult) -> Result<Bytes, EncodeError> {
     Ok(w.into_bytes())
 }
 
-/// Reads the response, header and all.
+/// Decodes a response, including its header.
 pub(super) fn read(frame: &Bytes) -> Result<ForwardResult, DecodeError> {
     let mut r = Reader::new(frame);
     decode_response_header(&mut r, KEY, 0)?;

@@ -40,26 +40,24 @@ use wellhead_wire::{DecodeError, EncodeError, Reader};
 
 /// Records up to this many bytes are copied into the response.
 const INLINE_BYTES: u64 = 16 * 1024;
-/// The first version whose consumers know that another replica than the leader may be named.
+/// The first version in which consumers can fetch from followers (KIP-392).
 const ANY_REPLICA_FROM: i16 = 11;
-/// So often all of a follower's partitions are heard within the time after which one is taken for
-/// behind.
+/// How often per `replica.lag.time.max.ms` all partitions of a follower's session are updated.
 const FULL_UPDATES_PER_LAG_TIME: i64 = 3;
-/// A new watermark without records is told to a follower after this time.
+/// How long a new high watermark waits for records to accompany it to a follower.
 const WATERMARK_WAIT: Duration = Duration::from_millis(5);
 
-/// The request's limits, and who made it.
+/// The parameters that apply to all partitions of a fetch.
 struct FetchParams {
     min_bytes: i64,
     max_bytes: i64,
     read_committed: bool,
-    /// The node whose replica fetches, with the epoch of its broker; None for consumers.
+    /// The follower's broker id and epoch; None for consumers.
     follower: Option<(i32, i64)>,
-    /// A consumer that knows of other replicas than the leader.
+    /// The consumer supports fetching from followers.
     any_replica: bool,
-    /// Where it is, if it may be sent to a replica there.
+    /// The consumer's rack, if rack-aware replica selection is enabled.
     rack: Option<Arc<str>>,
-    /// What a consumer may read.
     rights: RequestAuthorizer,
     /// A consumer's `consumer_byte_rate`.
     quota: Option<Quota>,
@@ -102,22 +100,22 @@ impl FetchParams {
     }
 }
 
-/// What one partition is answered with.
+/// The result of reading one partition.
 struct PartitionRead {
-    /// Its place in a follower's session.
+    /// The partition's slot in a follower's session.
     slot: u64,
     topic: TopicKey,
     header: PartitionHeader,
     records: Vec<Part>,
     len: usize,
-    /// There is more, and a limit of the request keeps it back.
+    /// A size limit held back further records.
     more: bool,
-    /// A follower does not know this watermark, or where the log starts.
+    /// The high watermark or log start offset is new to the follower.
     offsets_changed: bool,
-    /// Its error waits for as long as the reader does: the reader knows more than this follower,
-    /// which may hear of it any moment, or would come back at once to a node that gives way.
+    /// The error is delayed until the fetch times out: this follower may catch up with the
+    /// consumer, or the consumer would retry a self-fenced leader at once.
     defer_error: bool,
-    /// Where the records are from.
+    /// Set if there are records.
     partition: Option<Arc<Partition>>,
 }
 
@@ -127,14 +125,14 @@ struct PartitionHeader {
     code: Code,
     high_watermark: i64,
     log_start: i64,
-    /// The epoch after whose end the follower's log is another, and where it ended.
+    /// The last epoch that both logs share, and its end offset.
     diverging: Option<(i32, i64)>,
-    /// The replica to read from instead; -1: this one.
+    /// The replica to fetch from instead, or -1.
     preferred_replica: i32,
 }
 
 impl PartitionHeader {
-    /// Says nothing of the log.
+    /// Without offsets.
     fn of(e: &CachedPartition, code: Code) -> PartitionHeader {
         PartitionHeader {
             partition: e.partition,
@@ -146,8 +144,7 @@ impl PartitionHeader {
         }
     }
 
-    /// Says where the log is: what a follower goes by where it gets no records, and who is sent to
-    /// another replica.
+    /// With the log's offsets, which followers and redirected consumers need even without records.
     fn with_offsets(
         e: &CachedPartition,
         code: Code,
@@ -165,7 +162,6 @@ impl PartitionHeader {
 }
 
 impl PartitionRead {
-    /// Without records.
     fn empty(e: &CachedPartition, header: PartitionHeader) -> PartitionRead {
         PartitionRead {
             topic: e.topic.clone(),
@@ -227,12 +223,12 @@ pub(super) fn handle(
         tracing::warn!(
             peer = %context.peer,
             replica = view.replica_id,
-            "a fetch of a replica was refused: who asks has not proven to be that node"
+            "rejected a replica fetch: the peer is not authenticated as that broker"
         );
         return Ok(respond(node, &context, Code::CLUSTER_AUTHORIZATION_FAILED, 0, &params, &[]));
     }
     if params.follower.is_some() && view.topics().any(|t| t.id == TopicId::METADATA) {
-        // Our own nodes have it from the quorum.
+        // Only Apache Kafka brokers fetch the metadata log; Wellhead nodes replicate it with Raft.
         let request = RequestBody::of(frame.freeze(), start).decode(&context)?;
         return Ok(metadata_log::fetch(node, context, request));
     }
@@ -263,7 +259,6 @@ pub(super) fn handle(
     ))))
 }
 
-/// What the request says to its session.
 fn session_request(view: &FetchRequestView<'_>, version: i16) -> SessionRequest {
     let key = |name: &str, id: TopicId| TopicKey { name: name.into(), id };
     let mut entries = Vec::new();
@@ -289,14 +284,15 @@ fn session_request(view: &FetchRequestView<'_>, version: i16) -> SessionRequest 
         let topic = key(t.name, t.id);
         forgotten.extend(t.partitions().map(|p| (topic.clone(), p)));
     }
-    // Before sessions there were none to ask for.
+    // Fetch sessions exist from version 7.
     let (session_id, epoch) =
         if version < 7 { (0, EPOCH_FINAL) } else { (view.session_id, view.session_epoch) };
     let (by_id, from_follower) = (version >= 13, view.replica_id >= 0);
     SessionRequest { session_id, epoch, by_id, from_follower, entries, forgotten }
 }
 
-/// Looks again whenever a partition has moved, and answers once there is enough or time is up.
+/// Kafka's `DelayedFetch`: reads again whenever a partition changes, until the fetch is satisfied
+/// or times out.
 async fn delayed_fetch(
     node: Arc<Node>,
     context: RequestContext,
@@ -319,8 +315,7 @@ async fn delayed_fetch(
     }
     let mut until = deadline;
     loop {
-        // A follower has more to say than it waits for: its next request is there, and reads
-        // what this one would have.
+        // The follower's next request has arrived and supersedes this one.
         if params.follower.is_some() && fetch_context.session.lock().epoch() != fetch_context.epoch
         {
             return respond(&node, &context, Code::NO_ERROR, fetch_context.id, &params, &[]);
@@ -342,9 +337,8 @@ async fn delayed_fetch(
     }
 }
 
-/// Whether the response may go out without waiting. `min_bytes` is for a reader at the end, who
-/// would fetch single records: where a limit keeps back what is there already, waiting would bring
-/// nothing, and a backlog would take `max_wait_ms` a fetch.
+/// Whether to respond now. `min_bytes` does not apply when a size limit holds back records: waiting
+/// would add nothing, and each fetch of a backlog would take `max_wait_ms`.
 fn is_satisfied(fetched: &[PartitionRead], params: &FetchParams, no_partitions: bool) -> bool {
     let bytes: i64 = fetched.iter().map(|f| f.len as i64).sum();
     let immediate = |f: &PartitionRead| {
@@ -356,8 +350,7 @@ fn is_satisfied(fetched: &[PartitionRead], params: &FetchParams, no_partitions: 
     no_partitions || bytes >= params.min_bytes || fetched.iter().any(immediate)
 }
 
-/// What a follower's fetch acknowledges, once for each request: all before the offsets from which
-/// it asks.
+/// A follower's fetch offsets acknowledge all earlier records. Called once per request.
 fn update_follower_state(node: &Node, fetch_context: &FetchContext, from: i32, broker_epoch: i64) {
     let now_ms = node.clock.mono_ms();
     if let Some(cluster) = node.cluster() {
@@ -398,7 +391,7 @@ fn read_session(
     }
 }
 
-/// Reads those partitions of a follower's session that have something to say.
+/// Reads only the partitions that have changed.
 fn read_changed(
     node: &Node,
     fetch_context: &FetchContext,
@@ -429,7 +422,7 @@ fn read_changed(
             && f.header.code == Code::NO_ERROR
             && f.header.diverging.is_none()
         {
-            // Whatever comes later is news again.
+            // A later change marks it as pending again.
             session.clear_pending(slot);
             continue;
         }
@@ -443,8 +436,7 @@ fn read_changed(
     out
 }
 
-/// How much of this partition may go to the follower that asks; None: nothing for now, and the
-/// partition stays owed.
+/// The bytes that the replication throttle allows. With None, the partition stays pending.
 fn throttle_allowance(node: &Node, params: &FetchParams, e: &CachedPartition) -> Option<i64> {
     let throttles = &node.config.throttles;
     let follower = params.follower.filter(|_| throttles.is_limited(ThrottleSide::Leader));
@@ -464,9 +456,8 @@ fn throttle_allowance(node: &Node, params: &FetchParams, e: &CachedPartition) ->
     }
 }
 
-/// Reads every partition of the session once, within the limits. The first batch of the first
-/// partition that has one comes whatever its size, so that no reader stands still before a large
-/// batch.
+/// Reads every partition of the session. The first batch is returned even if it exceeds the size
+/// limits, so that consumers always make progress (KIP-74).
 fn read_all(node: &Node, fetch_context: &FetchContext, params: &FetchParams) -> Vec<PartitionRead> {
     let mut session = fetch_context.session.lock();
     let mut out = Vec::with_capacity(session.len());
@@ -483,7 +474,7 @@ fn read_all(node: &Node, fetch_context: &FetchContext, params: &FetchParams) -> 
     out
 }
 
-/// The entry's partition, looked up the first time.
+/// Looks up the partition and caches it in the session.
 fn resolve_partition(node: &Node, e: &mut CachedPartition) -> Result<Arc<Partition>, Code> {
     // A repair replaces a damaged partition.
     if let Some(handle) =
@@ -504,7 +495,7 @@ fn resolve_partition(node: &Node, e: &mut CachedPartition) -> Result<Arc<Partiti
             (e.handle, e.found) = (Arc::downgrade(&handle), true);
             Ok(handle)
         }
-        // As Kafka: what was there under its id is missed as a partition, not as an id.
+        // As in Kafka, a topic that was deleted during the session is an unknown partition.
         Err(Code::UNKNOWN_TOPIC_ID) if e.found => Err(Code::UNKNOWN_TOPIC_OR_PART),
         Err(code) => Err(code),
     }
@@ -524,8 +515,7 @@ fn read_partition(
     {
         return PartitionRead::failed(e, code);
     }
-    // A handle of a topic that was deleted is found anew once: the name may stand for another topic
-    // now.
+    // Retries once if the topic was deleted, because it may have been recreated.
     for again in [true, false] {
         let handle = match resolve_partition(node, e) {
             Ok(h) => h,
@@ -550,7 +540,7 @@ fn read_partition(
         let max = i64::from(e.bytes_max).min(left).max(0) as usize;
         let up_to = if follower { ReadUpTo::LogEnd } else { ReadUpTo::HighWatermark };
         match handle.log.read(e.fetch_offset, max, up_to, min_one) {
-            // Who leads by now may have more.
+            // A new leader may have more records.
             Ok(slice)
                 if !follower
                     && e.fetch_offset >= slice.high_watermark
@@ -580,7 +570,7 @@ fn read_partition(
     PartitionRead::failed(e, Code::UNKNOWN_TOPIC_OR_PART)
 }
 
-/// Whether this replica serves that reader, in its epoch and at its offset.
+/// Checks that this replica can serve the fetch's leader epoch and offset.
 fn check_readable(
     partition: &Partition,
     leader_state: LeaderState,
@@ -596,8 +586,8 @@ fn check_readable(
     if e.fetch_offset > end? { Err(Code::OFFSET_NOT_AVAILABLE) } else { Ok(()) }
 }
 
-/// What the reader has to hear before it gets records: a nearer replica, where its log parts from
-/// this one, or why a follower's fetch was not taken.
+/// A response that replaces records: a preferred read replica, a diverging epoch, or the error of a
+/// follower's update.
 fn redirect_or_divergence(
     node: &Node,
     partition: &Partition,
@@ -627,7 +617,6 @@ fn redirect_or_divergence(
     Some(PartitionHeader { diverging: Some(diverging), ..with_offsets(Code::NO_ERROR) })
 }
 
-/// What is said where the log could not be read.
 fn read_error_header(
     node: &Node,
     partition: &Partition,
@@ -635,8 +624,8 @@ fn read_error_header(
     follower: bool,
     error: &ReadError,
 ) -> PartitionHeader {
-    // Who leads by now may have more, and a reader who hears that its place is out of range begins
-    // anew elsewhere.
+    // A new leader may have this offset, and OFFSET_OUT_OF_RANGE would reset the consumer's
+    // position.
     if let ReadError::OffsetOutOfRange { offset, log_end, .. } = error
         && !follower
         && offset > log_end
@@ -646,7 +635,7 @@ fn read_error_header(
     }
     if let ReadError::Log(error) = error {
         partition.log.report(error);
-        // An intact replica takes over in a moment (`cluster::repair`), so the reader retries.
+        // An intact replica will take over (`cluster::replica_repair`), so the consumer retries.
         let replaceable = partition.others_in_sync() || partition.check_leader().is_err();
         if replaceable
             && partition.log.defect().is_some()
@@ -655,8 +644,7 @@ fn read_error_header(
             return PartitionHeader::of(e, Code::NOT_LEADER_FOR_PARTITION);
         }
     }
-    // Kafka's word for a damaged log: consumers tell their application, where they would wait out a
-    // storage error.
+    // Consumers report CORRUPT_MESSAGE to the application, but would retry a storage error forever.
     let damaged = matches!(error, ReadError::Log(LogError::Corrupt { .. }));
     PartitionHeader::with_offsets(
         e,
@@ -666,8 +654,7 @@ fn read_error_header(
     )
 }
 
-/// Where the log parts from what a consumer has read, which may say the epoch of its last record as
-/// a follower does.
+/// Detects truncation for a consumer that sends its last fetched epoch.
 fn diverging_epoch(partition: &Partition, e: &CachedPartition) -> Option<(i32, i64)> {
     if e.last_epoch < 0 {
         return None;
@@ -677,9 +664,8 @@ fn diverging_epoch(partition: &Partition, e: &CachedPartition) -> Option<(i32, i
         .then_some((ours.epoch, ours.end_offset))
 }
 
-/// Remembers in the session what the client is told, and answers: everything, or in an incremental
-/// response the news. `waited`: for as long as the reader allowed, so that who is ahead must hear
-/// it.
+/// Updates the session and responds. Deferred errors are sent only if the fetch has `waited` until
+/// its timeout.
 fn finish(
     node: &Node,
     context: &RequestContext,
@@ -690,21 +676,20 @@ fn finish(
 ) -> ServiceReply {
     if params.follower.is_some() {
         let mut session = fetch_context.session.lock();
-        // What a newer request has looked at since is not for this one to settle.
+        // A superseded request must not update the session.
         let newest = session.epoch() == fetch_context.epoch;
         for f in &fetched {
             if newest && !f.more {
                 session.clear_pending(f.slot);
             }
-            // An older request does not know what a newer one has told; at worst it is told again.
+            // At worst, the offsets are sent twice.
             if let Some(e) = session.entry(f.slot).filter(|_| newest) {
                 (e.high_watermark, e.log_start) = (f.header.high_watermark, f.header.log_start);
             }
         }
     } else if fetch_context.id != 0 {
         let mut session = fetch_context.session.lock();
-        // The entries stand in the order in which they were read, unless the session changed
-        // meanwhile.
+        // The entries are in read order, unless the session has changed since.
         let mut changed = Vec::with_capacity(fetched.len());
         let mut at = 0;
         for e in session.entries() {
@@ -805,8 +790,7 @@ fn encode(
     (read_committed, throttle_ms): (bool, i32),
     fetched: &[PartitionRead],
 ) -> Result<Vec<Part>, EncodeError> {
-    // Kafka makes the answers of partitions that it does not know elsewhere, and with an empty
-    // list.
+    // Kafka returns an empty list of aborted transactions for unknown partitions.
     let unknown = |code: Code| matches!(code, Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC_ID);
     let runs = || fetched.chunk_by(|a, b| a.topic == b.topic);
     let mut w = FetchResponseWriter::<Part>::new(
@@ -838,7 +822,7 @@ fn encode(
                 partition: h.partition,
                 error_code: h.code.get(),
                 high_watermark: h.high_watermark,
-                // Without transactions everything visible is stable, and nothing was aborted.
+                // Without transactions, the last stable offset is the high watermark.
                 last_stable_offset: h.high_watermark,
                 log_start_offset: h.log_start,
                 aborted: (read_committed || unknown(h.code)).then_some(&[]),

@@ -1,5 +1,4 @@
-//! FetchSnapshot: a broker of Apache Kafka that is far behind gets the metadata as a whole. For
-//! nodes alone.
+//! FetchSnapshot (inter-broker, KIP-630): an Apache Kafka broker downloads a metadata snapshot.
 
 use super::metadata_log;
 use super::request::{RequestBody, RequestContext};

@@ -1,6 +1,6 @@
-//! FindCoordinator: who has a group is the leader of its partition of the offsets topic, which is
-//! made where it is not there. Where that is this node the answer waits until the partition is
-//! loaded, so that the requests that follow are served at once.
+//! FindCoordinator: a group's coordinator is the leader of its `__consumer_offsets` partition. The
+//! topic is created on demand. If this node is the coordinator, the response waits until the
+//! partition is loaded.
 
 use super::broker_view::{BrokerInfo, BrokerView};
 use super::request::{RequestBody, RequestContext};
@@ -41,14 +41,14 @@ pub fn handle(
     let refusal = match request.key_type {
         GROUP => (Code::GROUP_AUTHORIZATION_FAILED, Code::GROUP_AUTHORIZATION_FAILED.description()),
         TRANSACTION => {
-            (Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "Transactions are not served yet.")
+            (Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "Transactions are not supported yet.")
         }
-        _ => (Code::INVALID_REQUEST, "Coordinators of this type are not served."),
+        _ => (Code::INVALID_REQUEST, "This coordinator type is not supported."),
     };
     if request.key_type == TRANSACTION {
         tracing::info!(
             client = context.client_id(),
-            "a client asked for a transaction coordinator; transactions are not served yet"
+            "a client requested a transaction coordinator, but transactions are not supported yet"
         );
     }
     let (node, peer) = (node.clone(), context.peer.clone());
@@ -102,7 +102,7 @@ pub fn handle(
         let c = coordinators.pop().unwrap_or_default();
         FindCoordinatorResponse {
             error_code: c.error_code,
-            // Kafka's word where nothing is wrong; some clients print it.
+            // Kafka sends this on success, and some clients print it.
             error_message: if c.error_code == 0 {
                 Some("NONE".to_owned())
             } else {
@@ -116,7 +116,7 @@ pub fn handle(
     }))
 }
 
-/// The broker that has the group. `ready` is what this node's own coordinator says.
+/// `ready` is the local coordinator's status for the group.
 fn coordinator_of<'b>(
     image: &MetadataImage,
     brokers: &'b BrokerView,
@@ -124,7 +124,7 @@ fn coordinator_of<'b>(
     ready: CoordinatorResult<()>,
 ) -> Result<&'b BrokerInfo, Code> {
     match ready {
-        // A partition that takes long to load has its coordinator here all the same.
+        // A coordinator that is still loading is returned anyway.
         Ok(()) | Err(Code::COORDINATOR_LOAD_IN_PROGRESS | Code::NOT_COORDINATOR) => {}
         Err(code) => return Err(code),
     }

@@ -1,9 +1,7 @@
-//! Requests of clients that only the controller can decide, and that reached another node: they are
-//! passed on in Kafka's Envelope, and the controller's answer goes back as it is. Owns: where to,
-//! how often, how long. Does not own: which requests (`TABLE`), the other side (`envelope`).
+//! Forwards admin requests to the controller in an Envelope (Kafka's `ForwardingManager`).
 //!
-//! As with Kafka's brokers a request may be decided twice when the connection to the controller
-//! ends before the answer: a topic that was just made exists already.
+//! As in Kafka, a request may be applied twice if the connection fails before the response. A
+//! CreateTopics request then reports that the topic exists.
 
 use super::envelope::{self, ForwardResult};
 use super::request::{Handler, RequestBody, RequestContext};
@@ -19,19 +17,16 @@ use wellhead_net::{Frame, ServiceReply};
 use wellhead_wire::ApiKey;
 use wellhead_wire::messages::*;
 
-/// How long a request waits while nobody leads: longer than an election takes, and not so long that
-/// clients give up on this node.
+/// Longer than an election, but shorter than clients' request timeouts.
 const CONTROLLER_WAIT: Duration = Duration::from_secs(8);
-/// How long the controller may take to answer. What it was asked it does all the same.
+/// The controller may still apply a request that times out.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Between two tries, unless the quorum has news earlier.
+/// A change of the quorum's status ends the backoff early.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
-/// What the controller decided is seen at this node before the client hears of it, if that does not
-/// take longer.
+/// How long the response waits for this node to apply the change.
 const APPLY_WAIT: Duration = Duration::from_secs(1);
 
-/// Has the controller answer. While there is none this node's own handler says so, in its API's
-/// form: NOT_CONTROLLER, upon which clients ask again.
+/// Without a controller, the local handler responds with NOT_CONTROLLER, and clients retry.
 pub(super) fn to_controller(
     node: &Arc<Node>,
     cluster: &Arc<Cluster>,
@@ -49,7 +44,7 @@ pub(super) fn to_controller(
                 break;
             }
             let status = cluster.quorum.status();
-            // This node's own lead may have begun and not be ready yet.
+            // This node may have been elected and not be ready yet.
             if let Some(leader) = cluster.controller().filter(|l| l.node != cluster.node_id) {
                 match send(&cluster, &leader, &context, &frame).await {
                     Ok(ForwardResult::Response { response, decided }) => {
@@ -64,7 +59,7 @@ pub(super) fn to_controller(
                         );
                     }
                     Err(reason) => {
-                        tracing::debug!("a request was not passed on to the controller: {reason}");
+                        tracing::debug!("cannot forward a request to the controller: {reason}");
                     }
                 }
             }
@@ -80,16 +75,14 @@ pub(super) fn to_controller(
             if let Ok(Err(_)) =
                 timeout_at(until.min(now + RETRY_BACKOFF), cluster.quorum.changed(&status)).await
             {
-                // This node hears of no controller any more.
+                // The quorum has stopped.
                 break;
             }
         }
         let name = ApiKey::from_i16(context.header.api_key).map_or("?", ApiKey::name);
         let version = context.version();
         handler(&node, context, RequestBody::of(frame, start)).unwrap_or_else(|e| {
-            ServiceReply::Close(
-                format!("a request of {name} v{version} that cannot be read: {e}").into(),
-            )
+            ServiceReply::Close(format!("malformed {name} v{version} request: {e}").into())
         })
     }))
 }
@@ -109,8 +102,8 @@ async fn send(
     envelope::read(&response.freeze()).map_err(|e| e.to_string())
 }
 
-/// Waits until this node has everything up to the index `decided`: its next answer would else know
-/// nothing of what it just confirmed.
+/// Waits until this node has applied the Raft index `decided`, so that the client can read its own
+/// write.
 async fn wait_until_applied(cluster: &Cluster, decided: Option<u64>) {
     let caught_up = async {
         let mut status = cluster.quorum.status();
@@ -122,7 +115,7 @@ async fn wait_until_applied(cluster: &Cluster, decided: Option<u64>) {
     let _ = tokio::time::timeout(APPLY_WAIT, caught_up).await;
 }
 
-/// How long the client wants to wait, where its request says it.
+/// The request's `timeout_ms`, if it has one.
 fn request_timeout(context: &RequestContext, frame: &Bytes, start: usize) -> Option<Duration> {
     let body = || RequestBody::of(frame.clone(), start);
     let ms = match ApiKey::from_i16(context.header.api_key)? {

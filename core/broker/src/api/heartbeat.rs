@@ -1,4 +1,4 @@
-//! Heartbeat: a member lives, and hears of a rebalance.
+//! Heartbeat: renews a group member's session and notifies it of a rebalance.
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;

@@ -101,7 +101,7 @@ pub(super) fn handle(
     }))
 }
 
-/// Changes the levels of this process's log: all that are asked for, or none.
+/// Changes this process's log levels: all or none.
 fn alter_levels(
     node: &Node,
     resource: &AlterConfigsResource,

@@ -1,6 +1,5 @@
-//! InitProducerId: a producer id that nobody had before, for idempotent producers. Ids come in
-//! durable blocks, so that a restart gives none out twice. Transactions are not served yet, and a
-//! transactional id is refused in a way that clients do not repeat.
+//! InitProducerId for idempotent producers. Ids are allocated in durable blocks, so a restart never
+//! reuses one. Transactions are not supported yet: a transactional id gets a non-retriable error.
 
 use super::codes::wire_code;
 use super::request::{RequestBody, RequestContext};
@@ -29,14 +28,13 @@ pub(super) fn handle(
         return Ok(context.respond(&error_response(code)));
     }
     let authorizer = context.authorizer(node);
-    // Who may write somewhere may do it in order.
+    // Write permission on any topic implies IdempotentWrite (KIP-679).
     if !authorizer.permits_any_topic(Operation::Write)
         && authorizer.cluster(Operation::IdempotentWrite).is_err()
     {
         return Ok(context.respond(&error_response(Code::CLUSTER_AUTHORIZATION_FAILED)));
     }
-    // A producer that lost its place asks with what it had; it gets a new id, as from Kafka without
-    // a transactional id.
+    // A producer that sends its old id gets a new one, as in Kafka without a transactional id.
     if (request.producer_id >= 0) != (request.producer_epoch >= 0) {
         return Ok(context.respond(&error_response(Code::INVALID_REQUEST)));
     }
@@ -68,7 +66,7 @@ fn warn_once(context: &RequestContext, transactional_id: &str) {
         tracing::warn!(
             peer = %context.peer,
             transactional_id,
-            "transactions are not served yet: transactional ids are refused (said once)"
+            "transactions are not supported yet: transactional ids are rejected (logged once)"
         );
     }
 }

@@ -1,7 +1,5 @@
-//! What nodes say to each other and Kafka has no API for: the voters' messages, a new node's wish
-//! to join, and requests to the schema registry. One key far outside of Kafka's, which ApiVersions
-//! never names. A request has the header that every reader gives an unknown key; its version says
-//! of which kind it is, and the rest is the message.
+//! Inter-node RPCs that Kafka has no API for; see `RpcKind`. They share one API key outside Kafka's
+//! range, which is never advertised. The header's version field selects the RPC.
 
 use super::request::RequestContext;
 use crate::inter_broker::links::RpcKind;
@@ -12,12 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_net::{Frame, Part, ServiceReply};
 
-/// Answers it, or closes the connection of who may not ask.
+/// Closes the connection if the peer is not authenticated as a node.
 pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) -> ServiceReply {
     let peer = &context.peer;
     let unauthenticated = || {
         ServiceReply::Close(
-            "a message between nodes, of somebody who has not proven to be one".into(),
+            "inter-node request from a peer that is not authenticated as a node".into(),
         )
     };
     if context.version() == RpcKind::Voter as i16 {
@@ -26,11 +24,11 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         }
         if !node.member() {
             node.called_by_own_cluster();
-            return ServiceReply::Close("a voter's message, and this node is in no quorum".into());
+            return ServiceReply::Close("Raft message for a node that is not in a quorum".into());
         }
         let shared = node.clone();
         return run_detached(node, &context, async move {
-            // The listener is open a moment before the quorum is.
+            // The listener opens shortly before the quorum.
             while !shared.stopping() {
                 match shared.cluster() {
                     Some(cluster) => return cluster.quorum.receive(message).await,
@@ -70,15 +68,14 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
     }
     ServiceReply::Close(
         format!(
-            "a message between nodes of the unknown kind {}: run the same version of Wellhead on \
-             all nodes",
+            "unknown inter-node request type {}: run the same version of Wellhead on all nodes",
             context.version()
         )
         .into(),
     )
 }
 
-/// The answer of a task that goes on when the connection is gone.
+/// Runs `work` to completion even if the connection closes.
 fn run_detached(
     node: &Arc<Node>,
     context: &RequestContext,
@@ -93,9 +90,7 @@ fn run_detached(
                 head.extend_from_slice(&id.to_be_bytes());
                 ServiceReply::Now(Frame(vec![Part::Bytes(head.freeze()), Part::Bytes(response)]))
             }
-            Err(e) => {
-                ServiceReply::Close(format!("a message between nodes was not answered: {e}").into())
-            }
+            Err(e) => ServiceReply::Close(format!("an inter-node request failed: {e}").into()),
         }
     }))
 }

@@ -1,4 +1,5 @@
-//! JoinGroup: the answer comes when the generation is complete.
+//! JoinGroup: starts or joins a rebalance, and responds when its join phase is complete.
+//! `wellhead_state::group` implements the rebalance protocol.
 
 use super::limit_log;
 use super::request::{RequestBody, RequestContext};
@@ -32,7 +33,7 @@ pub fn handle(
     if let Err(code) = context.authorizer(node).group(Operation::Read, &group) {
         return Ok(context.respond(&error_response(member, version, code)));
     }
-    // A request that is refused anyway does not make the offsets topic.
+    // An invalid request must not create the offsets topic.
     let create = !group.is_empty();
     let others_starting = node.other_clients_starting();
     let (node, named_client, named_group) = (node.clone(), client.id.clone(), group.clone());

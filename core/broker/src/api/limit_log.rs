@@ -1,12 +1,12 @@
-//! Refusals by a limit whose answer has room for a code and not for words: the log names the limit,
-//! its value and who met it. One line a minute for each limit, with the number of those in between.
+//! Logs requests that exceed a limit, for responses that have no error message. Each limit logs at
+//! most once a minute, with the number of suppressed lines.
 
 use crate::node::Node;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 const LOG_INTERVAL_MS: i64 = 60_000;
 
-/// A limit that an operator sets.
+/// The rate-limited log of one configurable limit.
 pub(super) struct LimitLog {
     property: &'static str,
     /// When the next line may come, in monotonic milliseconds.

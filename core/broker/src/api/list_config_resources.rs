@@ -1,4 +1,4 @@
-//! ListConfigResources: what may have configs.
+//! ListConfigResources (KIP-1142): the resources that can have configs.
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
@@ -28,8 +28,8 @@ pub(super) fn handle(
             ..ListConfigResourcesResponse::default()
         }));
     }
-    // Version 0 lists the resources of client metrics, of which there are none; from version 1 on
-    // no type means every type.
+    // Version 0 lists only client metrics resources. From version 1, an empty list selects all
+    // types.
     let types = match context.version() {
         0 => vec![CLIENT_METRICS],
         _ if request.resource_types.is_empty() => {

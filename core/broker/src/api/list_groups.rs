@@ -9,7 +9,7 @@ use wellhead_wire::DecodeError;
 use wellhead_wire::messages::list_groups_response::ListedGroup;
 use wellhead_wire::messages::{ListGroupsRequest, ListGroupsResponse};
 
-/// The type of every group here, as Kafka writes it; filters match in any case.
+/// The only supported group type. Filters are case-insensitive.
 const CLASSIC: &str = "classic";
 
 pub fn handle(

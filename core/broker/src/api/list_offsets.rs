@@ -1,6 +1,5 @@
-//! ListOffsets: an offset for a time, or for one of the special times. It waits for what is
-//! appended and not durable yet, so that a producer with acks=1 is not told an end before its own
-//! record.
+//! ListOffsets. It waits for pending appends to commit, so that an acks=1 producer never sees an
+//! end offset before its own record.
 
 use super::codes::check_leader_epoch;
 use super::request::{RequestBody, RequestContext};
@@ -33,7 +32,7 @@ pub(super) fn handle(
 ) -> Result<ServiceReply, DecodeError> {
     let request: ListOffsetsRequest = body.decode(&context)?;
     let version = context.version();
-    // A node asks how far the log is, which a follower needs, and not what is visible.
+    // Replicas get the log end offset instead of the high watermark.
     let from_replica = request.replica_id >= 0 && node.is_broker(&context.peer, request.replica_id);
     let authorizer = (!from_replica).then(|| context.authorizer(node));
     let mut pending = PendingAppends::default();
@@ -55,7 +54,7 @@ pub(super) fn handle(
     }))
 }
 
-/// `rights` are a client's; None: a node asks.
+/// Requests from replicas have no authorizer.
 fn respond(
     node: &Arc<Node>,
     request: &ListOffsetsRequest,
@@ -63,7 +62,7 @@ fn respond(
     authorizer: Option<&RequestAuthorizer>,
 ) -> ListOffsetsResponse {
     let from_replica = authorizer.is_none();
-    // What is asked for twice is refused, once.
+    // A duplicate partition gets a single error.
     let (mut seen, mut duplicates, mut answered) = (HashSet::new(), HashSet::new(), HashSet::new());
     for t in &request.topics {
         for p in &t.partitions {
@@ -102,7 +101,7 @@ fn respond(
                                     e.code()
                                 })?;
                             if !from_replica && (p.timestamp == LATEST || found.offset < 0) {
-                                // Up to version 4 clients know another word for it.
+                                // OFFSET_NOT_AVAILABLE exists from version 5.
                                 let old = |code| code == Code::OFFSET_NOT_AVAILABLE && version < 5;
                                 partition.latest_offset().map_err(|code| {
                                     if old(code) { Code::LEADER_NOT_AVAILABLE } else { code }
@@ -136,7 +135,7 @@ fn respond(
     ListOffsetsResponse { throttle_time_ms: 0, topics }
 }
 
-/// Whether the version knows this special time.
+/// Whether the version supports this special timestamp.
 fn timestamp_known(timestamp: i64, version: i16) -> bool {
     match timestamp {
         0.. | LATEST | EARLIEST => true,
@@ -171,8 +170,7 @@ fn find(
                 leader_epoch: log.latest_epoch().unwrap_or(leader_epoch),
             }
         }
-        // Nothing is tiered here, so that the two are one. Where nothing is kept, the next record
-        // begins the leader's epoch.
+        // Without tiered storage these are equal. An empty log starts in the current leader epoch.
         EARLIEST | EARLIEST_LOCAL => {
             let epoch = if offsets.log_start == offsets.log_end {
                 leader_epoch

@@ -1,4 +1,4 @@
-//! ListPartitionReassignments: the moves under way. With one node there never is one.
+//! ListPartitionReassignments (KIP-455): the reassignments in progress.
 
 use super::codes::default_message;
 use super::request::{RequestBody, RequestContext};
@@ -41,7 +41,7 @@ pub(super) fn handle(
     }))
 }
 
-/// The moves of all partitions, or of those asked for; what does not exist has none.
+/// None selects all partitions. Unknown partitions are omitted.
 fn ongoing(
     image: &MetadataImage,
     requested: Option<Vec<RequestedTopic>>,
@@ -66,7 +66,7 @@ fn ongoing(
     let Some(requested) = requested else {
         return image.topics().filter_map(|t| moves(t, &mut (0..t.partitions.len()))).collect();
     };
-    // Each once, however often it is named.
+    // Removes duplicates.
     let mut named: BTreeMap<String, std::collections::BTreeSet<usize>> = BTreeMap::new();
     for t in requested {
         named

@@ -1,7 +1,5 @@
-//! What a change of settings asks of this node, whoever leads the cluster: the levels of its log,
-//! and keys and certificates of its listeners, which it must be able to use before they are
-//! settings. Does not own: the settings themselves (`incremental_alter_configs`), which are the
-//! controller's.
+//! The node-local part of IncrementalAlterConfigs: log levels, and the validation of listener
+//! certificates before the controller stores them.
 
 use super::alter_configs::authorize_alter;
 use super::request::{RequestBody, RequestContext};
@@ -24,12 +22,11 @@ const BROKER_LOGGER: i8 = 8;
 
 pub(super) enum LocalChange {
     LogLevels,
-    /// What would be set for this node, and all resources of the request.
+    /// This broker's resulting configs, and all resources of the request.
     Certificates(BTreeMap<String, String>, Vec<(i8, String)>),
 }
 
-/// None: there is nothing of that kind in the request, or whoever sent it has no right to it, which
-/// its handler tells.
+/// None if the request has no local part, or is unauthorized, which its handler reports.
 pub(super) fn find(
     node: &Node,
     row: &ApiHandler,
@@ -73,7 +70,7 @@ pub(super) fn find(
 }
 
 impl LocalChange {
-    /// Answers what is for this node alone; the rest goes on once this node can do its part.
+    /// Applies log levels locally. Certificates are validated, and the request is then forwarded.
     pub(super) fn apply_or_forward(
         self,
         node: &Arc<Node>,
@@ -100,7 +97,7 @@ impl LocalChange {
                 return route(&node, row, context, body);
             };
             let message = format!(
-                "Nothing was changed, as broker {} cannot use it: {reason}",
+                "Nothing was changed, because broker {} cannot use the new configuration: {reason}",
                 node.node_id()
             );
             let refused = |(resource_type, resource_name)| AlterConfigsResourceResponse {

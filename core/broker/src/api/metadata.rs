@@ -1,5 +1,5 @@
-//! Metadata: topics, their partitions and leaders, the brokers' addresses. A topic that does not
-//! exist is made first when the client and the node allow it, so that one request is enough.
+//! Metadata: brokers, topics, partitions and leaders. If auto-creation is allowed, missing topics
+//! are created before the response, so one request is enough.
 
 use super::broker_view::BrokerView;
 use super::codes::wire_code;
@@ -19,7 +19,7 @@ use wellhead_wire::messages::metadata_response::{
 };
 use wellhead_wire::messages::{MetadataRequest, MetadataResponse};
 
-/// From this version on a leader without the client's listener has an error of its own.
+/// The first version with LISTENER_NOT_FOUND.
 const LISTENER_ERROR_FROM: i16 = 6;
 
 pub(super) fn handle(
@@ -50,13 +50,13 @@ pub(super) fn handle(
     }))
 }
 
-/// The topics that are to be made for this request, and those that this client may not have made.
+/// The topics to auto-create, and those that the client is not authorized to create.
 fn missing_topics(
     node: &Arc<Node>,
     context: &RequestContext,
     request: &MetadataRequest,
 ) -> (Vec<String>, Vec<(String, Code)>) {
-    // Before version 4 a client cannot say that it does not want them made.
+    // Before version 4, clients cannot disable auto-creation.
     let allowed = request.allow_auto_topic_creation || context.version() < 4;
     let Some(topics) =
         request.topics.as_ref().filter(|_| allowed && node.config.auto_create_topics)
@@ -113,8 +113,7 @@ fn response(
     let found = |t: &Topic| topic(t, &brokers, version, topic_operations(&t.name));
     let mut seen = HashSet::new();
     let topics = match &request.topics {
-        // Version 0 says "all" by an empty list.
-        // Topics that this client may not know of are not there.
+        // In version 0, an empty list selects all topics. Unauthorized topics are omitted.
         None => image.topics().filter(|t| listed(&t.name)).map(|t| found(t)).collect(),
         Some(list) if list.is_empty() && version == 0 => {
             image.topics().filter(|t| listed(&t.name)).map(|t| found(t)).collect()
@@ -128,7 +127,7 @@ fn response(
                     Some(name.clone().unwrap_or_default()),
                     requested.topic_id,
                 ),
-                // With an id the name means nothing: Java's admin client sends "" and not null.
+                // With an id, the name is ignored: Java's admin client sends "" instead of null.
                 _ if !requested.topic_id.is_zero() => match image.topic_by_id(requested.topic_id) {
                     Some(t) if may(&t.name) => found(t),
                     Some(_) => error(Code::TOPIC_AUTHORIZATION_FAILED, None, requested.topic_id),
@@ -189,7 +188,7 @@ fn topic(
     version: i16,
     topic_authorized_operations: i32,
 ) -> MetadataResponseTopic {
-    // Clients of version 0 take every replica that is named for one of the brokers in the answer.
+    // Version 0 clients expect every listed replica to be among the response's brokers.
     let named = |replicas: &[i32]| {
         replicas
             .iter()

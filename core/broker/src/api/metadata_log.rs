@@ -1,10 +1,8 @@
-//! The metadata log as Apache Kafka's brokers read it: Fetch of `__cluster_metadata-0` and
-//! FetchSnapshot, to observers. Owns: what an observer is told of the quorum's leader and of its
-//! own place in the log. Does not own: the log and its snapshots (`quorum`).
+//! Serves `__cluster_metadata-0` and its snapshots to Apache Kafka brokers, which are KRaft
+//! observers (KIP-595, KIP-630).
 //!
-//! What is in that log is committed, so that an observer never has to take anything back. Only the
-//! leader serves it, and only while a majority answers it: an observer of one that is cut off would
-//! else stay with it and hear nothing new.
+//! The log holds only committed records, so observers never truncate. Only a leader with a majority
+//! serves it; otherwise observers would stay with an isolated leader.
 
 use super::request::RequestContext;
 use crate::cluster::Cluster;
@@ -25,18 +23,18 @@ use wellhead_wire::messages::{
     fetch_snapshot_response,
 };
 
-/// From this version of Fetch on topics go by id; Kafka's brokers of version 4 speak a later one.
+/// The first Fetch version with topic ids. Kafka 4 brokers use a later one.
 const FETCH_BY_ID: i16 = 13;
-/// From this version of Fetch on an answer says where the leader is.
+/// The first Fetch version that returns the leader's address.
 const FETCH_WITH_ENDPOINTS: i16 = 16;
-/// From this version of FetchSnapshot on, too.
+/// The same for FetchSnapshot.
 const SNAPSHOT_WITH_ENDPOINTS: i16 = 1;
-/// A request waits no longer for news, whatever it asks.
+/// Caps `max_wait_ms`.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// Bytes of one answer at most.
+/// Caps the response size.
 const BYTES_MAX: i32 = 8 * 1024 * 1024;
 
-/// Answers a Fetch of the metadata log. Who asks speaks for a broker.
+/// The caller has verified that the peer is a broker.
 pub(super) fn fetch(
     node: &Arc<Node>,
     context: RequestContext,
@@ -78,8 +76,7 @@ fn endpoint(m: &Member) -> Option<fetch_response::NodeEndpoint> {
     })
 }
 
-/// The cluster of this node. One that is alone becomes the first of a cluster when an Apache Kafka
-/// comes, as for any other node.
+/// A standalone node founds a cluster when the first Apache Kafka broker connects.
 async fn cluster_of(node: &Arc<Node>, peer: &Peer) -> Result<Arc<Cluster>, Code> {
     if let Some(cluster) = node.cluster() {
         return Ok(cluster.clone());
@@ -91,8 +88,8 @@ async fn cluster_of(node: &Arc<Node>, peer: &Peer) -> Result<Arc<Cluster>, Code>
     node.found_cluster(peer).await.map_err(|e| {
         tracing::warn!(
             %peer,
-            "a broker of Apache Kafka asks for this cluster's metadata, and this node cannot begin \
-             a cluster: {e}"
+            "an Apache Kafka broker requested the metadata log, but this node cannot found a \
+             cluster: {e}"
         );
         Code::BROKER_NOT_AVAILABLE
     })
@@ -151,8 +148,8 @@ fn epoch(status: &QuorumStatus) -> i32 {
     i32::try_from(status.term).unwrap_or(i32::MAX)
 }
 
-/// Whether this node serves an observer that knows this epoch; the inner error is told with the
-/// leader. The outer one makes it try another node.
+/// The inner error is returned with the current leader. The outer one makes the observer try
+/// another node.
 fn check_leadership(
     cluster: &Cluster,
     status: &QuorumStatus,
@@ -172,7 +169,6 @@ fn check_leadership(
     if cluster.quorum.has_majority() { Ok(Ok(())) } else { Err(Code::BROKER_NOT_AVAILABLE) }
 }
 
-/// What the log has for an observer that stands there.
 async fn read_log(
     node: &Node,
     cluster: &Cluster,
@@ -193,7 +189,7 @@ async fn read_log(
         ..Partition::default()
     };
     let ours = log.offset_for_leader_epoch(requested.last_fetched_epoch).map_err(|e| failed(&e))?;
-    // At the log's start nothing is left to compare with: what was before is in the snapshot.
+    // At the log start there is no earlier record to compare.
     let other = from > offsets.log_start
         && (ours.epoch != requested.last_fetched_epoch || ours.end_offset < from);
     if from < offsets.log_start || other && ours.epoch < 0 {
@@ -201,7 +197,7 @@ async fn read_log(
             tracing::warn!("the newest snapshot of the metadata cannot be read: {e}");
             Code::KAFKA_STORAGE_ERROR
         })?;
-        // None: it is being put in its place.
+        // None while the snapshot is being replaced.
         let newest = newest.ok_or(Code::BROKER_NOT_AVAILABLE)?;
         (out.snapshot_id.end_offset, out.snapshot_id.epoch) = (newest.offset, newest.epoch);
         return Ok(out);
@@ -215,7 +211,7 @@ async fn read_log(
             log.read(from, bytes_max as usize, ReadUpTo::LogEnd, true).map_err(|e| e.code())?;
         let bytes = slice.to_bytes().map_err(|e| failed(&e))?;
         let mut batches = Batches::new(&bytes);
-        // Whole batches alone.
+        // Only complete batches.
         let damaged = batches.any(|b| b.is_err());
         let whole = batches.consumed();
         if damaged && whole == 0 {
@@ -226,7 +222,7 @@ async fn read_log(
     Ok(out)
 }
 
-/// Answers a FetchSnapshot: one piece of the newest snapshot. Who asks speaks for a broker.
+/// Returns a chunk of the latest snapshot. The caller has verified that the peer is a broker.
 pub(super) fn fetch_snapshot(
     node: &Arc<Node>,
     context: RequestContext,
@@ -292,7 +288,7 @@ async fn snapshot_chunk(
         (s.offset, s.epoch) == (requested.snapshot_id.end_offset, requested.snapshot_id.epoch)
     });
     let Some(newest) = newest else {
-        // A newer one has taken its place: the observer asks for that.
+        // A newer snapshot has replaced it; the observer starts again.
         out.error_code = Code::SNAPSHOT_NOT_FOUND.get();
         return Ok((status.leader, out));
     };

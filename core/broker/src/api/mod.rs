@@ -1,16 +1,10 @@
-//! Kafka's APIs, one file each (calls for one thing that there is not share theirs), and the one
-//! table that says which are served. Owns: reading a request's header, dispatch. Does not own: the
-//! form of requests and answers (`request`), what the bytes mean (`wire`), frames (`net`).
+//! Request dispatch (Kafka's `KafkaApis`): one file per API, and [`TABLE`], which lists them.
 //!
-//! Invariants: what ApiVersions advertises is this table with Kafka 4.3.1's version ranges, so an
-//! API is advertised when it has a handler and not before; what is for nodes alone to them alone.
-//! Each API names the rights that it asks for, and asks for no others (`RequestContext::rights`).
-//! Where clients log in, nothing else is served before. A request that cannot be read, and one
-//! between nodes from somebody who has not proven to be one, closes its connection with a log line.
-//!
-//! This is the top of the crate: the server calls it (`service`), and no other module names it.
-//! Handlers come back to the table for their rights, and three files for more: `api_versions` tells
-//! it, `envelope` and `own_settings` dispatch anew.
+//! - ApiVersions advertises exactly the table, with Kafka 4.3.1's version ranges.
+//! - Each entry declares the ACL permissions that its handler may check.
+//! - A SASL listener serves only the handshake before authentication.
+//! - A malformed request, or an inter-broker request from a client, closes the connection and is
+//!   logged.
 
 mod acls;
 mod allocate_producer_ids;
@@ -88,31 +82,30 @@ use wellhead_auth::acl::{Kind, Operation};
 use wellhead_net::{Peer, ServiceReply};
 use wellhead_wire::{Api, ApiKey, Reader, RequestHeader};
 
-/// Who may ask.
+/// Which peers may call an API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Audience {
     Clients,
-    /// Nodes of this cluster, on any listener. ApiVersions names it to Apache Kafka's brokers
-    /// alone.
+    /// Cluster nodes, on any listener. ApiVersions hides these APIs from clients.
     Nodes,
 }
 
-/// Which node of a cluster answers.
+/// Which node handles a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Route {
-    /// The one that is asked.
+    /// The node that receives it.
     Local,
-    /// The controller: any other node passes the request on to it.
+    /// Other nodes forward the request to the controller.
     Controller,
 }
 
-/// An API that is served.
+/// A supported API.
 pub struct ApiHandler {
     pub key: ApiKey,
     pub audience: Audience,
     pub route: Route,
-    /// What a client must be allowed to do, as Kafka's documentation has it; of several one may be
-    /// enough, or each concerns another part of the request.
+    /// The ACL permissions that the handler checks, as documented by Kafka. They may be
+    /// alternatives, or apply to different parts of the request.
     pub permissions: &'static [RequiredPermission],
     handler: Handler,
 }
@@ -147,7 +140,7 @@ use Operation::{
     DescribeTokens, IdempotentWrite, Read, Write,
 };
 
-/// Whoever may ask for these is told about himself or the broker alone.
+/// For APIs that reveal only the caller's own data or the broker's identity.
 const NO_PERMISSIONS: &[RequiredPermission] = &[];
 const READ_GROUP: &[RequiredPermission] = &[(Read, Group)];
 const DESCRIBE_CLUSTER: &[RequiredPermission] = &[(Describe, Cluster)];
@@ -155,8 +148,7 @@ const ALTER_CLUSTER: &[RequiredPermission] = &[(Alter, Cluster)];
 const ALTER_CONFIGS: &[RequiredPermission] =
     &[(AlterConfigs, Topic), (AlterConfigs, Cluster), (AlterConfigs, Group)];
 
-/// The APIs that are served, by key: `any` node answers, the `controller` does, or it is for
-/// `nodes` alone.
+/// The supported APIs, sorted by key.
 pub const TABLE: &[ApiHandler] = &[
     any(ApiKey::Produce, &[(Write, Topic)], produce::handle),
     any(ApiKey::Fetch, &[(Read, Topic)], fetch::handle),
@@ -251,12 +243,12 @@ pub const TABLE: &[ApiHandler] = &[
 ];
 
 fn find_handler(key: ApiKey) -> Option<&'static ApiHandler> {
-    // Sorted by key; a test holds it.
+    // A test checks the order.
     TABLE.binary_search_by_key(&(key as i16), |r| r.key as i16).ok().map(|i| &TABLE[i])
 }
 
 impl RequestContext {
-    /// What this client may do, of what its API needs.
+    /// Checks ACLs for this request.
     pub fn authorizer(&self, node: &Node) -> RequestAuthorizer {
         let needs = ApiKey::from_i16(self.header.api_key)
             .and_then(find_handler)
@@ -265,7 +257,7 @@ impl RequestContext {
     }
 }
 
-/// Reads a frame's header and answers it.
+/// Parses a request's header and runs its handler.
 pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceReply {
     if let Some(reason) = peer.close_reason() {
         return ServiceReply::Close(reason.to_owned().into());
@@ -286,24 +278,21 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
             links::INTERNAL_API_KEY => {
                 internal_rpc::handle(node, context, frame.freeze().slice(start..))
             }
-            _ => ServiceReply::Close(format!("a request of the unknown API {key}").into()),
+            _ => ServiceReply::Close(format!("request for unknown API {key}").into()),
         };
     };
     let Some(row) = find_handler(api.key) else {
-        return ServiceReply::Close(
-            format!("a request of the API {}, which is not served", api.name).into(),
-        );
+        return ServiceReply::Close(format!("request for unsupported API {}", api.name).into());
     };
     if Node::has_unknown_directory(peer) {
         return ServiceReply::Close(
-            "a request of a node that is known by another data directory".into(),
+            "request from a node that is registered with another data directory".into(),
         );
     }
     if row.audience == Audience::Nodes && !node.is_cluster_peer(peer) {
         return ServiceReply::Close(
             format!(
-                "a request of {}, which is for the cluster's nodes, from who has not proven to be \
-                 one",
+                "inter-broker request {} from a peer that is not authenticated as a node",
                 api.name
             )
             .into(),
@@ -314,7 +303,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     if !is_handshake && peer.is_unauthenticated() {
         return ServiceReply::Close(
             format!(
-                "it asks for {} and has not logged in: the client needs security.protocol=SASL_...",
+                "{} request before authentication: the client needs security.protocol=SASL_...",
                 api.name
             )
             .into(),
@@ -333,9 +322,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
         if api.key == ApiKey::ApiVersions {
             return api_versions::unsupported(context);
         }
-        return ServiceReply::Close(
-            format!("a request of {} version {version}, which is not served", api.name).into(),
-        );
+        return ServiceReply::Close(format!("unsupported {} version {version}", api.name).into());
     }
     if node.membership.starting() && row.audience == Audience::Clients && !is_handshake {
         return once_started(node.clone(), peer.clone(), frame);
@@ -364,7 +351,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     }
 }
 
-/// Has the controller answer what is his to decide, and this node's handlers the rest.
+/// Forwards the request to the controller or handles it locally.
 fn route(
     node: &Arc<Node>,
     row: &'static ApiHandler,
@@ -377,7 +364,7 @@ fn route(
     }
 }
 
-/// Delays a request, as when the client took more than its quota.
+/// Delays a request, for example to enforce a quota.
 fn delay(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut, pause: Duration) -> ServiceReply {
     ServiceReply::Exclusive(Box::pin(async move {
         tokio::time::sleep(pause).await;
@@ -385,13 +372,12 @@ fn delay(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut, pause: Duration) -> 
     }))
 }
 
-/// A member listens a moment before it knows its cluster's metadata: until then it has no answer
-/// for clients, and must decide nothing.
+/// A member listens before it has loaded the metadata. Client requests wait until then.
 fn once_started(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> ServiceReply {
     ServiceReply::Exclusive(Box::pin(async move {
         while node.membership.starting() {
             if node.stopping() {
-                return ServiceReply::Close("the node stops before it has started".into());
+                return ServiceReply::Close("the node was stopped during startup".into());
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -417,7 +403,7 @@ fn once_caught_up(node: Arc<Node>, peer: Arc<Peer>, frame: BytesMut) -> ServiceR
     }))
 }
 
-/// Answers what another node passed on to this one, the controller.
+/// Handles a forwarded request on the controller.
 fn handle_forwarded(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> ServiceReply {
     let (context, start) = match parse_header(client, &frame) {
         Ok(read) => read,
@@ -428,13 +414,11 @@ fn handle_forwarded(node: &Arc<Node>, client: &Arc<Peer>, frame: BytesMut) -> Se
         Some(row) if row.route == Route::Controller => {
             handle(node, row, context, RequestBody { frame, start })
         }
-        _ => ServiceReply::Close(
-            format!("a request of the API {key} version {version}, which nobody passes on").into(),
-        ),
+        _ => ServiceReply::Close(format!("API {key} version {version} cannot be forwarded").into()),
     }
 }
 
-/// A request's header, and where its body begins.
+/// Also returns the offset of the body.
 fn parse_header(
     peer: &Arc<Peer>,
     frame: &BytesMut,
@@ -442,9 +426,7 @@ fn parse_header(
     let mut reader = Reader::from_slice(frame);
     match RequestHeader::decode(&mut reader) {
         Ok(header) => Ok((RequestContext { header, peer: peer.clone() }, reader.position())),
-        Err(e) => {
-            Err(ServiceReply::Close(format!("a request header that cannot be read: {e}").into()))
-        }
+        Err(e) => Err(ServiceReply::Close(format!("malformed request header: {e}").into())),
     }
 }
 
@@ -459,9 +441,7 @@ fn handle(
     let run = || {
         (row.handler)(node, context, body).unwrap_or_else(|e| {
             let api = row.key.name();
-            ServiceReply::Close(
-                format!("a request of {api} v{version} that cannot be read: {e}").into(),
-            )
+            ServiceReply::Close(format!("malformed {api} v{version} request: {e}").into())
         })
     };
     match quota {
@@ -470,8 +450,7 @@ fn handle(
     }
 }
 
-/// The answer to a produce request of which only the beginning was kept, as it is larger than
-/// `max`.
+/// Rejects a request larger than `max`, of which only `head` was read.
 pub fn reject_oversized(peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize) -> ServiceReply {
     let mut reader = Reader::from_slice(head);
     let reason = format!(

@@ -1,4 +1,4 @@
-//! OffsetCommit: answered when the offsets are durable.
+//! OffsetCommit: responds once the offsets are committed in `__consumer_offsets`.
 
 use super::limit_log;
 use super::request::{RequestBody, RequestContext};
@@ -78,16 +78,16 @@ pub fn handle(
     }))
 }
 
-/// A request's partitions, sorted into those that are refused here and those for the group.
+/// A request's partitions, split into rejected ones and offsets to commit.
 struct ValidatedOffsets {
-    /// With the codes of those that are refused.
+    /// Has the errors of the rejected partitions.
     response: OffsetCommitResponse,
     offsets: Vec<NewOffset>,
-    /// Where the code of each of `offsets` goes: topic and partition in the response.
+    /// The topic and partition index in `response` for each of `offsets`.
     response_indexes: Vec<(usize, usize)>,
 }
 
-/// `group` is whether the client may commit for its group at all.
+/// `group` is the result of the group's ACL check.
 fn validate(
     image: &MetadataImage,
     topics: Vec<OffsetCommitRequestTopic>,
@@ -104,7 +104,7 @@ fn validate(
         } else {
             image.topic(&requested.name)
         };
-        // A name is refused whether there is such a topic or not.
+        // Authorization does not depend on whether the topic exists.
         let name = if by_id { topic.map(|t| &*t.name) } else { Some(requested.name.as_str()) };
         let allowed =
             group.and_then(|()| name.map_or(Ok(()), |n| authorizer.topic(Operation::Read, n)));

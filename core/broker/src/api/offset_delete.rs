@@ -1,4 +1,5 @@
-//! OffsetDelete: forgets committed offsets of topics that the group does not read.
+//! OffsetDelete (KIP-496): deletes committed offsets of topics that the group does not subscribe
+//! to.
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;

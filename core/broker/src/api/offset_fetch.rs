@@ -1,5 +1,4 @@
-//! OffsetFetch: the durable committed offsets of one group (before version 8) or several, of named
-//! partitions or of all.
+//! OffsetFetch: the committed offsets of one group, or of several from version 8.
 
 use super::request::{RequestBody, RequestContext};
 use crate::coordinator::CoordinatorResult;

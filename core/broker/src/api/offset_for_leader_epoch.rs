@@ -1,5 +1,4 @@
-//! OffsetForLeaderEpoch: where a leader epoch ends, for a client that checks whether its position
-//! was truncated away.
+//! OffsetForLeaderEpoch (KIP-320): an epoch's end offset, with which clients detect truncation.
 
 use super::codes::check_leader_epoch;
 use super::request::{RequestBody, RequestContext};
@@ -68,8 +67,8 @@ pub(super) fn handle(
     Ok(context.respond(&OffsetForLeaderEpochResponse { throttle_time_ms: 0, topics }))
 }
 
-/// The log knows the epochs of its records. The leader's own begins where it took over, also when
-/// it has written nothing yet; Kafka writes that down at once.
+/// The log knows only epochs with records, but the current epoch starts at the election even if it
+/// has none.
 pub(super) fn epoch_end(partition: &Partition, epoch: i32) -> Result<EpochEnd, LogError> {
     let (log, leader_epoch) = (&partition.log, partition.leader_state().leader_epoch());
     let latest = log.latest_epoch();
@@ -77,7 +76,7 @@ pub(super) fn epoch_end(partition: &Partition, epoch: i32) -> Result<EpochEnd, L
         return log.offset_for_leader_epoch(epoch);
     }
     let end_offset = log.offsets()?.log_end;
-    // Of an epoch that wrote nothing the answer is the last one before it that did.
+    // An epoch without records maps to the last earlier epoch that has some.
     Ok(EpochEnd {
         epoch: if epoch == leader_epoch { epoch } else { latest.unwrap_or(epoch) },
         end_offset,

@@ -1,6 +1,5 @@
-//! Produce: appends batches and answers when they are as durable as the client asked. The append
-//! happens when the request arrives, in the frame's own memory; only the wait for durability is
-//! left for later.
+//! Produce. Batches are appended on arrival, without copying the frame. Only the wait for acks=all
+//! is asynchronous.
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
@@ -33,12 +32,12 @@ use wellhead_wire::{DecodeError, EncodeError, Reader};
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 /// From this version on batches may be compressed with zstd.
 const ZSTD_VERSION: i16 = 7;
-/// From this version on an answer tells who leads instead.
+/// The first version with leader hints (KIP-951).
 const LEADER_VERSION: i16 = 10;
-/// Where the message format stands in a batch: fewer bytes than that cannot be told to be one.
+/// The offset of a batch's magic byte. Anything shorter cannot be a batch.
 const MAGIC_OFFSET: usize = 16;
 
-/// How often a request that waits for replicas looks whether this node is cut off.
+/// How often a request that waits for the ISR checks whether this node has fenced itself.
 const FENCING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A parsed request.
@@ -58,14 +57,13 @@ struct Topic {
     partitions: Vec<PartitionAppend>,
 }
 
-/// One partition of the request, where its batches are in the frame and what became of them.
+/// One partition of the request: its byte range in the frame, and the result.
 struct PartitionAppend {
     index: i32,
     records: Range<usize>,
     outcome: Result<AppendResult, AppendError>,
-    /// Where it went, while its durability is waited for.
+    /// Set after a successful append.
     partition: Option<Arc<Partition>>,
-    /// Who leads it, where this node does not.
     leader_hint: Option<LeaderHint>,
 }
 
@@ -84,13 +82,13 @@ pub(super) fn handle(
     reader.skip(start)?;
     let view = ProduceRequestView::parse(&mut reader, version)?;
     let (acks, timeout_ms) = (view.acks, view.timeout_ms);
-    // Whether a request is transactional its batches say: some clients fill in the id without one.
+    // The batches decide this: some clients set a transactional id without using transactions.
     let transactional =
         |p: Range<usize>| BatchRef::parse(&frame[p]).is_ok_and(|b| b.is_transactional());
     let rejection = if !matches!(acks, -1..=1) {
         Some((Code::INVALID_REQUIRED_ACKS, "acks must be -1, 0 or 1"))
     } else if view.topics().any(|t| t.partitions().any(|p| transactional(p.range))) {
-        Some((Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactions are not served yet"))
+        Some((Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactions are not supported yet"))
     } else {
         None
     };
@@ -177,8 +175,8 @@ fn produce(
     drop(frame);
 
     if acks == 0 {
-        // There is no answer to carry an error; as Kafka, end the connection so that the client
-        // looks again.
+        // There is no response. As in Kafka, closing the connection makes the client refresh its
+        // metadata.
         return match topics
             .iter()
             .flat_map(|t| &t.partitions)
@@ -213,8 +211,8 @@ fn produce(
     }))
 }
 
-/// Waits until what was appended is visible. Where this node gives way the time is up sooner: the
-/// records may still become visible, and the next try is told to look for another leader.
+/// Waits until the append is committed. A self-fenced leader times out early: the records may still
+/// commit, and the retry is sent to find the new leader.
 async fn wait_for_acks(
     node: &Node,
     partition: &Partition,
@@ -232,7 +230,7 @@ async fn wait_for_acks(
     }
 }
 
-/// Looks up who leads the partitions that this node does not.
+/// Adds leader hints for partitions that this node does not lead.
 fn find_leaders(node: &Node, context: &RequestContext, topics: &mut [Topic]) {
     if context.version() < LEADER_VERSION {
         return;
@@ -257,8 +255,8 @@ fn find_leaders(node: &Node, context: &RequestContext, topics: &mut [Topic]) {
     }
 }
 
-/// Tells the request's one partition that it is too large. None when there are more, whose names
-/// lie behind the records, or nobody waits for an answer.
+/// Responds with MESSAGE_TOO_LARGE. None for acks=0, or if the request has further partitions,
+/// whose names were not read.
 pub(super) fn reject_oversized(
     context: &RequestContext,
     head: &mut Reader<'_>,
@@ -281,7 +279,7 @@ pub(super) fn reject_oversized(
     if acks == 0 {
         return None;
     }
-    tracing::warn!(topic = name, partition = index, "a batch is refused: {reason}");
+    tracing::warn!(topic = name, partition = index, "rejected a batch: {reason}");
     let target = PartitionAppend {
         index,
         records: 0..0,
@@ -292,7 +290,6 @@ pub(super) fn reject_oversized(
     Some(respond(context, &[Topic { name, id, partitions: vec![target] }], 0))
 }
 
-/// Appends what is `target`'s in the frame, and notes there where it went.
 fn append(
     node: &Node,
     context: &RequestContext,
@@ -324,14 +321,14 @@ fn append(
     if node.is_self_fenced(&found) {
         return rejected(
             Code::NOT_LEADER_FOR_PARTITION,
-            "this node is cut off, and another may lead by now",
+            "this broker is isolated from the cluster and may no longer be the leader",
         );
     }
     let leader_state = found.leader_state();
     if acks == -1 && leader_state.is_leader() && !leader_state.has_min_isr() {
         return rejected(
             Code::NOT_ENOUGH_REPLICAS,
-            "the partition has fewer in-sync replicas than min.insync.replicas asks for",
+            "the partition has fewer in-sync replicas than min.insync.replicas",
         );
     }
     let batch = 0..check_batch(context.version(), records)?;
@@ -348,8 +345,8 @@ fn append(
     Ok(appended)
 }
 
-/// What Kafka checks of a produce request's records before any log sees them. Gives the length of
-/// the one batch: as there, what follows it and is too short to be another one is left out.
+/// Kafka's `ProduceRequest.validateRecords`. Returns the length of the single batch; trailing bytes
+/// that are too short for another batch are ignored.
 fn check_batch(version: i16, records: &[u8]) -> Result<usize, AppendError> {
     let batch = match BatchRef::parse(records) {
         _ if records.is_empty() => {
@@ -361,7 +358,7 @@ fn check_batch(version: i16, records: &[u8]) -> Result<usize, AppendError> {
             );
         }
         Ok(b) => b,
-        // The codes for these would have a producer send it again, and it would be no better.
+        // Their usual codes are retriable, but a retry cannot succeed.
         Err(e @ (BatchError::Incomplete { .. } | BatchError::BadMagic(_))) => {
             return rejected(Code::INVALID_RECORD, e.to_string());
         }
@@ -388,11 +385,11 @@ fn check_batch(version: i16, records: &[u8]) -> Result<usize, AppendError> {
     Ok(batch.len())
 }
 
-/// A failing disk fails every request: it is said once until it works again, which takes a restart.
+/// A failed disk fails every request until a restart.
 fn log_storage_error_once(topic: &str, partition: i32, e: &AppendError) {
     static LOGGED: AtomicBool = AtomicBool::new(false);
     if !LOGGED.swap(true, Ordering::Relaxed) {
-        tracing::error!(topic, partition, "an append failed: {e} (said once)");
+        tracing::error!(topic, partition, "an append failed: {e} (logged once)");
     }
 }
 
@@ -448,7 +445,7 @@ fn encode(
     Ok(Frame::from(w.finish(throttle_ms)))
 }
 
-/// With the records to blame, and with the leaders that are elsewhere.
+/// With record errors and leader hints.
 fn encode_detailed(
     context: &RequestContext,
     topics: &[Topic],
@@ -502,7 +499,7 @@ fn encode_detailed(
     Ok(Frame::from(encode_response(&response, context.version(), context.header.correlation_id)?))
 }
 
-/// A message that fits a string of the protocol, whatever a peer's bytes made of it.
+/// Bounds a message that may contain client input.
 fn truncate_message(message: &str) -> &str {
     let mut end = message.len().min(1000);
     while !message.is_char_boundary(end) {

@@ -1,5 +1,4 @@
-//! A request as its handler gets it, and the forms of its answer. Does not own: which handler gets
-//! it, and which rights it may ask for (`TABLE`).
+//! A request as its handler sees it, and the ways to respond.
 
 use crate::node::Node;
 use crate::security::quotas::{Quota, QuotaType};
@@ -11,8 +10,8 @@ use wellhead_net::{Frame, Peer, ServiceReply};
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
 
-/// Answers one request. What must be ordered by arrival is done before it returns; what waits goes
-/// into `RequestContext::later`.
+/// Handles one request. Work that depends on arrival order must be done before it returns; waits
+/// belong in [`RequestContext::respond_later`].
 pub type Handler = fn(&Arc<Node>, RequestContext, RequestBody) -> Result<ServiceReply, DecodeError>;
 
 /// A request's header and its connection.
@@ -26,13 +25,13 @@ impl RequestContext {
     pub fn version(&self) -> i16 {
         self.header.api_version
     }
-    /// The name that the client gave itself; "" when it gave none.
+    /// Empty if the client sent none.
     pub fn client_id(&self) -> &str {
         self.header.client_id.as_deref().unwrap_or("")
     }
     /// The client's address as Kafka prints it in group descriptions: `/127.0.0.1`.
     pub fn client_host(&self) -> String {
-        // By TCP, too: such a member ends with this broker, whatever way it came.
+        // A client in this process dies with the broker, even if it connects over TCP.
         if self.peer.in_this_process() {
             EMBEDDED_HOST.to_owned()
         } else {
@@ -42,7 +41,6 @@ impl RequestContext {
     pub(super) fn quota(&self, node: &Node, kind: QuotaType) -> Option<Quota> {
         node.quota(&self.peer, self.client_id(), kind)
     }
-    /// The answer to this request.
     pub fn respond<M: Message>(&self, response: &M) -> ServiceReply {
         match encode_response(response, self.header.api_version, self.header.correlation_id) {
             Ok(bytes) => ServiceReply::Now(Frame::from(bytes)),
@@ -63,15 +61,14 @@ impl RequestContext {
             }
         }
     }
-    /// Answers when `response` is there. The future is polled only once earlier answers of the
-    /// connection were sent.
+    /// The future is polled only after the connection's earlier responses have been sent.
     pub fn respond_later<M: Message + 'static>(
         self,
         response: impl Future<Output = M> + Send + 'static,
     ) -> ServiceReply {
         ServiceReply::Later(Box::pin(self.respond_with(response)))
     }
-    /// Answers with where things are, once this node is sure of that (`cluster::presence`).
+    /// Waits briefly if a failover or this node's registration is pending (`cluster::liveness`).
     pub(super) fn respond_when_settled<M: Message + 'static>(
         self,
         node: &Arc<Node>,
@@ -86,8 +83,8 @@ impl RequestContext {
             response(&node, &context)
         })
     }
-    /// As `later`, for what changes topics, groups or settings: a client that asks for more without
-    /// waiting for the answer gets it as it is afterwards, as from Kafka.
+    /// Also blocks the connection's next requests, so that they see this one's changes, as in
+    /// Kafka.
     pub fn respond_exclusive<M: Message + 'static>(
         self,
         response: impl Future<Output = M> + Send + 'static,
@@ -100,7 +97,7 @@ impl RequestContext {
     }
 }
 
-/// A request's body, not read yet.
+/// An undecoded request body.
 pub struct RequestBody {
     pub(super) frame: BytesMut,
     pub(super) start: usize,

@@ -1,6 +1,5 @@
-//! SaslHandshake and SaslAuthenticate: how users log in (`login`), and how nodes of a cluster know
-//! each other (`contact::hello`). Where a listener asks for no logins its clients are answered as
-//! Kafka's broker without SASL does it.
+//! SaslHandshake and SaslAuthenticate, for users (`authentication`) and for nodes
+//! (`inter_broker::handshake`). On a listener without SASL, clients get Kafka's error.
 
 use super::request::{RequestBody, RequestContext};
 use crate::authentication::{self, AuthError, OWNER_MECHANISM, SaslStep, session};
@@ -18,7 +17,7 @@ use wellhead_wire::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 
-/// The listener by which this client came, if clients log in there.
+/// The client's listener, if it uses SASL.
 fn sasl_listener<'n>(node: &'n Node, peer: &Peer) -> Option<&'n ListenerSecurity> {
     let tcp = matches!(peer.local, Endpoint::Tcp(_));
     node.config.listener_security.get(peer.listener).filter(|d| tcp && d.sasl)
@@ -62,7 +61,8 @@ pub(super) fn handshake(
                 ServiceReply::Last(
                     frame,
                     format!(
-                        "it wants to log in by {requested}, and sasl.enabled.mechanisms has {}",
+                        "the client requested the SASL mechanism {requested}, but \
+                         sasl.enabled.mechanisms has {}",
                         security.mechanisms.join(", ")
                     )
                     .into(),
@@ -79,7 +79,7 @@ pub(super) fn handshake(
                 SaslHandshakeResponse { error_code: 0, mechanisms: vec![MECHANISM.into()] }
             }
             Err(reason) => {
-                tracing::warn!(%peer, "a node cannot be let in: {reason}");
+                tracing::warn!(%peer, "cannot authenticate a node: {reason}");
                 unsupported
             }
         }
@@ -117,8 +117,8 @@ pub(super) fn authenticate(
     }
     let proven = peer.node.get().is_some() || peer.joining_directory.get().is_some();
     let Some(nonce) = peer.nonce.get().copied().filter(|_| !proven) else {
-        let why = "This connection needs no authentication: the broker has no SASL, or it is done \
-                   already.";
+        let why = "Unexpected SaslAuthenticate: the listener has no SASL, or authentication is \
+             already complete.";
         return Ok(context.respond(&refused(Code::ILLEGAL_SASL_STATE, why.into())));
     };
     Ok(ServiceReply::Exclusive(Box::pin(async move {
@@ -128,16 +128,16 @@ pub(super) fn authenticate(
                 auth_bytes,
                 ..Default::default()
             }),
-            // One try for each connection, and one line of the log.
+            // One attempt and one log line per connection.
             Err(why) => close_after(
                 context.respond(&refused(Code::SASL_AUTHENTICATION_FAILED, why.clone())),
-                Some(format!("it was not let in as a node: {why}")),
+                Some(format!("node authentication failed: {why}")),
             ),
         }
     })))
 }
 
-/// After a failure the connection ends.
+/// Closes the connection after the response.
 fn close_after(response: ServiceReply, reason: Option<String>) -> ServiceReply {
     match (response, reason) {
         (ServiceReply::Now(frame), Some(reason)) => ServiceReply::Last(frame, reason.into()),
@@ -145,7 +145,7 @@ fn close_after(response: ServiceReply, reason: Option<String>) -> ServiceReply {
     }
 }
 
-/// The words of a login that come without a request around them.
+/// Handles a SASL message without Kafka framing (SaslHandshake version 0).
 pub(super) fn raw(node: &Arc<Node>, peer: &Arc<Peer>, message: BytesMut) -> ServiceReply {
     let (node, peer) = (node.clone(), peer.clone());
     ServiceReply::Exclusive(Box::pin(async move {
@@ -178,7 +178,7 @@ async fn authenticate_user(
     result
 }
 
-/// What to say to a node's words. Err: why it is not let in.
+/// Returns the reply to a node's handshake message, or the reason for rejecting it.
 async fn authenticate_node(
     node: &Arc<Node>,
     peer: &Peer,
@@ -187,7 +187,7 @@ async fn authenticate_node(
 ) -> Result<Bytes, String> {
     let me = NodeCredentials::of(node).await.map_err(|e| {
         tracing::warn!(%peer, "a node cannot be authenticated: {e}");
-        "the node there cannot read its cluster.secret; its log says why"
+        "the remote node cannot read its cluster.secret; see its log"
     })?;
     if let Some(other) =
         handshake::claimed_membership(message).filter(|c| c != node.dirs.cluster_id())

@@ -1,5 +1,5 @@
-//! DescribeUserScramCredentials and AlterUserScramCredentials: users with passwords. No answer has
-//! more of a password than how often it was hashed.
+//! DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554). Responses reveal only a
+//! credential's mechanism and iteration count.
 
 use super::audited;
 use super::codes::{code_and_message, default_message};
@@ -74,7 +74,7 @@ pub(super) fn describe(
                 Code::DUPLICATE_RESOURCE => {
                     Some(format!("The user '{user}' is named more than once."))
                 }
-                _ => Some(format!("There are no SCRAM credentials of the user '{user}'.")),
+                _ => Some(format!("The user '{user}' has no SCRAM credentials.")),
             };
             let credential_infos = if code.is_ok() {
                 known.get(user.as_str()).cloned().unwrap_or_default()

@@ -1,5 +1,4 @@
-//! The node as the server calls it: requests, and connections that come and go. Owns: who a
-//! connection is before it has said anything.
+//! Connects a node to the network server, and sets each connection's initial principal.
 
 use super::{dispatch, reject_oversized};
 use crate::authentication::session;
@@ -20,7 +19,7 @@ impl Service for NodeService {
         if rotation::is_revoked(&self.0, peer) {
             return ServiceReply::Close(rotation::REVOKED.into());
         }
-        // The key is the frame's first two bytes; dispatch looks whether it is one.
+        // `dispatch` validates the API key.
         let key = request.first_chunk().map_or(-1, |b| i16::from_be_bytes(*b));
         let begun_us = self.0.clock.mono_us();
         metered(&self.0, key, begun_us, dispatch(&self.0, peer, request))
@@ -45,7 +44,7 @@ impl Service for NodeService {
         };
         match (security, &peer.subject) {
             (Some(security), _) if security.sasl => peer.require_authentication(),
-            // A node, or the owner of one.
+            // Another node, or the owner of a data directory.
             _ if peer.has_cluster_key => peer.set_principal(operator()),
             (Some(security), Some(subject)) => {
                 session::start_with_certificate(&self.0, security, peer, subject);
@@ -57,7 +56,7 @@ impl Service for NodeService {
     fn disconnected(&self, peer: &Peer) {
         self.0.sasl_exchanges.forget(peer);
         self.0.metadata.revocation.forget(peer);
-        // Also a killed process closes its connections at once.
+        // The kernel closes a killed process's connections, so this detects a crash at once.
         if let (Some(id), Some(cluster)) = (peer.node.get().copied(), self.0.cluster().cloned()) {
             cluster.suspect(id);
             self.0.runtime.spawn(async move { cluster.probe_node(id).await });

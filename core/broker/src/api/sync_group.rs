@@ -1,4 +1,4 @@
-//! SyncGroup: the leader brings the assignment, the others wait for it.
+//! SyncGroup: completes a rebalance. The group leader sends the assignment; the others wait for it.
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;

@@ -1,5 +1,4 @@
-//! The dispatch of requests: what is advertised is served, and bytes that are no request close the
-//! connection.
+//! Tests of the API table.
 
 use super::*;
 

@@ -1,5 +1,4 @@
-//! ListTransactions and DescribeTransactions: transactions are not served, so that there are none
-//! to list and none to describe.
+//! ListTransactions and DescribeTransactions. Transactions are not supported, so there are none.
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
@@ -14,7 +13,7 @@ use wellhead_wire::messages::{
     ListTransactionsResponse,
 };
 
-/// The states of Kafka's transactions; a filter for another one is told back.
+/// Kafka's transaction states. Any other filter is returned as unknown.
 const STATES: [&str; 8] = [
     "Empty",
     "Ongoing",

@@ -1,5 +1,4 @@
-//! UnregisterBroker: takes a broker that is gone out of a cluster. A node that is alone is the
-//! whole cluster and cannot go out of it.
+//! UnregisterBroker: removes a stopped broker from the cluster.
 
 use super::codes::{code_and_message, default_message};
 use super::request::{RequestBody, RequestContext};

@@ -1,5 +1,5 @@
-//! UpdateFeatures: `metadata.version` of a directory that an older Kafka wrote can be raised to
-//! ours; everything else is refused.
+//! UpdateFeatures (KIP-584): upgrades the `metadata.version` of a directory from an older Kafka.
+//! Other updates are rejected.
 
 use super::codes::{code_and_message, default_message};
 use super::request::{RequestBody, RequestContext};
@@ -12,7 +12,7 @@ use wellhead_wire::DecodeError;
 use wellhead_wire::messages::update_features_response::UpdatableFeatureResult;
 use wellhead_wire::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-/// The last version whose answer names each feature.
+/// The last version with per-feature results.
 const VERSION_WITH_RESULTS: i16 = 1;
 
 pub(super) fn handle(

@@ -1,5 +1,5 @@
-//! Authentication of HTTP requests with the broker's credentials: a password (Basic), an OAuth
-//! token (Bearer) or a client certificate. Does not own: the responses (`registry`, `admin`).
+//! Authenticates HTTP requests with the broker's credentials: a password (Basic), an OAuth token
+//! (Bearer) or a client certificate.
 
 use super::owner::OWNER;
 use super::{
@@ -20,11 +20,11 @@ use wellhead_net::tls;
 const PERMISSIONS: &[RequiredPermission] =
     &[(Operation::Read, Kind::Topic), (Operation::Write, Kind::Topic)];
 
-/// The certificate to show now.
+/// Returns the current certificate.
 type TlsProvider = Box<dyn Fn() -> Option<tls::Server> + Send + Sync>;
 
 impl Node {
-    /// That of the first listener with TLS; None where this one speaks plain HTTP.
+    /// HTTPS uses the certificate of the first TLS listener. None for plain HTTP.
     pub(crate) fn certificate_of(self: &Arc<Self>, listener: &Listener) -> Option<TlsProvider> {
         let node = self.clone();
         listener.protocol.tls.then(|| -> TlsProvider {
@@ -33,8 +33,8 @@ impl Node {
     }
 }
 
-/// Returns the client's rights on topics. Unless credentials are `required`, a request without any
-/// is anonymous.
+/// Returns the client's authorizer. Unless credentials are `required`, a request without any is
+/// anonymous.
 pub(crate) async fn authenticate<B>(
     node: &Arc<Node>,
     request: &Request<B>,

@@ -1,5 +1,4 @@
-//! Authentication of users. Owns: where credentials are looked up. Does not own: the state between
-//! two requests (`security::logins`), the SASL requests (`api::sasl`), the mechanisms (`auth`).
+//! Authenticates users with SASL, mTLS or HTTP credentials. The mechanisms are in `wellhead_auth`.
 //!
 //! A client gets the same message for every kind of bad credential; the log has the reason.
 

@@ -15,7 +15,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_log::real_disk;
 use wellhead_net::http::HttpEndpoint;
 
-/// The owner's password follows from the cluster's secret.
+/// The owner's user name. The password is derived from the cluster secret.
 pub use wellhead_state::image::OWNER;
 const ACCESS: &str = "owner-access.json";
 
@@ -43,10 +43,10 @@ struct Endpoint {
     certificate: Option<String>,
 }
 
-/// What a client's configuration takes to reach the node of a directory as its owner.
+/// The client configuration for connecting to a node as the owner of its data directory.
 #[derive(Clone)]
 pub struct Access {
-    /// None: every address of this machine.
+    /// None for a wildcard listener.
     pub host: Option<String>,
     pub port: u16,
     pub properties: Vec<(String, String)>,
@@ -110,7 +110,7 @@ pub(crate) fn publish(dir: &Path, node: &Node) {
         (_, None) => fs::remove_file(&path).map_err(|e| format!("{}: {e}", path.display())),
     };
     if let Err(e) = done {
-        tracing::warn!("commands beside the data directory may not reach this node: {e}");
+        tracing::warn!("local commands may be unable to connect to this node: {e}");
     }
 }
 
@@ -180,7 +180,7 @@ pub(crate) fn password(secret: &Secret) -> String {
     data_encoding::HEXLOWER.encode(&secret.key("owner"))
 }
 
-/// Name and password with which the owner of `dir` logs in at its node, running or not. Blocks.
+/// The owner's user name and password. The node need not be running. Blocks.
 pub(crate) fn credentials(dir: &Path) -> Result<(String, String)> {
     Ok((OWNER.to_owned(), password(&secret(dir)?)))
 }
@@ -191,7 +191,7 @@ fn secret(dir: &Path) -> Result<Secret> {
     // A node that was never asked for its token has no secret yet.
     join::token(dir)?;
     read(&*real_disk(), dir)?
-        .ok_or_else(|| Error::new(Code::FS, format!("{} has no cluster's secret", dir.display())))
+        .ok_or_else(|| Error::new(Code::FS, format!("{} has no cluster secret", dir.display())))
 }
 
 #[cfg(test)]

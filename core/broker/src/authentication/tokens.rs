@@ -1,5 +1,4 @@
-//! Delegation tokens at the login: what they are made with, and whose they are. Does not own: the
-//! tokens themselves (`state::image`), the calls for them (`api::delegation_tokens`).
+//! Authentication with delegation tokens (KIP-48).
 
 use super::Identity;
 use crate::inter_broker::handshake::NodeCredentials;
@@ -11,7 +10,7 @@ use wellhead_auth::Principal;
 use wellhead_auth::scram::{Mechanism, token_password};
 use wellhead_state::image::TokenLifetimes;
 
-/// What their passwords are made with. None: there are no tokens here.
+/// The HMAC key for token passwords; None if tokens are disabled.
 pub(crate) async fn secret(node: &Arc<Node>) -> Option<Vec<u8>> {
     if let Some(given) = node.config.given("delegation.token.secret.key").filter(|s| !s.is_empty())
     {

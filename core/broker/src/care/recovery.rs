@@ -27,7 +27,7 @@ use wellhead_quorum::{
 };
 use wellhead_state::image::{ImageSettings, METADATA_TOPIC};
 
-/// What [`recover`] is to do.
+/// Options for [`recover`].
 #[derive(Debug, Clone, Default)]
 pub struct RecoveryOptions {
     /// The other nodes that survived. Each of them needs [`rejoin`].
@@ -326,6 +326,6 @@ fn failed(e: io::Error) -> Error {
 
 fn random() -> Result<u64> {
     getrandom::u64().map_err(|e| {
-        Error::new(Code::FAIL, format!("the operating system gives no random bytes: {e}"))
+        Error::new(Code::FAIL, format!("cannot get random bytes from the operating system: {e}"))
     })
 }

@@ -1,9 +1,8 @@
-//! The controller's shell: brings time and the image to `state::controller`, has the quorum commit
-//! what it decides, and answers. Owns: the order of commands while this node leads the quorum, and
-//! how a dead broker is noticed. Does not own: what is decided, how voters agree, connections.
+//! Runs `state::controller` on the quorum's leader (Kafka's `QuorumController`): serializes
+//! commands, commits their records, and detects failed brokers for failover.
 //!
-//! Invariant: a command is decided only once all before it is committed and in the image here. So
-//! it runs as a task of its own, which a caller that goes away does not end.
+//! A command is decided only after all earlier ones are committed and applied. Each runs in its own
+//! task, so that a caller cannot cancel it.
 
 mod retire;
 
@@ -27,16 +26,14 @@ use wellhead_state::controller::{Controller, DecisionContext};
 use wellhead_state::image::{Decision, MetadataImage, Record};
 use wellhead_wire::messages::ApiVersionsRequest;
 
-/// How often the controller is given its time.
 const TICK: Duration = Duration::from_millis(250);
-/// A leader that a majority follows is answered within this time.
+/// A leader with a majority hears from it within this time.
 const MAJORITY_WAIT: Duration = Duration::from_secs(1);
-/// A process that runs takes a connection within this time.
+/// A live process accepts a connection within this time.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What this node knows and others do not, while it leads the quorum.
+/// The controller's in-memory state for one Raft term.
 pub struct ActiveController {
-    /// The quorum's term in which it began to lead.
     pub term: u64,
     pub controller: Controller,
 }
@@ -56,9 +53,9 @@ fn quorum_error(reason: &QuorumError) -> Error {
 }
 
 impl Cluster {
-    /// Decides on the image as it is, has the records committed, and gives the response once they
-    /// are in the image here. NOT_CONTROLLER where another node leads, also when the lead is lost
-    /// on the way: what was asked may then have been done.
+    /// Runs `command` on the current image, and returns its response once its records are committed
+    /// and applied. NOT_CONTROLLER may also mean that leadership was lost midway, and the command
+    /// may then have been applied.
     pub async fn decide<R: Send + 'static>(
         self: &Arc<Self>,
         command: impl FnOnce(&mut Controller, DecisionContext, &MetadataImage, &mut Rng) -> Decision<R>
@@ -71,12 +68,12 @@ impl Cluster {
         task.await.unwrap_or_else(|_| Err(stopping()))
     }
 
-    /// The next command's turn. Where no majority answers any more the one before it may never end,
-    /// and what waited for that would be done when its caller has long given up.
+    /// Fails without a majority: the previous command may never finish, and queued ones would run
+    /// long after their callers have timed out.
     async fn lock_controller(&self) -> Result<MutexGuard<'_, Option<ActiveController>>> {
         let none = || {
-            let reason = "too few of the nodes that decide about topics and leaders are up: the \
-                       cluster takes no changes";
+            let reason = "a majority of the voters is unreachable, so the cluster cannot change its \
+                 metadata";
             Err(Error::new(Code::NOT_CONTROLLER, reason))
         };
         let mut turn = std::pin::pin!(self.active_controller.lock());
@@ -87,11 +84,11 @@ impl Cluster {
                 Err(_) => {}
             }
         };
-        // One that has just begun hears of the others in a moment.
+        // A new leader has not heard from its followers yet.
         let _ = timeout(MAJORITY_WAIT, self.wait_for_majority()).await;
         if self.lost_majority() { none() } else { Ok(lead) }
     }
-    /// Whether this node leads the quorum as far as it knows, and no majority answers it.
+    /// Whether this node believes it is the controller but cannot reach a majority.
     pub(crate) fn lost_majority(&self) -> bool {
         self.is_controller() && !self.quorum.has_majority()
     }
@@ -124,7 +121,7 @@ impl Cluster {
                 ),
             };
             let controller = &mut lead.insert(known.unwrap_or_else(begin)).controller;
-            // A log without records begins with one that nobody decides.
+            // An empty log starts with a bootstrap record.
             let first = image.first_record();
             let end = local.metadata.log_state().map_err(Error::code)?.log_end;
             let offset = end + i64::from(first.is_some());
@@ -148,22 +145,25 @@ impl Cluster {
             }
             Err(e) => Err(e),
         };
-        // What the controller noted beside records that do not count does not count either.
+        // The in-memory state assumed that the records would commit.
         let committed = committed.inspect_err(|_| *lead = None)?;
         if committed.offset != offset {
             *lead = None;
             tracing::error!(
                 offset,
                 committed = committed.offset,
-                "a metadata command is not where it was decided to be"
+                "a metadata command was committed at an unexpected offset"
             );
-            return Err(Error::new(Code::UNKNOWN, "the metadata log grew beside its controller"));
+            return Err(Error::new(
+                Code::UNKNOWN,
+                "the metadata log changed outside the controller",
+            ));
         }
         Ok(response)
     }
 
-    /// Gives the controller its time for as long as the task lives: sessions that are over, brokers
-    /// that have ended, voters, preferred leaders. Nothing happens while another node leads.
+    /// Drives the controller's timers while this node leads: session expiry, voter changes and
+    /// preferred leader elections.
     pub fn spawn_controller_ticks(self: &Arc<Self>) -> JoinHandle<()> {
         let cluster = Arc::downgrade(self);
         tokio::spawn(async move {
@@ -180,7 +180,7 @@ impl Cluster {
                 term = now;
                 let quorum = cluster.quorum.clone();
                 drop(cluster);
-                // The next one is due at once when this node begins to lead.
+                // An election triggers a tick immediately.
                 if let Ok(Err(_)) = timeout(TICK, quorum.leadership_changed(term)).await {
                     return;
                 }
@@ -188,8 +188,8 @@ impl Cluster {
         })
     }
 
-    /// `begun`: this is the first one of a term. The earlier controller may have ended together
-    /// with other nodes, and nobody waits for the sessions of those whose processes are gone.
+    /// The first tick of a term probes all brokers, since some may have died with the previous
+    /// controller.
     async fn tick(
         self: &Arc<Self>,
         new_term: bool,
@@ -234,13 +234,13 @@ impl Cluster {
                 }
             }
             Err(e) if e.code == Code::NOT_CONTROLLER => {}
-            Err(e) => tracing::warn!("what follows from silent brokers could not be decided: {e}"),
+            Err(e) => tracing::warn!("the controller's periodic work failed: {e}"),
         }
     }
 
-    /// A connection with this node broke, or it is silent: if its process has ended, which is so
-    /// when nobody listens where it registered, nobody waits for its session. The controller fences
-    /// it; the others elect a controller, if it was that.
+    /// Fast failover: probes a node that has disconnected or is silent. If it refuses connections,
+    /// its process is dead, and its session need not expire first. The controller fences it; if it
+    /// was the controller, an election starts.
     pub async fn probe_node(self: &Arc<Self>, id: i32) {
         let leader = self.quorum.leader().filter(|l| l.node_id == id);
         let leads = self.quorum.leader_term().is_some();
@@ -260,8 +260,8 @@ impl Cluster {
             return self.clear_suspicion(id);
         };
         if let Some(leader) = leader.filter(|_| !leads) {
-            tracing::debug!("node {id}, the controller, has ended: {reason}");
-            // Where that comes too late another one leads already.
+            tracing::debug!("the controller, node {id}, is down: {reason}");
+            // Fails if a new leader has already been elected.
             let _ = self.quorum.report_dead_leader(&leader).await;
             return;
         }
@@ -270,19 +270,19 @@ impl Cluster {
         }
         let died = self.decide(move |controller, _, image, _| {
             let decision = controller.on_broker_exit(image, id, epoch);
-            // Each of its connections is a reason to look.
+            // Each closed connection triggers a probe; only the first one logs.
             if !decision.records.is_empty() {
-                tracing::warn!("broker {id} has ended: {reason}");
+                tracing::warn!("broker {id} is down: {reason}");
             }
             decision
         });
-        // Where the lead was lost meanwhile, the next controller looks after it.
+        // If leadership was lost, the next controller probes the node.
         let _ = died.await;
     }
 
-    /// Why it is certain that nobody listens there; None where it is not.
+    /// The error message, if all of the node's addresses refuse connections.
     pub(super) async fn connection_refused(&self, address: &NodeAddress) -> Option<String> {
-        // The first try may only find that the old connection has ended.
+        // The first attempt may only find the old connection closed.
         for _ in 0..2 {
             match self
                 .links

@@ -1,6 +1,5 @@
-//! What a member asks of the controller for its own clients: topics that are missing, producer ids.
-//! Owns: how long it tries, and what those who wait are told when nobody answers. Does not own: the
-//! decisions (`state`), the way to the controller (`contact`).
+//! Requests that a broker sends to the controller for its clients: topic auto-creation and producer
+//! id blocks.
 
 use super::Cluster;
 use crate::local::LocalNode;
@@ -16,17 +15,16 @@ use wellhead_wire::messages::create_topics_request::{
 use wellhead_wire::messages::create_topics_response::CreatableTopicResult;
 use wellhead_wire::messages::{AllocateProducerIdsRequest, CreateTopicsRequest};
 
-/// An election of the controller takes a second or two. Clients wait for longer, and ask again.
+/// Covers a controller election, which takes a second or two. Clients retry afterwards.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
-/// How often a node looks whether what the controller has made is here: a commit comes within
-/// milliseconds.
+/// A commit reaches this node within milliseconds.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// The versions that are spoken between nodes: both know topic ids.
+/// Request versions.
 const CREATE_TOPICS: i16 = 7;
 const ALLOCATE_PRODUCER_IDS: i16 = 0;
 
-/// Asks until the controller has decided, whoever that is by then.
+/// Retries across controller changes.
 async fn request_with_retries<R: Request>(
     cluster: &Cluster,
     request: &R,
@@ -50,8 +48,8 @@ async fn request_with_retries<R: Request>(
     }
 }
 
-/// Has topics made that clients use and that are not there. Where somebody else has made one
-/// meanwhile that is as good. Returns when this node knows them.
+/// Auto-creates topics and waits until they are in the local image. An existing topic counts as
+/// success.
 pub async fn create_missing(
     local: &LocalNode,
     cluster: &Cluster,
@@ -68,7 +66,9 @@ pub async fn create_missing(
     };
     let response =
         request_with_retries(cluster, &request, CREATE_TOPICS, first).await.map_err(|e| {
-            tracing::warn!("the controller was asked for a topic and did not answer: {e}");
+            tracing::warn!(
+                "cannot auto-create a topic, because the controller did not respond: {e}"
+            );
             Error::new(
                 Code::LEADER_NOT_AVAILABLE,
                 "The controller cannot be reached at the moment.",
@@ -119,13 +119,13 @@ fn from_response(t: CreatableTopicResult) -> CreatedTopic {
     CreatedTopic { name: t.name, result }
 }
 
-/// A block of producer ids that nobody else gets: the first, and how many.
+/// Allocates a block of producer ids. Returns its start and length.
 pub async fn producer_ids(cluster: &Cluster) -> Result<(i64, i64)> {
-    // Of the code that Kafka gives, clients know that they are to ask again.
+    // Kafka's code for this case, which clients retry.
     let later = |reason: String| {
         Error::new(
             Code::COORDINATOR_LOAD_IN_PROGRESS,
-            format!("There are no producer ids at the moment: {reason}"),
+            format!("Producer ids are temporarily unavailable: {reason}"),
         )
     };
     let request = AllocateProducerIdsRequest {

@@ -1,10 +1,8 @@
-//! Which of this node's data directories has which replica, for the controller (Kafka's
-//! AssignReplicasToDirs): where one fails, only what lies in it is led by others. A node with one
-//! directory has nothing to tell, except to Kafka's controllers: a damaged leader assigns its
-//! replica to the lost directory (KIP-858), and back once another broker leads.
+//! Reports each replica's log directory to the controller (KIP-858), so that a disk failure moves
+//! only that disk's partitions.
 //!
-//! Owns: what is told, and when. Does not own: where a replica goes (`dirs`), what follows when a
-//! directory fails (`state::controller`).
+//! A node with one directory reports only to Kafka's controllers: a damaged leader assigns its
+//! replica to the lost directory, and back once another broker leads.
 
 use super::Cluster;
 use super::replica_repair::must_resign;
@@ -22,13 +20,11 @@ use wellhead_wire::messages::assign_replicas_to_dirs_request::{
 
 /// Kafka's `DirectoryId.LOST`. The image shows it as unassigned.
 const LOST: TopicId = TopicId(2u128.to_be_bytes());
-/// Replicas of one request.
 const REPLICAS_PER_REQUEST: usize = 2_000;
-/// Less than a session, as the next sign of life waits for it.
+/// Shorter than a session, because it delays the next heartbeat.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Tells what the metadata do not know yet. `looked` has the metadata offset and the count of
-/// damage events at which nothing was left to report.
+/// `reported_at` is the metadata offset and damage count at which nothing was left to report.
 pub(super) async fn report(cluster: &Cluster, reported_at: &mut Option<(i64, u64)>) -> Result<()> {
     let local =
         cluster.local.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
@@ -49,12 +45,12 @@ pub(super) async fn report(cluster: &Cluster, reported_at: &mut Option<(i64, u64
             return Err(Error::new(
                 code,
                 format!(
-                    "the controller does not take note of this node's data directories: {}",
+                    "the controller rejected this node's directory assignments: {}",
                     code.description()
                 ),
             ));
         }
-        // What it has taken comes back by the metadata, after which this looks again.
+        // Checked again once the change is in the metadata.
         return Ok(());
     }
     *reported_at = state;
@@ -75,11 +71,11 @@ fn unreported(local: &LocalNode, under_kafka: bool) -> Vec<DirAssignment> {
             .map_or_else(|| local.dirs.dir_for(&topic.name, i, assigned).map(|d| d.id), Ok)
         {
             Ok(directory) => directory,
-            // Its directory is gone and every other one is here: that is a new disk, and others
-            // have the records.
+            // All configured directories are online, so the disk was replaced. The ISR has the
+            // records.
             Err(_) if all_online && p.isr.iter().any(|b| *b != me) => {
                 tracing::warn!(
-                    "the directory that had {}-{i} is gone: the replica begins anew",
+                    "the directory that had {}-{i} is gone: the replica is fetched again",
                     topic.name
                 );
                 return Some(DirAssignment::lost(topic.id, i));

@@ -1,10 +1,6 @@
-//! A full disk of a member: others take over what does not fit here any more. Owns: which
-//! partitions this node asks to leave the ISR of. Does not own: whether it may
-//! (`state::controller`), how long the disk counts as full (`log`), what a follower does meanwhile
-//! (`replication`).
-//!
-//! The node stays: it serves what it has, and keeps the partitions that nobody else has in sync.
-//! During an upgrade, a damaged leader leaves the ISR in the same way.
+//! A broker with a full disk leaves the ISR of the affected partitions, so that they fail over. It
+//! keeps serving reads, and keeps partitions without another in-sync replica. During an upgrade, a
+//! damaged leader leaves the ISR in the same way.
 
 use super::Cluster;
 use super::replica_repair::must_resign;
@@ -16,14 +12,13 @@ use wellhead_state::image::{MetadataImage, Partition};
 use wellhead_wire::messages::AlterPartitionRequest;
 use wellhead_wire::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 
-/// Partitions of one request.
 const PARTITIONS_PER_REQUEST: usize = 1_000;
-/// Less than a session, as the next sign of life waits for it.
+/// Shorter than a session, because it delays the next heartbeat.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The version that names the broker epochs of the ISR.
 const ALTER_PARTITION: i16 = 3;
 
-/// Asks to be left out where somebody else has everything. `told` makes one log line of it.
+/// `logged` limits the warning to one per incident.
 pub(super) async fn leave_isrs(cluster: &Cluster, logged: &mut bool) -> Result<()> {
     let local =
         cluster.local.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
@@ -40,8 +35,8 @@ pub(super) async fn leave_isrs(cluster: &Cluster, logged: &mut bool) -> Result<(
     if full && !std::mem::replace(logged, true) {
         let count: usize = topics.iter().map(|t| t.partitions.len()).sum();
         tracing::warn!(
-            "the disk of node {} is full: others take over {count} partition(s) until there is \
-             room",
+            "the disk of node {} is full: other nodes take over {count} partition(s) until \
+             space is freed",
             cluster.node_id
         );
     }
@@ -50,11 +45,10 @@ pub(super) async fn leave_isrs(cluster: &Cluster, logged: &mut bool) -> Result<(
         broker_epoch: cluster.broker_epoch(),
         topics,
     };
-    // What was refused has changed meanwhile, and is asked for again if it still has to be.
+    // Rejected changes are retried after the next heartbeat, if they are still needed.
     cluster.request_controller(&request, ALTER_PARTITION, REQUEST_TIMEOUT).await.map(drop)
 }
 
-/// The partitions that do not fit here and that others have, with the ISR of those.
 fn partitions_to_leave(local: &LocalNode) -> Vec<TopicData> {
     let me = local.node_id();
     let full = |topic: TopicId, i: usize| {

@@ -1,5 +1,4 @@
-//! This broker's life as the controller sees it: it registers, gives signs of life, and asks before
-//! it stops. Owns: when. Does not own: what follows (`state::controller`).
+//! Broker registration, heartbeats and controlled shutdown (Kafka's `BrokerLifecycleManager`).
 
 use super::{Cluster, dir_assignments, disk_full, join, roles};
 use crate::config::{Config, registration_levels};
@@ -13,24 +12,21 @@ use wellhead_state::image::levels_under_kafka;
 use wellhead_wire::messages::broker_registration_request::{Feature, Listener};
 use wellhead_wire::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest};
 
-/// One request to the controller may take so long.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// While something is still to come: the registration, the end of the fence.
+/// The heartbeat interval while the broker is fenced or shutting down.
 const FAST_INTERVAL: Duration = Duration::from_millis(50);
-/// An orderly stop waits so long for others to take over.
+/// How long a controlled shutdown waits for leadership to move.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
-/// And so long for a controller, where none can be reached: perhaps all stop.
+/// Shorter without a controller, since the whole cluster may be shutting down.
 const SHUTDOWN_NO_CONTROLLER_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Trouble that lasts so long is told, and again after a while. Less is a matter of two
-/// controllers.
+/// Shorter problems are normal during a controller failover, and are not logged.
 const WARN_AFTER: Duration = Duration::from_secs(3);
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
 const RECOVER: &str = ". If a majority of the voters is lost for good, stop this node and run \
                        `wellhead cluster recover` (docs/guides/recovery.md)";
 
-/// Until the cluster is closed.
+/// Runs until the cluster is closed.
 pub(super) async fn run(cluster: Weak<Cluster>) {
-    // Since when there is trouble, and when it is to be told.
     let mut warn_at: Option<Instant> = None;
     let mut answered = false;
     let (mut was_fenced, mut strays_removed, mut dirs_reported_at, mut full_logged) =
@@ -61,7 +57,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                 Ok(status) => {
                     if was_fenced && !status.fenced {
                         tracing::info!(
-                            "node {} takes part in cluster {}",
+                            "node {} is active in cluster {}",
                             cluster.node_id,
                             local.metadata.image().cluster_id()
                         );
@@ -74,7 +70,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                         dir_assignments::report(&cluster, &mut dirs_reported_at).await,
                         disk_full::leave_isrs(&cluster, &mut full_logged).await,
                     ] {
-                        // The next sign of life tries again.
+                        // Retried after the next heartbeat.
                         let _ = done.inspect_err(|e| tracing::debug!("{e}"));
                     }
                     if !status.fenced || !answered {
@@ -88,7 +84,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                 }
                 Err(e) => {
                     answered = false;
-                    // A node that stops has ended its part by itself.
+                    // Errors are expected during shutdown.
                     if warning_due(&mut warn_at) && !local.stopping() {
                         // Before the registration, `join` gives this advice.
                         let leaderless =
@@ -96,7 +92,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                         let advice =
                             if leaderless && !cluster.quorum.is_kafka() { RECOVER } else { "" };
                         tracing::warn!(
-                            "node {} does not take part in its cluster: {e}{advice}",
+                            "node {} is not active in its cluster: {e}{advice}",
                             cluster.node_id
                         );
                     }
@@ -108,8 +104,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
     }
 }
 
-/// Why this node can take no part in the cluster any more, if that is so: what it must keep of the
-/// metadata it cannot write. Kafka's broker ends then, too.
+/// As in Kafka, a broker that cannot write its metadata shuts down.
 fn fatal_error(local: &LocalNode, cluster: &Cluster) -> Option<Error> {
     let reason = match local.dirs.metadata().0.offline() {
         Some(e) => e.to_string(),
@@ -118,9 +113,9 @@ fn fatal_error(local: &LocalNode, cluster: &Cluster) -> Option<Error> {
     Some(Error::new(
         Code::FS,
         format!(
-            "node {0} ends, and others take over: it cannot keep its part of the cluster's \
-             metadata ({reason}). Start it again when its disk works: it sets damaged metadata aside \
-             and fetches it again (docs/guides/recovery.md). To remove the node instead: wellhead \
+            "node {0} is shutting down, because it cannot store the cluster's metadata \
+             ({reason}). Restart it when its disk works: it sets damaged metadata aside and \
+             fetches it again (docs/guides/recovery.md). To remove the node instead: wellhead \
              cluster leave --node {0}",
             cluster.node_id
         ),
@@ -168,8 +163,8 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
         cluster.local.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
     if cluster.quorum.is_kafka() && local.endpoints().iter().any(|s| s.host.is_none()) {
         return Err(Error::invalid_arg(
-            "a broker of Apache Kafka's cluster tells the others one address: set \
-             advertised.listeners",
+            "a broker under Apache Kafka's controllers cannot advertise a wildcard address: \
+             set advertised.listeners",
         ));
     }
     let endpoint = |a: &AdvertisedEndpoint| Listener {
@@ -212,15 +207,15 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
         Code::DUPLICATE_BROKER_REGISTRATION => Err(Error::new(
             Code::DUPLICATE_BROKER_REGISTRATION,
             format!(
-                "another node with node.id={} takes part; if it was killed a moment ago this \
-                 passes by itself, else stop one of the two",
+                "another node with node.id={} is registered. If it was just killed, its \
+                 session will expire; otherwise stop one of the two",
                 cluster.node_id
             ),
         )),
         code => Err(Error::new(
             code,
             format!(
-                "the controller does not register node {}: {}",
+                "the controller rejected the registration of node {}: {}",
                 cluster.node_id,
                 code.description()
             ),
@@ -261,13 +256,13 @@ async fn send_heartbeat(cluster: &Cluster, want_stop: bool) -> Result<HeartbeatR
         }
         code => {
             if matches!(code, Code::STALE_BROKER_EPOCH | Code::BROKER_ID_NOT_REGISTERED) {
-                // Another life of this id came meanwhile, or it was taken out.
+                // Another process registered with this id, or the broker was unregistered.
                 cluster.set_broker_epoch(-1);
             }
             Err(Error::new(
                 code,
                 format!(
-                    "the controller refuses the heartbeat of node {}: {}",
+                    "the controller rejected the heartbeat of node {}: {}",
                     cluster.node_id,
                     code.description()
                 ),
@@ -276,8 +271,8 @@ async fn send_heartbeat(cluster: &Cluster, want_stop: bool) -> Result<HeartbeatR
     }
 }
 
-/// Before an orderly stop: others take over what this broker leads. Gives up after a while, since a
-/// stop must not depend on others.
+/// Moves leadership to other brokers. It times out, since a shutdown must not depend on other
+/// nodes.
 pub(crate) async fn controlled_shutdown(cluster: &Cluster) {
     let (until, mut last_response) = (Instant::now() + SHUTDOWN_TIMEOUT, Instant::now());
     if cluster.broker_epoch() < 0 {
@@ -286,7 +281,7 @@ pub(crate) async fn controlled_shutdown(cluster: &Cluster) {
     let disk_failed =
         cluster.local.upgrade().is_some_and(|n| n.dirs.metadata().0.offline().is_some());
     if disk_failed && cluster.is_controller() {
-        // Nothing can be decided here any more: the next controller finds this node gone.
+        // This controller cannot commit anything; its successor will fence this node.
         let _ = cluster.quorum.transfer_leadership().await;
         return;
     }

@@ -1,12 +1,12 @@
-//! Whether this node is in touch with its cluster, and what it may still promise when it is not.
+//! Self-fencing of a broker that a network partition has isolated.
 //!
-//! A node that is cut off hears of no successor, and clients that reach it would stay for as long
-//! as it answers. It cannot tell that from a cluster without a controller, where leaders must go
-//! on. So it asks of each partition who else could lead it by now: a replica in sync that has
-//! stopped fetching from here, unless its process has ended. With such a rival it takes no records,
-//! keeps no reader waiting for more, and coordinates no group.
+//! An isolated leader never learns of its successor, and its clients would stay with it. But it
+//! cannot tell isolation from a cluster without a controller, where leaders must continue. So it
+//! fences a partition only if another replica may have taken over: an ISR member that has stopped
+//! fetching and is not known to be dead. It then rejects produce requests, fetches at the log end,
+//! and group requests.
 //!
-//! No promise rests on this: acks=all waits for the rival in any case.
+//! Durability does not depend on this: acks=all waits for that replica anyway.
 
 use super::Cluster;
 use crate::local::LocalNode;
@@ -16,28 +16,27 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// Between two looks at how long the controller has been silent.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// A node gives way after so many sessions: within the first, a controller that hangs is replaced.
+/// The first session allows for the replacement of a hung controller.
 const FENCE_AFTER_SESSIONS: i64 = 2;
 
-/// See the module.
+/// Tracks contact with the controller and with followers.
 pub(super) struct IsolationDetector {
     state: Mutex<State>,
-    /// The controller is missed, and the others were looked for: the usual case costs no lock.
+    /// Lock-free fast path. Set once the session has expired and the other nodes were probed.
     controller_lost: AtomicBool,
 }
 
-/// Times are of the clock that never goes back.
+/// Times are monotonic.
 #[derive(Default)]
 struct State {
-    /// When the last sign of life was sent that a controller answered, or this life began.
+    /// When the last acknowledged heartbeat was sent; initially the start time.
     last_heartbeat_ms: i64,
-    /// And the last for which it took this node for one that serves.
+    /// The same for the last heartbeat that found this broker unfenced.
     last_unfenced_ms: Option<i64>,
-    /// When each node fetched from this one last.
+    /// Each follower's last fetch.
     fetched_ms: BTreeMap<i32, i64>,
-    /// Where nobody listens, as last looked for.
+    /// Nodes that refused the last probe.
     dead: BTreeSet<i32>,
     /// When a connection from each node was last closed.
     disconnected_ms: BTreeMap<i32, i64>,
@@ -71,7 +70,7 @@ impl State {
     fn session_expired(&self, now_ms: i64, session_ms: i64) -> bool {
         now_ms >= self.last_heartbeat_ms.saturating_add(session_ms)
     }
-    /// Whether `other` may lead by now what it is in sync with here.
+    /// Whether the in-sync follower `other` may have been elected.
     fn may_have_taken_over(&self, other: i32, now_ms: i64, session_ms: i64) -> bool {
         let long_ms = session_ms.saturating_mul(FENCE_AFTER_SESSIONS);
         self.session_expired(now_ms, long_ms)
@@ -87,15 +86,14 @@ impl IsolationDetector {
     }
 }
 
-/// The time, and how long the controllers wait for anybody. Apache Kafka's go by a setting of their
-/// own, which may allow for rarer signs of life than this node's would.
+/// The session is at least two heartbeat intervals, since Kafka's controllers may use a longer
+/// timeout than this node's.
 fn now_and_session_ms(local: &LocalNode) -> (i64, i64) {
     let beats_ms = local.config.int("broker.heartbeat.interval.ms").saturating_mul(2);
     (local.clock.mono_ms(), local.config.int("broker.session.timeout.ms").max(beats_ms).max(100))
 }
 
 impl Cluster {
-    /// A controller has answered the sign of life of `sent_ms`.
     pub(super) fn heartbeat_acknowledged(&self, sent_ms: i64, fenced: bool) {
         let Some(local) = self.local.upgrade() else { return };
         let (messages, (_, session_ms)) =
@@ -109,17 +107,16 @@ impl Cluster {
     pub(super) fn disconnected(&self, id: i32, now_ms: i64) {
         self.isolation.state.lock().disconnected_ms.insert(id, now_ms);
     }
-    /// This node follows.
+    /// Records a follower's fetch.
     pub(crate) fn fetched_by(&self, id: i32, now_ms: i64) {
         self.isolation.state.lock().fetched_ms.insert(id, now_ms);
     }
 
-    /// Whether the controllers have taken this node for one that serves, in this life.
+    /// Whether the controller has unfenced this process at least once.
     pub(crate) fn was_unfenced(&self) -> bool {
         self.isolation.state.lock().last_unfenced_ms.is_some()
     }
-    /// Whether others may lead by now what this node thinks it leads: the controllers have not
-    /// heard of it for as long as they wait for anybody.
+    /// Whether the controller may have fenced this broker and elected other leaders.
     pub(crate) fn lease_expired(&self) -> bool {
         self.local.upgrade().is_none_or(|local| {
             let (now_ms, session_ms) = now_and_session_ms(&local);
@@ -127,8 +124,8 @@ impl Cluster {
             heard_ms.is_none_or(|at| now_ms >= at.saturating_add(session_ms))
         })
     }
-    /// Whether what this node knows of its cluster may be old: it has lost its controller, or is
-    /// the controller and has lost the others.
+    /// Whether the metadata may be stale: this node has lost the controller, or is a controller
+    /// without a majority.
     pub(crate) fn is_isolated(&self) -> bool {
         self.lost_majority()
             || self.local.upgrade().is_some_and(|local| self.session_expired(&local))
@@ -138,13 +135,11 @@ impl Cluster {
         self.isolation.state.lock().session_expired(now_ms, session_ms)
     }
 
-    /// Whether this node gives way for a partition that it leads, as far as it knows. Not to be
-    /// called under the image's lock.
+    /// Must not be called under the image's lock.
     pub(crate) fn is_self_fenced(&self, topic: &str, partition: i32) -> bool {
         !self.possible_successors(|local| self.isr_if_leader(local, topic, partition)).is_empty()
     }
-    /// The same a session earlier, for who must not tell what is old: at the first moment at which
-    /// another replica may lead, unless its process has ended.
+    /// Like [`Self::is_self_fenced`], but one session earlier, for reads that must not be stale.
     pub(crate) fn may_have_lost_leadership(&self, topic: &str, partition: i32) -> bool {
         let Some(local) = self.local.upgrade().filter(|_| self.lease_expired()) else {
             return false;
@@ -154,18 +149,18 @@ impl Cluster {
             (self.isolation.controller_lost.load(Ordering::Acquire), self.isolation.state.lock());
         in_sync.iter().any(|id| *id != self.node_id && !(probed && state.dead.contains(id)))
     }
-    /// The replicas in sync of a partition that this node leads; of another, none.
+    /// Empty unless this node is the leader.
     fn isr_if_leader(&self, local: &LocalNode, topic: &str, partition: i32) -> Vec<i32> {
         let image = local.metadata.image();
         let number = usize::try_from(partition).ok();
         let state = image.topic(topic).zip(number).and_then(|(t, p)| t.partitions.get(p));
         state.filter(|s| s.leader == self.node_id).map(|s| s.isr.to_vec()).unwrap_or_default()
     }
-    /// The nodes for which it gives way, of the partitions that it leads.
+    /// The followers that cause this broker to fence itself.
     pub(crate) fn unreachable_followers(&self) -> Vec<i32> {
         self.possible_successors(|local| self.in_sync_followers(local))
     }
-    /// Those of some nodes that may have gone on without this one.
+    /// The nodes in `among` that may have taken over from this one.
     pub(crate) fn possible_successors(
         &self,
         among: impl FnOnce(&LocalNode) -> Vec<i32>,
@@ -180,7 +175,7 @@ impl Cluster {
             .retain(|id| *id != self.node_id && state.may_have_taken_over(*id, now_ms, session_ms));
         successors
     }
-    /// The other nodes that are in sync with a partition that this one leads.
+    /// Across all partitions that this node leads.
     fn in_sync_followers(&self, local: &LocalNode) -> Vec<i32> {
         let image = local.metadata.image();
         let led =
@@ -189,7 +184,7 @@ impl Cluster {
         all.into_iter().filter(|id| *id != self.node_id).collect()
     }
 
-    /// Those of these nodes whose processes have ended.
+    /// The nodes that refuse connections.
     async fn probe_dead(self: &Arc<Self>, nodes: BTreeSet<i32>) -> BTreeSet<i32> {
         let mut probes = tokio::task::JoinSet::new();
         for address in nodes.into_iter().filter_map(|id| self.address_of(id)) {
@@ -206,7 +201,7 @@ impl Cluster {
     }
 }
 
-/// Looks for the others while the controller is missed, until the cluster is closed.
+/// Probes the other nodes while the controller is unreachable.
 pub(super) async fn watch(cluster: Weak<Cluster>) {
     let mut logged = false;
     loop {
@@ -230,8 +225,8 @@ pub(super) async fn watch(cluster: Weak<Cluster>) {
         let successors = cluster.unreachable_followers();
         if !std::mem::replace(&mut logged, !successors.is_empty()) && logged {
             tracing::warn!(
-                "node {} hears neither of a controller nor of the nodes {successors:?}: until it does, \
-                 it takes no records for partitions that they may lead by now",
+                "broker {} has lost contact with the controller and with in-sync replicas \
+                 {successors:?}: it rejects writes to partitions that they may now lead",
                 cluster.node_id
             );
         }

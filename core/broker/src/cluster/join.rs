@@ -1,6 +1,6 @@
-//! How a node becomes a member. Before its directory is opened (`prepare`), an empty one finds or
-//! founds its cluster (`bootstrap`). Once it listens, and again before each registration, it asks
-//! the controller to admit it (`admit`). The answers are in `admission`.
+//! The join protocol. Before its directory is opened (`prepare`), an empty node finds or founds its
+//! cluster (`bootstrap`). Before each registration, it asks the controller to admit it (`admit`).
+//! The server side is `server::admission`.
 
 mod admit;
 mod bootstrap;

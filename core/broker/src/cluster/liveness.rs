@@ -1,20 +1,17 @@
-//! Which nodes ended or came back a moment ago, for what clients are told of leaders and addresses.
+//! Tracks brokers that have just failed or restarted, so that metadata responses speed up client
+//! failover.
 //!
-//! A client whose connection to a leader breaks asks another node at once who leads now, sooner
-//! than the controller can have decided it, and goes by the answer for half a second or more. So
-//! that answer waits for the decision, if only shortly: others wait behind it on the same
-//! connection.
-//!
-//! A node that starts again knows what was true when it ended: that it leads, that it is in sync,
-//! and no newer topic. Who restarts nodes in turn would take that for the sign to stop the next.
-//! So its answers wait until it takes part again, unless that lasts: there may be no majority.
-//!
-//! librdkafka gives up a broker that is missing in an answer, and with it the partitions that the
-//! same answer moves to others, until it asks again a second later. When that broker is back, what
-//! it was asked before may wait for ever. So who was killed is named for a while on connections
-//! that were there before: who comes later would only try to reach it. Not who stopped in order:
-//! its partitions had moved before, and a broker that librdkafka keeps is one that it is slow to
-//! connect to again.
+//! - A client that loses its leader asks for metadata before the controller has elected a new one,
+//!   and caches the response for 500 ms or more. So the response waits for the election, but only
+//!   briefly, since it blocks the connection.
+//! - A restarted node's metadata still shows it in the ISR, which would let a rolling restart
+//!   proceed too early. So its responses wait until it is unfenced, with a timeout in case there is
+//!   no quorum.
+//! - librdkafka drops a broker that is missing from a response, along with the partitions that the
+//!   same response moves, until its next refresh a second later. Requests queued for that broker
+//!   may hang when it returns. So a crashed broker stays listed for a while on existing
+//!   connections. After a controlled shutdown it does not: its partitions have already moved, and
+//!   librdkafka is slow to reconnect to a broker that it has kept.
 
 use super::Cluster;
 use parking_lot::{Mutex, MutexGuard};
@@ -25,39 +22,39 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use wellhead_state::image::MetadataImage;
 
-/// So long an answer waits at most.
+/// How long a response waits for an election.
 const FAILOVER_WAIT_MS: i64 = 200;
-/// So long after its start a node waits for news before it tells what it knows.
+/// How long after a restart responses wait for this node to be unfenced.
 const STARTUP_WAIT_MS: i64 = 2_000;
-/// And so long who has left is named.
+/// How long a crashed broker stays listed.
 const FENCED_LISTED_MS: i64 = 10_000;
 
-/// See the module.
+/// Recent broker failures, and this node's own restart.
 #[derive(Default)]
 pub(crate) struct Liveness {
     state: Mutex<State>,
-    /// No answer has to wait: the usual case costs no lock.
+    /// Lock-free fast path: no response has to wait.
     settled: AtomicBool,
     changed: Notify,
-    /// The newest connection of a client; they are numbered.
+    /// The highest client connection id.
     newest_connection: AtomicU64,
 }
 
-/// Times are of the clock that never goes back.
+/// Times are monotonic.
 #[derive(Default)]
 struct State {
-    /// Whose connections broke, when, in which life of the broker.
+    /// Disconnected brokers, with their broker epoch and the time.
     suspected: BTreeMap<i32, (i64, i64)>,
-    /// Who was killed or cut off, since when, and the newest connection of then.
+    /// Crashed or isolated brokers, with the time and the newest connection at that time.
     fenced: BTreeMap<i32, (i64, u64)>,
-    /// Who took part, and was not about to stop, when the metadata were last looked at.
+    /// The active brokers at the last update.
     active: BTreeSet<i32>,
-    /// When this node started, until it has read that it takes part.
+    /// This node's start time, until it is unfenced.
     restarted_ms: Option<i64>,
 }
 
 impl State {
-    /// Until when answers wait, if they do. `me` is this node and its life.
+    /// `me` is this broker's id and epoch.
     fn unsettled_until(
         &mut self,
         image: &MetadataImage,
@@ -72,7 +69,7 @@ impl State {
         let decisions = self.suspected.values().map(|(_, at)| decided_by(*at));
         decisions.chain(self.restarted_ms.map(back_by)).max()
     }
-    /// Notes who has come and gone since the last look.
+    /// Records the brokers that were fenced since the last update.
     fn update(&mut self, image: &MetadataImage, now_ms: i64, newest: u64) {
         let now_active = image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
         for id in std::mem::replace(&mut self.active, now_active) {
@@ -82,7 +79,7 @@ impl State {
         }
         self.fenced.retain(|id, _| image.node(*id).is_some_and(|b| b.fenced));
     }
-    /// Whom this connection has to be told of.
+    /// The fenced brokers to list on this connection.
     fn fenced(&mut self, now_ms: i64, connection: u64) -> BTreeSet<i32> {
         self.fenced.retain(|_, (at_ms, _)| now_ms < at_ms.saturating_add(FENCED_LISTED_MS));
         self.fenced
@@ -94,7 +91,7 @@ impl State {
 }
 
 impl Liveness {
-    /// `returned_ms`: when this node started, if it was a member then.
+    /// Takes the start time if the node started as a member.
     pub(super) fn new(restarted_ms: Option<i64>) -> Liveness {
         Liveness {
             state: Mutex::new(State { restarted_ms, ..State::default() }),
@@ -113,7 +110,7 @@ impl Cluster {
         self.local.upgrade().map(|n| n.clock.mono_ms())
     }
 
-    /// A connection with this node broke.
+    /// A connection from this broker closed.
     pub(crate) fn suspect(&self, id: i32) {
         let Some(local) = self.local.upgrade() else { return };
         self.disconnected(id, local.clock.mono_ms());
@@ -124,31 +121,29 @@ impl Cluster {
         self.liveness.state.lock().suspected.insert(id, (epoch, local.clock.mono_ms()));
         self.liveness.settled.store(false, Ordering::Release);
     }
-    /// It is there all the same.
+    /// The broker turned out to be alive.
     pub(super) fn clear_suspicion(&self, id: i32) {
         self.liveness.state.lock().suspected.remove(&id);
         self.liveness.changed.notify_waiters();
     }
-    /// The metadata may say something new of nodes.
     pub(super) fn brokers_changed(&self, image: &MetadataImage) {
         let Some(now_ms) = self.now() else { return };
         drop(self.liveness.update(image, now_ms));
         self.liveness.changed.notify_waiters();
     }
 
-    /// A client has come.
     pub(crate) fn client_connected(&self, connection: u64) {
         self.liveness.newest_connection.fetch_max(connection, Ordering::Relaxed);
     }
-    /// Who left a moment ago and was known to this connection. It looks for itself, since answers
-    /// are made of an image before [`Self::registered`] has heard of it.
+    /// Updates first, because a response may use an image before [`Self::brokers_changed`] has seen
+    /// it.
     pub(crate) fn recently_fenced(&self, image: &MetadataImage, connection: u64) -> BTreeSet<i32> {
         self.now()
             .map(|now_ms| self.liveness.update(image, now_ms).fenced(now_ms, connection))
             .unwrap_or_default()
     }
 
-    /// Whether a node is missed and nobody has decided yet what follows, or this one is not back.
+    /// Whether a failover or this node's registration is pending.
     pub(crate) fn metadata_unsettled(&self) -> bool {
         self.unsettled_for().is_some()
     }
@@ -164,7 +159,7 @@ impl Cluster {
         self.liveness.settled.store(until_ms.is_none(), Ordering::Release);
         until_ms.map(|ms| Duration::from_millis(ms.abs_diff(now_ms)))
     }
-    /// Waits while that is so, but not for nodes that are missed later.
+    /// Later failures do not extend the wait.
     pub(crate) async fn wait_until_settled(&self) {
         let Some(left) = self.unsettled_for() else { return };
         let until = Instant::now() + left;

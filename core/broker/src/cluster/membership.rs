@@ -1,6 +1,6 @@
-//! Whether a node is a member of a cluster, and whom a change of the metadata concerns either way:
-//! its partitions, its groups, and the cluster once there is one. Every node has it from its start,
-//! since one that is alone may become a member, and a quorum replays before its cluster is there.
+//! Connects metadata changes to a node's partitions and coordinators. It exists from startup,
+//! because a standalone node may become a member, and the quorum replays its log before [`Cluster`]
+//! exists.
 
 use super::Cluster;
 use crate::local::LocalNode;
@@ -10,11 +10,11 @@ use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
 use wellhead_base::TopicId;
 
-/// See the module.
+/// A node's cluster, if it has one, and the consumers of its metadata.
 pub(crate) struct Membership {
     pub local: Arc<LocalNode>,
     pub shards: Arc<Shards>,
-    /// Deleted topics whose files stay until this node's image is current (`voter`).
+    /// Deleted topics whose files stay until this node's image is current (`publisher`).
     pub(super) deferred_deletions: Mutex<Vec<(Arc<str>, TopicId, usize)>>,
     cluster: OnceLock<Arc<Cluster>>,
 }
@@ -25,7 +25,7 @@ impl Membership {
         Membership { local, shards, deferred_deletions: Mutex::default(), cluster: OnceLock::new() }
     }
 
-    /// Whether the node is a member of a cluster, also while it does not know more of it yet.
+    /// Also true while the member is starting.
     pub fn is_member(&self) -> bool {
         self.local.dirs.is_member() || self.cluster().is_some()
     }
@@ -39,12 +39,12 @@ impl Membership {
         let _ = self.cluster.set(cluster);
     }
 
-    /// The cluster that this node is a member of; None while it is alone.
+    /// None for a standalone node.
     pub fn cluster(&self) -> Option<&Arc<Cluster>> {
         self.cluster.get()
     }
 
-    /// Takes on new settings, and forgets the groups' offsets of deleted topics.
+    /// Applies config changes and topic deletions.
     pub fn settings_changed(&self, applied: &AppliedRecords) {
         self.local.reconfigure(&applied.records);
         if !applied.removed.is_empty() {

@@ -1,16 +1,8 @@
-//! This node as a member of a cluster: the other nodes, the quorum that keeps the metadata, the
-//! controller while this node leads it, and this broker's life as the others see it. A node that is
-//! alone has none of it ([`crate::Node::cluster`]).
+//! Cluster membership: the Raft metadata quorum, the controller, heartbeats and failover. The
+//! decisions are in `wellhead_state::controller`.
 //!
-//! Owns: the order in which a member comes up and goes down. Does not own: what is decided
-//! (`state::controller`), how voters agree (`quorum`), a partition's records (`replicas`).
-//!
-//! How a member begins: a node that is alone and has the cluster's secret becomes the first one
-//! when another asks to join it ([`join`]); its directory stays as it is, and from then on the
-//! quorum keeps its metadata. Every other one begins with an empty directory.
-//!
-//! It stands on `local` and `contact`, and tells `shards` and `replication` what this node leads. A
-//! [`Cluster`] derefs to its [`Contact`].
+//! A standalone node with a cluster secret founds a cluster when another node asks to [`join`] it,
+//! and keeps its data. Every other member starts with an empty directory.
 
 pub(crate) mod ca;
 pub(crate) mod certificate;
@@ -59,17 +51,17 @@ use tokio::task::JoinHandle;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_quorum::{Member, Quorum, QuorumOptions, QuorumTiming, is_initialized};
 
-/// See the module.
+/// The state of a cluster member. Dereferences to its [`ClusterChannel`].
 pub struct Cluster {
     channel: Arc<ClusterChannel>,
-    /// Kafka's id of the directory with the metadata.
+    /// The `directory.id` of the metadata directory.
     pub directory: TopicId,
     pub replication: ReplicaManager,
-    /// What only the quorum's leader has.
+    /// Set only on the quorum's leader.
     pub active_controller: tokio::sync::Mutex<Option<ActiveController>>,
     isolation: IsolationDetector,
     liveness: Liveness,
-    /// Members as the metadata have them, and where they said that they are now.
+    /// Members' new addresses that are not in the metadata yet.
     pending_addresses: Mutex<Vec<(Member, Vec<AdvertisedEndpoint>)>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -81,8 +73,7 @@ impl Deref for Cluster {
     }
 }
 
-/// Whether this program can be part of a cluster; a node finds out before anything is changed for
-/// it.
+/// Fails if this build has no cluster support. Called before anything is changed.
 pub(crate) fn check_supported() -> Result<()> {
     Quorum::check_supported().map_err(|e| Error::new(Code::NOT_IMPLEMENTED, e.to_string()))
 }
@@ -98,8 +89,7 @@ impl Cluster {
         Ok(Self::of(membership, ConnectionPool::under_kafka(local)?, quorum))
     }
 
-    /// Makes the node a member, with what its directory says of the quorum. `me` is how the others
-    /// reach it. Nothing is registered yet: see [`Self::start`].
+    /// Opens the quorum with `me` as this node's entry. [`Self::start`] registers the broker.
     pub(crate) async fn open(membership: &Arc<Membership>, me: Member) -> Result<Arc<Cluster>> {
         let local = &membership.local;
         if local.dirs.is_member() {
@@ -155,7 +145,7 @@ impl Cluster {
                 .log_end
                 > 0
         {
-            // The first node of all, and the first time; it does nothing later.
+            // Bootstraps the founder's quorum; a no-op afterwards.
             local.blocking.in_place(|| Quorum::begin(&options, from)).map_err(failed)?;
         }
         let quorum = Quorum::open(options).await.map_err(failed)?;
@@ -185,8 +175,7 @@ impl Cluster {
         cluster
     }
 
-    /// A member that starts again, or for the first time. Its directory says which cluster it
-    /// belongs to.
+    /// Opens the cluster that the data directory belongs to.
     pub(crate) async fn resume(membership: &Arc<Membership>) -> Result<()> {
         let local = &membership.local;
         if !local.config.kafka_controllers.is_empty() {
@@ -196,8 +185,7 @@ impl Cluster {
         Self::open(membership, me).await.map(drop)
     }
 
-    /// Begins to take part: registers this broker, sends signs of life, follows leaders, and leads
-    /// the controller when the quorum says so.
+    /// Starts heartbeats, replication and the controller's timers.
     pub(crate) fn start(self: &Arc<Self>) {
         let Some(local) = self.local.upgrade() else { return };
         let _context = local.runtime.enter();
@@ -210,17 +198,17 @@ impl Cluster {
         }
     }
 
-    /// The last offset of the metadata that this node has taken on; -1 before the first.
+    /// The last applied metadata offset, or -1.
     pub fn applied(&self) -> i64 {
         self.local.upgrade().map_or(-1, |n| n.metadata.applied())
     }
 
-    /// Before the orderly end, while clients are still served: others take over.
+    /// Moves leadership away while clients are still being served.
     pub(crate) async fn controlled_shutdown(&self) {
         heartbeat::controlled_shutdown(self).await;
     }
 
-    /// The orderly end: what this node led others lead by now ([`Self::hand_over`]).
+    /// Called after [`Self::controlled_shutdown`].
     pub(crate) async fn close(&self) {
         self.tasks.lock().drain(..).for_each(|t| t.abort());
         self.replication.stop();
@@ -233,7 +221,7 @@ impl Cluster {
                 .blocking
                 .in_place(|| takeover::save_snapshot(&local, self.quorum.status().term));
             let _ = kept
-                .inspect_err(|e| tracing::warn!("the metadata are not kept for a takeover: {e}"));
+                .inspect_err(|e| tracing::warn!("cannot save the metadata for a takeover: {e}"));
         }
     }
 }

@@ -1,6 +1,5 @@
-//! This node's part in the quorum: what committed metadata change here, and how the quorum's
-//! messages leave. Owns: the order in which a batch takes effect on this node. Does not own: what
-//! is committed (`quorum`), what a record means (`state::image`).
+//! Applies committed metadata to this node (Kafka's `BrokerMetadataPublisher`), and carries the
+//! quorum's Raft messages.
 
 use super::{Membership, roles};
 use crate::inter_broker::links::{Lane, LinkError, NodeAddress};
@@ -16,10 +15,10 @@ use wellhead_quorum::{Member, Peers, ReplicatedState as Committed};
 use wellhead_record::BatchRef;
 use wellhead_state::image::{ImageLoader, MetadataEntry, MetadataImage, Record, decode};
 
-/// What a metadata batch may hold when it is read back.
+/// The largest decompressed metadata batch.
 const BATCH_BYTES_MAX: usize = 256 << 20;
 
-/// The node as the quorum sees it.
+/// The quorum's state machine and transport.
 pub(crate) struct MetadataPublisher(pub Weak<Membership>);
 
 impl MetadataPublisher {
@@ -42,7 +41,7 @@ impl Committed for MetadataPublisher {
             local.metadata.install(image, offset - 1);
             return Ok(());
         }
-        // What was deleted while this one was too far behind to hear of it.
+        // A snapshot has no records for topics that were deleted before it.
         let gone = roles::deleted_topics(local, &image);
         local.metadata.install(image, offset - 1);
         local.config.apply_dynamic(&local.metadata.image());
@@ -58,7 +57,7 @@ impl Committed for MetadataPublisher {
         let mut pending = None;
         let records = committed_records(batch, &mut pending)?;
         if pending.is_some() {
-            return Err("a transaction of metadata, which no voter of ours writes".to_owned());
+            return Err("unexpected metadata transaction in the quorum's log".to_owned());
         }
         self.publish(records, batch.last_offset())
     }
@@ -73,14 +72,13 @@ impl Committed for MetadataPublisher {
 }
 
 impl MetadataPublisher {
-    /// Committed records, the last of them at this offset: the image changes, and this node's
-    /// partitions with it.
+    /// Applies committed records to the image and then to the local replicas.
     pub(super) fn publish(&self, records: Vec<Record>, last_offset: i64) -> Result<(), String> {
         let membership = self.membership()?;
         let local = &membership.local;
         if membership.cluster().is_none() {
-            // At a start the past comes again: a deletion of then is no reason to touch a file of
-            // now. What the end of it means for this node `Cluster::open` says.
+            // Replay at startup: an old deletion must not touch current files. `Cluster::open`
+            // assigns the roles afterwards.
             local.metadata.apply(records)?;
             local.metadata.set_applied(last_offset);
             return Ok(());
@@ -88,7 +86,7 @@ impl MetadataPublisher {
         let new = roles::new_local_replicas(local, &records);
         let was_current = is_current(local);
         if was_current && !new.is_empty() {
-            // What a deletion left that a power cut interrupted would pass for the new partition's.
+            // Files from an interrupted deletion must not be mistaken for the new partition's.
             local
                 .blocking
                 .in_place(|| local.dirs.set_aside_mismatched(&**local.metadata.disk(), &new))
@@ -103,7 +101,7 @@ impl MetadataPublisher {
                 local.blocking.in_place(|| reconcile_files(&membership))?;
             }
         } else if !applied.removed.is_empty() {
-            // Before the next batch: it may make a topic of the same name.
+            // The next batch may create a topic with the same name.
             local.blocking.in_place(|| local.delete_files(&applied.removed));
         }
         roles::assign_changed(&membership, &applied.records);
@@ -145,8 +143,8 @@ fn reconcile_files(membership: &Membership) -> Result<(), String> {
     local.dirs.set_aside_mismatched(disk, &stale).map_err(|e| e.to_string())
 }
 
-/// What counts of a batch. The records of a transaction, which Apache Kafka's controllers write
-/// over several batches, count with its end and are `pending` until then.
+/// Decodes a batch. The records of a metadata transaction (KIP-868) stay in `pending` until it
+/// ends.
 pub(super) fn committed_records(
     batch: &BatchRef<'_>,
     pending: &mut Option<Vec<Record>>,
@@ -165,10 +163,7 @@ pub(super) fn committed_records(
             MetadataEntry::Unsupported { present: false, .. } => {}
             MetadataEntry::Ignored => {}
             other @ MetadataEntry::Unsupported { .. } => {
-                return Err(format!(
-                    "a record of the cluster's metadata is of a kind that this version does not \
-                     serve: {other:?}"
-                ));
+                return Err(format!("this version does not support the metadata record {other:?}"));
             }
         }
     }
@@ -185,11 +180,11 @@ impl Peers for MetadataPublisher {
     ) -> BoxFuture<'static, io::Result<Bytes>> {
         let (membership, to) = (self.0.upgrade(), to.clone());
         Box::pin(async move {
-            let gone = || io::Error::new(io::ErrorKind::NotConnected, "this node has no links");
+            let gone = || io::Error::new(io::ErrorKind::NotConnected, "the cluster is not open");
             let cluster =
                 membership.as_ref().and_then(|m| m.cluster().cloned()).ok_or_else(gone)?;
-            // A node that has moved says so first when it is let in. It registers its new address
-            // only once it hears of the controller.
+            // A node announces a new address at admission, but can register it only after the
+            // controller has reached it.
             let status = cluster.quorum.status();
             let now = status.members().find(|m| m.number() == to.number()).unwrap_or(&to);
             let mut address = NodeAddress::of_member(now);

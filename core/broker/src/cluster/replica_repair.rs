@@ -223,7 +223,8 @@ impl Repairs {
 }
 
 /// Whether this node must give up a damaged partition that it leads, because the controller takes
-/// no damage reports. `room` does that during an upgrade, and `places` under Kafka's controllers.
+/// no damage reports. `disk_full` does that during an upgrade, and `dir_assignments` under Kafka's
+/// controllers.
 pub(super) fn must_resign(
     local: &LocalNode,
     image: &MetadataImage,

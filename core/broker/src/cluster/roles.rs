@@ -1,6 +1,5 @@
-//! From the metadata to this node's partitions: which it has, which it leads, whom it follows.
-//! Owns: who is told after a change. Does not own: what a partition does with its role
-//! (`replicas`).
+//! Applies metadata changes to local replicas: makes them leaders or followers, or deletes them
+//! (Kafka's `ReplicaManager.applyDelta`).
 
 use super::Membership;
 use crate::config::{rules, warn_of_overruled_settings};
@@ -19,8 +18,8 @@ type Key = (TopicId, i32);
 /// Name, id and number of partitions of a topic.
 type Removed = (Arc<str>, TopicId, usize);
 
-/// What a partition's replica here must know. Nobody leads as long as this life of the broker is
-/// not registered: what the metadata say of it is about an earlier one, and others may lead since.
+/// The partition has no leader until this process is registered: older metadata describes a
+/// previous process, and leadership may have moved since.
 fn role(
     local: &LocalNode,
     image: &MetadataImage,
@@ -37,15 +36,14 @@ fn role(
     Some(role)
 }
 
-/// The topics that this node knows and `next` does not have any more.
+/// The topics in the current image that `next` lacks.
 pub(super) fn deleted_topics(local: &LocalNode, next: &MetadataImage) -> Vec<Removed> {
     let image = local.metadata.image();
     let gone = image.topics().filter(|t| next.topic_by_id(t.id).is_none());
     gone.map(|t| (t.name.clone(), t.id, t.partitions.len())).collect()
 }
 
-/// The partitions that the records make and of which this node gets a replica, with their topics'
-/// ids.
+/// The new partitions with a replica on this node.
 pub(super) fn new_local_replicas(
     local: &LocalNode,
     records: &[Record],
@@ -69,9 +67,8 @@ pub(super) fn new_local_replicas(
     new
 }
 
-/// Puts aside the files of partitions that moved to other nodes, or were deleted, while this one
-/// was away. To be called once it has caught up: before that it might know an assignment that is
-/// over. Blocks on the disk.
+/// Sets aside replicas that were reassigned or deleted while this node was down. The image must be
+/// current. Blocks on the disk.
 pub(super) fn remove_stray_replicas(local: &LocalNode) {
     let me = local.node_id();
     let unwanted = {
@@ -91,16 +88,15 @@ pub(super) fn remove_stray_replicas(local: &LocalNode) {
         return;
     }
     tracing::warn!(
-        "{} partition(s) moved to other nodes or were deleted while this one was away: their files \
-         are put aside",
+        "{} partition(s) were reassigned or deleted while this node was down: their files are \
+         set aside",
         unwanted.len()
     );
     if let Err(e) = local.dirs.set_aside(&unwanted) {
-        tracing::warn!("files of partitions that are not this node's any more stay: {e}");
+        tracing::warn!("cannot set aside the files of stray partitions: {e}");
     }
 }
 
-/// Tells every partition of this node its role.
 pub(super) fn assign_all(membership: &Membership) {
     if let Some(cluster) = membership.cluster() {
         cluster.brokers_changed(&membership.local.metadata.image());
@@ -115,7 +111,7 @@ pub(super) fn assign_all(membership: &Membership) {
     assign(membership, &keys);
 }
 
-/// Tells those partitions of this node that the records may concern.
+/// Updates the replicas that the records may affect.
 pub(super) fn assign_changed(membership: &Membership, records: &[Record]) {
     let mut keys: BTreeSet<Key> = BTreeSet::new();
     {
@@ -155,7 +151,7 @@ pub(super) fn assign_changed(membership: &Membership, records: &[Record]) {
         if everything || !brokers.is_empty() {
             let me = local.node_id();
             for t in image.topics() {
-                // Who leads counts on who is able to follow.
+                // A leader tracks which followers are eligible for the ISR.
                 let concerned = |p: &wellhead_state::image::Partition| {
                     p.leader == me && p.replicas.iter().any(|b| brokers.contains(b))
                 };
@@ -196,7 +192,8 @@ pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
                 }
                 if let Err(e) = local.blocking.in_place(|| left.log.delete()) {
                     tracing::warn!(
-                        "the files of {name}-{partition}, which has moved away, stay: {e}"
+                        "cannot delete the files of the reassigned partition \
+                         {name}-{partition}: {e}"
                     );
                 }
                 left.waiters.wake();
@@ -225,7 +222,7 @@ pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
                 assigned.push((*id, *partition));
             }
             Err(_) if !current => {}
-            Err(code) => tracing::error!("{name}-{partition} cannot take part: {code}"),
+            Err(code) => tracing::error!("cannot open the replica of {name}-{partition}: {code}"),
         }
     }
     if let Some(cluster) = membership.cluster() {

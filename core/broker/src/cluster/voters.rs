@@ -1,10 +1,6 @@
-//! Who votes on the cluster's metadata: one node as long as there are no three, and from then on
-//! three, or as many as are asked for. One that is away for good is replaced where there is a node
-//! to spare, so that the next one may die, too.
-//!
-//! Owns: the choice, which the node that leads makes. Does not own: how voters change (`quorum`).
-//!
-//! Invariant: no change leaves fewer voters that are there than before it.
+//! Chooses the voters of the metadata quorum: one below three nodes, then three or
+//! `wellhead.voters`. A voter that stays down is replaced by a spare node, which restores fault
+//! tolerance. No change reduces the number of live voters.
 
 use crate::inter_broker::quorum::MetadataQuorum;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,20 +9,20 @@ use tokio::task::JoinHandle;
 use wellhead_quorum::{Member, QuorumError, QuorumStatus};
 use wellhead_state::image::MetadataImage;
 
-/// What the node that leads knows of the voters.
+/// The leader's state for voter changes.
 #[derive(Default)]
 pub(super) struct VoterManager {
-    /// Since when each one has been away, by the clock that never goes back.
+    /// Monotonic times.
     absent_since_ms: BTreeMap<i32, i64>,
     racks: BTreeMap<i32, String>,
     changing: Option<JoinHandle<()>>,
 }
 
-/// Other voters than now.
+/// A new set of voters.
 #[derive(Debug, PartialEq, Eq)]
 struct VoterChange {
     voters: Vec<Member>,
-    /// Who has been away for too long, and who votes in its place.
+    /// The absent voter and its replacement.
     replaced: Option<(i32, i32)>,
 }
 
@@ -36,8 +32,7 @@ impl VoterManager {
         self.racks = image.nodes().filter_map(|b| Some((b.id, b.rack.clone()?))).collect();
     }
 
-    /// To be called now and then; `there` are the nodes that take part, and `asked` is how many
-    /// shall vote.
+    /// Starts the next voter change, if one is needed. Called periodically.
     pub fn reconcile(
         &mut self,
         quorum: &Arc<MetadataQuorum>,
@@ -60,17 +55,16 @@ impl VoterManager {
         self.changing = Some(tokio::spawn(async move {
             match (quorum.change_voters(voters).await, replaced) {
                 (Ok(()), Some((old, new))) => tracing::warn!(
-                    "node {old}, which votes on the cluster's metadata, has been away for {} s: \
-                     node {new} votes in its place",
+                    "voter {old} has been down for {} s: node {new} replaces it in the \
+                     metadata quorum",
                     absence_max_ms / 1_000
                 ),
                 (Ok(()), None) => {}
-                (Err(e), _) => tracing::debug!("the voters stay as they are for now: {e}"),
+                (Err(e), _) => tracing::debug!("cannot change the voters yet: {e}"),
             }
         }));
     }
 
-    /// The voters that have been away for longer than that.
     fn expired_voters(
         &mut self,
         status: &QuorumStatus,
@@ -97,7 +91,7 @@ impl VoterManager {
     }
 }
 
-/// Takes out a member; if it votes, a node to spare has its vote before it goes.
+/// A voter is first replaced by a spare node, if there is one.
 pub(crate) async fn remove_member(
     quorum: &MetadataQuorum,
     member: &Member,
@@ -109,8 +103,7 @@ pub(crate) async fn remove_member(
     quorum.remove(member).await
 }
 
-/// The voters with another node in the place of `member`. None: it does not vote, or there is no
-/// other.
+/// None if `member` is not a voter or there is no spare node.
 fn replaced(status: &QuorumStatus, member: &Member, active: &BTreeSet<i32>) -> Option<Vec<Member>> {
     let spare = status.learners.iter().find(|m| active.contains(&m.node_id) && *m != member)?;
     let mut voters = status.voters.clone();
@@ -118,8 +111,7 @@ fn replaced(status: &QuorumStatus, member: &Member, active: &BTreeSet<i32>) -> O
     Some(voters)
 }
 
-/// How many of so many nodes vote: an odd number, since of two or four voters more would be needed
-/// and not one more may die.
+/// Always odd: an even number needs a larger majority and tolerates no more failures.
 fn voter_count(nodes: usize, configured: usize) -> usize {
     let most = nodes.min(configured).max(1);
     most - (most + 1) % 2

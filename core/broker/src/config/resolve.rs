@@ -20,8 +20,8 @@ pub enum Source {
     Default = 5,
 }
 
-/// One place that gives a value: the property's name there, what it says there, the place, and what
-/// that means for the property that was asked about, whose unit may be another.
+/// One source of a config value. `text` is as configured under `name`; `value` is converted to the
+/// unit of the requested property.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Synonym {
     pub name: &'static str,
@@ -36,7 +36,7 @@ impl Synonym {
     }
 }
 
-/// Every place that gives a topic property a value, the strongest first; the last is its default.
+/// All sources of a topic config in order of precedence, ending with the default.
 pub fn topic_synonyms(
     config: &Config,
     image: &MetadataImage,
@@ -55,8 +55,7 @@ pub fn topic_synonyms(
             out.push(s);
         }
     }
-    // Every dynamic one goes before every static one, whatever their units, and the default of the
-    // broker comes last.
+    // Dynamic values precede static ones, whatever their units.
     out.sort_by_key(|s| s.source as i8);
     if out.last().is_none_or(|s| s.source != Source::Default) {
         out.push(Synonym::new(p.name, p.default, Source::Default));
@@ -64,8 +63,7 @@ pub fn topic_synonyms(
     out
 }
 
-/// Every place that gives a broker property a value, the strongest first; the last is its default
-/// where it has one.
+/// All sources of a broker config in order of precedence, ending with the default if there is one.
 pub fn broker_synonyms(
     config: &Config,
     image: &MetadataImage,
@@ -99,19 +97,18 @@ pub fn broker_synonyms(
     out
 }
 
-/// The text of a broker property that may be changed while the node runs, as it is at the moment.
-/// `name` must be in the table.
+/// The current value of a dynamic broker config. `name` must be in the table.
 pub fn dynamic_text(config: &Config, image: &MetadataImage, name: &str) -> String {
     let property = broker::find(name).expect("it is in the table");
     broker_synonyms(config, image, property).into_iter().next().map(|s| s.value).unwrap_or_default()
 }
 
-/// The same as a whole number; -1 where it has none.
+/// As an integer, or -1 if it is unset.
 pub fn dynamic_int(config: &Config, image: &MetadataImage, name: &str) -> i64 {
     dynamic_text(config, image, name).parse().unwrap_or(-1)
 }
 
-/// The same of a number of milliseconds.
+/// As a duration.
 pub fn dynamic_millis(config: &Config, image: &MetadataImage, name: &str) -> std::time::Duration {
     std::time::Duration::from_millis(dynamic_int(config, image, name).max(0) as u64)
 }
@@ -172,7 +169,7 @@ pub fn log_config(config: &Config, image: &MetadataImage, topic: Option<&Topic>)
     }
 }
 
-/// What the replicas of a topic go by.
+/// A topic's replication settings.
 pub(crate) fn rules(config: &Config, image: &MetadataImage, topic: &Topic) -> ReplicationRules {
     ReplicationRules::read(|name| Some(topic_value(config, image, Some(topic), name)))
 }

@@ -1,5 +1,4 @@
-//! The coordinator's own arithmetic and its driver; what it does with a log and a node is tested in
-//! `tests/groups.rs` over whole nodes.
+//! Tests of group placement and of the runtime's timer task. `tests/groups.rs` tests whole nodes.
 
 use super::*;
 

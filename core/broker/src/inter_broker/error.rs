@@ -1,16 +1,16 @@
-//! Why another node gives no answer.
+//! Errors of inter-broker requests.
 
 use std::fmt;
 use wellhead_base::{Code, Error};
 
-/// See the module.
+/// Why another node did not respond.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkError {
-    /// Nobody listens there: its process has ended, or never began.
+    /// Connection refused: the process is not running.
     Refused(String),
-    /// It proves nothing, or does not take our proof.
+    /// Authentication failed in either direction, or the response is malformed.
     Authentication(String),
-    /// The connection ended, or nothing came in time.
+    /// The connection closed or timed out.
     Lost(String),
 }
 impl fmt::Display for LinkError {

@@ -1,14 +1,11 @@
-//! The first words between two nodes: each proves to the other that it knows the cluster's secret,
-//! and says which node it is. They travel as SASL does in Kafka's protocol, by a mechanism of ours:
+//! Mutual authentication of nodes with the cluster secret, as a SASL mechanism. It does not depend
+//! on clocks.
 //!
 //! ```text
-//! asks    SaslHandshake     WELLHEAD-NODE
-//! asks    SaslAuthenticate  hello: its nonce, node, directory, cluster  -> the other side's
-//! asks    SaslAuthenticate  proof: the same again, with its proof       -> the other side's proof
+//! SaslHandshake     WELLHEAD-NODE
+//! SaslAuthenticate  hello: nonce, node, directory, cluster  -> the responder's hello
+//! SaslAuthenticate  proof: the same, with an HMAC           -> the responder's proof
 //! ```
-//!
-//! Owns: what is in these messages, and the sentence for whoever is refused. Does not own: the
-//! proof (`secret`), Kafka's requests around them (`api::sasl`). No clock is looked at.
 
 use super::ClusterChannel;
 use super::error::LinkError;
@@ -25,9 +22,9 @@ use wellhead_wire::{Message, Request};
 
 /// The name of our SASL mechanism.
 pub const MECHANISM: &str = "WELLHEAD-NODE";
-/// The name that nodes give themselves in each other's logs.
+/// The client id of inter-broker requests.
 pub(super) const CLIENT_ID: &str = "wellhead-node";
-/// What the key of TLS between nodes is derived for.
+/// The key derivation label for inter-broker TLS.
 pub(crate) const TLS_KEY: &str = "tls";
 /// Raised when an older node would misread a message.
 const VERSION: u8 = 1;
@@ -37,7 +34,7 @@ const PROOF: u8 = 1;
 const PARTY_BYTES: usize = 32 + 4 + 16;
 const PROOF_BYTES: usize = 32;
 
-/// What a node says of itself, and how it proves it.
+/// A node's identity and secrets.
 #[derive(Debug, Clone)]
 pub struct NodeCredentials {
     pub secret: Secret,
@@ -45,9 +42,9 @@ pub struct NodeCredentials {
     pub alternate: Option<Secret>,
     /// The cluster's id.
     pub cluster: String,
-    /// -1: it wants to join and has no id yet.
+    /// -1 for a joining node without an id.
     pub node: i32,
-    /// Kafka's id of the directory with its metadata.
+    /// The `directory.id` of the metadata directory.
     pub directory: TopicId,
 }
 
@@ -88,7 +85,7 @@ impl NodeCredentials {
             .ok_or_else(|| Error::invalid_arg("the message was encrypted with another secret"))
     }
 
-    /// Both sides of TLS between nodes. Made anew for each connection, which is quick, and rare.
+    /// The inter-broker TLS configuration. It is cheap, so it is rebuilt for each connection.
     pub fn tls(&self) -> Result<tls::InterNodeTls, String> {
         let alternate = self.alternate.as_ref().map(|secret| secret.key(TLS_KEY));
         tls::InterNodeTls::accepting(
@@ -102,12 +99,12 @@ impl NodeCredentials {
     }
 }
 
-/// 32 bytes that nobody can foresee.
+/// 32 cryptographically random bytes.
 pub fn nonce() -> Result<[u8; 32], String> {
     let mut nonce = [0; 32];
     getrandom::fill(&mut nonce)
         .map(|()| nonce)
-        .map_err(|e| format!("the operating system gives no random bytes: {e}"))
+        .map_err(|e| format!("cannot get random bytes from the operating system: {e}"))
 }
 
 /// One message of the mechanism.
@@ -131,18 +128,17 @@ impl HandshakeMessage<'_> {
     }
 }
 
-/// The error is a sentence for the operator of the node that sent them.
+/// The error is for the operator of the sending node.
 fn read(bytes: &[u8]) -> Result<HandshakeMessage<'_>, String> {
     let unreadable = || {
-        "what this node says of itself cannot be read: run the same version of Wellhead on all \
-         nodes"
+        "the handshake message is malformed: run the same version of Wellhead on all nodes"
             .to_owned()
     };
     let (&[version, kind], rest) = bytes.split_first_chunk::<2>().ok_or_else(unreadable)?;
     if version != VERSION {
         return Err(format!(
-            "nodes of two versions of Wellhead do not understand each other (handshake {version} \
-             here and {VERSION} there): run the same version on all nodes"
+            "incompatible handshake versions ({version} on this node, {VERSION} on the remote \
+             node): run the same version of Wellhead on all nodes"
         ));
     }
     let (party, rest) = rest.split_first_chunk::<PARTY_BYTES>().ok_or_else(unreadable)?;
@@ -165,16 +161,16 @@ fn read(bytes: &[u8]) -> Result<HandshakeMessage<'_>, String> {
     })
 }
 
-/// Who has proven to know the secret.
+/// A peer that has proven that it knows the cluster secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AuthenticatedNode {
-    /// -1: it is no node yet, and may ask to become one.
+    /// -1 for a peer that may only ask to join.
     pub node: i32,
     pub directory: TopicId,
 }
 
-/// The answering side: what to say to these words, and who it is when they prove it. `nonce` is the
-/// one that this connection was given. The error is for the operator of the other node.
+/// The responder's side. Returns the reply, and the peer once it is authenticated. `nonce` belongs
+/// to the connection. The error is for the peer's operator.
 pub fn respond(
     me: &NodeCredentials,
     nonce: [u8; 32],
@@ -183,8 +179,8 @@ pub fn respond(
     let message = read(received)?;
     if message.cluster != me.cluster {
         return Err(format!(
-            "this node is of the cluster {}, and the one that it asked is of the cluster {}: name \
-             an address of its own cluster, or take a token of the other one and an empty data \
+            "this node belongs to cluster {}, but the remote node to cluster {}: use an \
+             address of its own cluster, or the other cluster's token and an empty data \
              directory",
             sanitize(message.cluster),
             me.cluster
@@ -202,9 +198,8 @@ pub fn respond(
     };
     let Some(secret) = me.accepted().find(proven) else {
         return Err(
-            "this node has another secret than the cluster: take a new token from `wellhead \
-             cluster token`, or copy the file cluster.secret from another node into its data \
-             directory"
+            "this node's secret differs from the cluster's: get a new token with `wellhead \
+             cluster token`, or copy cluster.secret from another node into its data directory"
                 .into(),
         );
     };
@@ -220,11 +215,11 @@ pub(crate) fn claimed_membership(message: &[u8]) -> Option<String> {
 }
 
 /// Why a node without a secret refuses the handshake.
-pub(crate) const NO_SECRET: &str = "it is no node of a Wellhead cluster; if it is to be the first \
-                                    one, run `wellhead cluster token` on its data directory";
+pub(crate) const NO_SECRET: &str = "the remote broker is not in a Wellhead cluster; to make it the first node, run `wellhead \
+     cluster token` on its data directory";
 
-/// Whether the cluster knows this node by this directory, or neither of them. The error is for the
-/// operator of that node.
+/// Checks that the node id and directory id belong together or are both new. The error is for the
+/// peer's operator.
 pub fn check_directory(contact: &ClusterChannel, peer: AuthenticatedNode) -> Result<(), String> {
     let status = contact.quorum.status();
     // While a disk is being replaced, the quorum has both directories of the node.
@@ -258,8 +253,7 @@ fn same_directory(
     ))
 }
 
-/// The asking side: makes itself known on a new connection and learns who is there. Nothing else
-/// may have been sent on it; correlation ids up to [`IDS_USED`] are used.
+/// The initiator's side, on an unused connection. Uses correlation ids up to [`IDS_USED`].
 pub async fn initiate(
     connection: &Connection,
     me: &NodeCredentials,
@@ -282,12 +276,12 @@ pub async fn initiate(
     .await?;
     let hello = read(&response).map_err(|e| rejected(&e))?;
     if hello.cluster != me.cluster || hello.proof.is_some() {
-        return Err(rejected("it does not say what a node of this cluster says"));
+        return Err(rejected("unexpected handshake response"));
     }
     let theirs = hello.party;
-    // An impostor may send our own words back: nobody has the nonce of another one.
+    // Prevents a reflection attack.
     if theirs.nonce == mine.nonce {
-        return Err(rejected("it sends back what it is told"));
+        return Err(rejected("the peer echoed this node's handshake"));
     }
     let proof = me.secret.prove(&me.cluster, HandshakeRole::Initiator, &mine, &theirs);
     let response = authenticate(
@@ -307,13 +301,14 @@ pub async fn initiate(
         );
     if !proven {
         return Err(rejected(
-            "it cannot prove that it is a node of this cluster: somebody else may listen there",
+            "the peer cannot prove that it is a node of this cluster: another process may be \
+             listening there",
         ));
     }
     Ok(AuthenticatedNode { node: theirs.node, directory: theirs.directory })
 }
 
-/// The highest correlation id of `introduce`.
+/// The highest correlation id of [`initiate`].
 pub const IDS_USED: i32 = 3;
 
 async fn authenticate(
@@ -342,15 +337,15 @@ async fn send<R: Request>(
 ) -> Result<R::Response, LinkError> {
     let at = connection.peer();
     let unreadable = |e: String| {
-        LinkError::Authentication(format!("{at}: it does not speak Kafka's protocol: {e}"))
+        LinkError::Authentication(format!("{at}: the peer does not use the Kafka protocol: {e}"))
     };
     let frame = encode_request(request, version, id, Some(CLIENT_ID))
         .map_err(|e| unreadable(e.to_string()))?;
     let response = connection.call(vec![frame]).await.map_err(|e| match e {
-        // Also how a broker that does not know the request ends.
+        // A broker that does not know the request also closes the connection.
         NetError::Closed => LinkError::Lost(format!(
-            "{at}: the connection ended at the handshake: that node is stopping, or is of another \
-             version"
+            "{at}: the connection closed during the handshake: the node is stopping or runs \
+             another version"
         )),
         e => LinkError::Lost(format!("{at}: {e}")),
     })?;
@@ -359,7 +354,7 @@ async fn send<R: Request>(
         .map_err(|e| unreadable(format!("{}: {e}", <R::Response as Message>::NAME)))
 }
 
-/// Text of a peer that has proven nothing yet, for one line of a log.
+/// Makes an unauthenticated peer's text safe to log.
 fn sanitize(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(400).collect()
 }

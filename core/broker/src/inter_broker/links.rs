@@ -1,13 +1,11 @@
-//! Connections to other nodes: made when they are needed, proven by the cluster's secret, kept.
+//! A pool of authenticated connections to other nodes, opened on demand.
 //!
-//! Invariants:
-//! - One connection for each node and lane. Whoever needs it while it is being made waits for the
-//!   same attempt, within his own time; the attempt goes on when he leaves.
-//! - Nothing but the handshake is sent before both sides have proven the secret, and the other one
-//!   to be the node that is meant. Only brokers of Apache Kafka, which an operator has named
-//!   (`security::kafka_nodes`), are believed without it.
-//! - `Refused` is said only when every address of the node refused: others take it as proof that
-//!   its process has ended. Silence is `Lost`.
+//! - There is one connection per node and [`Lane`]. Callers share a connection attempt, each with
+//!   its own timeout, and cannot cancel it.
+//! - No request is sent before mutual authentication has confirmed the expected node. Only
+//!   configured Apache Kafka brokers (`security::kafka_nodes`) are exempt.
+//! - `Refused` means that every address refused the connection, which callers take as proof that
+//!   the process is dead. A timeout is `Lost`.
 
 pub use super::error::LinkError;
 
@@ -35,28 +33,27 @@ use wellhead_wire::headers::{
 };
 use wellhead_wire::{DecodeError, Reader, Request, Writer};
 
-/// Until a connection to one address stands and is proven.
+/// Per address, including the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// A connection on which requests time out and nothing came for so long is given up: after a cut
-/// TCP itself tries again ever more rarely.
+/// A connection that is silent this long is closed at the next request timeout, because TCP's
+/// backoff would delay recovery from a network partition.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
-/// A node that wants to join listens, or does not.
 const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(3);
-/// The first node begins the cluster's quorum before it answers.
+/// Long enough for the founder to start its quorum.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The key of what nodes say to each other and Kafka has no API for (`api::node`): "WH".
+/// The API key of `api::internal_rpc`: "WH".
 pub(crate) const INTERNAL_API_KEY: i16 = 0x5748;
 
-/// Which message it is, as the request's version.
+/// The type of an internal RPC, sent as the request's version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i16)]
 pub(crate) enum RpcKind {
-    /// A voter's, for `Quorum::receive`.
+    /// A Raft message.
     Voter = 0,
-    /// From who knows the secret and is no node yet, for `Node::join`.
+    /// The join protocol. The sender need not be a member.
     Join = 1,
-    /// A request to the schema registry, for `Schemas::passed_on`.
+    /// A forwarded schema registry request.
     Schemas = 2,
     /// A node's report on its replicas' logs, for the controller.
     ReplicaReport = 3,
@@ -64,7 +61,7 @@ pub(crate) enum RpcKind {
     ConsumerLag = 8,
 }
 
-/// A node and where it can be reached, the best first.
+/// A node's id and its addresses in order of preference.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeAddress {
     pub node: i32,
@@ -90,7 +87,7 @@ pub(crate) fn address(host: &str, port: u16, tls: bool) -> Address {
     if tls { Address::Tls { host, port } } else { Address::Tcp { host, port } }
 }
 
-/// The quorum's members have no place for a listener's protocol but its name.
+/// The quorum stores no security protocol, so it is encoded in the listener name.
 const TLS: &str = "SSL";
 const OTHER: &str = "+PLAINTEXT";
 pub(crate) fn encode_listener_name(listener: &str, tls: bool) -> String {
@@ -103,22 +100,20 @@ pub(crate) fn encode_listener_name(listener: &str, tls: bool) -> String {
 fn encrypted(listener: &str) -> bool {
     listener.ends_with(TLS)
 }
-/// The listener's own name.
 pub(crate) fn decode_listener_name(listener: &str) -> &str {
     listener.split_once('+').map_or(listener, |(name, _)| name)
 }
 
-/// What a request travels with. Answers come in the order of their requests, so that one that waits
-/// long would hold up the others.
+/// A class of requests with its own connection, to avoid head-of-line blocking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Lane {
     /// Registration, heartbeats, AlterPartition.
     Control,
-    /// Requests of clients that are passed on to the controller.
+    /// Client requests that are forwarded to the controller.
     Forwarding,
     /// Requests to the schema registry. Small reads wait for neither changes nor large requests.
     Schemas { changes: bool, large: bool },
-    /// The voters' messages.
+    /// Short Raft messages.
     Votes,
     /// Entries of the quorum's log and snapshots, which may take long.
     Entries,
@@ -128,13 +123,13 @@ pub enum Lane {
     Replicas(u8),
 }
 
-/// See the module.
+/// This node's connections to other nodes.
 pub struct ConnectionPool {
     credentials: Mutex<NodeCredentials>,
     dial: Arc<dyn Dialer>,
-    /// Who cannot prove anything.
+    /// Brokers that skip the handshake.
     kafka: KafkaNodes,
-    /// Under Apache Kafka's controllers nobody can.
+    /// Under Apache Kafka's controllers, all nodes skip it.
     under_kafka: bool,
     /// For `inter.broker.listener.name`, and the listeners that other nodes registered.
     local: Weak<LocalNode>,
@@ -149,8 +144,7 @@ struct Slot {
     link: PendingLink,
 }
 
-/// What comes of an attempt, and whose turn it is to send on it: requests go out in the order in
-/// which they were asked for, also those that waited for the connection.
+/// A connection attempt. Requests that wait for it are sent in their original order.
 #[derive(Clone)]
 struct PendingLink {
     result: watch::Receiver<Option<ConnectResult>>,
@@ -158,7 +152,7 @@ struct PendingLink {
 }
 
 impl Slot {
-    /// Whether it may still come to something, or has.
+    /// Whether it is connected or still connecting.
     fn is_usable(&self, addresses: &[Address]) -> bool {
         match &*self.link.result.borrow() {
             Some(connected) => connected.as_ref().is_ok_and(|link| !link.connection.is_closed()),
@@ -168,7 +162,7 @@ impl Slot {
 }
 
 impl ConnectionPool {
-    /// Of a node that has the cluster's secret. Blocks on the disk.
+    /// Loads the node's cluster secret. Blocks on the disk.
     pub fn new(local: &LocalNode) -> Result<ConnectionPool> {
         let dir = local.dirs.metadata().0.path();
         let credentials = NodeCredentials::load(local)?.ok_or_else(|| secret_file::missing(dir))?;
@@ -178,8 +172,8 @@ impl ConnectionPool {
         })
     }
 
-    /// Of a broker under Apache Kafka's controllers. Its secret is drawn anew, so that nobody can
-    /// prove anything to it.
+    /// For a broker under Apache Kafka's controllers. The secret is random, so no peer can
+    /// authenticate with it.
     pub fn under_kafka(local: &LocalNode) -> Result<ConnectionPool> {
         let secret =
             Secret::new(handshake::nonce().map_err(|reason| Error::new(Code::FAIL, reason))?);
@@ -193,7 +187,7 @@ impl ConnectionPool {
         Ok(ConnectionPool { under_kafka: true, ..ConnectionPool::of(credentials) })
     }
 
-    /// Of one that has no cluster yet, to ask Apache Kafka's controllers for it.
+    /// For querying Apache Kafka's controllers before the cluster id is known.
     pub fn to_kafka() -> Result<ConnectionPool> {
         let secret =
             Secret::new(handshake::nonce().map_err(|reason| Error::new(Code::FAIL, reason))?);
@@ -201,11 +195,10 @@ impl ConnectionPool {
         Ok(ConnectionPool { under_kafka: true, ..ConnectionPool::of(credentials) })
     }
 
-    /// `me` is how this node makes itself known to the others.
+    /// Over TCP.
     pub fn of(credentials: NodeCredentials) -> ConnectionPool {
         ConnectionPool::with_dialer(credentials, Arc::new(TcpDialer))
     }
-    /// The same on another network.
     pub fn with_dialer(credentials: NodeCredentials, dial: Arc<dyn Dialer>) -> ConnectionPool {
         ConnectionPool {
             credentials: Mutex::new(credentials),
@@ -239,7 +232,6 @@ impl ConnectionPool {
         Ok(link.await?.peer.expect("only Kafka's brokers skip the handshake"))
     }
 
-    /// This node, as the others know it.
     pub fn credentials(&self) -> NodeCredentials {
         self.credentials.lock().clone()
     }
@@ -254,8 +246,7 @@ impl ConnectionPool {
         self.slots.lock().clear();
     }
 
-    /// One request and its answer. Several on one lane reach the other side in the order in which
-    /// they were first polled.
+    /// Requests on one lane are sent in the order in which they are first polled.
     pub async fn request<R: Request>(
         &self,
         to: &NodeAddress,
@@ -268,7 +259,7 @@ impl ConnectionPool {
         decode_response(&response, version).map(|(_, m)| m).map_err(|e| unreadable(to, R::NAME, &e))
     }
 
-    /// As `ask`; gives the answer as it came, and where its body begins in it.
+    /// Returns the undecoded response and the offset of its body.
     pub async fn request_frame<R: Request>(
         &self,
         to: &NodeAddress,
@@ -285,7 +276,6 @@ impl ConnectionPool {
         Ok((response.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..])), body))
     }
 
-    /// A message of one voter to another; the other side gives it to `Quorum::receive`.
     pub async fn send_raft(
         &self,
         to: &NodeAddress,
@@ -296,7 +286,6 @@ impl ConnectionPool {
         self.send_internal(RpcKind::Voter, to, lane, message, time_limit).await
     }
 
-    /// A message that Kafka has no API for, and its answer.
     pub(crate) async fn send_internal(
         &self,
         kind: RpcKind,
@@ -352,12 +341,12 @@ impl ConnectionPool {
         })
     }
 
-    /// Ends the connections to a node, say because it is no member any more.
+    /// Closes the connections to a node.
     pub fn forget(&self, node: i32) {
         self.slots.lock().retain(|(n, _), _| *n != node);
     }
 
-    /// The connection for this lane, or the attempt to make it, which begins if there is none.
+    /// Starts connecting if necessary.
     fn link(&self, to: &NodeAddress, lane: Lane) -> PendingLink {
         let mut slots = self.slots.lock();
         if let Some(slot) = slots.get(&(to.node, lane)).filter(|s| s.is_usable(&to.addresses)) {
@@ -381,16 +370,16 @@ impl ConnectionPool {
         link
     }
 
-    /// Of who has a token and is no node yet: good for [`Self::join`] alone.
+    /// For a token holder that is not a member yet.
     pub fn for_token(token: &Token) -> ConnectionPool {
         ConnectionPool::of(NodeCredentials::guest(token.clone()))
     }
 
-    /// Whether somebody listens at one of these addresses.
+    /// Whether any of the addresses accepts a TCP connection.
     pub async fn check_reachable(&self, addresses: &[Address]) -> Result<(), String> {
-        let mut reason = "it names no address".to_owned();
+        let mut reason = "it has no address".to_owned();
         for a in addresses {
-            // Whoever it is need not say so.
+            // No handshake is needed.
             let plain = match a {
                 Address::Tls { host, port } => Address::Tcp { host: host.clone(), port: *port },
                 other => other.clone(),
@@ -398,14 +387,13 @@ impl ConnectionPool {
             match timeout(REACHABILITY_TIMEOUT, self.dial.dial(&plain, None)).await {
                 Ok(Ok(_)) => return Ok(()),
                 Ok(Err(e)) => reason = format!("{plain}: {e}"),
-                Err(_) => reason = format!("{plain}: nobody answers"),
+                Err(_) => reason = format!("{plain}: the connection timed out"),
             }
         }
         Err(reason)
     }
 
-    /// Asks to be taken in: the request goes to the first of `addresses` that lets this one in, and
-    /// there to `Node::join`.
+    /// Sends a join request to the first address that authenticates.
     pub async fn join(&self, addresses: &[Address], request: Bytes) -> Result<Bytes, LinkError> {
         let until = Instant::now() + JOIN_TIMEOUT;
         let late = || {
@@ -452,15 +440,10 @@ fn framed<R: Request>(request: &R, version: i16, correlation_id: i32) -> Result<
         .map_err(|e| LinkError::Lost(format!("{} cannot be sent: {e}", R::NAME)))
 }
 
-/// Its version is another than the handshake's, or somebody has a bug.
 fn unreadable(from: &NodeAddress, what: &str, e: &DecodeError) -> LinkError {
-    LinkError::Authentication(format!(
-        "node {} answers {what} in a way that cannot be read: {e}",
-        from.node
-    ))
+    LinkError::Authentication(format!("node {} sent a malformed {what} response: {e}", from.node))
 }
 
-/// A request that Kafka has no API for.
 fn internal_frame(kind: RpcKind, correlation_id: i32, message: &[u8]) -> Bytes {
     let mut w = Writer::with_capacity(32 + message.len());
     encode_request_header(&mut w, INTERNAL_API_KEY, kind as i16, correlation_id, Some(CLIENT_ID))
@@ -469,14 +452,14 @@ fn internal_frame(kind: RpcKind, correlation_id: i32, message: &[u8]) -> Bytes {
     w.into_bytes()
 }
 
-/// A proven connection.
+/// An authenticated connection.
 #[derive(Debug)]
 struct Link {
     connection: Connection,
     /// None for a broker of Apache Kafka.
     peer: Option<AuthenticatedNode>,
     next_id: AtomicI32,
-    /// When the first request was sent that nothing came after.
+    /// When the first request since the last response was sent.
     silent_since: Mutex<Option<Instant>>,
 }
 
@@ -505,17 +488,17 @@ impl Link {
     }
 }
 
-/// Who should be at the other side.
+/// The peer that a connection must reach.
 #[derive(Debug, Clone, Copy)]
 enum ExpectedPeer {
     Node(i32),
     /// Any node of the cluster.
     Any,
-    /// A broker of Apache Kafka, which knows no handshake.
+    /// An Apache Kafka broker, which skips the handshake.
     Kafka,
 }
 
-/// Tries the addresses one after the other. The error is the most telling one.
+/// Tries the addresses in order, and returns the most informative error.
 async fn connect(
     dial: &dyn Dialer,
     credentials: &NodeCredentials,
@@ -581,8 +564,8 @@ async fn connect_to(
         && expected != node
     {
         return Err(LinkError::Authentication(format!(
-            "{address}: node {node} is there and not node {expected}: each node must have an \
-             address of its own in advertised.listeners"
+            "{address}: found node {node} instead of node {expected}: each node needs its own \
+             address in advertised.listeners"
         )));
     }
     Ok(link(connection, Some(peer)))

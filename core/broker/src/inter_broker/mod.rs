@@ -1,6 +1,4 @@
-//! How a member reaches the others: its links, who keeps the metadata, and the epoch under which it
-//! speaks. Owns: where a node is found, the way to the controller. Does not own: what is said and
-//! when (`cluster`, `replication`).
+//! Inter-broker communication: node authentication, connections, and the channel to the controller.
 
 pub(crate) mod address_file;
 mod error;
@@ -20,16 +18,14 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_net::Address;
 use wellhead_wire::Request;
 
-/// See the module.
+/// Sends requests to other nodes and to the controller (Kafka's `NodeToControllerChannelManager`).
 pub struct ClusterChannel {
     pub local: Weak<LocalNode>,
-    /// This node's id.
     pub node_id: i32,
     pub links: ConnectionPool,
     pub quorum: Arc<MetadataQuorum>,
-    /// This life of the broker, as the controller numbered it; -1 before it is registered.
     broker_epoch: AtomicI64,
-    /// This node for itself.
+    /// The in-process address.
     own_address: NodeAddress,
 }
 
@@ -53,7 +49,7 @@ impl ClusterChannel {
         }
     }
 
-    /// The broker epoch of this life; -1 before the controller has registered it.
+    /// -1 until the controller has registered this process.
     pub fn broker_epoch(&self) -> i64 {
         self.broker_epoch.load(Ordering::Acquire)
     }
@@ -61,7 +57,7 @@ impl ClusterChannel {
         self.broker_epoch.store(epoch, Ordering::Release);
     }
 
-    /// Where a node is, as it registered last; None for one that never did.
+    /// A node's last registered addresses.
     pub fn address_of(&self, id: i32) -> Option<NodeAddress> {
         if id == self.node_id {
             return Some(self.own_address.clone());
@@ -70,11 +66,11 @@ impl ClusterChannel {
         let image = local.metadata.image();
         image.node(id).map(NodeAddress::of_broker)
     }
-    /// Where the node that leads the quorum is; None while nobody does, as far as this one knows.
+    /// The active controller, if this node knows one.
     pub fn controller(&self) -> Option<NodeAddress> {
         let leader = self.quorum.status().leader?;
         if self.quorum.is_kafka() {
-            // A node of theirs may be a broker as well, which listens elsewhere.
+            // A combined Kafka node registers its broker listeners, not its controller listener.
             return Some(NodeAddress::of_member(&leader));
         }
         Some(self.address_of(leader.node_id).unwrap_or_else(|| NodeAddress::of_member(&leader)))
@@ -94,8 +90,7 @@ impl ClusterChannel {
         let none = || {
             Error::new(
                 Code::NOT_CONTROLLER,
-                "no node leads the cluster's metadata at the moment: a majority of the voters must \
-                 be up",
+                "the cluster has no active controller: a majority of the voters must be up",
             )
         };
         let address = self.controller().ok_or_else(none)?;

@@ -1,6 +1,5 @@
-//! Who keeps the metadata of the cluster that this node is a member of: the quorum of our nodes, or
-//! Apache Kafka's controllers, under which this node is a broker. Owns: the difference between the
-//! two for the rest of the node. Under Kafka's this node never leads and votes.
+//! One interface to the metadata quorum, whether it consists of Wellhead nodes or of Apache Kafka's
+//! controllers. Under Kafka's controllers, this node is only an observer.
 
 use bytes::Bytes;
 use tokio::sync::watch;
@@ -9,7 +8,7 @@ use wellhead_quorum::{
     Checkpoint, CommittedBatch, Member, MetadataBatch, Quorum, QuorumError, QuorumStatus,
 };
 
-/// See the module.
+/// The Raft quorum that stores the cluster's metadata.
 pub enum MetadataQuorum {
     Native(Quorum),
     Kafka(Observer),
@@ -17,14 +16,11 @@ pub enum MetadataQuorum {
 
 fn managed_by_kafka() -> QuorumError {
     QuorumError::Invalid(
-        "Apache Kafka's controllers keep this cluster's metadata, and its members are what they say"
-            .into(),
+        "Apache Kafka's controllers manage this cluster's metadata and membership".into(),
     )
 }
 
-/// What the quorum offers, in its words. Under Kafka's controllers nothing is decided here.
 impl MetadataQuorum {
-    /// Whether they are Apache Kafka's.
     pub fn is_kafka(&self) -> bool {
         matches!(self, MetadataQuorum::Kafka(_))
     }
@@ -38,7 +34,7 @@ impl MetadataQuorum {
         match self {
             MetadataQuorum::Native(q) => q.changed(seen).await,
             MetadataQuorum::Kafka(o) => o.changed(seen).await.ok_or_else(|| {
-                QuorumError::Stopped("this node follows no controllers any more".into())
+                QuorumError::Stopped("this node has stopped following the controllers".into())
             }),
         }
     }
@@ -95,7 +91,7 @@ impl MetadataQuorum {
             MetadataQuorum::Kafka(_) => Err(managed_by_kafka()),
         }
     }
-    /// Answers another voter; with nothing where there is none.
+    /// Handles a Raft message.
     pub async fn receive(&self, request: Bytes) -> Bytes {
         match self {
             MetadataQuorum::Native(q) => q.receive(request).await,
@@ -123,7 +119,7 @@ impl MetadataQuorum {
     pub async fn report_dead_leader(&self, leader: &Member) -> Result<(), QuorumError> {
         match self {
             MetadataQuorum::Native(q) => q.on_leader_exit(leader).await,
-            // They find it out by themselves.
+            // Kafka's controllers detect this themselves.
             MetadataQuorum::Kafka(_) => Ok(()),
         }
     }
@@ -141,8 +137,7 @@ impl MetadataQuorum {
     }
 }
 
-/// The task that follows Apache Kafka's controllers (`cluster::kafka::observer`), and what it knows
-/// of them.
+/// A handle to the task that follows Kafka's controllers (`cluster::kafka::observer`).
 pub struct Observer {
     status: watch::Receiver<QuorumStatus>,
     task: JoinHandle<()>,
@@ -161,7 +156,7 @@ impl Observer {
     pub fn status(&self) -> QuorumStatus {
         self.status.borrow().clone()
     }
-    /// Returns when the status is another than `seen`; None at the end.
+    /// Waits until the status differs from `seen`. None once the task has stopped.
     pub async fn changed(&self, seen: &QuorumStatus) -> Option<QuorumStatus> {
         let mut status = self.status.clone();
         status.wait_for(|now| now != seen).await.ok().map(|s| s.clone())

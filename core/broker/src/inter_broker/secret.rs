@@ -1,7 +1,5 @@
-//! What makes a node one of its cluster: 32 random bytes that all of its nodes know. Owns: the text
-//! of their file, the token that carries them to a node that is to join, and the proof that one
-//! side of a connection knows them. Pure; the file itself is `secret_file`'s, the
-//! conversation `hello`'s.
+//! The cluster secret: 32 random bytes that all nodes share. Defines its file format, the join
+//! token and the handshake's HMAC proofs. No I/O.
 
 use data_encoding::{Encoding, HEXLOWER_PERMISSIVE, Specification};
 use hmac::{Hmac, Mac};
@@ -16,23 +14,21 @@ use wellhead_base::TopicId;
 #[derive(Clone)]
 pub struct Secret([u8; 32]);
 
-/// Both sides prove different things with one secret, so that no proof can be sent back.
+/// The role is part of each proof, so that a proof cannot be reflected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HandshakeRole {
-    /// Who connected.
     Initiator,
-    /// Who was connected to.
     Responder,
 }
 
-/// One side of a connection, as it says of itself.
+/// The claimed identity of one side of a handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Party {
     /// Random, and used for one connection.
     pub nonce: [u8; 32],
-    /// -1: it is no node of the cluster yet.
+    /// -1 if it is not a member yet.
     pub node: i32,
-    /// Kafka's id of the directory with its metadata.
+    /// The `directory.id` of the metadata directory.
     pub directory: TopicId,
 }
 
@@ -42,7 +38,7 @@ const FILE_HEADER: &str = "\
 ";
 
 impl Secret {
-    /// Of 32 bytes from the operating system's generator.
+    /// `random` must be cryptographically random.
     pub fn new(random: [u8; 32]) -> Secret {
         Secret(random)
     }
@@ -63,12 +59,12 @@ impl Secret {
         i16::from_be_bytes([self.0[6], self.0[7]])
     }
 
-    /// What its file says.
+    /// The content of `cluster.secret`.
     pub fn to_text(&self) -> String {
         format!("{FILE_HEADER}{}\n", HEXLOWER_PERMISSIVE.encode(&self.0))
     }
 
-    /// Reads its file. None: something else is in it.
+    /// None if the text is malformed.
     pub fn from_text(text: &str) -> Option<Secret> {
         let mut lines =
             text.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with('#'));
@@ -76,13 +72,13 @@ impl Secret {
         HEXLOWER_PERMISSIVE.decode(hex.as_bytes()).ok()?.try_into().ok().map(Secret)
     }
 
-    /// What follows from it for one purpose and says nothing of it.
+    /// Derives a key for one purpose.
     pub fn key(&self, purpose: &str) -> [u8; 32] {
         let mac = Hmac::<Sha256>::new_from_slice(&self.0).expect("a key may have any length");
         mac.chain_update(b"wellhead key ").chain_update(purpose).finalize().into_bytes().into()
     }
 
-    /// What `side` shows the other one.
+    /// The proof that `side` sends.
     pub fn prove(
         &self,
         cluster: &str,
@@ -93,7 +89,7 @@ impl Secret {
         self.mac(cluster, side, initiator, responder).finalize().into_bytes().into()
     }
 
-    /// Whether `side` knows the secret. Takes as long for every wrong proof.
+    /// Verifies a proof in constant time.
     pub fn verify(
         &self,
         proof: &[u8],
@@ -117,8 +113,7 @@ impl Secret {
             HandshakeRole::Initiator => b"wellhead node 1, asking   ",
             HandshakeRole::Responder => b"wellhead node 1, answering",
         });
-        // All of one length, and the only one that is not comes last: nothing can be read in two
-        // ways.
+        // Only the last field has a variable length, so the encoding is unambiguous.
         for party in [initiator, responder] {
             mac.update(&party.nonce);
             mac.update(&party.node.to_be_bytes());
@@ -141,11 +136,10 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// What a node needs to join: `wellhead cluster token` prints it, `WELLHEAD_TOKEN` carries it.
+/// The join token, printed by `wellhead cluster token` and passed as `WELLHEAD_TOKEN`.
 ///
-/// One word of digits and small letters, which no shell and no mail changes: `wh`, the version,
-/// then in Crockford's base 32 (no `i l o u`) the secret, the cluster's id and a checksum over all
-/// of it.
+/// It has only digits and lowercase letters, so it needs no quoting: `wh`, the version, then the
+/// secret, the cluster id and a checksum in Crockford's Base32.
 #[derive(Debug, Clone)]
 pub struct Token {
     pub secret: Secret,
@@ -153,7 +147,7 @@ pub struct Token {
     pub cluster: String,
 }
 
-/// With Crockford's reading of what a person took for something else.
+/// Accepts `o`, `i` and `l` for the digits that they resemble.
 static BASE32: LazyLock<Encoding> = LazyLock::new(|| {
     let mut s = Specification::new();
     s.symbols.push_str("0123456789abcdefghjkmnpqrstvwxyz");
@@ -163,15 +157,14 @@ static BASE32: LazyLock<Encoding> = LazyLock::new(|| {
 });
 const VERSION: char = '1';
 const CHECKSUM_BYTES: usize = 4;
-/// What begins the cluster's id: it is 16 bytes, as Kafka makes them, or text.
+/// Tags for the cluster id: a Kafka UUID or free text.
 const ID_BYTES: u8 = 0;
 const ID_TEXT: u8 = 1;
 
 impl Token {
-    /// Reads what a person copied. The error is a sentence that says what to do, and never has the
-    /// token in it.
+    /// The error never contains the token.
     pub fn parse(text: &str) -> Result<Token, String> {
-        // Lines that a terminal broke, quotes, capitals of a telephone.
+        // Tolerates line breaks, quotes and capitals from copying.
         let word: String = text
             .chars()
             .filter(|c| !c.is_whitespace() && !matches!(c, '"' | '\''))
@@ -179,13 +172,13 @@ impl Token {
             .to_ascii_lowercase();
         let Some(rest) = word.strip_prefix("wh") else {
             return Err(
-                "this is no token of a Wellhead cluster: `wellhead cluster token`, run on one of \
-                 its nodes, prints it"
+                "this is not a Wellhead cluster token: run `wellhead cluster token` on one of \
+                 the cluster's nodes"
                     .into(),
             );
         };
         let typo = || {
-            "the token was not copied whole, or has a typo: copy the output of `wellhead cluster \
+            "the token is incomplete or has a typo: copy the output of `wellhead cluster \
              token` again"
                 .to_owned()
         };
@@ -193,8 +186,8 @@ impl Token {
             Some(VERSION) => {}
             Some('2'..='9') => {
                 return Err(
-                    "the token is of a later version of Wellhead: install the version that the \
-                     cluster's nodes have"
+                    "the token is from a later version of Wellhead: install the version that \
+                     the cluster runs"
                         .into(),
                 );
             }
@@ -234,7 +227,7 @@ impl fmt::Display for Token {
     }
 }
 
-/// Not to keep anybody out, but to tell a typo from a wrong token.
+/// Detects typos; it is not a security measure.
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let sum = Sha256::digest(bytes);
     [sum[0], sum[1], sum[2], sum[3]]

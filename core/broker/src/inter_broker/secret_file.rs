@@ -1,5 +1,4 @@
-//! `cluster.secret` in the directory with the metadata: made once, readable by its owner alone.
-//! Owns: the file. Does not own: what is in it (`secret`).
+//! The file `cluster.secret` in the metadata directory, readable only by its owner.
 
 use super::secret::{Secret, Token};
 use std::fs::{self, OpenOptions, Permissions};
@@ -26,8 +25,8 @@ pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Secret>> {
             Error::new(
                 Code::FS,
                 format!(
-                    "{path} does not hold a cluster's secret: copy that file from another node of \
-                     the cluster"
+                    "{path} is not a valid cluster secret: copy that file from another node \
+                     of the cluster"
                 ),
             )
         }),
@@ -54,7 +53,7 @@ pub(crate) fn content(disk: &dyn Disk, path: &Path) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&text).into_owned())
 }
 
-/// The secret of this data directory, which gets one if it has none. Blocks on the disk.
+/// Blocks on the disk.
 pub fn read_or_create(dir: &Path) -> Result<Secret> {
     let disk = real_disk();
     if let Some(secret) = read(&*disk, dir)? {
@@ -65,12 +64,16 @@ pub fn read_or_create(dir: &Path) -> Result<Secret> {
     }
     let mut random = [0; 32];
     getrandom::fill(&mut random).map_err(|e| {
-        Error::new(Code::FAIL, format!("the operating system gives no random bytes: {e}"))
+        Error::new(Code::FAIL, format!("cannot get random bytes from the operating system: {e}"))
     })?;
     write(dir, NAME, &Secret::new(random).to_text(), false)?;
-    // Another process may have been quicker: what is there counts.
-    read(&*disk, dir)?
-        .ok_or_else(|| Error::new(Code::FS, format!("{} is gone again", dir.join(NAME).display())))
+    // Another process may have created it first.
+    read(&*disk, dir)?.ok_or_else(|| {
+        Error::new(
+            Code::FS,
+            format!("{} was deleted right after it was created", dir.join(NAME).display()),
+        )
+    })
 }
 
 /// The token of the cluster with this id, whose first node has this directory. Blocks on the disk.
@@ -78,7 +81,7 @@ pub fn token(dir: &Path, cluster: &str) -> Result<Token> {
     Ok(Token { secret: read_or_create(dir)?, cluster: cluster.to_owned() })
 }
 
-/// Notes the secret that a token brought, in place of any other. Blocks on the disk.
+/// Replaces the stored secret with the token's. Blocks on the disk.
 pub fn store(dir: &Path, token: &Token) -> Result<()> {
     write(dir, NAME, &token.secret.to_text(), true)
 }
@@ -108,7 +111,7 @@ pub(crate) fn end_rotation(dir: &Path) -> Result<()> {
     }
 }
 
-/// Whole and durable, or not at all.
+/// Atomic and durable.
 fn write(dir: &Path, name: &str, text: &str, replace: bool) -> Result<()> {
     write_with_mode(dir, name, text, replace, OWNER_ONLY)
 }
@@ -120,7 +123,7 @@ pub(crate) fn replace(dir: &Path, name: &str, text: &str, mode: u32) -> Result<(
 
 fn write_with_mode(dir: &Path, name: &str, text: &str, replace: bool, mode: u32) -> Result<()> {
     let path = dir.join(name);
-    // One for each who writes at the same time.
+    // Gives each concurrent writer its own temporary file.
     static WRITERS: AtomicU32 = AtomicU32::new(0);
     let writer = format!("{}-{}", std::process::id(), WRITERS.fetch_add(1, Ordering::Relaxed));
     let new = dir.join(format!("{name}.{writer}.tmp"));
@@ -135,7 +138,7 @@ fn write_with_mode(dir: &Path, name: &str, text: &str, replace: bool, mode: u32)
         } else {
             match fs::hard_link(&new, &path) {
                 Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {}
-                // A file system without links: two at the same moment are not expected.
+                // Without hard links, concurrent writers are not detected.
                 Err(_) if !path.exists() => fs::rename(&new, &path)?,
                 linked => linked?,
             }
@@ -168,17 +171,18 @@ fn repair_owner(path: &Path, dir: &Path) -> io::Result<()> {
     if same && opened.nlink() == 1 { inherit_owner(&file, dir) } else { Ok(()) }
 }
 
-/// A copy or a backup may have opened it to others.
+/// A copy or restore may have widened the permissions.
 fn restrict_permissions(path: &Path) {
     let Ok(mode) = fs::metadata(path).map(|m| m.permissions().mode()) else { return };
     if mode & 0o077 != 0 {
         let name = path.display();
         match fs::set_permissions(path, Permissions::from_mode(OWNER_ONLY)) {
             Ok(()) => tracing::warn!(
-                "others could read {name}, the cluster's secret: now only its owner can"
+                "the cluster secret {name} was readable by other users: its mode is now 0600"
             ),
             Err(e) => tracing::warn!(
-                "others can read {name}, the cluster's secret, and that cannot be changed: {e}"
+                "the cluster secret {name} is readable by other users, and its mode cannot be \
+                 changed: {e}"
             ),
         }
     }

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::Server;
 
-/// Binds every address of the listener's host: `localhost` is often two. The first must work; the
-/// others are a courtesy.
+/// Binds every address of the listener's host, such as both of `localhost`. At least one must
+/// succeed.
 pub(crate) fn listen(
     server: &Server,
     number: usize,

@@ -1,12 +1,5 @@
-//! One node: everything a handler needs. Owns: producer ids, fetch sessions, what is known of
-//! clients, and the parts below it, which do not know it. Does not own: listeners and the order of
-//! start and stop (`broker`, `open`).
-//!
-//! It derefs to [`Local`], which has its settings, directories, metadata and partitions. On that
-//! stand its groups (`shards`) and, in a cluster, `replication`; `cluster` tells both what this
-//! node leads; `commands` change the metadata, alone or through the cluster; the `coordinator`
-//! brings requests to the groups, and has their topic made by a command; so does `schemas` for the
-//! registry.
+//! The node as request handlers see it: local state, cluster membership, coordinators, fetch
+//! sessions and quotas.
 
 mod catch_up;
 mod conflict;
@@ -40,26 +33,22 @@ use wellhead_state::image::{
 };
 use wellhead_wire::ApiKey;
 
-/// See the module.
+/// One broker's state. Dereferences to [`LocalNode`].
 pub struct Node {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) membership: Arc<Membership>,
     pub sessions: Mutex<FetchSessionCache>,
-    /// Connections that have just come.
     new_connections: Mutex<NewConnections>,
-    /// Whether there are any, for the hot path.
+    /// Lock-free fast path for `new_connections`.
     has_new_connections: AtomicBool,
     pub coordinator: GroupCoordinator,
     pub(crate) schemas: Arc<SchemaRegistry>,
-    /// Clients that are logging in.
     pub sasl_exchanges: SaslExchanges,
-    /// What clients took of this node.
     pub quotas: Quotas,
-    /// Producer ids not given out yet: the next one, and the end of the block.
+    /// The next producer id, and the end of its block.
     pub(crate) producer_ids: Mutex<(i64, i64)>,
-    /// What was asked of this node, and how long answers took.
     pub meters: RequestMetrics,
-    /// When it was opened, by the clock that never goes back.
+    /// Monotonic.
     pub started_ms: i64,
     /// Partitions are being recovered in the background.
     recovering: AtomicBool,
@@ -111,23 +100,23 @@ impl Node {
         })
     }
 
-    /// Whether the node is a member of a cluster, also while it does not know more of it yet.
+    /// Whether the node is a cluster member, even one that is still starting.
     pub fn member(&self) -> bool {
         self.membership.is_member()
     }
-    /// The cluster that this node is a member of; None while it is alone.
+    /// None for a standalone node.
     pub fn cluster(&self) -> Option<&Arc<Cluster>> {
         self.membership.cluster()
     }
 
-    /// Whether this node is cut off, and another may lead the partition by now (`cluster::touch`).
+    /// Whether this node is isolated and may have lost the partition (`cluster::isolation`).
     pub(crate) fn is_self_fenced(&self, partition: &Partition) -> bool {
         self.cluster()
             .is_some_and(|c| c.is_self_fenced(partition.log.topic(), partition.log.partition()))
     }
 
-    /// Where a client of this connection finds this node: what its listener advertises, else the
-    /// address it connected to. In process the host is the embedded name and the port 0.
+    /// The address to advertise on this connection. In process, it is the embedded name with
+    /// port 0.
     pub fn endpoint(&self, peer: &Peer) -> (String, i32) {
         match (&peer.local, self.config.listeners.get(peer.listener)) {
             (Endpoint::Embedded(name), _) => (name.to_string(), 0),
@@ -136,13 +125,13 @@ impl Node {
         }
     }
 
-    /// Tells what waits without need (fetches, joins of groups) to answer now.
+    /// Completes delayed fetches and pending rebalances.
     pub fn begin_stop(&self) {
         self.local.set_stopping();
         self.stop_waiters.wake();
         self.coordinator.begin_stop();
     }
-    /// After an unclean stop, until every partition was looked at.
+    /// Whether log recovery after an unclean shutdown is in progress.
     pub fn recovering(&self) -> bool {
         self.recovering.load(Ordering::Relaxed)
     }
@@ -154,8 +143,7 @@ impl Node {
         &self.stop_waiters
     }
 
-    /// Runs a command on the metadata, durably, and what follows from it: configs of open logs,
-    /// files of deleted topics. Goes on when the caller goes away.
+    /// Commits and applies a metadata command. Dropping the future does not cancel it.
     pub async fn command<R: Send + 'static>(
         self: &Arc<Self>,
         decide: impl FnOnce(&MetadataImage, &mut Rng) -> Decision<R> + Send + 'static,
@@ -163,8 +151,7 @@ impl Node {
         commands::run(&self.membership, decide).await
     }
 
-    /// Makes the topics of these names that do not exist, as Kafka does when a client asks for one;
-    /// those that are internal with their own partitions and configs. One result per distinct name.
+    /// Auto-creates topics. Returns one result per distinct name.
     pub async fn create_missing(self: &Arc<Self>, names: Vec<String>) -> Result<Vec<CreatedTopic>> {
         commands::create_missing(&self.membership, names).await
     }
@@ -183,8 +170,8 @@ impl Node {
         self.command(move |image, _| image.delete_topics(&topics)).await
     }
 
-    /// Notes in the metadata where each partition lies, or is to lie, if they say otherwise:
-    /// partitions of a time with one directory, or moved by hand.
+    /// Corrects the directories in the metadata, for partitions that were moved manually or created
+    /// when there was only one directory.
     pub(crate) async fn record_dir_assignments(self: &Arc<Self>) -> Result<()> {
         let node = self.clone();
         self.command(move |image, _| {
@@ -213,7 +200,7 @@ impl Node {
         .await
     }
 
-    /// A producer id that was never given out before.
+    /// Allocates a unique producer id.
     pub async fn next_producer_id(self: &Arc<Self>) -> Result<i64> {
         loop {
             {
@@ -249,7 +236,6 @@ impl Node {
         })
     }
 
-    /// Takes note of what a connection asks for, while connections are new.
     pub(crate) fn track_new_connection(&self, connection: u64, client_id: &str, api: ApiKey) {
         if api != ApiKey::ApiVersions && !self.has_new_connections.load(Ordering::Relaxed) {
             return;
@@ -258,7 +244,6 @@ impl Node {
         newcomers.on_request(connection, client_id, api, self.clock.mono_ms());
         self.has_new_connections.store(!newcomers.is_empty(), Ordering::Relaxed);
     }
-    /// Other clients seem to be starting beside the one that joins a group now.
     pub(crate) fn other_clients_starting(&self) -> bool {
         self.new_connections.lock().others_starting(self.clock.mono_ms())
     }
@@ -273,5 +258,5 @@ impl Metered for Node {
     }
 }
 
-/// The node as the server calls it; `api::service` makes it a `Service`.
+/// The node's network service; implemented in `api::service`.
 pub struct NodeService(pub Arc<Node>);

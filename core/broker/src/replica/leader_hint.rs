@@ -1,10 +1,10 @@
-//! Who leads a partition instead of this node, for clients that ask the wrong one.
+//! Leader hints in Produce and Fetch errors (KIP-951).
 
 use wellhead_base::{Code, TopicId};
 use wellhead_net::Peer;
 use wellhead_state::image::MetadataImage;
 
-/// A partition's leader, and where this client finds it.
+/// A partition's leader, with its address for this client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderHint {
     pub leader: i32,
@@ -15,18 +15,17 @@ pub struct LeaderHint {
 }
 
 impl LeaderHint {
-    /// Whether an answer with this code tells the leader.
+    /// Whether this error carries a hint.
     pub fn applies_to(code: Code) -> bool {
         matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH)
     }
 
-    /// Whether it may stand beside this code: a node that gives way has itself for the leader.
+    /// A self-fenced node still sees itself as the leader, and must not point to itself.
     pub fn is_consistent(&self, code: Code, me: i32) -> bool {
         self.leader != me || code != Code::NOT_LEADER_FOR_PARTITION
     }
 
-    /// None while nobody leads it, as far as this node knows. The topic goes by its name where the
-    /// id is zero.
+    /// None if no leader is known. The topic is looked up by name if `id` is zero.
     pub(crate) fn of(
         image: &MetadataImage,
         peer: &Peer,

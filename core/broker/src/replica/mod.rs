@@ -1,10 +1,5 @@
-//! One partition as one of several replicas: `state::replica`'s machines over the real log. Owns:
-//! what the machine is told of the log, what the log is told of the watermark. Does not own: who
-//! leads (`cluster`), the requests between leader and follower (`replication`, `api::fetch`).
-//!
-//! These are methods of `partitions::Partition`, which keeps the machine in its `Seat`.
-//!
-//! Times are the node's monotonic clock's, in milliseconds.
+//! Runs the leader and follower state machines of `wellhead_state::replica` on a partition's log:
+//! role changes, the high watermark, ISR proposals and truncation. `now_ms` is monotonic.
 
 mod leader_hint;
 mod preferred;
@@ -27,20 +22,20 @@ use wellhead_state::replica::{
     EpochEnd, FollowerStep, IsrProposal, LogMatch, Replica, ReplicaEnds, ReplicaFetch,
 };
 
-/// What a follower asks of its leader next; the offset is its acknowledgement of all before it.
+/// A follower's next fetch. The offset acknowledges all earlier records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchPosition {
     pub leader: i32,
     pub leader_epoch: i32,
     pub offset: i64,
-    /// Of the last record here, -1 without one.
+    /// The epoch of the last local record, or -1.
     pub last_epoch: i32,
     pub log_start: i64,
-    /// What this follower knows of the leader's.
+    /// The leader's high watermark, as far as this follower knows it.
     pub high_watermark: i64,
 }
 
-/// What the leader of `leader_epoch` answered, also with OFFSET_OUT_OF_RANGE: then without records.
+/// A leader's response for one partition. With OFFSET_OUT_OF_RANGE it has no records.
 #[derive(Debug)]
 pub struct LeaderResponse<'a> {
     pub leader_epoch: i32,
@@ -52,16 +47,15 @@ pub struct LeaderResponse<'a> {
 }
 
 impl Partition {
-    /// Takes on what the metadata log says now. A partition that was never told is alone: it leads.
-    /// Of one with several replicas it loads the log, which after an unclean stop may take long
-    /// ([`Partition::recover`]). What is older than what was assigned is ignored.
+    /// Becomes leader or follower; stale roles are ignored. A replicated partition loads its log,
+    /// which may be slow after an unclean shutdown.
     pub fn assign(&self, now_ms: i64, me: i32, role: PartitionRole) {
         if role.replicas == [me] && role.leader == me {
             return self.assign_sole_replica(&role);
         }
-        // Here, as nobody may wait for it behind the machine's lock.
+        // Loads before taking the state lock, which must be held only briefly.
         let _ = self.log.load();
-        // Who holds no replica follows nobody.
+        // A node without a replica does not follow.
         let role =
             if role.replicas.contains(&me) { role } else { PartitionRole { leader: -1, ..role } };
         let (epoch, leads, has_min_isr) =
@@ -74,12 +68,12 @@ impl Partition {
             }
             let before = shared.leader_state();
             if !leads || !before.is_leader() || before.leader_epoch() != epoch {
-                // First of all: who waits for an earlier leadership must not take for its own what
-                // the log becomes now.
+                // This comes first, so that waiters from the previous epoch do not mistake later
+                // log changes for their own commits.
                 shared.set_leader_state(LeaderState::new(epoch, false, false));
             }
             if !shared.replicated.swap(true, Ordering::AcqRel) {
-                // It was alone until now, or this is a new life of the process.
+                // The first replicated role since startup, or since it was the sole replica.
                 let known = if state.partition_epoch >= 0 {
                     self.log.high_watermark()
                 } else {
@@ -91,7 +85,7 @@ impl Partition {
             }
             state.partition_epoch = role.partition_epoch;
             state.was_in_sync |= role.leader >= 0 && role.isr.contains(&me);
-            // Before the log is measured: what the leader before appends from now on is refused.
+            // Fences the previous epoch's appends before reading the log end.
             let fenced = self.log.fence(epoch);
             let begins = state.replica.assign(now_ms, me, role, log_ends(&self.log));
             if let Err(e) =
@@ -105,7 +99,7 @@ impl Partition {
         shared.wake();
     }
 
-    /// The only replica: the log decides by itself what is visible.
+    /// The log advances the high watermark itself.
     fn assign_sole_replica(&self, role: &PartitionRole) {
         {
             let mut state = self.replica_state.state.lock();
@@ -121,16 +115,15 @@ impl Partition {
         self.replica_state.wake();
     }
 
-    // ---- as its leader ----
+    // Leader
 
-    /// A follower asks; see `state::replica::Leader::fetch`.
+    /// Updates a follower's position, which may advance the high watermark.
     pub fn on_follower_fetch(&self, now_ms: i64, fetch: &ReplicaFetch) -> Result<LogMatch, Code> {
-        // Before the machine is locked, since appends hold the log for longer. What is true of an
-        // epoch's end now is true of this leader's log later, but for its own epoch, which only
-        // grows.
+        // Reads the log before taking the state lock, since appends hold the log for longer. The
+        // results stay valid: only the current epoch grows.
         //
-        // A log that cannot be asked, as one that is being deleted, says so: a follower would else
-        // cut all that it has.
+        // An unusable log, such as one being deleted, must return an error. Otherwise the follower
+        // would truncate everything.
         let unusable = |e: LogError| e.code();
         let written = match self.log.ends() {
             Err(_) if bugs::on(Bug::GoneLogAnswers) => {
@@ -140,7 +133,7 @@ impl Partition {
         };
         let mut ours = epoch_end(&self.log, fetch.last_epoch).map_err(unusable)?;
         if ours.epoch < 0 {
-            // Nothing as old is left here: all of it ended where this log starts.
+            // That epoch was deleted, so it ended at or before the log start.
             ours = EpochEnd { epoch: fetch.last_epoch, end: self.log.log_start_offset() };
         }
         let mut state = self.replica_state.state.lock();
@@ -159,21 +152,21 @@ impl Partition {
         }
         Ok(outcome)
     }
-    /// The ISR to ask the controller for, if it should be another.
+    /// Returns a proposal to shrink or expand the ISR, if one is due.
     pub fn propose_isr(&self, now_ms: i64, lag_ms: i64) -> Option<IsrProposal> {
         match &mut self.replica_state.state.lock().replica {
             Replica::Leader(leader) => leader.shrink_or_expand_isr(now_ms, lag_ms),
             _ => None,
         }
     }
-    /// What the controller said to the proposal of this partition epoch.
+    /// Takes the controller's response to the proposal for `partition_epoch`.
     pub fn on_isr_response(&self, now_ms: i64, partition_epoch: i32, outcome: Result<(), Code>) {
         if let Replica::Leader(leader) = &mut self.replica_state.state.lock().replica {
             leader.on_alter_partition_response(now_ms, partition_epoch, outcome);
         }
     }
-    /// The end of what readers may see. OFFSET_NOT_AVAILABLE while an earlier leader may have shown
-    /// more.
+    /// The high watermark, or OFFSET_NOT_AVAILABLE while it may be below the previous leader's
+    /// (KIP-207).
     pub fn latest_offset(&self) -> Result<i64, Code> {
         if self.replica_state.replicated.load(Ordering::Acquire)
             && let Replica::Leader(leader) = &self.replica_state.state.lock().replica
@@ -203,12 +196,12 @@ impl Partition {
         }
     }
 
-    // ---- as a follower ----
+    // Follower
 
-    /// What to ask next; None while it follows nobody, or what it has is not synced yet (`waiters`
-    /// are woken when it is).
+    /// None if this is not a follower, or its log is not synced yet. `waiters` are woken after the
+    /// sync.
     pub fn fetch_position(&self) -> Option<FetchPosition> {
-        // While an answer is being taken in, which wakes the waiters at its end.
+        // Fails while a response is being applied, which wakes the waiters afterwards.
         let _guard = self.replica_state.follower_write.try_lock()?;
         let (leader, leader_epoch, offset, high_watermark) = {
             let state = self.replica_state.state.lock();
@@ -228,8 +221,8 @@ impl Partition {
         })
     }
 
-    /// Takes the leader's answer: cuts the log, or appends and takes on the watermark. An answer of
-    /// another leader than the one that is followed now changes nothing.
+    /// Truncates, or appends and updates the high watermark. Responses from another leader epoch
+    /// are ignored.
     pub fn on_leader_response(
         &self,
         wall_ms: i64,
@@ -312,10 +305,10 @@ impl Partition {
         if response.log_start > offsets.log_end {
             self.log.truncate_fully_and_start_at(response.log_start, epoch)?;
         } else if empty && (0..offsets.log_start).contains(&response.high_watermark) {
-            // The leader's log ends before this one begins, which an unclean election leaves.
+            // After an unclean election, the leader's log may end before this one starts.
             self.log.truncate_fully_and_start_at(response.high_watermark, epoch)?;
         } else if !response.records.is_empty() {
-            // The leader's records were deleted up to the middle of a batch, which it keeps whole.
+            // The leader's log start offset may be inside its first batch.
             let first =
                 BatchRef::parse(response.records).map_or(offsets.log_end, |b| b.base_offset());
             if empty && first < offsets.log_end {
@@ -368,7 +361,6 @@ fn truncation_refused(offset: i64, watermark: i64) -> AppendError {
     AppendError { code: Code::FAIL, message, record_errors: Vec::new() }
 }
 
-/// Where an epoch ended in this log.
 fn epoch_end(log: &PartitionLog, epoch: i32) -> Result<EpochEnd, LogError> {
     if epoch < 0 {
         return Ok(EpochEnd { epoch: -1, end: -1 });

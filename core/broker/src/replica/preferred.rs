@@ -1,5 +1,4 @@
-//! Readers of a replica that is nearer to them than the leader (KIP-392): which one the leader
-//! names, and up to where a follower serves.
+//! Fetching from followers (KIP-392): rack-aware replica selection.
 
 use super::Partition;
 use wellhead_base::{Code, TopicId};
@@ -7,16 +6,15 @@ use wellhead_state::image::MetadataImage;
 use wellhead_state::replica::Replica;
 
 impl Partition {
-    /// Up to where this follower may show records: the watermark that it knows, which the leader's
-    /// may be beyond. OFFSET_NOT_AVAILABLE until its leader has compared the logs, and
-    /// NOT_LEADER_OR_FOLLOWER where it follows nobody.
+    /// This follower's high watermark. OFFSET_NOT_AVAILABLE until the leader has confirmed that the
+    /// logs match, and NOT_LEADER_OR_FOLLOWER if it is not a follower.
     pub fn readable_offset(&self) -> Result<i64, Code> {
         match &self.replica_state.state.lock().replica {
             Replica::Follower(f) => f.readable().ok_or(Code::OFFSET_NOT_AVAILABLE),
             Replica::Leader(_) | Replica::Idle { .. } => Err(Code::NOT_LEADER_FOR_PARTITION),
         }
     }
-    /// As its leader: which of these replicas serves a reader who goes on at `offset`.
+    /// On the leader: a candidate that can serve `offset`.
     pub fn select_replica(&self, candidates: &[i32], offset: i64) -> Option<i32> {
         match &self.replica_state.state.lock().replica {
             Replica::Leader(l) => l.preferred_read_replica(candidates, offset),
@@ -24,8 +22,8 @@ impl Partition {
         }
     }
 
-    /// The replica in the reader's rack that it is to go on with; None: it stays with this node,
-    /// which leads the partition. The topic goes by its name where the id is zero.
+    /// A replica in the consumer's rack, or None to stay with the leader. The topic is looked up by
+    /// name if `id` is zero.
     pub(crate) fn preferred_read_replica(
         &self,
         image: &MetadataImage,

@@ -1,5 +1,4 @@
-//! Partitions of several brokers in one process, over logs on a real disk: one leads, the others
-//! follow, and the test is the network and the controller.
+//! Tests of leaders and followers on real logs. The test acts as the network and the controller.
 
 use super::*;
 use std::sync::Arc;

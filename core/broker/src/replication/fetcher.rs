@@ -1,14 +1,10 @@
-//! One fetcher: it carries records from one leader to the followers of one class here. Owns: when
-//! the next request goes out, who is left out of it and for how long. Does not own: what a request
-//! names (`asking`), what a follower does with an answer (`replicas`).
+//! Fetches one class of partitions from one leader (Kafka's `ReplicaFetcherThread`).
 //!
-//! A request is the acknowledgement of what it asks from, so it waits for the sync of what the last
-//! answer brought: one round trip for each group commit. It does not wait longer than [`PATIENCE`]:
-//! who is synced later, or begins to follow meanwhile, is told to the leader by a further request,
-//! which ends the wait of the one that is under way there.
+//! A fetch acknowledges all earlier records, so it waits until the previous response is synced: one
+//! round trip per group commit. After [`SYNC_WAIT`] it goes without the slow partitions. They, and
+//! new ones, are added by a second request, which completes the one that waits at the leader.
 //!
-//! A follower is always in one of these states: asked for (`asking`), written and not synced
-//! (`unsynced`, then `late`), or left out until a time (`pauses`).
+//! Each partition is in the session, waiting for a sync (`unsynced`, then `late`), or paused.
 
 use super::fetcher_manager::{FetcherClass, FetcherCommand, FetcherId, FetcherManager, Inbox};
 use super::in_flight::{FetchResult, InFlightRequests};
@@ -30,36 +26,35 @@ use wellhead_state::replica::EpochEnd;
 use wellhead_wire::views::FetchResponseView;
 use wellhead_wire::{DecodeError, Reader};
 
-/// How long the others wait for a partition that is not synced yet.
+/// How long an unsynced partition may delay the others.
 const SYNC_WAIT: Duration = Duration::from_millis(100);
-/// The pause after a first failure; it doubles with each further one, up to the longest.
+/// Doubles with each consecutive failure.
 const BACKOFF: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
-/// After a failure of this node's own disk, or one that does not pass.
+/// After a local disk error or a persistent failure.
 const STORAGE_BACKOFF: Duration = Duration::from_secs(30);
-/// So often records may be damaged on their way.
+/// Allows for corruption in transit.
 const TRANSIENT_FAILURES_MAX: u32 = 3;
-/// Every follower is looked at again now and then: its log's start moves without an answer.
+/// All partitions are refreshed periodically, since retention moves their log start offsets.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(15);
-/// Who has not caught up with this leader yet is asked for this much at first, so that many who are
-/// far behind do not fill the first answers.
+/// The fetch size until a partition has caught up, so that lagging partitions do not fill the first
+/// responses.
 const PROBE_BYTES: i32 = 64 * 1024;
-/// Other tasks get a turn after so many bytes of an answer.
 const YIELD_BYTES: usize = 1024 * 1024;
 
 #[derive(Default)]
 struct FollowerState {
-    /// Not an owner: the files of a deleted topic must not outlive it.
+    /// Weak, so that a deleted topic's files are released.
     partition: Weak<Partition>,
-    /// It has caught up once.
+    /// Has caught up at least once.
     caught_up: bool,
-    /// In a row.
+    /// Consecutive failures.
     failures: u32,
-    /// Its place in `pauses`.
+    /// Its key in `pauses`.
     paused_until: Option<Instant>,
 }
 
-/// See the module.
+/// The state of one fetcher task.
 pub(super) struct ReplicaFetcher {
     source: FetcherId,
     context: Arc<ReplicationContext>,
@@ -68,18 +63,18 @@ pub(super) struct ReplicaFetcher {
     followers: BTreeMap<Key, FollowerState>,
     session: FetchSessionHandler,
     in_flight: InFlightRequests,
-    /// To be looked at before the next request.
+    /// To be refreshed before the next request.
     due: BTreeSet<Key>,
     unsynced: BTreeSet<Key>,
-    /// They were not synced in time, and are left out until they are.
+    /// Left out of the session until they are synced.
     late: BTreeSet<Key>,
-    /// Somebody is in `unsynced` whose log does not wake this task yet.
+    /// This task is not yet registered with some log in `unsynced`.
     needs_register: bool,
-    /// The next request waits until then for `unsynced`.
+    /// How long the next request waits for `unsynced`.
     sync_deadline: Instant,
     pauses: BTreeSet<(Instant, Key)>,
     next_refresh: Instant,
-    /// The leader was not reached: how often in a row, and when it is tried again.
+    /// Consecutive failures to reach the leader.
     failures: u32,
     backoff_until: Option<Instant>,
 }
@@ -119,7 +114,7 @@ impl ReplicaFetcher {
             self.on_time(Instant::now());
             self.refresh_due();
             if self.needs_register {
-                // It registers first and looks second, so that no sync is missed.
+                // Registers before checking, so that no sync is missed.
                 wait = self.register();
                 self.refresh_due();
             }
@@ -133,7 +128,7 @@ impl ReplicaFetcher {
         }
     }
 
-    /// To be woken by new words and by the logs of those that are not synced.
+    /// Registers for commands and for pending syncs.
     fn register(&mut self) -> Wait {
         self.needs_register = false;
         let mut wait = Wait::new();
@@ -171,7 +166,7 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Those whose pause is over, and now and then all.
+    /// Ends expired pauses and schedules the periodic refresh.
     fn on_time(&mut self, now: Instant) {
         while let Some((until, key)) =
             self.pauses.first().copied().filter(|(until, _)| *until <= now)
@@ -208,7 +203,7 @@ impl ReplicaFetcher {
         keys.into_iter().for_each(|key| self.refresh(key));
     }
 
-    /// What is to be asked of this one now?
+    /// Updates a partition's fetch position in the session.
     fn refresh(&mut self, key: Key) {
         let Some(follower) = self.followers.get_mut(&key) else { return };
         let partition = match follower.partition.upgrade() {
@@ -230,7 +225,7 @@ impl ReplicaFetcher {
             },
         };
         if partition.log.full() || partition.log.defect().is_some() {
-            // Its leader is not to count on it.
+            // Not fetching keeps the replica out of the ISR.
             return self.pause(key, BACKOFF_MAX);
         }
         if let Some(pause) = self.context.throttle(key, 0) {
@@ -254,7 +249,7 @@ impl ReplicaFetcher {
                     ),
                 );
             }
-            // Its role has changed, and the word about it is under way.
+            // The leader has changed, and the command for that will follow.
             Some(_) => self.session.remove(key),
         }
         self.unsynced.remove(&key);
@@ -287,7 +282,7 @@ impl ReplicaFetcher {
         };
         if wanted {
             let limits = &self.context.config;
-            // A session that names nothing more ends.
+            // A request that empties the session closes it.
             let wait_ms = if self.session.is_empty() { 0 } else { limits.wait_ms };
             let (number, mut request) = self.session.request(wait_ms);
             (request.min_bytes, request.max_bytes) = (limits.bytes_min, limits.response_bytes_max);
@@ -305,12 +300,12 @@ impl ReplicaFetcher {
             Ok(read) => read,
             Err(e) => {
                 return self.on_link_error(&LinkError::Authentication(format!(
-                    "its answer to Fetch cannot be read: {e}"
+                    "malformed Fetch response: {e}"
                 )));
             }
         };
         if let Err(code) = self.session.on_response(code, session_id) {
-            // What else is under way speaks of the same session.
+            // The other requests in flight belong to the same session.
             self.in_flight.clear();
             let session = [
                 Code::FETCH_SESSION_ID_NOT_FOUND,
@@ -318,14 +313,14 @@ impl ReplicaFetcher {
                 Code::FETCH_SESSION_TOPIC_ID_ERROR,
             ];
             if !session.contains(&code) {
-                self.back_off(&format!("it answers {code}"));
+                self.back_off(&format!("it returned {code}"));
             }
             return;
         }
         if std::mem::take(&mut self.failures) > 0 {
             tracing::info!(
                 leader = self.source.leader,
-                "replicas are fetched from broker {} again",
+                "replication from broker {} has resumed",
                 self.source.leader
             );
         }
@@ -335,12 +330,12 @@ impl ReplicaFetcher {
         for mut one in fetched {
             if from_kafka && one.code == Code::OFFSET_OUT_OF_RANGE {
                 match self.context.leader_log_start(self.source, one.key).await {
-                    // Everything before it counts as shown to readers, and nothing behind it.
+                    // Only the offsets below the log start are known to be committed.
                     Ok(log_start) => (one.log_start, one.high_watermark) = (log_start, log_start),
                     Err(e) => {
                         tracing::debug!(
                             leader = self.source.leader,
-                            "a replica does not know where to begin: {e}"
+                            "cannot get the leader's log start offset: {e}"
                         );
                         self.fail(one.key);
                         continue;
@@ -389,22 +384,21 @@ impl ReplicaFetcher {
             return self.apply_watermark(number, fetched);
         };
         if self.unsynced.contains(&key) {
-            // The leader sent the same twice: it had answered before the request came that ended
-            // its wait.
+            // A duplicate: the leader responded before the superseding request arrived.
             return self.apply_watermark(number, fetched);
         }
         let Some(partition) = self.followers.get(&key).and_then(|f| f.partition.upgrade()) else {
             self.due.insert(key);
             return;
         };
-        // Out of range is an answer, too: it says where the leader's log begins and ends.
+        // OFFSET_OUT_OF_RANGE carries the leader's log start offset and high watermark.
         if !fetched.code.is_ok() && fetched.code != Code::OFFSET_OUT_OF_RANGE {
             let (topic, code) = (partition.log.topic(), fetched.code);
             tracing::debug!(
                 topic,
                 partition = key.1,
                 leader = self.source.leader,
-                "a replica is not answered: {code}"
+                "a replica fetch failed: {code}"
             );
             return self.fail(key);
         }
@@ -413,9 +407,9 @@ impl ReplicaFetcher {
         if self.context.is_kafka_broker(self.source.leader)
             && has_transactions(&records[whole.clone()])
         {
-            // Readers of committed records could not be told here which of them count.
-            let message = "they are of transactions, which are not supported yet: leave this \
-                           partition to Apache Kafka"
+            // This broker could not filter them for `read_committed` consumers.
+            let message = "they belong to transactions, which are not supported yet: keep this \
+                 partition on Apache Kafka"
                 .into();
             let e =
                 AppendError { code: Code::INVALID_TXN_STATE, message, record_errors: Vec::new() };
@@ -431,7 +425,7 @@ impl ReplicaFetcher {
         if let Err(e) = partition.on_leader_response(self.context.clock.wall_ms(), response) {
             return self.on_append_error(key, &partition, &e);
         }
-        // Whoever is in the ISR is never below the watermark.
+        // An ISR member is never below the high watermark.
         let behind = records.len() * 2 >= requested.bytes_max as usize
             && partition.log.log_end_offset() < fetched.high_watermark;
         if let Some(follower) = self.followers.get_mut(&key) {
@@ -440,7 +434,7 @@ impl ReplicaFetcher {
         self.refresh(key);
         let stuck = !fetched.code.is_ok() || fetched.diverges.is_some();
         if stuck && !self.unsynced.contains(&key) && self.session.requested(key, number).is_some() {
-            // It would ask the same again at once.
+            // Backs off instead of repeating the same fetch.
             return self.fail(key);
         }
         if let Some(follower) = self.followers.get_mut(&key) {
@@ -451,8 +445,8 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Of an answer that is about something else by now. The leader has told the watermark, and
-    /// says it again only when it moves.
+    /// Takes the high watermark from an outdated response, because the leader sends it only when it
+    /// changes.
     fn apply_watermark(&self, number: u64, fetched: &PartitionResponse) {
         let Some(leader_epoch) = self
             .session
@@ -473,18 +467,17 @@ impl ReplicaFetcher {
             records: &mut [],
         };
         if let Err(e) = partition.on_leader_response(self.context.clock.wall_ms(), response) {
-            // Whatever is wrong with the log, its next records meet it, too.
+            // The next append reports the same error.
             tracing::debug!(
                 topic = partition.log.topic(),
                 partition = fetched.key.1,
-                "a watermark is not taken on: {e}"
+                "cannot update the high watermark: {e}"
             );
         }
     }
 
-    /// The log did not take the records.
     fn on_append_error(&mut self, key: Key, partition: &Partition, e: &AppendError) {
-        // The log has moved since it asked, or is deleted.
+        // The log has changed since the request, or was deleted.
         if matches!(e.code, Code::OFFSET_OUT_OF_RANGE | Code::UNKNOWN_TOPIC_OR_PART) {
             return self.fail(key);
         }
@@ -495,7 +488,7 @@ impl ReplicaFetcher {
                 topic,
                 partition = number,
                 leader = self.source.leader,
-                "a replica does not take its leader's records: {e}"
+                "a follower cannot append its leader's records: {e}"
             );
         }
         let lasting = e.code == Code::KAFKA_STORAGE_ERROR || failures > TRANSIENT_FAILURES_MAX;
@@ -513,7 +506,7 @@ impl ReplicaFetcher {
         follower.failures
     }
 
-    /// Leaves it out for so long, or until its role changes.
+    /// A role change ends the pause early.
     fn pause(&mut self, key: Key, pause: Duration) {
         let until = Instant::now() + pause;
         if let Some(follower) = self.followers.get_mut(&key)
@@ -546,7 +539,7 @@ impl ReplicaFetcher {
             tracing::warn!(
                 leader = self.source.leader,
                 partitions,
-                "no replicas can be fetched from broker {}: {reason}",
+                "cannot fetch replicas from broker {}: {reason}",
                 self.source.leader
             );
         }
@@ -557,7 +550,7 @@ fn backoff(failures: u32) -> Duration {
     BACKOFF.saturating_mul(1 << failures.saturating_sub(1).min(10)).min(BACKOFF_MAX)
 }
 
-/// What a response says of one partition; its records are a range of the body.
+/// One partition of a Fetch response; `records` is a range of the body.
 struct PartitionResponse {
     key: Key,
     code: Code,
@@ -567,8 +560,7 @@ struct PartitionResponse {
     records: Range<usize>,
 }
 
-/// The response's own code, its session's id, and what it says of each partition. The records stay
-/// where they are.
+/// Returns the error code, the session id and the partitions, without copying records.
 fn read(body: &[u8]) -> Result<(Code, i32, Vec<PartitionResponse>), DecodeError> {
     let response = FetchResponseView::parse(&mut Reader::from_slice(body), FETCH)?;
     let mut fetched = Vec::new();
@@ -589,8 +581,8 @@ fn has_transactions(batches: &[u8]) -> bool {
     Batches::new(batches).map_while(Result::ok).any(|b| b.is_transactional())
 }
 
-/// The whole batches among `records` that do not end before `offset`. What is damaged stays in, for
-/// the log to refuse.
+/// The complete batches that end at or after `offset`. Corrupt bytes are included, so that the log
+/// rejects them.
 pub(super) fn appendable_range(records: &[u8], offset: i64) -> Range<usize> {
     let (mut from, mut to) = (0, 0);
     while to < records.len() {

@@ -1,8 +1,5 @@
-//! Which fetcher carries which partition. Owns: the fetchers' tasks and what they are told. Does
-//! not own: how they fetch (`fetcher`).
-//!
-//! The two name each other, as a supervisor and its workers do: a fetcher is started here, and it
-//! alone sees that a partition is far behind or gone, which moves the partition here.
+//! Assigns partitions to fetchers (Kafka's `ReplicaFetcherManager`). Fetchers call back when a
+//! partition lags, catches up or is deleted.
 
 use super::fetcher::ReplicaFetcher;
 use super::{Key, ReplicationContext};
@@ -13,28 +10,28 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-/// Partitions that do not wait for each other's disk or history: each class has a connection and a
-/// session of its own.
+/// Each class has its own connection and session, so that it is not delayed by another's syncs or
+/// backlog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub(super) enum FetcherClass {
     Fsync,
     PageCache,
-    /// Far behind, whatever their class.
+    /// Replicas that are far behind, with either durability.
     CatchUp,
 }
 
-/// One fetcher.
+/// Identifies a fetcher.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FetcherId {
     pub leader: i32,
     pub class: FetcherClass,
 }
 
-/// What a fetcher is told.
+/// A change to a fetcher's partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FetcherCommand {
-    /// Fetch it; it may be known already, and its role another.
+    /// Also sent after a role change.
     Add(Key),
     Remove(Key),
 }
@@ -57,7 +54,7 @@ impl Inbox {
 
 #[derive(Debug, Clone, Copy)]
 struct Assignment {
-    /// Where it belongs when it has caught up.
+    /// The fetcher to use once it has caught up.
     home: FetcherId,
     catching_up: bool,
 }
@@ -72,7 +69,7 @@ impl Assignment {
     }
 }
 
-/// See the module.
+/// Owns the fetcher tasks.
 pub(super) struct FetcherManager {
     context: Arc<ReplicationContext>,
     runtime: Handle,
@@ -82,7 +79,7 @@ pub(super) struct FetcherManager {
 #[derive(Default)]
 struct State {
     assignments: BTreeMap<Key, Assignment>,
-    /// At most three for each broker that ever led something here.
+    /// At most three per leader.
     inboxes: BTreeMap<FetcherId, Arc<Inbox>>,
     tasks: Vec<JoinHandle<()>>,
     stopped: bool,
@@ -93,7 +90,7 @@ impl FetcherManager {
         FetcherManager { context, runtime, state: Mutex::default() }
     }
 
-    /// The partition is fetched there from now on, or by nobody.
+    /// None stops fetching the partition.
     pub fn assign(self: &Arc<Self>, key: Key, home: Option<FetcherId>) {
         let mut state = self.state.lock();
         let old = state.assignments.get(&key).copied();
@@ -106,8 +103,7 @@ impl FetcherManager {
         );
     }
 
-    /// Its fetcher finds it far behind, or no longer. Nothing happens if it was placed elsewhere
-    /// meanwhile.
+    /// Ignored if the partition has left the fetcher `from`.
     pub fn set_catching_up(self: &Arc<Self>, key: Key, from: FetcherId, catching_up: bool) {
         let mut state = self.state.lock();
         if let Some(assignment) =
@@ -117,7 +113,7 @@ impl FetcherManager {
         }
     }
 
-    /// Its fetcher finds that this node does not have it any more.
+    /// The replica was deleted or reassigned.
     pub fn remove(self: &Arc<Self>, key: Key, from: FetcherId) {
         let mut state = self.state.lock();
         if state.assignments.get(&key).is_some_and(|s| s.source() == from) {

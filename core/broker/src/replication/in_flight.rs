@@ -1,5 +1,4 @@
-//! Requests under way to one leader. Their answers are taken in the order in which they were asked
-//! for.
+//! Pipelined Fetch requests to one leader.
 
 use crate::inter_broker::links::LinkError;
 use bytes::BytesMut;
@@ -8,7 +7,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
 
-/// A response as it came, and where its body begins.
+/// A response frame and the offset of its body.
 pub(super) type FetchResult = Result<(BytesMut, usize), LinkError>;
 pub(super) type FetchFuture = Pin<Box<dyn Future<Output = FetchResult> + Send>>;
 
@@ -17,7 +16,7 @@ enum State {
     Done(FetchResult),
 }
 
-/// See the module. Dropping it gives up on the answers.
+/// Returns responses in request order. Dropping it abandons them.
 #[derive(Default)]
 pub(super) struct InFlightRequests(VecDeque<(u64, State)>);
 
@@ -31,8 +30,8 @@ impl InFlightRequests {
     pub fn clear(&mut self) {
         self.0.clear();
     }
-    /// The answer to the oldest request, with its number; never while there is none. All are
-    /// driven, oldest first, so that they are sent in their order. May be dropped and called again.
+    /// The oldest request's number and response; pending while there is none. Polls oldest first,
+    /// so that requests are sent in order. Cancellation-safe.
     pub async fn next(&mut self) -> (u64, FetchResult) {
         poll_fn(|context| {
             for (_, state) in &mut self.0 {

@@ -1,6 +1,8 @@
-//! The ISRs that this node's partitions want, as their leader. Owns: when they are looked at, and
-//! the one request to the controller that is under way. Does not own: which ISR it is
-//! (`state::replica`). What the controller agreed to comes back by the metadata log.
+//! Shrink ISR and expand ISR: collects the leaders' proposals and sends them to the controller, one
+//! request at a time (Kafka's `AlterPartitionManager`).
+//!
+//! The leader state machine in `wellhead_state::replica` decides on the ISR; see
+//! `Partition::propose_isr`. Accepted changes come back through the metadata log.
 
 use super::{Key, ReplicationContext};
 use crate::waiters::{Wait, Waiters};
@@ -14,29 +16,26 @@ use wellhead_state::replica::IsrProposal;
 use wellhead_wire::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use wellhead_wire::messages::{AlterPartitionRequest, AlterPartitionResponse};
 
-/// How soon a follower that has caught up is proposed, at the latest.
 const EXPAND_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// How soon one that has fallen behind is found, as a part of `replica.lag.time.max.ms`, and at the
-/// latest.
+/// Checks per `replica.lag.time.max.ms`.
 const SHRINK_CHECKS_PER_LAG_TIME: i64 = 4;
 const SHRINK_CHECK_INTERVAL_MAX_MS: i64 = 10_000;
-/// Partitions of one request.
 const PARTITIONS_PER_REQUEST: usize = 1_000;
-/// A request that finds no controller is sent again after so long, doubled each time.
+/// Doubles with each retry.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
-/// When that has gone on for so long, the machines propose anew.
+/// After this, the proposals are computed again.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The partitions with several replicas that this node leads.
+/// The replicated partitions that this node leads.
 #[derive(Default)]
 pub(super) struct LedPartitions {
-    /// Whether the ISR is short of a replica: somebody may come back any time.
+    /// True if under-replicated, so that the ISR may expand at any time.
     partitions: Mutex<BTreeMap<Key, bool>>,
     waiters: Arc<Waiters>,
 }
 
 impl LedPartitions {
-    /// None: it is not led here.
+    /// None removes the partition.
     pub fn set(&self, key: Key, under_replicated: Option<bool>) {
         let mut partitions = self.partitions.lock();
         match under_replicated {
@@ -75,8 +74,7 @@ pub(super) async fn run(context: Arc<ReplicationContext>, led: Arc<LedPartitions
         if !proposals.is_empty() {
             submit(&context, &proposals).await;
         }
-        // What is left over is looked at after the same pause: roles come by the metadata log, not
-        // with the answer.
+        // Waits even after a response, because the new ISR arrives through the metadata log.
         let soon =
             if due.is_empty() { next } else { next.min(Instant::now() + EXPAND_CHECK_INTERVAL) };
         wait.woken(soon).await;
@@ -110,12 +108,12 @@ async fn submit(context: &ReplicationContext, proposals: &[(Key, IsrProposal)]) 
             }
             Ok(response) => tracing::debug!(
                 partitions = proposals.len(),
-                "the controller takes no ISR: {}",
+                "AlterPartition failed: {}",
                 Code(response.error_code)
             ),
             Err(e) => tracing::debug!(
                 partitions = proposals.len(),
-                "the controller was not reached for an ISR: {e}"
+                "cannot send an ISR change to the controller: {e}"
             ),
         }
         if begun.elapsed() + pause > RETRY_TIMEOUT {
@@ -167,7 +165,7 @@ fn apply_response(
             tracing::debug!(
                 topic = partition.log.topic(),
                 partition = key.1,
-                "the controller refused an ISR: {code}"
+                "the controller rejected an ISR change: {code}"
             );
         }
         partition.on_isr_response(

@@ -1,10 +1,7 @@
-//! What replicas of several brokers say to each other: fetchers, one for each leader and class, and
-//! the ISRs that leaders ask the controller for. Owns: tasks, sessions, how often. Does not own:
-//! what a replica does with an answer (`replicas`), connections (`contact::links`).
+//! Replication between brokers: followers' fetchers and leaders' ISR changes.
 //!
-//! The way of a record: the leader appends it, which ends the wait of the follower's Fetch; leader
-//! and follower sync at the same time; the follower's next Fetch asks from behind it, and that is
-//! the acknowledgement.
+//! An append on the leader completes the follower's delayed Fetch. Both then sync concurrently, and
+//! the follower's next Fetch acknowledges the records.
 
 mod fetcher;
 mod fetcher_manager;
@@ -38,19 +35,16 @@ use wellhead_wire::messages::{
 /// A partition: its topic's id and its number.
 type Key = (TopicId, i32);
 
-/// The version of Fetch that replicas speak: topics by id, the follower's broker epoch, where logs
-/// part.
+/// Has topic ids, the follower's broker epoch and diverging epochs.
 const FETCH: i16 = 17;
 /// The version of AlterPartition that names the broker epochs of the ISR.
 const ALTER_PARTITION: i16 = 3;
-/// The version of ListOffsets that Apache Kafka's brokers are asked in.
+/// Used only with Apache Kafka leaders.
 const LIST_OFFSETS: i16 = 7;
-/// Asks ListOffsets where a log begins.
 const EARLIEST: i64 = -2;
-/// How long the controller may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Replicas of this node, while it is a member of a cluster.
+/// Runs a cluster member's replica fetchers and its ISR task.
 pub struct ReplicaManager {
     local: Weak<LocalNode>,
     running: Mutex<Option<Running>>,
@@ -67,7 +61,7 @@ impl ReplicaManager {
         ReplicaManager { local, running: Mutex::new(None) }
     }
 
-    /// Begins with the partitions that this node has by now.
+    /// Starts with the replicas in the current image.
     pub fn start(&self, channel: &Arc<ClusterChannel>) {
         let Some(local) = self.local.upgrade() else { return };
         let context = Arc::new(ReplicationContext::of(&local, channel));
@@ -95,8 +89,7 @@ impl ReplicaManager {
         self.changed(&held);
     }
 
-    /// Their roles changed, or they are gone. To be called when the image and [`Partition::assign`]
-    /// have it.
+    /// Call this after the image and [`Partition::assign`] have the new roles.
     pub fn changed(&self, partitions: &[(TopicId, i32)]) {
         let Some(local) = self.local.upgrade() else { return };
         let running = self.running.lock();
@@ -126,7 +119,7 @@ impl ReplicaManager {
         running.led.wake();
     }
 
-    /// Ends the tasks. What one of them is doing with a log ends with its step.
+    /// Aborts the tasks. A log operation in progress still finishes.
     pub fn stop(&self) {
         if let Some(running) = self.running.lock().take() {
             running.stop();
@@ -147,18 +140,15 @@ impl Running {
     }
 }
 
-/// What this node does for a partition.
+/// This node's role in a partition's replication.
 enum ReplicaRole {
     Follower(FetcherId),
-    /// `short`: its ISR is not all that it could be.
-    Leader {
-        under_replicated: bool,
-    },
+    Leader { under_replicated: bool },
     Inactive,
 }
 
 impl ReplicaRole {
-    /// `page_cache` is the class of the topic that was looked at last.
+    /// `page_cache` caches the previous topic's durability class.
     fn of(
         image: &MetadataImage,
         config: &Config,
@@ -188,17 +178,17 @@ impl ReplicaRole {
     }
 }
 
-/// What a fetch may take, and how long a leader has.
+/// The `replica.*` properties.
 #[derive(Debug, Clone, Copy)]
 struct FetchConfig {
     wait_ms: i32,
     bytes_min: i32,
-    /// Of one partition, and of all.
+    /// Per partition.
     bytes_max: i32,
     response_bytes_max: i32,
-    /// Beyond the time that a request may wait.
+    /// Added to `wait_ms`.
     socket_timeout: Duration,
-    /// Who has not caught up for so long leaves the ISR.
+    /// A follower that lags for this long leaves the ISR.
     lag_ms: i64,
 }
 
@@ -218,14 +208,14 @@ impl FetchConfig {
 
 const STOPPING: &str = "this node is stopping";
 
-/// What the tasks reach of the node and of the others.
+/// The replication tasks' access to this node and to other brokers.
 struct ReplicationContext {
     local: Weak<LocalNode>,
     channel: Weak<ClusterChannel>,
     clock: Arc<dyn Clock>,
     config: FetchConfig,
     kafka: KafkaNodes,
-    /// Under Apache Kafka's controllers every leader is taken for one of its brokers.
+    /// Under Apache Kafka's controllers, every leader is treated as a Kafka broker.
     under_kafka: bool,
 }
 
@@ -272,13 +262,11 @@ impl ReplicationContext {
         channel.request_controller(&request, ALTER_PARTITION, REQUEST_TIMEOUT).await
     }
 
-    /// Whether this leader is a broker of Apache Kafka.
     fn is_kafka_broker(&self, leader: i32) -> bool {
         self.under_kafka || self.kafka.contains(leader)
     }
 
-    /// Where the leader's log of a partition begins. Ours say it with their answers, also with
-    /// OFFSET_OUT_OF_RANGE.
+    /// Needed only for Kafka leaders; Wellhead includes it with OFFSET_OUT_OF_RANGE.
     async fn leader_log_start(
         &self,
         source: FetcherId,
@@ -296,7 +284,7 @@ impl ReplicationContext {
         leader_log_start(&channel, &address, source, name, partition).await
     }
 
-    /// How long nothing more may be fetched of this one, after so many bytes came of it.
+    /// Records fetched bytes, and returns the delay if the partition is throttled.
     fn throttle(&self, key: Key, bytes: usize) -> Option<Duration> {
         let local = self.local.upgrade()?;
         let (throttles, me) = (&local.config.throttles, local.node_id());
@@ -338,12 +326,12 @@ async fn leader_log_start(
     match response.topics.first().and_then(|t| t.partitions.first()) {
         Some(p) if p.error_code == 0 && p.offset >= 0 => Ok(p.offset),
         Some(p) => Err(LinkError::Lost(format!(
-            "broker {} does not say where its log begins: {}",
+            "broker {} did not return its log start offset: {}",
             address.node,
             Code(p.error_code)
         ))),
         None => Err(LinkError::Lost(format!(
-            "broker {} does not say where its log begins",
+            "broker {} did not return its log start offset",
             address.node
         ))),
     }

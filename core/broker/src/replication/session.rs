@@ -1,11 +1,7 @@
-//! The follower's side of a fetch session (KIP-227): a request names only what changed since the
-//! last one. Owns: what the leader was told of each partition, the session's id and epoch. Does not
-//! own: when a request goes out (`fetcher`). Pure.
+//! The follower's side of an incremental fetch session (KIP-227). No I/O.
 //!
-//! Requests are numbered, and their answers come in the same order. A request may go out while the
-//! one before still waits at the leader. So an answer may be about something that was changed
-//! meanwhile: [`Asking::asked`] gives a partition's line only where the request of that number, or
-//! an earlier one, had already told it.
+//! Requests are numbered and pipelined, so a response may refer to an outdated position.
+//! [`FetchSessionHandler::requested`] detects that.
 
 use super::Key;
 use crate::replica::FetchPosition;
@@ -15,11 +11,10 @@ use wellhead_base::limits::CLIENT_REQUEST_ELEMENTS_MAX;
 use wellhead_wire::messages::FetchRequest;
 use wellhead_wire::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 
-/// Asks for a session; what follows is numbered from 1 on.
+/// Requests a new session; later epochs count from 1.
 const EPOCH_INITIAL: i32 = 0;
 
-/// What is asked of one partition. A watermark is not told: the leader remembers which one it
-/// answered last.
+/// The fetch parameters of one partition. The leader remembers which high watermark it last sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct PartitionFetch {
     pub leader_epoch: i32,
@@ -44,31 +39,31 @@ impl PartitionFetch {
 #[derive(Debug)]
 struct SessionPartition {
     fetch: PartitionFetch,
-    /// The first request that named it as it is; None until one did.
+    /// The first request with these parameters; None until it is sent.
     since: Option<u64>,
-    /// The first one in this leader epoch: what was added to the log since came from this leader.
+    /// The first request in this leader epoch. All later appends came from this leader.
     epoch_since: Option<u64>,
 }
 
-/// See the module.
+/// Builds incremental Fetch requests, like Kafka's class of this name.
 #[derive(Debug, Default)]
 pub(super) struct FetchSessionHandler {
-    /// 0: the leader has none for us.
+    /// 0 without a session.
     session_id: i32,
-    /// Of the next request.
+    /// The epoch of the next request.
     epoch: i32,
-    /// The request for a session is under way.
+    /// The request for a new session is in flight.
     opening: bool,
-    /// The leader had no room for a session: every request names everything.
+    /// The leader's session cache is full, so every request is a full fetch.
     sessionless: bool,
     partitions: BTreeMap<Key, SessionPartition>,
-    /// What the next request names: what is in `known` as it is there, the rest as forgotten.
+    /// The partitions of the next request. Those that are not in `partitions` are forgotten.
     changed: BTreeSet<Key>,
     requests: u64,
 }
 
 impl FetchSessionHandler {
-    /// Asks this of the partition from now on.
+    /// Adds or updates a partition.
     pub fn set(&mut self, key: Key, fetch: PartitionFetch) {
         let before = self.partitions.get(&key);
         if before.is_some_and(|k| k.fetch == fetch) {
@@ -80,7 +75,6 @@ impl FetchSessionHandler {
         self.partitions.insert(key, SessionPartition { fetch, since: None, epoch_since });
         self.changed.insert(key);
     }
-    /// Asks nothing of it until it is wanted again.
     pub fn remove(&mut self, key: Key) {
         if self.partitions.remove(&key).is_some() {
             self.changed.insert(key);
@@ -89,17 +83,16 @@ impl FetchSessionHandler {
     pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
-    /// There is something to tell that the leader does not know.
     pub fn has_changes(&self) -> bool {
         !self.changed.is_empty()
     }
-    /// Whether another request may go out before the last one is answered.
+    /// Only an established session allows pipelining.
     pub fn is_established(&self) -> bool {
         self.session_id != 0 && self.epoch != EPOCH_INITIAL
     }
 
-    /// The next request with its number. The leader answers the first one of a session at once,
-    /// since nothing can be added to it while it waits.
+    /// The next request and its number. A session's first request does not wait at the leader,
+    /// because no partition could be added meanwhile.
     pub fn request(&mut self, max_wait_ms: i32) -> (u64, FetchRequest) {
         let full = self.epoch == EPOCH_INITIAL;
         if full {
@@ -151,8 +144,7 @@ impl FetchSessionHandler {
         (number, request)
     }
 
-    /// What the response says of the session. An error is the leader's word for all partitions; the
-    /// session begins anew then.
+    /// Handles the top-level fields of a response. An error restarts the session.
     pub fn on_response(&mut self, code: Code, session_id: i32) -> Result<(), Code> {
         if !code.is_ok() {
             self.restart();
@@ -163,14 +155,13 @@ impl FetchSessionHandler {
             self.sessionless = session_id == 0;
             (self.session_id, self.epoch) = (session_id, i32::from(!self.sessionless));
         } else if session_id == 0 {
-            // It ended with its last partition.
+            // The session closed with its last partition.
             self.restart();
         }
         Ok(())
     }
 
-    /// What is asked of the partition, if the request of this number, or one before it, said so.
-    /// None: the answer is about something else.
+    /// The partition's parameters, or None if they have changed since that request.
     pub fn requested(&self, key: Key, request: u64) -> Option<PartitionFetch> {
         self.partitions
             .get(&key)
@@ -178,9 +169,8 @@ impl FetchSessionHandler {
             .map(|k| k.fetch)
     }
 
-    /// The leader epoch in which the request of this number asked for the partition, if it is still
-    /// followed in that one. Of an answer that is about something else by now the watermark counts
-    /// all the same: the leader does not tell it twice.
+    /// The leader epoch, or None if it has changed since that request. The high watermark of an
+    /// otherwise outdated response still counts, because the leader sends it only once.
     pub fn requested_epoch(&self, key: Key, request: u64) -> Option<i32> {
         self.partitions
             .get(&key)
@@ -188,8 +178,7 @@ impl FetchSessionHandler {
             .map(|k| k.fetch.leader_epoch)
     }
 
-    /// Nobody knows what the leader has of the session: the next request begins another, in the
-    /// place of this one.
+    /// The next request replaces the session, whose state on the leader is unknown.
     pub fn restart(&mut self) {
         (self.epoch, self.opening) = (EPOCH_INITIAL, false);
         self.changed.clear();

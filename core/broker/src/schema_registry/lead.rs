@@ -1,8 +1,7 @@
-//! What the node does that leads the topic: it decides, writes and waits.
+//! The registry's leader: decides changes and writes them to `_schemas`.
 //!
-//! Invariant: a change is decided on all that the log holds, also on what an earlier leader or an
-//! attempt that was given up has left there, and is written in the leader epoch of its decision.
-//! Otherwise one id would be given to two schemas.
+//! A change is decided on the whole log, including records from an earlier leader or a timed-out
+//! write, and is appended in the same leader epoch. Otherwise two schemas could get the same id.
 
 use super::message::{Budget, Outcome, RegistryRequest};
 use super::{Replica, SchemaRegistry, failed, forbidden};
@@ -15,13 +14,12 @@ use wellhead_log::AppendOrigin;
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 use wellhead_registry::{Record, RestResponse, TOPIC, too_large};
 
-/// How long a change may take, from its wait for its turn until it is durable.
+/// From waiting for the write lock until the commit.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Records of one change go to the topic in batches of about this size, below what any topic takes.
+/// Well below the default `max.message.bytes`.
 const BATCH_BYTES: usize = 256 << 10;
 
 impl SchemaRegistry {
-    /// Answers, if this node is the one that decides.
     pub(super) async fn handle_as_leader(
         self: &Arc<Self>,
         request: &RegistryRequest,
@@ -36,7 +34,7 @@ impl SchemaRegistry {
         Ok(if decision.records.is_empty() { decision.response } else { forbidden("write to") })
     }
 
-    /// Decides when nobody else changes anything.
+    /// Decides and writes a change under the write lock.
     async fn change(self: &Arc<Self>, request: &RegistryRequest) -> Result<RestResponse, Outcome> {
         let end = Instant::now() + WRITE_TIMEOUT;
         let Ok(_turn) = timeout_at(end, self.write_lock.lock()).await else {
@@ -56,11 +54,13 @@ impl SchemaRegistry {
                 "it did not become durable within {} s",
                 WRITE_TIMEOUT.as_secs()
             ))),
-            Err(code) => Err(Outcome::Unknown(format!("{TOPIC} did not confirm it: {code}"))),
+            Err(code) => {
+                Err(Outcome::Unknown(format!("the write to {TOPIC} was not committed: {code}")))
+            }
         }
     }
 
-    /// The topic, if this node leads it and shows all that an earlier leader has.
+    /// Fails unless this node is the leader and its high watermark is current.
     fn led(&self) -> Result<Replica, Outcome> {
         let replica = self.replica()?;
         let not_now =
@@ -68,7 +68,9 @@ impl SchemaRegistry {
         let replaced =
             self.membership.cluster().is_some_and(|c| c.may_have_lost_leadership(TOPIC, 0));
         if replaced || replica.partition.check_leader().is_err() {
-            return Err(not_now(&format!("does not lead {TOPIC}, or is cut off from the others")));
+            return Err(not_now(&format!(
+                "does not lead {TOPIC}, or is isolated from the cluster"
+            )));
         }
         if replica.partition.latest_offset() == Err(Code::OFFSET_NOT_AVAILABLE) {
             return Err(not_now(&format!("waits for the other replicas of {TOPIC}")));
@@ -105,11 +107,15 @@ impl SchemaRegistry {
             let appended =
                 partition.append_in_epoch(epoch, &mut batch, AppendOrigin::Client, clock);
             last = appended.map(|a| a.last_offset).map_err(|e| match e.code {
-                Code::MSG_SIZE_TOO_LARGE => Outcome::Response(RestResponse::from(too_large(format!(
-                    "the schema does not fit into the topic {TOPIC}: {e}; its max.message.bytes \
-                     can be set"
-                )))),
-                _ if last >= 0 => Outcome::Unknown(format!("{TOPIC} took a part of it: {e}")),
+                Code::MSG_SIZE_TOO_LARGE => {
+                    Outcome::Response(RestResponse::from(too_large(format!(
+                        "the schema is too large for the topic {TOPIC}: {e}; raise its \
+                     max.message.bytes"
+                    ))))
+                }
+                _ if last >= 0 => {
+                    Outcome::Unknown(format!("only part of the change was written to {TOPIC}: {e}"))
+                }
                 _ => unwritten(partition, epoch, &e),
             })?;
         }
@@ -119,12 +125,12 @@ impl SchemaRegistry {
 
 fn unwritten(partition: &Partition, epoch: i32, reason: &dyn std::fmt::Display) -> Outcome {
     let reason = format!("the topic {TOPIC} cannot be written: {reason}");
-    // Another replica may lead in a moment.
+    // Retriable if another replica can take over.
     let passes = !partition.is_leader_in(epoch) || partition.others_in_sync();
     if passes { Outcome::NotApplied(reason) } else { failed(reason) }
 }
 
-/// Waits until all that the log holds is visible, unless the topic can take no change.
+/// Checks that the topic accepts writes, and waits until its whole log is committed.
 async fn writable(partition: &Partition, epoch: i32, end: Instant) -> Result<(), Outcome> {
     if partition.log.config().cleanup.delete {
         return Err(failed(format!(
@@ -134,7 +140,7 @@ async fn writable(partition: &Partition, epoch: i32, end: Instant) -> Result<(),
     }
     if !partition.leader_state().has_min_isr() {
         return Err(Outcome::NotApplied(format!(
-            "the topic {TOPIC} has fewer replicas in sync than its min.insync.replicas"
+            "the topic {TOPIC} has fewer in-sync replicas than its min.insync.replicas"
         )));
     }
     let log_end = partition.log.offsets().map_err(|e| unwritten(partition, epoch, &e))?.log_end;

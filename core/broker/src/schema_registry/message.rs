@@ -1,10 +1,10 @@
-//! A request to the registry and what came of it, as they travel between nodes.
+//! The encoding of forwarded registry requests and their outcomes.
 
 use bytes::Bytes;
 use wellhead_registry::RestResponse;
 use wellhead_wire::{DecodeError, EncodeError, Reader, Writer};
 
-/// A client's request. The node that it reached has looked at its rights.
+/// A client's request, already authorized by the node that received it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryRequest {
     pub method: String,
@@ -21,21 +21,20 @@ pub enum Budget {
     Full,
 }
 
-/// What came of one attempt.
+/// The outcome of one attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     Response(RestResponse),
-    /// Nothing was done, and why not.
+    /// Nothing was changed, so the request can be retried.
     NotApplied(String),
-    /// A change may have been made, or may still be.
+    /// The change may have been applied, or may still be.
     Unknown(String),
-    /// The request needs more than [`Effort::Small`].
+    /// The request needs more than [`Budget::Small`].
     Large,
 }
 
 impl RegistryRequest {
-    /// Whether asking twice does no more than asking once, and has the same answer. Not so: "delete
-    /// the latest", a schema that says which version it is to be, and associations.
+    /// False for deletions, registrations with an explicit version, and associations.
     pub fn is_idempotent(&self) -> bool {
         const VERSION: &[u8] = b"\"version\"";
         self.method != "DELETE"
@@ -43,7 +42,7 @@ impl RegistryRequest {
             && !self.body.windows(VERSION.len()).any(|w| w == VERSION)
     }
 
-    /// Whether it asks for the schema of an id, which never becomes another.
+    /// Whether it looks up a schema by id, which is immutable.
     pub fn is_by_id(&self) -> bool {
         let path = self.target.split('?').next().unwrap_or_default();
         let steps: Vec<&str> = path.split('/').filter(|step| !step.is_empty()).collect();
@@ -54,7 +53,7 @@ impl RegistryRequest {
             )
     }
 
-    /// The effort is an optional last byte, which older nodes ignore.
+    /// The budget is an optional last byte, which older nodes ignore.
     pub fn write(&self, budget: Budget) -> Result<Bytes, EncodeError> {
         let mut w = Writer::with_capacity(32 + self.target.len() + self.body.len());
         w.bool(self.may_write);
@@ -75,7 +74,7 @@ impl RegistryRequest {
     }
 }
 
-/// In the place of a status of HTTP.
+/// Sent instead of an HTTP status.
 const NOT_APPLIED: i16 = -1;
 const UNKNOWN: i16 = -2;
 const LARGE: i16 = -3;
@@ -102,7 +101,7 @@ impl Outcome {
             Some((NOT_APPLIED, reason)) => Outcome::NotApplied(reason),
             Some((LARGE, _)) => Outcome::Large,
             Some((UNKNOWN, reason)) => Outcome::Unknown(reason),
-            _ => Outcome::Unknown("another node's answer cannot be read".into()),
+            _ => Outcome::Unknown("the leader's response is malformed".into()),
         }
     }
 }

@@ -1,15 +1,9 @@
-//! The schema registry's machine over the topic `_schemas`. Owns: which node answers, the records'
-//! way to the topic and back, how long a request waits. Does not own: what is decided
-//! (`wellhead-registry`), HTTP and logins (`registry`).
+//! The schema registry as a coordinator over the topic `_schemas`. `wellhead_registry` makes the
+//! decisions, and `server::registry` serves HTTP.
 //!
-//! The state is what was read from the topic, and nothing else changes it. So an answer that
-//! depends on a record is given only when that record is durable, and a registry that runs
-//! elsewhere on the same topic, or a tool that copies one, is followed.
-//!
-//! The node that leads the topic answers (`lead`), whether or not it listens for HTTP itself, and
-//! the others pass their requests on to it. So all nodes are one registry, and what one has
-//! confirmed every other one knows. One change is decided at a time; whatever changes nothing does
-//! not wait for its turn.
+//! The state changes only by replaying committed records, so it also follows other writers of the
+//! topic. The topic's leader handles all requests, even without an HTTP listener of its own, and
+//! other nodes forward to it. Writes are serialized; reads do not wait for them.
 //!
 //! A request first runs with a small budget. One that exceeds it runs again with the full budget,
 //! under a concurrency limit and on another connection between nodes, so it delays no small one.
@@ -36,24 +30,24 @@ use tokio::time::{Instant, sleep, timeout};
 use wellhead_base::{Code, TopicId};
 use wellhead_registry::{Decision, RegistryError, Request, RestResponse, TOPIC, store_error};
 
-/// How long a request waits for a leader: longer than it takes to replace one that hangs.
+/// Longer than the failover of a hung leader.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
-/// How long the leader may take, for as long as it leads.
+/// Applies while the leader is unchanged.
 const FORWARD_TIMEOUT: Duration = lead::WRITE_TIMEOUT.saturating_add(Duration::from_secs(5));
-/// Between two attempts, and two looks at who leads.
+/// Also the interval of leader checks.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
-/// How long a node without a controller waits for a leader to tell the schema of an id.
+/// How long an isolated node waits for the leader before it looks up an id locally.
 const BY_ID_TIMEOUT: Duration = Duration::from_secs(1);
 const FORBIDDEN: u16 = 403;
 /// Requests that run with the full budget at once, besides the change that holds the write lock.
 const LARGE_REQUESTS_MAX: usize = 2;
 const LARGE_REQUEST_WAIT: Duration = Duration::from_secs(20);
 
-/// See the module.
+/// A node's schema registry.
 pub(crate) struct SchemaRegistry {
     membership: Arc<Membership>,
     followed: RwLock<Followed>,
-    /// Whoever changes something has it, from the decision until its records are visible.
+    /// Held from a change's decision until its commit.
     write_lock: tokio::sync::Mutex<()>,
     large_requests: Arc<Semaphore>,
 }
@@ -65,18 +59,21 @@ struct Replica {
     partition: Arc<Partition>,
 }
 
-/// A refusal that has no code of the registry's own.
+/// An error without a registry-specific code.
 pub(crate) fn error_response(status: u16, message: impl Into<String>) -> RestResponse {
     RegistryError { status, code: u32::from(status), message: message.into() }.into()
 }
 pub(crate) fn forbidden(to: &str) -> RestResponse {
-    error_response(FORBIDDEN, format!("no right to {to} the topic {TOPIC}, where the schemas are"))
+    error_response(
+        FORBIDDEN,
+        format!("not authorized to {to} the topic {TOPIC}, which stores the schemas"),
+    )
 }
-/// For a task that did not come to its end.
+/// The response if a task was cancelled or panicked.
 pub(crate) fn interrupted() -> RestResponse {
-    store_error("the node is stopping, or the request broke it; its log says which").into()
+    store_error("the node is stopping, or an internal error occurred; see its log").into()
 }
-/// It is of no use to try again.
+/// A non-retriable error.
 fn failed(reason: String) -> Outcome {
     Outcome::Response(store_error(reason).into())
 }
@@ -96,7 +93,7 @@ impl SchemaRegistry {
         &self.membership.local
     }
 
-    /// Has a client's request answered, by whichever node leads the topic.
+    /// Handles a client's request, retrying across leader changes.
     pub(crate) async fn handle(self: Arc<Self>, request: RegistryRequest) -> RestResponse {
         let end = Instant::now() + LEADER_WAIT;
         let mut maybe_applied = false;
@@ -123,10 +120,8 @@ impl SchemaRegistry {
             }
             let over = Instant::now() >= end || self.local().stopping();
             if maybe_applied && (over || !request.is_idempotent()) {
-                return store_error(format!(
-                    "a change that this asks for may still be made: {reason}"
-                ))
-                .into();
+                return store_error(format!("the requested change may still be applied: {reason}"))
+                    .into();
             }
             if over {
                 return store_error(reason).into();
@@ -135,19 +130,18 @@ impl SchemaRegistry {
         }
     }
 
-    /// Answers what another node has passed on.
     pub(crate) async fn handle_forwarded(self: Arc<Self>, message: Bytes) -> Bytes {
         let outcome = match RegistryRequest::read(&message) {
             Ok((request, budget)) => {
                 self.handle_as_leader(&request, budget).await.map_or_else(|o| o, Outcome::Response)
             }
-            Err(e) => failed(format!("another node's request cannot be read: {e}")),
+            Err(e) => failed(format!("the forwarded request is malformed: {e}")),
         };
         outcome.write()
     }
 
-    /// First as somebody who may not write: most requests change nothing, also of those that could,
-    /// and they neither wait behind changes nor make the topic.
+    /// Tries the request read-only first. Most requests change nothing, and need neither the write
+    /// lock nor the topic.
     async fn attempt(
         self: &Arc<Self>,
         request: &RegistryRequest,
@@ -184,7 +178,8 @@ impl SchemaRegistry {
         }
     }
 
-    /// The node that leads the topic. That there is no topic, the controller alone knows for sure.
+    /// The topic's leader, or the controller, since only it knows for certain that there is no
+    /// topic.
     fn leader(&self) -> Result<i32, Outcome> {
         let no_leader = |reason: &str| Outcome::NotApplied(reason.into());
         if self.membership.starting() {
@@ -193,13 +188,13 @@ impl SchemaRegistry {
         match (self.membership.cluster(), self.local().topic(TOPIC)) {
             (Some(_), Some(topic)) => {
                 let leader = topic.partitions.first().map(|p| p.leader).filter(|id| *id >= 0);
-                leader.ok_or_else(|| no_leader("no node leads the topic of the schemas"))
+                leader.ok_or_else(|| no_leader("the schemas topic has no leader"))
             }
             (Some(cluster), None) if !cluster.quorum.is_kafka() => {
-                // This node's own lead may have begun and not be ready yet.
+                // This node may have been elected and not be ready yet.
                 let ready = |id: &i32| *id != cluster.node_id || cluster.is_controller();
                 let controller = cluster.controller().map(|address| address.node).filter(ready);
-                controller.ok_or_else(|| no_leader("no node leads the cluster's metadata"))
+                controller.ok_or_else(|| no_leader("the cluster has no active controller"))
             }
             _ => Ok(self.local().node_id()),
         }
@@ -210,7 +205,7 @@ impl SchemaRegistry {
         let Some(e) = created.map_or_else(Some, |mut m| m.pop()?.result.err()) else {
             return Ok(());
         };
-        let reason = format!("the topic {TOPIC} cannot be made: {e}");
+        let reason = format!("cannot create the topic {TOPIC}: {e}");
         match e.code {
             Code::TOPIC_ALREADY_EXISTS => Ok(()),
             Code::LEADER_NOT_AVAILABLE | Code::NOT_CONTROLLER => Err(Outcome::NotApplied(reason)),
@@ -218,7 +213,7 @@ impl SchemaRegistry {
         }
     }
 
-    /// Asks the node that decides, and waits no longer than it is that one.
+    /// Stops waiting when the leader changes.
     async fn forward(
         &self,
         cluster: &Cluster,
@@ -227,18 +222,18 @@ impl SchemaRegistry {
         budget: Budget,
     ) -> Outcome {
         let Some(address) = cluster.address_of(leader) else {
-            return Outcome::NotApplied(format!("node {leader} is to answer and has no address"));
+            return Outcome::NotApplied(format!("the leader, node {leader}, has no known address"));
         };
         let message = match request.write(budget) {
             Ok(message) => message,
-            Err(e) => return failed(format!("it cannot be passed on to node {leader}: {e}")),
+            Err(e) => return failed(format!("cannot forward the request to node {leader}: {e}")),
         };
         let lane = Lane::Schemas { changes: request.may_write, large: budget == Budget::Full };
         let sent =
             cluster.links.send_internal(RpcKind::Schemas, &address, lane, message, FORWARD_TIMEOUT);
         let replaced = async {
             while self.leader() == Ok(leader) && !self.local().stopping() {
-                // Of another leader a node that is cut off would never hear.
+                // An isolated node would never learn of a new leader.
                 if cluster.is_isolated() && request.is_by_id() {
                     sleep(BY_ID_TIMEOUT).await;
                     break;
@@ -251,18 +246,18 @@ impl SchemaRegistry {
             result = sent => match result {
                 Ok(message) => Outcome::read(&message),
                 Err(LinkError::Refused(reason) | LinkError::Authentication(reason)) => {
-                    Outcome::NotApplied(format!("the node that is to answer cannot be asked: {reason}"))
+                    Outcome::NotApplied(format!("cannot reach the leader: {reason}"))
                 }
                 Err(LinkError::Lost(reason)) => {
-                    Outcome::Unknown(format!("the node that is to answer did not: {reason}"))
+                    Outcome::Unknown(format!("the leader did not respond: {reason}"))
                 }
             },
-            () = replaced => Outcome::Unknown(format!("node {leader} was to answer and did not")),
+            () = replaced => Outcome::Unknown(format!("the leader, node {leader}, did not respond")),
         }
     }
 
-    /// Nothing can be passed on to a broker of Apache Kafka, nor under its controllers, where nodes
-    /// have no proof for each other. A replica answers what changes nothing.
+    /// Requests cannot be forwarded to a Kafka broker, or under Kafka's controllers, where nodes
+    /// share no secret. The local replica serves reads.
     async fn handle_without_forwarding(
         self: &Arc<Self>,
         leader: i32,
@@ -273,13 +268,14 @@ impl SchemaRegistry {
             Ok(copy) if copy.records.is_empty() => Ok(copy.response),
             Err(failed @ (Outcome::Response(_) | Outcome::Large)) => Err(failed),
             _ => Err(failed(format!(
-                "broker {leader} leads the topic {TOPIC}, and beside Apache Kafka nothing is \
-                 passed on: ask the registry there, or let this node lead the topic"
+                "broker {leader} leads the topic {TOPIC}, and requests are not forwarded in a \
+                 cluster with Apache Kafka: use that broker's registry, or make this node the \
+                 leader"
             ))),
         }
     }
 
-    /// By this node's replica, which may be behind the leader's.
+    /// The local replica may lag behind the leader.
     async fn read_local_replica(
         self: &Arc<Self>,
         request: &RegistryRequest,
@@ -297,8 +293,8 @@ impl SchemaRegistry {
         };
         if topic.partitions.len() != 1 {
             return Err(failed(format!(
-                "the topic {TOPIC} has {} partitions: their order says which schema is the \
-                 newest, and only one partition has an order",
+                "the topic {TOPIC} has {} partitions, but the registry needs exactly one to \
+                 order its schemas",
                 topic.partitions.len()
             )));
         }
@@ -309,8 +305,8 @@ impl SchemaRegistry {
         }
     }
 
-    /// What the request comes to when all is read that the replica shows; without one, in an empty
-    /// registry. Reading schemas may take long, so it runs where blocking is allowed.
+    /// Evaluates a request on the replica's committed state, or on an empty registry. Parsing
+    /// schemas may be slow, so it runs on the blocking pool.
     async fn decide(
         self: &Arc<Self>,
         replica: Option<&Replica>,

@@ -1,5 +1,5 @@
-//! Authorization. Owns: when ACLs are enforced, who is exempt, and the logging of denials. Does not
-//! own: the ACLs (`state::image`), their evaluation (`auth::acl`), what APIs need (`api::TABLE`).
+//! Authorization: every ACL check goes through [`RequestAuthorizer`]. `wellhead_auth::acl`
+//! evaluates the ACLs, and `api::TABLE` lists the permissions of each API.
 //!
 //! ACLs are enforced as soon as one exists or `authorizer.class.name` is set. The embedding
 //! program, other nodes and the holder of the cluster secret are exempt.

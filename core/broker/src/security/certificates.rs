@@ -1,6 +1,5 @@
-//! The keys and certificates of one listener. Owns: reading them from what the properties name;
-//! files that change and others that AlterConfigs names while the node runs. Does not own: who
-//! comes in (`mod`), TLS itself (`net::tls`).
+//! Loads a listener's keystore and truststore, and reloads them when their files or dynamic configs
+//! change (KIP-226).
 
 use super::files::{PropertyResult, modified, read_file};
 use crate::listeners::Listener;
@@ -13,7 +12,6 @@ use wellhead_auth::Secret;
 use wellhead_base::props::broker::parse_dynamic_listener_property;
 use wellhead_net::tls::{self, ClientAuth, ProtocolOptions, ServerSettings};
 
-/// What says which keys and certificates a listener has, and how it speaks TLS.
 const TLS_PROPERTIES: [&str; 11] = [
     "ssl.client.auth",
     "ssl.enabled.protocols",
@@ -28,14 +26,12 @@ const TLS_PROPERTIES: [&str; 11] = [
     "ssl.truststore.certificates",
 ];
 
-/// Texts of properties by name; none is empty.
+/// The non-empty TLS properties, by name.
 pub(crate) type TlsProperties = BTreeMap<&'static str, Secret>;
 
-/// What a listener shows.
+/// A listener's reloadable TLS configuration.
 pub(super) struct ListenerTls {
-    /// Clients show certificates.
     pub requests_client_certificate: bool,
-    /// What the node was started with.
     static_properties: TlsProperties,
     current: RwLock<LoadedTls>,
 }
@@ -43,17 +39,17 @@ pub(super) struct ListenerTls {
 /// With the inode, since a file can be replaced within one tick of the clock.
 type FileVersions = Vec<(Option<u64>, Option<SystemTime>)>;
 
-/// What new connections get, and what it was made of.
+/// The configuration for new connections, and the inputs that it was built from.
 struct LoadedTls {
     server: tls::Server,
-    /// The certificate itself.
+    /// In DER.
     certificate: Vec<u8>,
     dynamic_properties: TlsProperties,
     files: FileVersions,
 }
 
-/// What was named while the node runs goes before what it was started with; a file before a text,
-/// and the other way round.
+/// Dynamic properties override static ones. A dynamic file also replaces static inline PEM, and
+/// vice versa.
 fn merge(given: &TlsProperties, dynamic: &TlsProperties) -> TlsProperties {
     const EITHER: [(&str, &[&str]); 4] = [
         ("ssl.keystore.location", &["ssl.keystore.key", "ssl.keystore.certificate.chain"]),
@@ -86,7 +82,7 @@ fn client_auth(all: &TlsProperties) -> ClientAuth {
     }
 }
 
-/// The server's side, its certificate, and what is wrong with its time.
+/// Returns the TLS server, its certificate, and a message if that is outside its validity period.
 fn server(all: &TlsProperties) -> PropertyResult<(tls::Server, Vec<u8>, Option<String>)> {
     let text = |name: &str| all.get(name).map(|s| s.0.as_str());
     let list = |name: &str| {
@@ -102,7 +98,7 @@ fn server(all: &TlsProperties) -> PropertyResult<(tls::Server, Vec<u8>, Option<S
         text("ssl.keystore.location").map(PathBuf::from),
         text("ssl.truststore.location").map(PathBuf::from),
     );
-    // The key in a keystore of Java's tools has the keystore's password.
+    // In a Java keystore, the key's password defaults to the keystore's.
     let store_password = text("ssl.keystore.password");
     let key_password = text("ssl.key.password").or(store_password);
     let identity =
@@ -116,9 +112,11 @@ fn server(all: &TlsProperties) -> PropertyResult<(tls::Server, Vec<u8>, Option<S
             (None, Some(chain), Some(key)) => {
                 tls::identity(chain.as_bytes(), Some(key.as_bytes()), key_password)
             }
-            _ => Err("a listener with TLS needs a private key and a certificate; `wellhead serve \
-                      --tls` makes them where there are none"
-                .into()),
+            _ => {
+                Err("a TLS listener needs a private key and a certificate; `wellhead serve --tls` \
+                 generates them"
+                    .into())
+            }
         };
     let identity = identity.map_err(|e| ("ssl.keystore.location", e))?;
     let ca_certificates = match (&trusted, text("ssl.truststore.certificates")) {
@@ -128,7 +126,7 @@ fn server(all: &TlsProperties) -> PropertyResult<(tls::Server, Vec<u8>, Option<S
         }),
         (None, Some(certificates)) => tls::read_ca_certificates(certificates.as_bytes(), None),
         (None, None) if client_auth(all) != ClientAuth::None => {
-            Err("clients are to show certificates, and nothing says who signs them".into())
+            Err("ssl.client.auth needs a truststore with the CAs of the client certificates".into())
         }
         (None, None) => Ok(Vec::new()),
     };
@@ -182,13 +180,12 @@ impl ListenerTls {
         self.current.read().server.clone()
     }
 
-    /// The certificate that clients see first, in DER.
+    /// The leaf certificate, in DER.
     pub fn certificate(&self) -> Vec<u8> {
         self.current.read().certificate.clone()
     }
 
-    /// Takes on files that have changed, and others than before. What cannot be read leaves
-    /// everything as it was.
+    /// Keeps the current configuration if the new one cannot be loaded.
     pub fn reload(&self, listener: &str, dynamic: TlsProperties) {
         let all = merge(&self.static_properties, &dynamic);
         let files = file_versions(&all);
@@ -212,19 +209,18 @@ impl ListenerTls {
             Err((name, reason)) => {
                 let mut now = self.current.write();
                 (now.dynamic_properties, now.files) = (dynamic, files);
-                tracing::error!("{listener}: the certificate stays as it was: {name}: {reason}");
+                tracing::error!("{listener}: keeping the current certificate: {name}: {reason}");
             }
         }
     }
 
-    /// What would be wrong with the certificate's time, or the error of what cannot be read.
+    /// Returns a message if the certificate is outside its validity period.
     pub fn validate(&self, dynamic: &TlsProperties) -> PropertyResult<Option<String>> {
         server(&merge(&self.static_properties, dynamic))
             .map(|(_, _, validity_problem)| validity_problem)
     }
 }
 
-/// What was set for this listener while the node runs.
 pub(super) fn dynamic_properties(
     settings: Option<&BTreeMap<String, String>>,
     listener: &Listener,

@@ -1,16 +1,13 @@
-//! Which connections may speak for Apache Kafka's own brokers. Does not own: how they take part
-//! (`cluster::kafka`).
+//! The allowlist of Apache Kafka brokers, `wellhead.kafka.nodes`, which is empty by default.
 //!
-//! They cannot prove to have the cluster's token. So an operator names each of them with the
-//! address that it connects from (`wellhead.kafka.nodes`), and a connection from there is believed,
-//! for that id alone. Nobody is named by default. Whoever speaks for them may not vote and gets no
-//! token: a voter's messages and joins ask for the proof itself (`api::node`).
+//! They cannot authenticate with the cluster secret, so a connection from a listed address is
+//! trusted for that broker id only. It cannot vote or obtain the secret: internal RPCs always
+//! require authentication.
 
 use std::net::{IpAddr, ToSocketAddrs};
 use wellhead_base::{Error, Result};
 use wellhead_net::{Endpoint, Peer};
 
-/// The property that names them.
 pub const PROPERTY: &str = "wellhead.kafka.nodes";
 /// The property that makes this node a broker under Apache Kafka's controllers.
 pub const CONTROLLERS: &str = "wellhead.kafka.controllers";
@@ -20,8 +17,8 @@ pub const CONTROLLERS: &str = "wellhead.kafka.controllers";
 pub struct KafkaNodes(Vec<(i32, Vec<IpAddr>)>);
 
 impl KafkaNodes {
-    /// Reads `ID@HOST`, comma-separated. A host counts with each address that it has. `me` is this
-    /// node's id.
+    /// Parses a comma-separated list of `ID@HOST`. A host name covers all its addresses. `me` is
+    /// this node's id.
     pub fn read(text: &str, me: i32) -> Result<KafkaNodes> {
         let mut nodes: Vec<(i32, Vec<IpAddr>)> = Vec::new();
         for entry in text.split(',').map(str::trim).filter(|e| !e.is_empty()) {
@@ -31,7 +28,7 @@ impl KafkaNodes {
                 ))
             };
             let (id, host) = entry.split_once('@').ok_or_else(|| {
-                bad("expected ID@HOST, the node.id of an Apache Kafka and where it connects from")
+                bad("expected ID@HOST, an Apache Kafka broker's node.id and source address")
             })?;
             let id = id
                 .trim()
@@ -40,10 +37,10 @@ impl KafkaNodes {
                 .filter(|id| *id >= 0)
                 .ok_or_else(|| bad("expected a node.id before the @"))?;
             if id == me {
-                return Err(bad("this is the node.id of this very node"));
+                return Err(bad("this is the local node.id"));
             }
             if nodes.iter().any(|(known, _)| *known == id) {
-                return Err(bad("this node.id is there twice"));
+                return Err(bad("this node.id is listed twice"));
             }
             let host = host.trim();
             let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
@@ -59,16 +56,15 @@ impl KafkaNodes {
         Ok(KafkaNodes(nodes))
     }
 
-    /// Whether this id is one of theirs.
     pub fn contains(&self, id: i32) -> bool {
         self.0.iter().any(|(known, _)| *known == id)
     }
 
-    /// Whether a connection that has proven nothing may speak for this broker.
+    /// Whether an unauthenticated peer may act as broker `id`.
     pub(crate) fn matches_peer(&self, peer: &Peer, id: i32) -> bool {
         self.ids_at(peer).any(|known| known == id)
     }
-    /// Those that connect from where this connection comes from.
+    /// The brokers that are listed with the peer's address.
     pub(crate) fn ids_at(&self, peer: &Peer) -> impl Iterator<Item = i32> + '_ {
         let ip = match &peer.remote {
             Endpoint::Tcp(a) => Some(a.ip().to_canonical()),

@@ -1,9 +1,5 @@
-//! Who may come in by each listener, as whom, and what he may do. Owns: what the properties say of
-//! a listener (`listener.name.NAME.*` before the others), its keys and certificates, the logins
-//! that are under way, rights and quotas. Does not own: how a login goes (`login`, `api::sasl`).
-//!
-//! The configuration and the node keep these parts, so none of them knows either: each is given the
-//! metadata or the clock that it needs.
+//! Security building blocks: per-listener TLS and SASL settings, ACL authorization, quotas and the
+//! audit log. `authentication` verifies credentials.
 
 pub(crate) mod audit;
 pub mod authorizer;
@@ -24,7 +20,7 @@ use wellhead_base::props::broker;
 use wellhead_base::{Error, Result};
 use wellhead_net::tls;
 
-/// What was set, for all listeners and for single ones.
+/// The `listener.name.NAME.*` properties, which override the general ones.
 #[derive(Debug, Default, Clone)]
 pub struct ListenerOverrides {
     /// By listener, mechanism ("" for all) and property.
@@ -48,15 +44,15 @@ impl ListenerOverrides {
     }
 }
 
-/// One listener's side of it.
+/// A listener's TLS and authentication settings.
 pub struct ListenerSecurity {
     pub sasl: bool,
-    /// Names of mechanisms, as clients are told.
+    /// The enabled SASL mechanisms.
     pub mechanisms: Vec<String>,
-    /// Users of PLAIN that the properties name.
+    /// SASL/PLAIN users from `sasl.jaas.config`.
     pub plain_users: BTreeMap<String, Secret>,
     pub rules: PrincipalMapper,
-    /// A login is good for so long; 0: for ever.
+    /// The session lifetime; 0 is unlimited.
     pub reauth_ms: i64,
     /// How long after its expiry an OAuth token is still accepted.
     pub clock_skew_s: i64,
@@ -64,7 +60,7 @@ pub struct ListenerSecurity {
     tls: Option<ListenerTls>,
 }
 
-/// Reads what the properties say of one listener. `text` gives the value of a property for all.
+/// Reads a listener's settings. `text` returns a property's general value.
 pub fn read(
     listener: &Listener,
     overrides: &ListenerOverrides,
@@ -104,16 +100,16 @@ pub fn read(
             if !wellhead_auth::MECHANISMS.contains(&m.as_str()) {
                 return Err(bad(
                     "sasl.enabled.mechanisms",
-                    &format!(
-                        "{m} is not served: there are {}",
-                        wellhead_auth::MECHANISMS.join(", ")
-                    ),
+                    &format!("{m} is not supported: use {}", wellhead_auth::MECHANISMS.join(", ")),
                 ));
             }
             security.mechanisms.push(m);
         }
         if security.mechanisms.is_empty() {
-            return Err(bad("sasl.enabled.mechanisms", "it has none, so that nobody could log in"));
+            return Err(bad(
+                "sasl.enabled.mechanisms",
+                "it is empty, so no client could authenticate",
+            ));
         }
         let line = of("PLAIN", "sasl.jaas.config");
         if !line.is_empty() {
@@ -132,7 +128,7 @@ pub fn read(
             && security.mechanisms.iter().any(|m| m == "PLAIN" || m == "OAUTHBEARER")
         {
             tracing::warn!(
-                "{}: passwords and tokens travel in plain text there; SASL_SSL encrypts them",
+                "{}: passwords and tokens are sent in plain text; use SASL_SSL to encrypt them",
                 listener.text
             );
         }
@@ -148,18 +144,17 @@ impl ListenerSecurity {
     pub(crate) fn certificate(&self) -> Option<Vec<u8>> {
         self.tls.as_ref().map(ListenerTls::certificate)
     }
-    /// Whether anybody says here who he is.
+    /// Whether it uses SASL or mTLS.
     pub fn authenticates(&self) -> bool {
         self.sasl || self.tls.as_ref().is_some_and(|t| t.requests_client_certificate)
     }
-    /// Whether it has keys or certificates, which may change while the node runs.
+    /// Whether it has reloadable keys or certificates.
     pub(crate) fn has_keys(&self) -> bool {
         self.tls.is_some() || self.bearer.is_some()
     }
 }
 
-/// Takes on the certificates that have changed at all listeners. `settings` are those of the node
-/// that were set while it runs.
+/// `settings` are this broker's dynamic configs.
 pub(crate) fn reload_certificates(
     listener_security: &[ListenerSecurity],
     listeners: &[Listener],
@@ -172,7 +167,7 @@ pub(crate) fn reload_certificates(
     }
 }
 
-/// Whether the listeners could use the certificates that these settings of the node name.
+/// Checks that the listeners could load the certificates in these dynamic configs.
 pub(crate) fn validate_certificates(
     listener_security: &[ListenerSecurity],
     listeners: &[Listener],

@@ -28,7 +28,7 @@ pub struct OAuthValidator {
 struct KeyCache {
     known: RwLock<Arc<Jwks>>,
     source: KeySource,
-    /// Why the keys could not be read the last time: said once.
+    /// Prevents logging the same error twice.
     last_error: Mutex<Option<String>>,
 }
 
@@ -80,8 +80,8 @@ impl OAuthValidator {
         if url.is_empty() {
             return Err((
                 URL,
-                "OAUTHBEARER needs the identity provider's keys: their address, or file:///PATH \
-                 with what it answers"
+                "OAUTHBEARER needs the identity provider's keys: set the JWKS URL, or \
+                 file:///PATH for a local copy"
                     .into(),
             ));
         }
@@ -101,8 +101,8 @@ impl OAuthValidator {
         let display_url = http::redact_url(&url);
         if place.is_plain() {
             tracing::warn!(
-                "{URL}: whoever is between this node and {display_url} can let anybody in; https:// does \
-                 not allow that"
+                "{URL}: {display_url} is unencrypted, so an attacker on the network can forge \
+                 tokens; use https://"
             );
         }
         let trusted = truststore(&of("OAUTHBEARER", "sasl.jaas.config"))
@@ -117,7 +117,7 @@ impl OAuthValidator {
                 last: Mutex::new(None),
             },
         );
-        // A provider that is away keeps nobody else from using this node.
+        // An unreachable provider must not prevent startup.
         new.refresh("sasl.oauthbearer");
         Ok(new)
     }
@@ -216,7 +216,8 @@ impl KeyCache {
             Err(e) => {
                 if self.last_error.lock().replace(e.clone()).as_ref() != Some(&e) {
                     tracing::error!(
-                        "{listener}: the identity provider's keys stay as they were: {e}"
+                        "{listener}: cannot reload the identity provider's keys, keeping the \
+                         current ones: {e}"
                     );
                 }
             }

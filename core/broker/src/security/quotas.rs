@@ -1,7 +1,5 @@
 //! Client quotas (KIP-13, KIP-124, KIP-599) as token buckets. All connections of a quota entity
 //! share one bucket on each node, and requests check its debt before they do any work.
-//!
-//! Does not own: which quota applies (`state::image`), how requests wait (`api`).
 
 use super::authorizer::is_operator;
 use super::sasl_state::address;

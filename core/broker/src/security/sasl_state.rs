@@ -1,5 +1,4 @@
-//! Logins under way, and addresses whose logins failed. Owns: where each login stands, how late a
-//! failed one is answered. Does not own: what is said, and who it is in the end (`login`).
+//! SASL exchanges in progress, and the per-address backoff after failed authentication.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -10,12 +9,10 @@ use wellhead_net::{Endpoint, Peer};
 
 /// Addresses whose failures are counted.
 const ADDRESSES_MAX: usize = 10_000;
-/// So often the delay doubles.
 const DOUBLINGS_MAX: u32 = 3;
-/// After this time an address begins anew.
 const FAILURE_EXPIRY_MS: i64 = 60_000;
 
-/// Where a login stands.
+/// The state of one connection's SASL exchange.
 pub(crate) enum SaslState {
     Chosen {
         mechanism: String,
@@ -32,7 +29,7 @@ pub(crate) enum SaslState {
 pub struct SaslExchanges {
     open: Mutex<HashMap<u64, SaslState>>,
     failures: Mutex<HashMap<IpAddr, (u32, i64)>>,
-    /// Where the node has no cluster's secret.
+    /// The key for decoy credentials on a node without a cluster secret.
     pub(crate) secret: [u8; 32],
 }
 
@@ -41,13 +38,13 @@ impl SaslExchanges {
         SaslExchanges { open: Mutex::default(), failures: Mutex::default(), secret }
     }
 
-    /// `raw`: the words come without Kafka's request around them, as the first clients sent them.
+    /// `raw` messages have no Kafka framing (SaslHandshake version 0).
     pub(crate) fn begin(&self, peer: &Peer, mechanism: &str, raw: bool) {
         self.open
             .lock()
             .insert(peer.id, SaslState::Chosen { mechanism: mechanism.to_owned(), raw });
     }
-    /// Where it stands. It is over unless [`Self::go_on`] follows.
+    /// Ends the exchange unless [`Self::resume`] follows.
     pub(crate) fn take(&self, peer: &Peer) -> Option<SaslState> {
         self.open.lock().remove(&peer.id)
     }
@@ -67,7 +64,7 @@ impl SaslExchanges {
         self.open.lock().remove(&peer.id);
     }
 
-    /// How long the answer to a failed login waits: longer each time that the address fails again.
+    /// The delay of a failure response, which doubles with each failure from an address.
     pub(crate) fn delay(&self, from: Option<IpAddr>, first: Duration, now_ms: i64) -> Duration {
         let Some(from) = from else { return first };
         let mut failures = self.failures.lock();
@@ -92,7 +89,7 @@ impl SaslExchanges {
     }
 }
 
-/// The address of who logs in; None in this process.
+/// None for an in-process client.
 pub(crate) fn address(peer: &Peer) -> Option<IpAddr> {
     match &peer.remote {
         Endpoint::Tcp(at) => Some(at.ip()),

@@ -12,7 +12,7 @@ use wellhead_log::{LogError, PartitionLog, ReadError, ReadUpTo};
 use wellhead_record::{BatchRef, Batches};
 use wellhead_state::group::{GroupConfig, GroupMetadataManager, GroupRecord, Now, decode};
 
-/// So many of the things lost are named.
+/// How many lost keys the log message lists.
 const NAMED_MAX: usize = 10;
 
 /// Reads the log from its start to its end, which comes with the groups. An error is one of the
@@ -130,14 +130,14 @@ fn readable_after(log: &PartitionLog, bad: i64, end: i64) -> i64 {
     begins(found).unwrap_or(found)
 }
 
-/// What the damaged records were about, as far as that can be told.
+/// The corrupt records that a load skipped.
 #[derive(Default)]
 struct Damage {
     first: Option<i64>,
     records: i64,
-    /// By key, those that nothing replaced so far.
+    /// The offset of each corrupt record that no later one has replaced, by key.
     lost: HashMap<Vec<u8>, i64>,
-    /// Records that did not even tell their key.
+    /// Records with an unreadable key.
     unknown: i64,
 }
 
@@ -158,7 +158,7 @@ impl Damage {
         }
     }
 
-    /// For a person; None where nothing was damaged.
+    /// None if nothing was corrupt.
     fn say(&self) -> Option<String> {
         let first = self.first?;
         let mut message =
@@ -171,7 +171,7 @@ impl Damage {
             self.lost.iter().map(|(key, offset)| (offset, about(key))).collect();
         lost.sort_unstable();
         let names: Vec<&str> = lost.iter().take(NAMED_MAX).map(|l| &*l.1).collect();
-        let _ = write!(message, "lost are {}", lost.len());
+        let _ = write!(message, "lost: {}", lost.len());
         if !names.is_empty() {
             let _ = write!(
                 message,
@@ -181,12 +181,11 @@ impl Damage {
             );
         }
         if self.unknown > 0 {
-            let _ =
-                write!(message, ", and up to {} that do not tell whose they were", self.unknown);
+            let _ = write!(message, ", and up to {} with an unreadable key", self.unknown);
         }
         message.push_str(
-            ". The commit before each stands: its consumers read some records again, or begin \
-             where auto.offset.reset says",
+            ". The previous commits apply: consumers read some records again, or fall back to \
+             auto.offset.reset",
         );
         Some(message)
     }

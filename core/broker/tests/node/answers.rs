@@ -1,5 +1,5 @@
-//! Answers that clients of other makers rely on, and that were once not Kafka's.
-//! `tests/interop/test_answers_*.py` compare many more with an Apache Kafka.
+//! Regression tests for responses that third-party clients rely on.
+//! `tests/interop/test_answers_*.py` compare many more with Apache Kafka.
 
 use super::*;
 

@@ -1,5 +1,4 @@
-//! What an administrator asks of a cluster, of this cluster of one node: elections, reassignments,
-//! the quorum, features.
+//! Cluster admin APIs on a standalone node: elections, reassignments, the quorum and features.
 
 use super::*;
 use wellhead_wire::Api;

@@ -1,4 +1,4 @@
-//! The schema registry of a node from outside: HTTP over a socket, and the topic that it keeps.
+//! Black-box tests of the schema registry and its topic.
 
 use super::*;
 

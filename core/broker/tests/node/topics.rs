@@ -1,4 +1,4 @@
-//! Topics and their settings: made, described, altered, deleted, and kept in the metadata log.
+//! Tests of creating, describing, altering and deleting topics.
 
 use super::*;
 

@@ -1,5 +1,5 @@
-//! The controller's APIs at the first node of a cluster, as its nodes, its clients and strangers
-//! ask them. The other broker is made of requests alone; only its port is there.
+//! Tests of the controller APIs, called by nodes, clients and unauthenticated peers. The second
+//! broker is simulated by requests and an open port.
 
 use super::*;
 use crate::Broker;

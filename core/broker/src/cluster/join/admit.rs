@@ -164,7 +164,7 @@ impl Cluster {
             }
         }
     }
-    /// What this member can tell another one of that.
+    /// The address changes to pass on to another member.
     pub(crate) fn address_changes(&self, here: Vec<AdvertisedEndpoint>) -> AddressChanges {
         let status = self.quorum.status();
         let mut moved = self.pending_addresses.lock();
@@ -173,7 +173,7 @@ impl Cluster {
             moved.iter().map(|(m, endpoints)| (m.directory_id.to_string(), endpoints.clone()));
         known_changes.chain([(self.directory.to_string(), here)]).collect()
     }
-    /// Where this member was said to be; nowhere once the metadata have another address of it.
+    /// A member's announced addresses; empty once its entry in the metadata changes.
     pub(crate) fn changed_addresses(&self, member: &Member) -> Vec<Address> {
         let moved = self.pending_addresses.lock();
         moved

@@ -60,14 +60,14 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
     let Some(token) = token else { return check_standalone(&metadata_dir, config) };
     if config.seeds.is_empty() {
         return Err(Error::invalid_arg(
-            "wellhead.cluster.token is for a node that joins a cluster: name one of its nodes by \
-             wellhead.join (--join HOST:PORT)",
+            "wellhead.cluster.token is set without a seed list: set wellhead.join (--join \
+             HOST:PORT)",
         ));
     }
     if config.listeners.is_empty() {
         return Err(Error::invalid_arg(
-            "a node of a cluster listens somewhere, so that the others reach it: name its address \
-             (--listen HOST:PORT, the property listeners)",
+            "a cluster member needs a listener that other nodes can reach: set listeners \
+             (--listen HOST:PORT)",
         ));
     }
     check_supported()?;
@@ -105,9 +105,9 @@ pub(crate) fn token(dir: &Path) -> Result<String> {
     let meta = backup::meta_properties(&*real_disk(), dir)?;
     let Some(cluster) = meta.get("cluster.id") else {
         return Err(Error::invalid_arg(format!(
-            "{} is no node's data directory yet: start the first node with it once (wellhead serve \
-             --data {0} --listen HOST:9092), or make the token of a new cluster with `wellhead \
-             cluster token --new`",
+            "{} is not a data directory yet: start the first node with it once (wellhead \
+             serve --data {0} --listen HOST:9092), or create the token of a new cluster with \
+             `wellhead cluster token --new`",
             dir.display()
         )));
     };
@@ -181,8 +181,8 @@ fn check_standalone(metadata_dir: &Path, config: &Config) -> Result<()> {
         )
     } else if !config.seeds.is_empty() {
         return Err(Error::invalid_arg(
-            "to join a cluster takes its token: run `wellhead cluster token` on one of its nodes, \
-             or with --new for a new cluster, and give what it prints as WELLHEAD_TOKEN",
+            "joining a cluster requires its token: run `wellhead cluster token` on one of its \
+             nodes, or with --new for a new cluster, and set WELLHEAD_TOKEN to the output",
         ));
     } else if let Some(name) = quorum.filter(|_| config.text("process.roles") == "broker") {
         format!(
@@ -302,7 +302,7 @@ fn prepare_empty(
     let failed = |e: io::Error| {
         Error::new(
             Code::FS,
-            format!("cannot make the data directory {}: {e}", metadata_dir.display()),
+            format!("cannot create the data directory {}: {e}", metadata_dir.display()),
         )
     };
     let role = block_on(runtime, Bootstrap::new(config, token, random_id()?).run())?;
@@ -351,5 +351,5 @@ pub(crate) fn block_on<T: Send + 'static>(
     runtime.spawn(async move {
         let _ = done.send(work.await);
     });
-    wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime ended meanwhile"))?
+    wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime has shut down"))?
 }

@@ -1,7 +1,5 @@
-//! Apache Kafka's own brokers as members of this cluster. Owns: this node as a broker under their
-//! controllers, and how it takes over from them. Does not own: which connections may speak for them
-//! (`security::kafka_nodes`), the rules that hold for every broker (`state::controller`), what
-//! replicas say to each other (`replication`).
+//! Migration from Apache Kafka: running as a broker under its KRaft controllers, and taking over
+//! the metadata from them.
 
 pub(crate) mod observer;
 pub(crate) mod prepare;
@@ -9,5 +7,5 @@ pub(crate) mod takeover;
 
 pub use crate::security::kafka_nodes::{CONTROLLERS, KafkaNodes, PROPERTY};
 
-/// The property by which this node ends being a broker under Apache Kafka's controllers.
+/// The property that starts the takeover.
 pub const TAKEOVER: &str = "wellhead.kafka.takeover";

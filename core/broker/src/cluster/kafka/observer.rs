@@ -1,11 +1,8 @@
-//! This node as a broker under Apache Kafka's controllers: it follows their metadata log as an
-//! observer. Owns: which controller is asked, how far the log was read, what counts of it. Does not
-//! own: what a record means (`state::image`), what follows from it for this node's partitions
-//! (`voter`).
+//! Follows the metadata log of Apache Kafka's controllers as a KRaft observer (KIP-595).
 //!
-//! Only what is below the leader's watermark is taken on, so that nothing is ever taken back.
-//! Nothing is kept on the disk: a start reads the newest snapshot and the log behind it from the
-//! controllers, as a broker can do nothing without them anyway.
+//! Only records below the high watermark are applied, so nothing is ever truncated. Nothing is
+//! stored: a broker cannot work without the controllers, so each start fetches their snapshot and
+//! log.
 
 use crate::cluster::Membership;
 use crate::cluster::publisher::MetadataPublisher;
@@ -30,23 +27,20 @@ use wellhead_wire::messages::fetch_snapshot_request::{
 };
 use wellhead_wire::messages::{FetchRequest, FetchSnapshotRequest};
 
-/// The versions that all of Kafka 4 speak: both tell the leader's address.
+/// Versions that every Kafka 4 supports and that return the leader's address.
 const FETCH: i16 = 17;
 const FETCH_SNAPSHOT: i16 = 1;
 const WAIT_MS: i32 = 500;
-/// A controller that is silent for longer is given up, and another one asked (Kafka:
-/// `controller.quorum.fetch.timeout.ms`).
+/// Kafka's `controller.quorum.fetch.timeout.ms`; the next controller is tried afterwards.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// Between two tries after a failure.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// What was read is not committed yet: that takes the controllers a round trip.
+/// Uncommitted records need one round trip among the controllers.
 const COMMIT_WAIT: Duration = Duration::from_millis(3);
 const BYTES_MAX: i32 = 8 * 1024 * 1024;
-/// A start waits so long for the controllers.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Observer {
-    /// Reads all that the controllers have by now, and follows them from there on.
+    /// Catches up with the controllers, then follows them in the background.
     pub(crate) async fn open(
         membership: &Arc<Membership>,
         links: ConnectionPool,
@@ -105,15 +99,14 @@ fn initial_status() -> QuorumStatus {
 }
 
 enum Step {
-    /// Everything that was committed at the answer is here.
+    /// All records below the response's high watermark are applied.
     CaughtUp,
     More,
 }
 
 enum FetchError {
-    /// Another try may help.
     Retriable(String),
-    /// This cluster cannot be served here.
+    /// This node cannot work in this cluster.
     Fatal(String),
 }
 
@@ -129,14 +122,14 @@ struct MetadataFetcher {
     me: i32,
     cluster: String,
     controllers: Vec<Address>,
-    /// Which of them is asked while no leader is known.
+    /// The controller to try while the leader is unknown.
     next_controller: usize,
     status: watch::Sender<QuorumStatus>,
-    /// Of the next record.
+    /// The next offset to fetch.
     offset: i64,
-    /// Of the last record before it.
+    /// The epoch of the last applied record.
     last_epoch: i32,
-    /// The records of a transaction of metadata that has begun.
+    /// The records of an open metadata transaction (KIP-868).
     pending: Option<Vec<Record>>,
 }
 
@@ -151,12 +144,11 @@ impl MetadataFetcher {
                     sleep(RETRY_BACKOFF).await;
                 }
                 Err(FetchError::Fatal(reason)) => {
-                    // Its image stands still from here on, and it must not be taken for one that
-                    // follows.
+                    // The image is frozen from now on, so the node must stop acting as a broker.
                     if !std::mem::replace(&mut logged, true) {
                         tracing::error!(
-                            "this node cannot follow Apache Kafka's metadata any more, and takes \
-                             no part until it is started again: {reason}"
+                            "this node can no longer follow Apache Kafka's metadata, and is \
+                             inactive until it is restarted: {reason}"
                         );
                     }
                     self.status.send_modify(|s| (s.leader, s.failed) = (None, Some(reason)));
@@ -169,13 +161,12 @@ impl MetadataFetcher {
         }
     }
 
-    /// Who is asked next.
     fn target(&self) -> NodeAddress {
         match &self.status.borrow().leader {
             Some(leader) => NodeAddress::of_member(leader),
             None => {
                 let at = self.next_controller % self.controllers.len().max(1);
-                // No node has such an id.
+                // A placeholder id.
                 NodeAddress {
                     node: -2 - at as i32,
                     addresses: self.controllers.get(at).cloned().into_iter().collect(),
@@ -183,7 +174,6 @@ impl MetadataFetcher {
             }
         }
     }
-    /// Asks another one the next time.
     fn forget_leader(&mut self) {
         self.next_controller += 1;
         self.status.send_modify(|s| s.leader = None);
@@ -224,7 +214,7 @@ impl MetadataFetcher {
         if response.error_code != 0 {
             self.forget_leader();
             let code = Code(response.error_code);
-            let reason = format!("they answer {code}");
+            let reason = format!("the controller returned {code}");
             return Err(if code == Code::INCONSISTENT_CLUSTER_ID {
                 FetchError::Fatal(reason)
             } else {
@@ -235,11 +225,11 @@ impl MetadataFetcher {
             response.responses.into_iter().next().and_then(|t| t.partitions.into_iter().next())
         else {
             self.forget_leader();
-            return Err(FetchError::Retriable("an answer without the metadata log".into()));
+            return Err(FetchError::Retriable("the response lacks the metadata partition".into()));
         };
         if !self.update_leader(&found, &response.node_endpoints, epoch) {
             self.forget_leader();
-            return Err(FetchError::Retriable("a controller that knows less than others".into()));
+            return Err(FetchError::Retriable("the controller has a stale epoch".into()));
         }
         match Code(found.error_code) {
             Code::NO_ERROR => {}
@@ -248,13 +238,13 @@ impl MetadataFetcher {
             | Code::UNKNOWN_LEADER_EPOCH => {
                 if self.status.borrow().leader.is_none() {
                     self.forget_leader();
-                    return Err(FetchError::Retriable("no controller leads".into()));
+                    return Err(FetchError::Retriable("there is no active controller".into()));
                 }
                 return Ok(Step::More);
             }
             code => {
                 self.forget_leader();
-                return Err(FetchError::Retriable(format!("they answer {code}")));
+                return Err(FetchError::Retriable(format!("the controller returned {code}")));
             }
         }
         if found.snapshot_id.end_offset >= 0 {
@@ -262,7 +252,9 @@ impl MetadataFetcher {
             return Ok(Step::More);
         }
         if found.diverging_epoch.end_offset >= 0 {
-            return Err(FetchError::Fatal("they have another log than before".into()));
+            return Err(FetchError::Fatal(
+                "the controllers' log has diverged from the applied metadata".into(),
+            ));
         }
         let records = found.records.unwrap_or_default();
         self.apply_committed(&records, found.high_watermark)?;
@@ -275,7 +267,7 @@ impl MetadataFetcher {
         Ok(Step::More)
     }
 
-    /// Takes on who leads; false where the answer is older than what is known.
+    /// Returns false if the response has a stale epoch.
     fn update_leader(
         &mut self,
         found: &PartitionData,
@@ -313,7 +305,6 @@ impl MetadataFetcher {
         true
     }
 
-    /// Takes on the batches below the watermark.
     fn apply_committed(&mut self, records: &[u8], watermark: i64) -> Result<(), FetchError> {
         for batch in Batches::new(records) {
             let Ok(batch) = batch else { break };
@@ -367,12 +358,15 @@ impl MetadataFetcher {
             });
             let Some(chunk) = chunk else {
                 return Err(FetchError::Retriable(format!(
-                    "a snapshot ended before its end ({})",
+                    "the snapshot is incomplete ({})",
                     Code(response.error_code)
                 )));
             };
             if chunk.size.max(0) as u64 > METADATA_SNAPSHOT_BYTES_MAX {
-                return Err(FetchError::Fatal(format!("their snapshot has {} bytes", chunk.size)));
+                return Err(FetchError::Fatal(format!(
+                    "the snapshot is too large: {} bytes",
+                    chunk.size
+                )));
             }
             bytes.extend_from_slice(&chunk.unaligned_records);
             if bytes.len() as i64 >= chunk.size {

@@ -1,6 +1,5 @@
-//! How a node becomes a broker under Apache Kafka's controllers: an empty directory takes on the
-//! cluster's id, which they tell. Owns: what is refused. Does not own: the registration
-//! (`cluster::life`), the metadata (`observer`).
+//! Prepares a directory for a broker under Apache Kafka's controllers. An empty one adopts their
+//! cluster id.
 
 use super::CONTROLLERS;
 use crate::config::Config;
@@ -16,11 +15,10 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_net::Address;
 use wellhead_wire::messages::DescribeClusterRequest;
 
-/// So that all may be started at once.
+/// Lets brokers and controllers start at the same time.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// `DescribeClusterRequest.endpoint_type` of who asks a controller.
 const CONTROLLER_ENDPOINT_TYPE: i8 = 2;
 
 /// Before the node opens its directory, whose properties are `meta`. Blocks.
@@ -34,13 +32,13 @@ pub(crate) fn prepare(
     let reject = |reason: String| Err(Error::invalid_arg(reason));
     if !config.seeds.is_empty() {
         return reject(format!(
-            "{CONTROLLERS} and wellhead.join are for two different clusters: name one of them"
+            "{CONTROLLERS} and wellhead.join are mutually exclusive: set only one"
         ));
     }
     if config.given("node.id").is_none() {
         return reject(format!(
-            "{CONTROLLERS} needs a node.id that no other node of that cluster has: Apache Kafka \
-             gives none"
+            "{CONTROLLERS} needs a node.id that is unique in that cluster: Apache Kafka does \
+             not assign one"
         ));
     }
     if data_format(dir, meta)? == MEMBER_FORMAT {
@@ -66,7 +64,7 @@ pub(crate) fn prepare(
         let _ = done.send(cluster_id(&at).await);
     });
     config.joining_cluster_id =
-        Some(wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime ended meanwhile"))??);
+        Some(wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime has shut down"))??);
     Ok(())
 }
 
@@ -80,7 +78,7 @@ async fn cluster_id(controllers: &[Address]) -> Result<String> {
     loop {
         let mut reason = String::new();
         for address in controllers {
-            // No node has such an id.
+            // A placeholder id.
             let target = NodeAddress { node: -2, addresses: vec![address.clone()] };
             match links.request(&target, Lane::Control, &request, 1, REQUEST_TIMEOUT).await {
                 Ok(response) if response.error_code == 0 && !response.cluster_id.is_empty() => {
@@ -101,9 +99,7 @@ async fn cluster_id(controllers: &[Address]) -> Result<String> {
         if Instant::now() >= until {
             return Err(Error::new(
                 Code::TRANSPORT,
-                format!(
-                    "none of Apache Kafka's controllers in {CONTROLLERS} tells its cluster: {reason}"
-                ),
+                format!("cannot get the cluster id from any controller in {CONTROLLERS}: {reason}"),
             ));
         }
         sleep(RETRY_BACKOFF).await;

@@ -1,12 +1,9 @@
-//! How the metadata of a cluster move from Apache Kafka's controllers to nodes of ours. Owns: what
-//! a broker under those controllers keeps of the metadata when it stops, and what must be so before
-//! it begins a quorum with that. Does not own: the quorum.
+//! Moves a cluster's metadata from Apache Kafka's controllers to a Wellhead quorum. A broker saves
+//! a snapshot at shutdown, and founds the quorum from it at its next start.
 //!
-//! Two sides must never decide for one cluster. So the operator says that it is to be
-//! (`wellhead.kafka.takeover`), none of the controllers may answer any more, and no other broker
-//! may know more of what they decided than this one. Those that still run acknowledge nothing
-//! meanwhile that this one would have to have: they cannot take it out of any ISR without a
-//! controller.
+//! To prevent split brain, the operator must set `wellhead.kafka.takeover`, all controllers must be
+//! down, and no other broker may have newer partition state. Running brokers cannot commit records
+//! without this one meanwhile, since they cannot shrink an ISR without a controller.
 
 use super::{CONTROLLERS, KafkaNodes, PROPERTY, TAKEOVER};
 use crate::cluster::Membership;
@@ -26,22 +23,22 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_quorum::{ReplicatedState as _, is_initialized};
 use wellhead_wire::messages::{ApiVersionsRequest, MetadataRequest};
 
-/// `kafka-OFFSET-EPOCH.checkpoint`; the quorum clears such files away when it has a snapshot of its
-/// own.
+/// `kafka-OFFSET-EPOCH.checkpoint`. The quorum deletes these once it has its own snapshot.
 const PREFIX: &str = "kafka-";
 const SUFFIX: &str = ".checkpoint";
-/// Whoever runs answers within this time.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Where the metadata end that were kept: the offset of the next record, and an epoch that is not
-/// below any record's.
+/// A snapshot's end offset, and an epoch at least as high as any of its records'.
 pub type SnapshotId = (i64, i32);
 
 fn io(e: &std::io::Error) -> Error {
-    Error::new(Code::FS, format!("the metadata that Apache Kafka's controllers left here: {e}"))
+    Error::new(
+        Code::FS,
+        format!("cannot access the saved metadata of Apache Kafka's controllers: {e}"),
+    )
 }
 
-/// What is kept in this directory.
+/// Oldest first.
 fn saved_snapshots(disk: &dyn Disk, dir: &Path) -> std::io::Result<Vec<(SnapshotId, PathBuf)>> {
     let read = |path: PathBuf| {
         let name = path.file_name()?.to_str()?;
@@ -57,7 +54,7 @@ fn saved_snapshots(disk: &dyn Disk, dir: &Path) -> std::io::Result<Vec<(Snapshot
     Ok(all)
 }
 
-/// At the orderly end of a broker under Apache Kafka's controllers. Blocks on the disk.
+/// Called at a graceful shutdown. Blocks on the disk.
 pub(in crate::cluster) fn save_snapshot(local: &LocalNode, epoch: u64) -> Result<()> {
     let (disk, dir) = (local.metadata.disk(), local.dirs.metadata().0.path());
     let (offset, bytes) = (local.metadata.applied() + 1, local.metadata.snapshot()?);
@@ -74,7 +71,7 @@ pub(in crate::cluster) fn save_snapshot(local: &LocalNode, epoch: u64) -> Result
     written.map_err(|e| io(&e))
 }
 
-/// It follows the controllers again: what was kept is old. Blocks on the disk.
+/// Saved snapshots are stale once the node follows the controllers again. Blocks on the disk.
 pub(in crate::cluster) fn delete_snapshots(local: &LocalNode) -> Result<()> {
     let (disk, dir) = (local.metadata.disk(), local.dirs.metadata().0.path());
     saved_snapshots(&**disk, dir)
@@ -82,8 +79,7 @@ pub(in crate::cluster) fn delete_snapshots(local: &LocalNode) -> Result<()> {
         .map_err(|e| io(&e))
 }
 
-/// Before the node opens its directory, where the operator wants it to take over. From then on the
-/// controllers are none of its business. Blocks.
+/// Checks the preconditions of a takeover before the directory is opened. Blocks.
 pub(in crate::cluster) fn prepare(
     dir: &Path,
     disk: &dyn Disk,
@@ -92,17 +88,17 @@ pub(in crate::cluster) fn prepare(
 ) -> Result<()> {
     if is_initialized(disk, dir) {
         tracing::warn!(
-            "the metadata are this cluster's own already: {TAKEOVER}, {CONTROLLERS} and {PROPERTY} \
-             have no effect here and can go"
+            "the takeover is already complete: {TAKEOVER}, {CONTROLLERS} and {PROPERTY} have \
+             no effect and can be removed"
         );
         clear_kafka_config(config);
         return Ok(());
     }
     let Some((end, _)) = saved_snapshots(disk, dir).map_err(|e| io(&e))?.pop() else {
         return Err(Error::invalid_arg(format!(
-            "{} has no metadata to take over: they are kept when a broker under Apache Kafka's \
-             controllers is stopped in order. Start it without {TAKEOVER} while the controllers \
-             run, then stop the controllers, and this broker with SIGTERM",
+            "{} has no metadata to take over: a broker under Apache Kafka's controllers saves \
+             it at a graceful shutdown. Start it without {TAKEOVER} while the controllers \
+             run, stop the controllers, then stop this broker with SIGTERM",
             dir.display()
         )));
     };
@@ -114,23 +110,30 @@ pub(in crate::cluster) fn prepare(
             for (i, address) in at.iter().enumerate() {
                 let place = NodeAddress { node: -2 - i as i32, addresses: vec![address.clone()] };
                 match links
-                    .request(&place, Lane::Control, &ApiVersionsRequest::default(), 0, REQUEST_TIMEOUT)
+                    .request(
+                        &place,
+                        Lane::Control,
+                        &ApiVersionsRequest::default(),
+                        0,
+                        REQUEST_TIMEOUT,
+                    )
                     .await
                 {
-                    // Nobody listens there any more.
+                    // The controller is down.
                     Err(LinkError::Refused(_)) => {}
-                    // It may be off, or this node cut off from it: only the operator knows.
+                    // Only the operator can tell a dead machine from a network partition.
                     Err(LinkError::Lost(_)) if unchecked => {}
                     Err(LinkError::Lost(reason)) => {
                         return Err(Error::invalid_arg(format!(
-                            "Apache Kafka's controller at {address} is silent, and may still run \
-                             ({reason}). If it is gone for good, take over with {TAKEOVER}=unchecked"
+                            "Apache Kafka's controller at {address} does not respond and may \
+                             still run ({reason}). If it is permanently gone, set \
+                             {TAKEOVER}=unchecked"
                         )));
                     }
                     Ok(_) | Err(LinkError::Authentication(_)) => {
                         return Err(Error::invalid_arg(format!(
-                            "Apache Kafka's controller at {address} still runs, and two sides must \
-                             not decide for one cluster: stop all controllers first"
+                            "Apache Kafka's controller at {address} still runs, and a cluster \
+                             cannot have two quorums: stop all controllers first"
                         )));
                     }
                 }
@@ -139,35 +142,34 @@ pub(in crate::cluster) fn prepare(
         };
         let _ = done.send(answers.await);
     });
-    wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime ended meanwhile"))??;
+    wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime has shut down"))??;
     secret_file::read_or_create(dir)?;
     config.takeover_snapshot = Some(end);
     clear_kafka_config(config);
     Ok(())
 }
 
-/// The controllers are gone. The nodes that were named with their addresses are ours, which prove
-/// who they are from now on.
+/// Nodes that were trusted by address must authenticate from now on.
 fn clear_kafka_config(config: &mut Config) {
     config.kafka_controllers.clear();
     config.kafka = KafkaNodes::default();
 }
 
-/// A broker that was under Apache Kafka's controllers, and is opened without them and without any
-/// other cluster. Blocks on the disk.
+/// Rejects a directory from Apache Kafka's cluster that is started without any cluster. Blocks on
+/// the disk.
 pub(in crate::cluster) fn check_has_cluster(dir: &Path, disk: &dyn Disk) -> Result<()> {
     if is_initialized(disk, dir) || disk.exists(&dir.join(secret_file::NAME)) {
         return Ok(());
     }
     Err(Error::invalid_arg(format!(
-        "the data directory {} belongs to a broker under Apache Kafka's controllers: name them by \
-         {CONTROLLERS}. If they are stopped for good, set {TAKEOVER}=yes as well on one node; the \
-         others join that one",
+        "the data directory {} belongs to a broker under Apache Kafka's controllers: list \
+         them in {CONTROLLERS}. If they are permanently stopped, also set {TAKEOVER}=yes on \
+         one node, and let the others join it",
         dir.display()
     )))
 }
 
-/// Takes on what was kept, once no other broker knows more.
+/// Loads the saved snapshot, and checks that the other brokers agree with it.
 pub(in crate::cluster) async fn restore(
     membership: &Arc<Membership>,
     (offset, epoch): SnapshotId,
@@ -208,7 +210,7 @@ pub(in crate::cluster) async fn restore(
     Ok(())
 }
 
-/// Who has what was acknowledged: a topic's id and partition, its leader epoch and ISR.
+/// Topic id, partition, leader epoch and sorted ISR.
 type PartitionState = (TopicId, i32, i32, Vec<i32>);
 
 fn state(topic: TopicId, partition: i32, epoch: i32, isr: &[i32]) -> PartitionState {
@@ -217,7 +219,6 @@ fn state(topic: TopicId, partition: i32, epoch: i32, isr: &[i32]) -> PartitionSt
     (topic, partition, epoch, isr)
 }
 
-/// The same, as another broker knows it.
 async fn fetch_partition_states(
     links: &ConnectionPool,
     other: &NodeAddress,
@@ -239,9 +240,8 @@ async fn fetch_partition_states(
     Ok(partitions.collect())
 }
 
-/// The controllers write something twice a second, also when nothing happens, so that one broker
-/// has often heard of a later record than another. It matters only where their partitions are not
-/// the same.
+/// Compares partition state instead of offsets, because idle controllers append a record twice a
+/// second.
 async fn check_agreement(
     links: &ConnectionPool,
     other: &NodeAddress,
@@ -251,14 +251,15 @@ async fn check_agreement(
     match fetch_partition_states(links, other).await {
         Ok(theirs) if theirs == *partitions => Ok(()),
         Ok(_) => Err(Error::invalid_arg(format!(
-            "node {id} knows other leaders or replicas in sync than this one, and the later state \
-             must go on. If this node was stopped last, or node {id} was cut off from the \
-             controllers, take over with {TAKEOVER}=unchecked; else let node {id} do it, and this \
-             one join it"
+            "node {id} has different leaders or ISRs than this node, and the newer state must \
+             win. If this node was stopped last, or node {id} was isolated from the \
+             controllers, set {TAKEOVER}=unchecked; otherwise take over on node {id} and join \
+             it"
         ))),
         Err(reason) => Err(Error::invalid_arg(format!(
-            "node {id} may know a later state than this one, and does not tell ({reason}). If it is \
-             gone for good, or was stopped before this one, take over with {TAKEOVER}=unchecked"
+            "node {id} may have newer metadata than this node, but does not respond \
+             ({reason}). If it is permanently gone, or was stopped before this node, set \
+             {TAKEOVER}=unchecked"
         ))),
     }
 }
