@@ -35,7 +35,10 @@ pub(crate) async fn run<R: Send + 'static>(
             return cluster.decide(|_, _, image, rng| decide(image, rng)).await;
         }
         let Some(guard) = guard else {
-            return Err(Error::new(Code::UNKNOWN, "the metadata command lock is not held"));
+            return Err(Error::new(
+                Code::UNKNOWN_SERVER_ERROR,
+                "the metadata command lock is not held",
+            ));
         };
         let (before, after) = (membership.local.clone(), membership.clone());
         metadata
@@ -47,7 +50,8 @@ pub(crate) async fn run<R: Send + 'static>(
             )
             .await
     });
-    task.await.unwrap_or_else(|_| Err(Error::new(Code::UNKNOWN, "the broker is stopping")))
+    task.await
+        .unwrap_or_else(|_| Err(Error::new(Code::UNKNOWN_SERVER_ERROR, "the broker is stopping")))
 }
 
 /// Assigns log directories to new partitions, and sets aside leftovers of interrupted deletions.

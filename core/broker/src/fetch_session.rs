@@ -444,7 +444,7 @@ mod tests {
                 (session.slots_to_update(0, 4_000), session.slots_to_update(1, 4_000)),
                 (vec![0, 1, 2], vec![])
             );
-            session.entry(1).unwrap().follower_result = Err(Code::NOT_LEADER_FOR_PARTITION);
+            session.entry(1).unwrap().follower_result = Err(Code::NOT_LEADER_OR_FOLLOWER);
             assert_eq!(
                 (
                     session.slots_to_update(RETRY_REJECTED_MS, 4_000),

@@ -173,7 +173,7 @@ impl LocalNode {
     pub fn partition(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, Code> {
         let found = {
             let image = self.metadata.image();
-            let topic = image.topic(topic).ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
+            let topic = image.topic(topic).ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)?;
             self.partition_of(&image, topic, partition)?
         };
         self.ensure_recovered(&found);
@@ -212,7 +212,7 @@ impl LocalNode {
         let state = usize::try_from(partition)
             .ok()
             .and_then(|p| topic.partitions.get(p))
-            .ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
+            .ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)?;
         let open = || {
             self.dirs.partition(
                 &topic.name,
@@ -226,13 +226,13 @@ impl LocalNode {
             Ok(found)
         } else if self.roles_assigned.load(Ordering::Acquire) {
             if !state.replicas.contains(&self.config.node_id) {
-                return Err(Code::NOT_LEADER_FOR_PARTITION);
+                return Err(Code::NOT_LEADER_OR_FOLLOWER);
             }
             // Opening would set aside the folder of a later topic with the same name.
             if !self.is_current(image)
                 && self.dirs.has_topic_id_mismatch(&**self.metadata.disk(), topic, partition)
             {
-                return Err(Code::NOT_LEADER_FOR_PARTITION);
+                return Err(Code::NOT_LEADER_OR_FOLLOWER);
             }
             // `cluster::roles` assigns its role.
             self.partitions.get_or_open_idle(topic.id, partition, state.leader_epoch, open)

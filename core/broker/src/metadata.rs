@@ -370,7 +370,7 @@ impl MetadataStore {
             tracing::error!(
                 "cannot apply a metadata record to the image that it was derived from: {e}"
             );
-            Error::new(Code::UNKNOWN, e)
+            Error::new(Code::UNKNOWN_SERVER_ERROR, e)
         })?;
         if let Some(work) = applied(done) {
             let _ = work.await;

@@ -72,7 +72,7 @@ impl Partition {
     }
     /// Lock-free.
     pub fn check_leader(&self) -> Result<(), Code> {
-        if self.leader_state().is_leader() { Ok(()) } else { Err(Code::NOT_LEADER_FOR_PARTITION) }
+        if self.leader_state().is_leader() { Ok(()) } else { Err(Code::NOT_LEADER_OR_FOLLOWER) }
     }
     /// The current leader epoch.
     pub fn leader_epoch(&self) -> i32 {
@@ -122,7 +122,7 @@ impl Partition {
         if !leader_state.is_leader() {
             let message = "this node does not lead the partition".to_owned();
             return Err(AppendError {
-                code: Code::NOT_LEADER_FOR_PARTITION,
+                code: Code::NOT_LEADER_OR_FOLLOWER,
                 message,
                 record_errors: Vec::new(),
             });
@@ -152,12 +152,12 @@ impl Partition {
         // Read after the high watermark: a leader change is published before the log changes.
         let leader_state: LeaderState = self.leader_state();
         Some(if !leader_state.is_leader() {
-            Err(Code::NOT_LEADER_FOR_PARTITION)
+            Err(Code::NOT_LEADER_OR_FOLLOWER)
         } else if visible {
             // Another leader may have replaced the record.
             let same = leader_state.leader_epoch() == leader_epoch
                 || self.log.epoch_of(offset) == leader_epoch;
-            if same { Ok(()) } else { Err(Code::NOT_LEADER_FOR_PARTITION) }
+            if same { Ok(()) } else { Err(Code::NOT_LEADER_OR_FOLLOWER) }
         } else if let Some(e) = self.log.failed() {
             Err(e.code())
         } else if !leader_state.has_min_isr() {

@@ -299,7 +299,7 @@ fn every_version_of_every_group_api_is_answered() {
     let id = c.create("t", 1);
     for v in versions::<FindCoordinatorRequest>() {
         for (key_type, want) in [
-            (0i8, Code::NO_ERROR),
+            (0i8, Code::NONE),
             (1, Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
             (2, Code::INVALID_REQUEST),
         ] {
@@ -393,7 +393,7 @@ fn every_version_of_every_group_api_is_answered() {
             if v < 10 { TopicId::ZERO } else { TopicId([9; 16]) },
             1,
         );
-        let want = if v < 10 { Code::UNKNOWN_TOPIC_OR_PART } else { Code::UNKNOWN_TOPIC_ID };
+        let want = if v < 10 { Code::UNKNOWN_TOPIC_OR_PARTITION } else { Code::UNKNOWN_TOPIC_ID };
         assert_eq!(
             Code(c.call(v, &unknown).topics[0].partitions[0].error_code),
             want,
@@ -471,7 +471,7 @@ fn every_version_of_every_group_api_is_answered() {
             (0, "Empty"),
             "describe v{v}"
         );
-        let want = if v < 6 { Code::NO_ERROR } else { Code::GROUP_ID_NOT_FOUND };
+        let want = if v < 6 { Code::NONE } else { Code::GROUP_ID_NOT_FOUND };
         assert_eq!(
             (Code(r.groups[1].error_code), r.groups[1].group_state.as_str()),
             (want, "Dead"),
@@ -514,7 +514,7 @@ fn every_version_of_every_group_api_is_answered() {
             r.topics[0].partitions[0].error_code,
             Code(r.topics[1].partitions[0].error_code)
         ),
-        (0, 0, Code::UNKNOWN_TOPIC_OR_PART)
+        (0, 0, Code::UNKNOWN_TOPIC_OR_PARTITION)
     );
     assert_eq!(c.committed("simple", "t"), -1);
     assert_eq!(
@@ -616,7 +616,7 @@ fn the_group_goes_on_where_it_was_after_a_restart_and_after_a_crash() {
     let mut c = node.client();
     c.create("t", 1);
     let (member, generation) = c.alone("g");
-    assert_eq!(c.commit("g", &member, generation, "t", 41), Code::NO_ERROR);
+    assert_eq!(c.commit("g", &member, generation, "t", 41), Code::NONE);
 
     let crashed = node.crashed();
     let mut other = crashed.client();
@@ -637,8 +637,8 @@ fn the_group_goes_on_where_it_was_after_a_restart_and_after_a_crash() {
         "a list waits for what is being loaded"
     );
     assert_eq!(c.committed("g", "t"), 41);
-    assert_eq!(c.beat("g", &member, generation), Code::NO_ERROR);
-    assert_eq!(c.commit("g", &member, generation, "t", 42), Code::NO_ERROR);
+    assert_eq!(c.beat("g", &member, generation), Code::NONE);
+    assert_eq!(c.commit("g", &member, generation, "t", 42), Code::NONE);
     assert_eq!(c.commit("g", &member, generation - 1, "t", 40), Code::ILLEGAL_GENERATION);
     node.restart(&[]);
     assert_eq!(node.client().committed("g", "t"), 42);
@@ -716,8 +716,8 @@ fn offsets_of_a_deleted_topic_go_and_do_not_return_with_its_name() {
     let mut c = node.client();
     c.create("t", 1);
     c.create("u", 1);
-    assert_eq!(c.commit("g", "", -1, "t", 5), Code::NO_ERROR);
-    assert_eq!(c.commit("g", "", -1, "u", 6), Code::NO_ERROR);
+    assert_eq!(c.commit("g", "", -1, "t", 5), Code::NONE);
+    assert_eq!(c.commit("g", "", -1, "u", 6), Code::NONE);
     let request = DeleteTopicsRequest {
         topic_names: vec!["t".into()],
         timeout_ms: 1000,

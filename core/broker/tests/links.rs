@@ -506,7 +506,7 @@ fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() 
             (register(102, 1), Code::CLUSTER_AUTHORIZATION_FAILED),
             (register(5, 1), Code::CLUSTER_AUTHORIZATION_FAILED),
             (register(101, 2), Code::INVALID_REGISTRATION),
-            (register(101, 1), Code::NO_ERROR),
+            (register(101, 1), Code::NONE),
         ] {
             // A leader of the quorum decides a moment after it is known.
             let mut response = Code::NOT_CONTROLLER;

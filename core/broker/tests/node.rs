@@ -351,20 +351,20 @@ fn errors_of_produce_name_their_cause() {
         let r = c.produce_with(version, topic, id, partition, acks, records);
         assert_eq!(Code(r.error_code), want, "{:?}", r.error_message);
     };
-    check(9, "nope", TopicId::ZERO, 0, -1, one(), Code::UNKNOWN_TOPIC_OR_PART);
-    check(9, "t", TopicId::ZERO, 1, -1, one(), Code::UNKNOWN_TOPIC_OR_PART);
-    check(9, "t", TopicId::ZERO, -1, -1, one(), Code::UNKNOWN_TOPIC_OR_PART);
+    check(9, "nope", TopicId::ZERO, 0, -1, one(), Code::UNKNOWN_TOPIC_OR_PARTITION);
+    check(9, "t", TopicId::ZERO, 1, -1, one(), Code::UNKNOWN_TOPIC_OR_PARTITION);
+    check(9, "t", TopicId::ZERO, -1, -1, one(), Code::UNKNOWN_TOPIC_OR_PARTITION);
     check(13, "", TopicId([9; 16]), 0, -1, one(), Code::UNKNOWN_TOPIC_ID);
     check(9, "t", TopicId::ZERO, 0, 2, one(), Code::INVALID_REQUIRED_ACKS);
     check(9, "t", TopicId::ZERO, 0, -1, Vec::new(), Code::INVALID_RECORD);
     check(9, "t", TopicId::ZERO, 0, -1, [one(), one()].concat(), Code::INVALID_RECORD);
     let large = "x".repeat(300);
-    check(9, "t", TopicId::ZERO, 0, -1, batch(&[&large], options()), Code::MSG_SIZE_TOO_LARGE);
+    check(9, "t", TopicId::ZERO, 0, -1, batch(&[&large], options()), Code::MESSAGE_TOO_LARGE);
     let mut torn = one();
     let last = torn.len() - 1;
     torn[last] ^= 1;
-    check(9, "t", TopicId::ZERO, 0, -1, torn, Code::INVALID_MSG);
-    check(13, "", id, 0, -1, one(), Code::NO_ERROR);
+    check(9, "t", TopicId::ZERO, 0, -1, torn, Code::CORRUPT_MESSAGE);
+    check(13, "", id, 0, -1, one(), Code::NONE);
 }
 
 #[test]
@@ -488,7 +488,7 @@ fn fetch_errors_and_limits() {
     assert_eq!(code(&c.call(12, &fetch_request(0, -1, &[("t", 0, 3)]))), Code::OFFSET_OUT_OF_RANGE);
     assert_eq!(
         code(&c.call(12, &fetch_request(0, -1, &[("t", 7, 0)]))),
-        Code::UNKNOWN_TOPIC_OR_PART
+        Code::UNKNOWN_TOPIC_OR_PARTITION
     );
     let mut epoch = fetch_request(0, -1, &[("t", 0, 0)]);
     epoch.topics[0].partitions[0].current_leader_epoch = 3;
@@ -526,7 +526,7 @@ fn special_times_of_list_offsets() {
     assert_eq!(Code(c.offset("t", -7).0), Code::UNSUPPORTED_VERSION);
     assert_eq!(c.offset("t", 1001), (0, 1, 1001));
     assert_eq!(c.offset("t", 5000), (0, -1, -1));
-    assert_eq!(Code(c.offset("nope", -1).0), Code::UNKNOWN_TOPIC_OR_PART);
+    assert_eq!(Code(c.offset("nope", -1).0), Code::UNKNOWN_TOPIC_OR_PARTITION);
 }
 
 #[test]

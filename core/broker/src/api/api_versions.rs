@@ -23,7 +23,7 @@ pub(super) fn handle(
     let valid = context.version() < 3
         || name_valid(&request.client_software_name)
             && name_valid(&request.client_software_version);
-    let code = if valid { Code::NO_ERROR } else { Code::INVALID_REQUEST };
+    let code = if valid { Code::NONE } else { Code::INVALID_REQUEST };
     tracing::debug!(
         peer = %context.peer,
         client = context.client_id(),

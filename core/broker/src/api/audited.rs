@@ -33,7 +33,8 @@ pub(super) async fn command<R: Send + 'static>(
         }
         Ok(response)
     });
-    task.await.unwrap_or_else(|_| Err(Error::new(Code::UNKNOWN, "the broker is stopping")))
+    task.await
+        .unwrap_or_else(|_| Err(Error::new(Code::UNKNOWN_SERVER_ERROR, "the broker is stopping")))
 }
 
 fn event(image: &MetadataImage, record: &Record) -> Option<(&'static str, Value)> {

@@ -18,7 +18,7 @@ pub(super) fn code_and_message(result: &Result<(), Error>) -> (i16, Option<Strin
 
 /// The code that goes on the wire: a local code has no meaning to the peer.
 pub(super) fn wire_code(e: &Error) -> Code {
-    if e.code.is_local() { Code::UNKNOWN } else { e.code }
+    if e.code.is_local() { Code::UNKNOWN_SERVER_ERROR } else { e.code }
 }
 
 /// Validates a request's `current_leader_epoch` (KIP-320).

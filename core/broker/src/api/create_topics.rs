@@ -104,7 +104,7 @@ pub(super) fn handle(
 /// The response includes a topic's configs only with the DescribeConfigs permission.
 fn describe_configs_error(authorizer: &RequestAuthorizer, name: &str) -> Code {
     let visible = authorizer.permits(Operation::DescribeConfigs, acl::Kind::Topic, name);
-    if visible { Code::NO_ERROR } else { Code::TOPIC_AUTHORIZATION_FAILED }
+    if visible { Code::NONE } else { Code::TOPIC_AUTHORIZATION_FAILED }
 }
 
 /// Every config of the new topic, as it is in effect.

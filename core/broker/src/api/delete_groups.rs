@@ -44,7 +44,7 @@ pub fn handle(
             };
             let code = match done {
                 Ok(Reply::Done(code)) => code,
-                Ok(_) => Code::UNKNOWN,
+                Ok(_) => Code::UNKNOWN_SERVER_ERROR,
                 Err(code) => code,
             };
             response.results.push(DeletableGroupResult { group_id, error_code: code.get() });

@@ -94,14 +94,14 @@ fn delete(
                 .iter()
                 .map(|p| {
                     let result = match authorizer.topic(Operation::Delete, &t.name) {
-                        Ok(()) if is_internal(&t.name) => Err(Code::TOPIC_EXCEPTION),
+                        Ok(()) if is_internal(&t.name) => Err(Code::INVALID_TOPIC_EXCEPTION),
                         Ok(()) => delete_one(node, &t.name, p.partition_index, p.offset),
                         Err(code) => Err(code),
                     };
                     DeleteRecordsPartitionResult {
                         partition_index: p.partition_index,
                         low_watermark: result.unwrap_or(-1),
-                        error_code: result.err().unwrap_or(Code::NO_ERROR).get(),
+                        error_code: result.err().unwrap_or(Code::NONE).get(),
                     }
                 })
                 .collect();

@@ -55,7 +55,7 @@ pub(super) fn handle(
                 && image.topic(&name).is_none()
                 && !authorizer.permits(Operation::Delete, Kind::Topic, &name)
             {
-                let code = Code::UNKNOWN_TOPIC_OR_PART;
+                let code = Code::UNKNOWN_TOPIC_OR_PARTITION;
                 refused.push(result(Some(name), t.id, code, &default_message(code)));
                 return false;
             }

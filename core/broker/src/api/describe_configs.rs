@@ -104,9 +104,9 @@ fn describe_topic(
     let image = node.metadata.image();
     let Some(topic) = image.topic(name) else {
         let code = if wellhead_base::ids::topic_name_valid(name) {
-            Code::UNKNOWN_TOPIC_OR_PART
+            Code::UNKNOWN_TOPIC_OR_PARTITION
         } else {
-            Code::TOPIC_EXCEPTION
+            Code::INVALID_TOPIC_EXCEPTION
         };
         return Err(Error::new(code, format!("Topic '{name}' does not exist.")));
     };

@@ -32,7 +32,7 @@ pub(super) fn handle(
                     let valid = if topic_name_valid(&t.name) {
                         authorizer.topic(Operation::Read, &t.name)
                     } else {
-                        Err(Code::TOPIC_EXCEPTION)
+                        Err(Code::INVALID_TOPIC_EXCEPTION)
                     };
                     let found = valid
                         .and_then(|()| node.partition(&t.name, partition_index))

@@ -100,7 +100,7 @@ fn describe_quorum(status: &QuorumStatus, now: i64) -> (PartitionData, Vec<Quoru
     let offset = |index: Option<u64>| index.map_or(0, |i| i as i64 + 1);
     let leader = status.leader.as_ref().filter(|_| status.is_leader);
     let Some(leader) = leader else {
-        let code = Code::NOT_LEADER_FOR_PARTITION;
+        let code = Code::NOT_LEADER_OR_FOLLOWER;
         let partition = PartitionData {
             error_code: code.get(),
             error_message: Some(default_message(code)),
@@ -152,8 +152,8 @@ fn describe_quorum(status: &QuorumStatus, now: i64) -> (PartitionData, Vec<Quoru
 fn unknown_topics(requested: Vec<Asked>) -> DescribeQuorumResponse {
     let partition = |partition_index: i32| PartitionData {
         partition_index,
-        error_code: Code::UNKNOWN_TOPIC_OR_PART.get(),
-        error_message: Some(default_message(Code::UNKNOWN_TOPIC_OR_PART)),
+        error_code: Code::UNKNOWN_TOPIC_OR_PARTITION.get(),
+        error_message: Some(default_message(Code::UNKNOWN_TOPIC_OR_PARTITION)),
         ..PartitionData::default()
     };
     let topics = requested
@@ -217,6 +217,6 @@ mod tests {
         let (p, _) = describe_quorum(&status, 5);
         assert_eq!((p.current_voters.len(), p.observers.len()), (1, 2), "it does not count yet");
         status.is_leader = false;
-        assert_eq!(Code(describe_quorum(&status, 5).0.error_code), Code::NOT_LEADER_FOR_PARTITION);
+        assert_eq!(Code(describe_quorum(&status, 5).0.error_code), Code::NOT_LEADER_OR_FOLLOWER);
     }
 }

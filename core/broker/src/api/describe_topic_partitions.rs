@@ -83,9 +83,9 @@ fn page(
         }
         let Some(topic) = topic else {
             let code = if topic_name_valid(name) {
-                Code::UNKNOWN_TOPIC_OR_PART
+                Code::UNKNOWN_TOPIC_OR_PARTITION
             } else {
-                Code::TOPIC_EXCEPTION
+                Code::INVALID_TOPIC_EXCEPTION
             };
             let topic_authorized_operations = operations::TOPIC;
             response.topics.push(DescribeTopicPartitionsResponseTopic {
@@ -97,7 +97,7 @@ fn page(
         let begin = begin.min(topic.partitions.len());
         let end = topic.partitions.len().min(begin + left);
         left -= end - begin;
-        let mut out = described(Code::NO_ERROR, name, topic.id);
+        let mut out = described(Code::NONE, name, topic.id);
         out.partitions = topic.partitions[begin..end]
             .iter()
             .zip(begin..)

@@ -140,6 +140,6 @@ fn election_not_needed(
             })
             .collect(),
     };
-    let code = if known { Code::NO_ERROR } else { Code::INVALID_REQUEST };
+    let code = if known { Code::NONE } else { Code::INVALID_REQUEST };
     ElectLeadersResponse { throttle_time_ms: 0, error_code: code.get(), replica_election_results }
 }

@@ -108,7 +108,7 @@ pub(super) fn handle(
         }
     });
     Ok(ServiceReply::Later(Box::pin(async move {
-        respond(id, &task.await.unwrap_or(ForwardResult::Rejected(Code::UNKNOWN)))
+        respond(id, &task.await.unwrap_or(ForwardResult::Rejected(Code::UNKNOWN_SERVER_ERROR)))
     })))
 }
 
@@ -136,7 +136,7 @@ fn respond(id: i32, result: &ForwardResult) -> ServiceReply {
 
 fn write(id: i32, result: &ForwardResult) -> Result<Bytes, EncodeError> {
     let (response, code, decided) = match result {
-        ForwardResult::Response { response, decided } => (Some(response), Code::NO_ERROR, *decided),
+        ForwardResult::Response { response, decided } => (Some(response), Code::NONE, *decided),
         ForwardResult::NotController => (None, Code::NOT_CONTROLLER, None),
         ForwardResult::Rejected(code) => (None, *code, None),
     };
@@ -168,7 +168,7 @@ pub(super) fn read(frame: &Bytes) -> Result<ForwardResult, DecodeError> {
         r.end_tag(&tags)?;
     }
     Ok(match (code, response) {
-        (Code::NO_ERROR, Some(response)) => ForwardResult::Response { response, decided },
+        (Code::NONE, Some(response)) => ForwardResult::Response { response, decided },
         (Code::NOT_CONTROLLER, _) => ForwardResult::NotController,
         (code, _) => ForwardResult::Rejected(code),
     })

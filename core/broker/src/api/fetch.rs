@@ -194,7 +194,7 @@ impl PartitionRead {
             header: PartitionHeader {
                 high_watermark,
                 log_start,
-                ..PartitionHeader::of(e, Code::NO_ERROR)
+                ..PartitionHeader::of(e, Code::NONE)
             },
             records: ranges
                 .map(|r| Part::File { file: r.file, offset: r.position, len: r.len })
@@ -318,7 +318,7 @@ async fn delayed_fetch(
         // The follower's next request has arrived and supersedes this one.
         if params.follower.is_some() && fetch_context.session.lock().epoch() != fetch_context.epoch
         {
-            return respond(&node, &context, Code::NO_ERROR, fetch_context.id, &params, &[]);
+            return respond(&node, &context, Code::NONE, fetch_context.id, &params, &[]);
         }
         params.reauthorize(&node, &context);
         let fetched = read_session(&node, &fetch_context, &params);
@@ -343,7 +343,7 @@ fn is_satisfied(fetched: &[PartitionRead], params: &FetchParams, no_partitions: 
     let bytes: i64 = fetched.iter().map(|f| f.len as i64).sum();
     let immediate = |f: &PartitionRead| {
         f.more
-            || (f.header.code != Code::NO_ERROR && !f.defer_error)
+            || (f.header.code != Code::NONE && !f.defer_error)
             || f.header.diverging.is_some()
             || f.header.preferred_replica >= 0
     };
@@ -419,7 +419,7 @@ fn read_changed(
         if f.len == 0
             && !f.more
             && !f.offsets_changed
-            && f.header.code == Code::NO_ERROR
+            && f.header.code == Code::NONE
             && f.header.diverging.is_none()
         {
             // A later change marks it as pending again.
@@ -496,7 +496,7 @@ fn resolve_partition(node: &Node, e: &mut CachedPartition) -> Result<Arc<Partiti
             Ok(handle)
         }
         // As in Kafka, a topic that was deleted during the session is an unknown partition.
-        Err(Code::UNKNOWN_TOPIC_ID) if e.found => Err(Code::UNKNOWN_TOPIC_OR_PART),
+        Err(Code::UNKNOWN_TOPIC_ID) if e.found => Err(Code::UNKNOWN_TOPIC_OR_PARTITION),
         Err(code) => Err(code),
     }
 }
@@ -548,7 +548,7 @@ fn read_partition(
             {
                 return PartitionRead {
                     defer_error: true,
-                    ..PartitionRead::failed(e, Code::NOT_LEADER_FOR_PARTITION)
+                    ..PartitionRead::failed(e, Code::NOT_LEADER_OR_FOLLOWER)
                 };
             }
             Ok(mut slice) => {
@@ -567,7 +567,7 @@ fn read_partition(
             }
         }
     }
-    PartitionRead::failed(e, Code::UNKNOWN_TOPIC_OR_PART)
+    PartitionRead::failed(e, Code::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
 /// Checks that this replica can serve the fetch's leader epoch and offset.
@@ -604,7 +604,7 @@ fn redirect_or_divergence(
         if let Some(preferred) = preferred {
             return Some(PartitionHeader {
                 preferred_replica: preferred,
-                ..with_offsets(Code::NO_ERROR)
+                ..with_offsets(Code::NONE)
             });
         }
     }
@@ -614,7 +614,7 @@ fn redirect_or_divergence(
         Ok(replica::LogMatch::Diverges(at)) => (at.epoch, at.end),
         Err(code) => return Some(with_offsets(code)),
     };
-    Some(PartitionHeader { diverging: Some(diverging), ..with_offsets(Code::NO_ERROR) })
+    Some(PartitionHeader { diverging: Some(diverging), ..with_offsets(Code::NONE) })
 }
 
 fn read_error_header(
@@ -631,7 +631,7 @@ fn read_error_header(
         && offset > log_end
         && node.cluster().is_some_and(|c| c.lease_expired())
     {
-        return PartitionHeader::of(e, Code::NOT_LEADER_FOR_PARTITION);
+        return PartitionHeader::of(e, Code::NOT_LEADER_OR_FOLLOWER);
     }
     if let ReadError::Log(error) = error {
         partition.log.report(error);
@@ -641,14 +641,14 @@ fn read_error_header(
             && partition.log.defect().is_some()
             && node.metadata.image().feature_level() > 0
         {
-            return PartitionHeader::of(e, Code::NOT_LEADER_FOR_PARTITION);
+            return PartitionHeader::of(e, Code::NOT_LEADER_OR_FOLLOWER);
         }
     }
     // Consumers report CORRUPT_MESSAGE to the application, but would retry a storage error forever.
     let damaged = matches!(error, ReadError::Log(LogError::Corrupt { .. }));
     PartitionHeader::with_offsets(
         e,
-        if damaged { Code::INVALID_MSG } else { error.code() },
+        if damaged { Code::CORRUPT_MESSAGE } else { error.code() },
         partition,
         follower,
     )
@@ -700,8 +700,7 @@ fn finish(
             };
             at += 1;
             let h = &f.header;
-            let notable =
-                h.code != Code::NO_ERROR || h.diverging.is_some() || h.preferred_replica >= 0;
+            let notable = h.code != Code::NONE || h.diverging.is_some() || h.preferred_replica >= 0;
             let new = f.len > 0
                 || notable
                 || h.high_watermark != e.high_watermark
@@ -744,7 +743,7 @@ fn finish(
             p.bytes_out.add(f.len as u64);
         }
     }
-    respond(node, context, Code::NO_ERROR, fetch_context.id, params, &fetched)
+    respond(node, context, Code::NONE, fetch_context.id, params, &fetched)
 }
 
 fn inline(parts: &[Part], len: usize) -> std::io::Result<Bytes> {
@@ -791,7 +790,8 @@ fn encode(
     fetched: &[PartitionRead],
 ) -> Result<Vec<Part>, EncodeError> {
     // Kafka returns an empty list of aborted transactions for unknown partitions.
-    let unknown = |code: Code| matches!(code, Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC_ID);
+    let unknown =
+        |code: Code| matches!(code, Code::UNKNOWN_TOPIC_OR_PARTITION | Code::UNKNOWN_TOPIC_ID);
     let runs = || fetched.chunk_by(|a, b| a.topic == b.topic);
     let mut w = FetchResponseWriter::<Part>::new(
         context.version(),

@@ -28,7 +28,7 @@ pub fn handle(
     if request.protocols.iter().map(|p| p.name.len() + p.metadata.len()).sum::<usize>()
         > GROUP_MEMBER_METADATA_BYTES_MAX
     {
-        return Ok(context.respond(&error_response(member, version, Code::MSG_SIZE_TOO_LARGE)));
+        return Ok(context.respond(&error_response(member, version, Code::MESSAGE_TOO_LARGE)));
     }
     if let Err(code) = context.authorizer(node).group(Operation::Read, &group) {
         return Ok(context.respond(&error_response(member, version, code)));
@@ -53,7 +53,7 @@ pub fn handle(
                 }
                 with_protocol_name(r, version)
             }
-            Ok(_) => error_response(member, version, Code::UNKNOWN),
+            Ok(_) => error_response(member, version, Code::UNKNOWN_SERVER_ERROR),
             Err(code) => error_response(member, version, code),
         }
     }))

@@ -35,7 +35,7 @@ pub fn handle(
     Ok(context.respond_later(async move {
         let mut response = match left.await {
             Ok(Reply::Leave(r)) => r,
-            Ok(_) => failed(Code::UNKNOWN),
+            Ok(_) => failed(Code::UNKNOWN_SERVER_ERROR),
             Err(code) => failed(code),
         };
         if !batched && let Some(m) = std::mem::take(&mut response.members).pop() {

@@ -140,7 +140,7 @@ fn response(
                 Some(name) => match image.topic(name) {
                     Some(t) => found(t),
                     None if !topic_name_valid(name) => {
-                        error(Code::TOPIC_EXCEPTION, Some(name.clone()), TopicId::ZERO)
+                        error(Code::INVALID_TOPIC_EXCEPTION, Some(name.clone()), TopicId::ZERO)
                     }
                     // A member that is catching up cannot know that a topic does not exist.
                     None if !node.is_current(&image) => {
@@ -150,7 +150,7 @@ fn response(
                         let code = failed
                             .iter()
                             .find(|(n, _)| n == name)
-                            .map_or(Code::UNKNOWN_TOPIC_OR_PART, |(_, c)| *c);
+                            .map_or(Code::UNKNOWN_TOPIC_OR_PARTITION, |(_, c)| *c);
                         error(code, Some(name.clone()), TopicId::ZERO)
                     }
                 },
@@ -200,9 +200,7 @@ fn topic(
         let (replica_nodes, isr_nodes) = (named(&p.replicas), named(&p.isr));
         let whole = replica_nodes.len() == p.replicas.len() && isr_nodes.len() == p.isr.len();
         let (leader_id, code) = match brokers.leader(p) {
-            Ok(leader) => {
-                (leader, if whole { Code::NO_ERROR } else { Code::REPLICA_NOT_AVAILABLE })
-            }
+            Ok(leader) => (leader, if whole { Code::NONE } else { Code::REPLICA_NOT_AVAILABLE }),
             Err(Code::LISTENER_NOT_FOUND) if version < LISTENER_ERROR_FROM => {
                 (-1, Code::LEADER_NOT_AVAILABLE)
             }

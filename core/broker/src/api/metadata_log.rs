@@ -129,7 +129,7 @@ async fn read(
         (found.current_leader.leader_id, found.current_leader.leader_epoch) =
             (status.leader.as_ref().map_or(-1, |l| l.node_id), epoch(&status));
         let leaderless =
-            found.error_code == Code::NOT_LEADER_FOR_PARTITION.get() && status.leader.is_none();
+            found.error_code == Code::NOT_LEADER_OR_FOLLOWER.get() && status.leader.is_none();
         let changed = found.records.as_ref().is_some_and(|r| !r.is_empty())
             || found.error_code != 0 && !leaderless
             || found.snapshot_id.end_offset >= 0
@@ -164,7 +164,7 @@ fn check_leadership(
         }));
     }
     if !status.is_leader {
-        return Ok(Err(Code::NOT_LEADER_FOR_PARTITION));
+        return Ok(Err(Code::NOT_LEADER_OR_FOLLOWER));
     }
     if cluster.quorum.has_majority() { Ok(Ok(())) } else { Err(Code::BROKER_NOT_AVAILABLE) }
 }

@@ -64,7 +64,7 @@ pub fn handle(
     Ok(context.respond_later(async move {
         let codes = match tokio::time::timeout(timeout, committed).await {
             Ok(Ok(Reply::Commit(codes))) => codes,
-            Ok(Ok(_)) => vec![Code::UNKNOWN; response_indexes.len()],
+            Ok(Ok(_)) => vec![Code::UNKNOWN_SERVER_ERROR; response_indexes.len()],
             Ok(Err(code)) => vec![code; response_indexes.len()],
             Err(_) => vec![Code::REQUEST_TIMED_OUT; response_indexes.len()],
         };
@@ -97,7 +97,7 @@ fn validate(
 ) -> ValidatedOffsets {
     let mut response = OffsetCommitResponse::default();
     let (mut offsets, mut response_indexes) = (Vec::new(), Vec::new());
-    let unknown = if by_id { Code::UNKNOWN_TOPIC_ID } else { Code::UNKNOWN_TOPIC_OR_PART };
+    let unknown = if by_id { Code::UNKNOWN_TOPIC_ID } else { Code::UNKNOWN_TOPIC_OR_PARTITION };
     for requested in topics.into_iter().filter(|t| !t.partitions.is_empty()) {
         let topic = if by_id {
             image.topic_by_id(requested.topic_id)
@@ -125,9 +125,9 @@ fn validate(
                         leader_epoch: p.committed_leader_epoch,
                         metadata: p.committed_metadata,
                     });
-                    Code::NO_ERROR
+                    Code::NONE
                 }
-                Ok(_) => Code::UNKNOWN_TOPIC_OR_PART,
+                Ok(_) => Code::UNKNOWN_TOPIC_OR_PARTITION,
             };
             partitions.push(OffsetCommitResponsePartition {
                 partition_index: p.partition_index,

@@ -42,9 +42,9 @@ pub fn handle(
                 } else if image.partition(&topic.name, p.partition_index).is_some() {
                     response_indexes.push((response.topics.len(), partitions.len()));
                     wanted.push((topic.name.clone(), p.partition_index));
-                    Code::NO_ERROR
+                    Code::NONE
                 } else {
-                    Code::UNKNOWN_TOPIC_OR_PART
+                    Code::UNKNOWN_TOPIC_OR_PARTITION
                 };
                 partitions.push(OffsetDeleteResponsePartition {
                     partition_index: p.partition_index,
@@ -61,7 +61,7 @@ pub fn handle(
         let (codes, code) = match groups.delete_offsets(token, &group, &partitions, fx) {
             // The answer comes when the tombstones are durable.
             Ok((codes, true)) => return drop(codes_to.send(codes)),
-            Ok((codes, false)) => (codes, Code::NO_ERROR),
+            Ok((codes, false)) => (codes, Code::NONE),
             Err(code) => (Vec::new(), code),
         };
         drop(codes_to.send(codes));
@@ -70,7 +70,7 @@ pub fn handle(
     Ok(context.respond_exclusive(async move {
         let code = match done.await {
             Ok(Reply::Done(code)) => code,
-            Ok(_) => Code::UNKNOWN,
+            Ok(_) => Code::UNKNOWN_SERVER_ERROR,
             Err(code) => code,
         };
         if !code.is_ok() {

@@ -160,7 +160,7 @@ fn fetch_named(
     });
     async move {
         let found: CoordinatorResult<Vec<Vec<Option<OffsetAndMetadata>>>> = found.await;
-        let error = found.as_ref().err().copied().unwrap_or(Code::NO_ERROR);
+        let error = found.as_ref().err().copied().unwrap_or(Code::NONE);
         let mut out = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
         if !error.is_ok() && version >= GROUP_ERROR_FROM {
             out.error_code = error.get();
@@ -229,7 +229,7 @@ fn fetch_all(
                         });
                     }
                     if let Some(t) = out.topics.last_mut() {
-                        t.partitions.push(partition(p, Some(committed), Code::NO_ERROR));
+                        t.partitions.push(partition(p, Some(committed), Code::NONE));
                     }
                 }
             }

@@ -102,7 +102,7 @@ pub(super) fn handle(
                 .map(|p| PartitionAppend {
                     index: p.index,
                     records: p.range,
-                    outcome: rejected(Code::UNKNOWN, ""),
+                    outcome: rejected(Code::UNKNOWN_SERVER_ERROR, ""),
                     partition: None,
                     leader_hint: None,
                 })
@@ -283,7 +283,7 @@ pub(super) fn reject_oversized(
     let target = PartitionAppend {
         index,
         records: 0..0,
-        outcome: rejected(Code::MSG_SIZE_TOO_LARGE, reason),
+        outcome: rejected(Code::MESSAGE_TOO_LARGE, reason),
         partition: None,
         leader_hint: None,
     };
@@ -314,13 +314,13 @@ fn append(
     }
     if is_internal(found.log.topic()) && context.client_id() != ADMIN_CLIENT_ID {
         return rejected(
-            Code::TOPIC_EXCEPTION,
+            Code::INVALID_TOPIC_EXCEPTION,
             format!("Cannot append to internal topic {}", found.log.topic()),
         );
     }
     if node.is_self_fenced(&found) {
         return rejected(
-            Code::NOT_LEADER_FOR_PARTITION,
+            Code::NOT_LEADER_OR_FOLLOWER,
             "this broker is isolated from the cluster and may no longer be the leader",
         );
     }

@@ -41,7 +41,7 @@ pub(super) fn handshake(
         let may_be_owner = request.mechanism == OWNER_MECHANISM.name()
             && context.peer.software.get() == Some(&ClientSoftware::Wellhead);
         let known = may_be_owner || security.mechanisms.contains(&request.mechanism);
-        let code = if known { Code::NO_ERROR } else { Code::UNSUPPORTED_SASL_MECHANISM };
+        let code = if known { Code::NONE } else { Code::UNSUPPORTED_SASL_MECHANISM };
         let response = context.respond(&SaslHandshakeResponse {
             error_code: code.get(),
             mechanisms: security.mechanisms.clone(),

@@ -51,16 +51,14 @@ pub(super) fn describe(
         .collect();
     let mut requested = BTreeMap::new();
     match request.users.filter(|u| !u.is_empty()) {
-        None => requested.extend(known.keys().map(|name| ((*name).to_owned(), Code::NO_ERROR))),
+        None => requested.extend(known.keys().map(|name| ((*name).to_owned(), Code::NONE))),
         Some(users) => {
             for user in users {
                 let there = known.contains_key(user.name.as_str());
                 match requested.entry(user.name) {
-                    btree_map::Entry::Vacant(e) => drop(e.insert(if there {
-                        Code::NO_ERROR
-                    } else {
-                        Code::RESOURCE_NOT_FOUND
-                    })),
+                    btree_map::Entry::Vacant(e) => {
+                        drop(e.insert(if there { Code::NONE } else { Code::RESOURCE_NOT_FOUND }))
+                    }
                     btree_map::Entry::Occupied(mut e) => drop(e.insert(Code::DUPLICATE_RESOURCE)),
                 }
             }
@@ -70,7 +68,7 @@ pub(super) fn describe(
         .into_iter()
         .map(|(user, code)| {
             let error_message = match code {
-                Code::NO_ERROR => None,
+                Code::NONE => None,
                 Code::DUPLICATE_RESOURCE => {
                     Some(format!("The user '{user}' is named more than once."))
                 }

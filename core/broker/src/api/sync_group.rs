@@ -34,7 +34,7 @@ pub fn handle(
     Ok(context.respond_later(async move {
         match synced.await {
             Ok(Reply::Sync(r)) => r,
-            Ok(_) => failed(Code::UNKNOWN),
+            Ok(_) => failed(Code::UNKNOWN_SERVER_ERROR),
             Err(code) => failed(code),
         }
     }))

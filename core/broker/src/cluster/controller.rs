@@ -155,7 +155,7 @@ impl Cluster {
                 "a metadata command was committed at an unexpected offset"
             );
             return Err(Error::new(
-                Code::UNKNOWN,
+                Code::UNKNOWN_SERVER_ERROR,
                 "the metadata log changed outside the controller",
             ));
         }

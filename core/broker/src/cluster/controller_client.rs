@@ -62,7 +62,7 @@ pub async fn create_missing(
         validate_only: false,
     };
     let first = |r: &wellhead_wire::messages::CreateTopicsResponse| {
-        r.topics.first().map_or(Code::NO_ERROR, |t| Code(t.error_code))
+        r.topics.first().map_or(Code::NONE, |t| Code(t.error_code))
     };
     let response =
         request_with_retries(cluster, &request, CREATE_TOPICS, first).await.map_err(|e| {
@@ -106,7 +106,7 @@ fn to_request(new: NewTopic) -> CreatableTopic {
 
 fn from_response(t: CreatableTopicResult) -> CreatedTopic {
     let result = match Code(t.error_code) {
-        Code::NO_ERROR | Code::TOPIC_ALREADY_EXISTS => Ok(TopicCreated {
+        Code::NONE | Code::TOPIC_ALREADY_EXISTS => Ok(TopicCreated {
             id: t.topic_id,
             num_partitions: t.num_partitions,
             replication_factor: t.replication_factor,
@@ -136,7 +136,7 @@ pub async fn producer_ids(cluster: &Cluster) -> Result<(i64, i64)> {
         .await
         .map_err(|e| later(e.to_string()))?;
     match Code(r.error_code) {
-        Code::NO_ERROR if r.producer_id_len > 0 => {
+        Code::NONE if r.producer_id_len > 0 => {
             Ok((r.producer_id_start, i64::from(r.producer_id_len)))
         }
         code => Err(later(code.to_string())),

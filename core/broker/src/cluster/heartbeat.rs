@@ -203,7 +203,7 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
     };
     let response = cluster.request_controller(&request, 3, REQUEST_TIMEOUT).await?;
     match Code(response.error_code) {
-        Code::NO_ERROR => Ok(response.broker_epoch),
+        Code::NONE => Ok(response.broker_epoch),
         Code::DUPLICATE_BROKER_REGISTRATION => Err(Error::new(
             Code::DUPLICATE_BROKER_REGISTRATION,
             format!(
@@ -250,7 +250,7 @@ async fn send_heartbeat(cluster: &Cluster, want_stop: bool) -> Result<HeartbeatR
     let sent_ms = local.clock.mono_ms();
     let response = cluster.request_controller(&request, 1, REQUEST_TIMEOUT).await?;
     match Code(response.error_code) {
-        Code::NO_ERROR => {
+        Code::NONE => {
             cluster.heartbeat_acknowledged(sent_ms, response.is_fenced);
             Ok(HeartbeatResult { fenced: response.is_fenced, stop: response.should_shut_down })
         }

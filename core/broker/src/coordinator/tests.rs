@@ -74,7 +74,7 @@ fn the_driver_sleeps_while_timers_are_far_away() {
             };
             assert_eq!(
                 coordinator.read("g", move |groups, now| groups.heartbeat(now, &beat)).await,
-                Ok(Code::NO_ERROR)
+                Ok(Code::NONE)
             );
         }
     });

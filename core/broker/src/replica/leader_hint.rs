@@ -17,12 +17,12 @@ pub struct LeaderHint {
 impl LeaderHint {
     /// Whether this error carries a hint.
     pub fn applies_to(code: Code) -> bool {
-        matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH)
+        matches!(code, Code::NOT_LEADER_OR_FOLLOWER | Code::FENCED_LEADER_EPOCH)
     }
 
     /// A self-fenced node still sees itself as the leader, and must not point to itself.
     pub fn is_consistent(&self, code: Code, me: i32) -> bool {
-        self.leader != me || code != Code::NOT_LEADER_FOR_PARTITION
+        self.leader != me || code != Code::NOT_LEADER_OR_FOLLOWER
     }
 
     /// None if no leader is known. The topic is looked up by name if `id` is zero.

@@ -138,7 +138,7 @@ impl Partition {
         }
         let mut state = self.replica_state.state.lock();
         let Replica::Leader(leader) = &mut state.replica else {
-            return Err(Code::NOT_LEADER_FOR_PARTITION);
+            return Err(Code::NOT_LEADER_OR_FOLLOWER);
         };
         // The follower may know of an append before its hook has run.
         leader

@@ -11,7 +11,7 @@ impl Partition {
     pub fn readable_offset(&self) -> Result<i64, Code> {
         match &self.replica_state.state.lock().replica {
             Replica::Follower(f) => f.readable().ok_or(Code::OFFSET_NOT_AVAILABLE),
-            Replica::Leader(_) | Replica::Idle { .. } => Err(Code::NOT_LEADER_FOR_PARTITION),
+            Replica::Leader(_) | Replica::Idle { .. } => Err(Code::NOT_LEADER_OR_FOLLOWER),
         }
     }
     /// On the leader: a candidate that can serve `offset`.

@@ -194,10 +194,10 @@ fn a_record_is_acknowledged_when_the_isr_has_synced_it() {
     let c = Cluster::new(&[1, 2]);
     let a = c.leader().produce("a").unwrap();
     let acknowledged = || c.leader().p().acknowledged(a.last_offset, a.leader_epoch);
-    assert_eq!(c.broker(2).produce("b").unwrap_err().code, Code::NOT_LEADER_FOR_PARTITION);
+    assert_eq!(c.broker(2).produce("b").unwrap_err().code, Code::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(
         (c.leader().p().check_leader(), c.broker(3).p().check_leader()),
-        (Ok(()), Err(Code::NOT_LEADER_FOR_PARTITION))
+        (Ok(()), Err(Code::NOT_LEADER_OR_FOLLOWER))
     );
     c.leader().sync();
     assert_eq!(acknowledged(), None);
@@ -220,7 +220,7 @@ fn a_record_is_acknowledged_when_the_isr_has_synced_it() {
     c.elect(2);
     assert_eq!(
         c.broker(1).p().acknowledged(a.last_offset, a.leader_epoch),
-        Some(Err(Code::NOT_LEADER_FOR_PARTITION))
+        Some(Err(Code::NOT_LEADER_OR_FOLLOWER))
     );
 }
 
@@ -243,7 +243,7 @@ async fn who_waits_hears_of_the_watermark_and_of_the_end_of_a_leadership() {
         } else {
             c.settle();
         }
-        let want = if lost { Err(Code::NOT_LEADER_FOR_PARTITION) } else { Ok(()) };
+        let want = if lost { Err(Code::NOT_LEADER_OR_FOLLOWER) } else { Ok(()) };
         assert_eq!((waits.await, Instant::now() < deadline), (want, true));
     }
 }
@@ -394,7 +394,7 @@ fn what_is_older_than_the_assignment_changes_nothing() {
     let old = c.role.clone();
     c.elect(2);
     c.broker(1).p().assign(c.now(), 1, old);
-    assert_eq!(c.broker(1).p().check_leader(), Err(Code::NOT_LEADER_FOR_PARTITION));
+    assert_eq!(c.broker(1).p().check_leader(), Err(Code::NOT_LEADER_OR_FOLLOWER));
     let response = LeaderResponse {
         leader_epoch: 1,
         diverges: Some(EpochEnd { epoch: 0, end: 0 }),
@@ -511,7 +511,10 @@ fn a_leader_whose_log_is_gone_has_nobody_cut_his() {
         last_epoch: ask.last_epoch,
         log_start: ask.log_start,
     };
-    assert_eq!(c.leader().p().on_follower_fetch(c.now(), &fetch), Err(Code::UNKNOWN_TOPIC_OR_PART));
+    assert_eq!(
+        c.leader().p().on_follower_fetch(c.now(), &fetch),
+        Err(Code::UNKNOWN_TOPIC_OR_PARTITION)
+    );
     assert_eq!(c.broker(2).records(), before);
 }
 
@@ -519,7 +522,7 @@ fn a_leader_whose_log_is_gone_has_nobody_cut_his() {
 fn a_follower_shows_what_it_knows_to_be_visible_and_a_leader_names_who_has_it() {
     let mut c = Cluster::new(&[1, 2]);
     let readable = |c: &Cluster| [1, 2, 3].map(|id| c.broker(id).p().readable_offset());
-    let (leads, unknown) = (Err(Code::NOT_LEADER_FOR_PARTITION), Err(Code::OFFSET_NOT_AVAILABLE));
+    let (leads, unknown) = (Err(Code::NOT_LEADER_OR_FOLLOWER), Err(Code::OFFSET_NOT_AVAILABLE));
     assert_eq!(readable(&c), [leads, unknown, unknown], "nobody has compared the logs");
     c.leader().produce("a").unwrap();
     c.settle();

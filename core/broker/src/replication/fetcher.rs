@@ -216,8 +216,8 @@ impl ReplicaFetcher {
                 // It was deleted, or has moved to other nodes.
                 Err(
                     Code::UNKNOWN_TOPIC_ID
-                    | Code::UNKNOWN_TOPIC_OR_PART
-                    | Code::NOT_LEADER_FOR_PARTITION,
+                    | Code::UNKNOWN_TOPIC_OR_PARTITION
+                    | Code::NOT_LEADER_OR_FOLLOWER,
                 ) => {
                     return self.manager.remove(key, self.source);
                 }
@@ -478,7 +478,7 @@ impl ReplicaFetcher {
 
     fn on_append_error(&mut self, key: Key, partition: &Partition, e: &AppendError) {
         // The log has changed since the request, or was deleted.
-        if matches!(e.code, Code::OFFSET_OUT_OF_RANGE | Code::UNKNOWN_TOPIC_OR_PART) {
+        if matches!(e.code, Code::OFFSET_OUT_OF_RANGE | Code::UNKNOWN_TOPIC_OR_PARTITION) {
             return self.fail(key);
         }
         let failures = self.count_failure(key);

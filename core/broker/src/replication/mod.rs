@@ -232,7 +232,7 @@ impl ReplicationContext {
     }
 
     fn open(&self, (topic, partition): Key) -> Result<Arc<Partition>, Code> {
-        let local = self.local.upgrade().ok_or(Code::UNKNOWN_TOPIC_OR_PART)?;
+        let local = self.local.upgrade().ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)?;
         local.partition_by_id(topic, partition)
     }
 

@@ -233,7 +233,7 @@ mod tests {
         assert_eq!((r.session_id, r.session_epoch, r.max_wait_ms), (0, 0, 0));
         assert_eq!((named(&r), r.topics.len()), (vec![(A, 10), (B, 20), (C, 30)], 2));
         assert!(!a.is_established(), "nothing can be added before the session has its id");
-        a.on_response(Code::NO_ERROR, 7).unwrap();
+        a.on_response(Code::NONE, 7).unwrap();
         a
     }
 
@@ -296,14 +296,14 @@ mod tests {
         a.set(A, fetch(1));
         a.set(B, fetch(2));
         assert_eq!(a.request(500).1.max_wait_ms, 0);
-        a.on_response(Code::NO_ERROR, 0).unwrap();
+        a.on_response(Code::NONE, 0).unwrap();
         for _ in 0..2 {
             let (_, r) = a.request(500);
             assert_eq!(
                 (r.session_epoch, r.max_wait_ms, named(&r).len(), a.is_established()),
                 (0, 500, 2, false)
             );
-            a.on_response(Code::NO_ERROR, 0).unwrap();
+            a.on_response(Code::NONE, 0).unwrap();
         }
     }
 
@@ -313,7 +313,7 @@ mod tests {
         [A, B, C].into_iter().for_each(|k| a.remove(k));
         let (_, r) = a.request(0);
         assert_eq!((r.session_id, r.session_epoch, forgotten(&r)), (7, 1, vec![A, B, C]));
-        a.on_response(Code::NO_ERROR, 0).unwrap();
+        a.on_response(Code::NONE, 0).unwrap();
         assert!(a.is_empty() && !a.is_established());
     }
 }

@@ -107,7 +107,7 @@ impl SchemaRegistry {
             let appended =
                 partition.append_in_epoch(epoch, &mut batch, AppendOrigin::Client, clock);
             last = appended.map(|a| a.last_offset).map_err(|e| match e.code {
-                Code::MSG_SIZE_TOO_LARGE => {
+                Code::MESSAGE_TOO_LARGE => {
                     Outcome::Response(RestResponse::from(too_large(format!(
                         "the schema is too large for the topic {TOPIC}: {e}; raise its \
                      max.message.bytes"

@@ -289,7 +289,7 @@ impl SchemaRegistry {
         let local = self.local();
         let unread = |code: Code| format!("the topic {TOPIC} cannot be read: {code}");
         let Some(topic) = local.topic(TOPIC) else {
-            return Err(Outcome::NotApplied(unread(Code::UNKNOWN_TOPIC_OR_PART)));
+            return Err(Outcome::NotApplied(unread(Code::UNKNOWN_TOPIC_OR_PARTITION)));
         };
         if topic.partitions.len() != 1 {
             return Err(failed(format!(

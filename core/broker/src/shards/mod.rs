@@ -270,7 +270,7 @@ impl Shards {
         // Outside of the lock: opening looks at the metadata, whose lock a deletion of topics holds
         // when it comes here.
         let log = local.partition(OFFSETS_TOPIC, partition).map_err(|code| match code {
-            Code::NOT_LEADER_FOR_PARTITION => Code::NOT_COORDINATOR,
+            Code::NOT_LEADER_OR_FOLLOWER => Code::NOT_COORDINATOR,
             _ => Code::COORDINATOR_NOT_AVAILABLE,
         })?;
         log.check_leader().map_err(|_| Code::NOT_COORDINATOR)?;

@@ -143,7 +143,7 @@ fn those_who_waited_for_the_load_go_in_their_order() {
     b.logs.commit_now().unwrap();
     b.shard.drive(&b.shared, false);
     for r in [&mut first, &mut second] {
-        assert_eq!(r.try_recv(), Ok(Ok(Reply::Commit(vec![Code::NO_ERROR]))));
+        assert_eq!(r.try_recv(), Ok(Ok(Reply::Commit(vec![Code::NONE]))));
     }
     assert_eq!(b.committed(), Some(20));
 }
@@ -160,7 +160,7 @@ fn a_commit_is_seen_and_acknowledged_when_it_is_durable_and_after_closing_nothin
     assert!(b.shard.is_idle(&b.shared));
     assert_eq!(
         (first.try_recv(), b.committed()),
-        (Ok(Ok(Reply::Commit(vec![Code::NO_ERROR]))), Some(10))
+        (Ok(Ok(Reply::Commit(vec![Code::NONE]))), Some(10))
     );
     // The directory is gone under it: the commit fails and what was committed stays.
     b.logs.close().unwrap();
@@ -182,7 +182,7 @@ fn what_another_leader_appends_is_no_acknowledgement_here() {
     assert!(first.try_recv().is_err(), "node 2 has not got it");
     b.followed(1, 1);
     b.shard.drive(&b.shared, false);
-    assert_eq!(first.try_recv(), Ok(Ok(Reply::Commit(vec![Code::NO_ERROR]))));
+    assert_eq!(first.try_recv(), Ok(Ok(Reply::Commit(vec![Code::NONE]))));
     let mut late = b.commit(2, 11);
     b.led_by(2, 2);
     b.shard.drive(&b.shared, false);

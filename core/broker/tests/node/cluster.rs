@@ -36,7 +36,7 @@ fn every_partition_has_its_leader_already() {
                         .collect()
                 })
                 .collect();
-            let (done, unknown) = (Code::ELECTION_NOT_NEEDED, Code::UNKNOWN_TOPIC_OR_PART);
+            let (done, unknown) = (Code::ELECTION_NOT_NEEDED, Code::UNKNOWN_TOPIC_OR_PARTITION);
             assert_eq!(
                 codes,
                 [vec![(0, done), (1, done), (2, unknown), (-1, unknown)], vec![(0, unknown)]]
@@ -73,15 +73,15 @@ fn a_partition_can_be_assigned_to_its_one_holder_only() {
     c.create("t", 1, &[]);
     let me = node.broker.as_ref().unwrap().node().node_id();
     let rows: &[(&str, i32, Option<&[i32]>, Code)] = &[
-        ("t", 0, Some(&[me]), Code::NO_ERROR),
+        ("t", 0, Some(&[me]), Code::NONE),
         ("t", 0, Some(&[me + 1]), Code::INVALID_REPLICA_ASSIGNMENT),
         ("t", 0, Some(&[me, me + 1]), Code::INVALID_REPLICA_ASSIGNMENT),
         ("t", 0, Some(&[me, me]), Code::INVALID_REPLICA_ASSIGNMENT),
         ("t", 0, Some(&[]), Code::INVALID_REPLICA_ASSIGNMENT),
         ("t", 0, None, Code::NO_REASSIGNMENT_IN_PROGRESS),
-        ("t", 1, Some(&[me]), Code::UNKNOWN_TOPIC_OR_PART),
-        ("t", -1, None, Code::UNKNOWN_TOPIC_OR_PART),
-        ("u", 0, Some(&[me]), Code::UNKNOWN_TOPIC_OR_PART),
+        ("t", 1, Some(&[me]), Code::UNKNOWN_TOPIC_OR_PARTITION),
+        ("t", -1, None, Code::UNKNOWN_TOPIC_OR_PARTITION),
+        ("u", 0, Some(&[me]), Code::UNKNOWN_TOPIC_OR_PARTITION),
     ];
     for version in versions(ApiKey::AlterPartitionReassignments) {
         use alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -175,7 +175,7 @@ fn the_quorum_is_this_node_and_its_log_is_where_it_is() {
                 .map(|p| (p.partition_index, Code(p.error_code)))
                 .collect();
             let want: Vec<_> =
-                partitions.iter().map(|p| (*p, Code::UNKNOWN_TOPIC_OR_PART)).collect();
+                partitions.iter().map(|p| (*p, Code::UNKNOWN_TOPIC_OR_PARTITION)).collect();
             assert_eq!(got, want, "{topic}");
         }
         drop(c);
@@ -212,13 +212,13 @@ fn features_are_what_api_versions_says_they_are() {
     let want = vec![("metadata.version".to_owned(), 30, 30)];
     assert_eq!(response(&mut c), (want.clone(), want.clone()));
     let rows: &[(&str, i16, i8, Code)] = &[
-        ("metadata.version", 30, 1, Code::NO_ERROR),
+        ("metadata.version", 30, 1, Code::NONE),
         ("metadata.version", 31, 1, Code::INVALID_UPDATE_VERSION),
         ("metadata.version", 29, 2, Code::INVALID_UPDATE_VERSION),
         ("metadata.version", -1, 1, Code::INVALID_UPDATE_VERSION),
         ("metadata.version", 30, 0, Code::INVALID_UPDATE_VERSION),
         ("group.version", 1, 1, Code::INVALID_UPDATE_VERSION),
-        ("group.version", 0, 2, Code::NO_ERROR),
+        ("group.version", 0, 2, Code::NONE),
     ];
     for version in versions(ApiKey::UpdateFeatures) {
         for (feature, max_version_level, upgrade_type, code) in

@@ -15,17 +15,20 @@ fn metadata_makes_a_topic_that_is_asked_for_when_that_is_allowed() {
         ..Default::default()
     };
     let topic = |r: MetadataResponse| (Code(r.topics[0].error_code), r.topics[0].partitions.len());
-    assert_eq!(topic(c.call(12, &ask("t", false))), (Code::UNKNOWN_TOPIC_OR_PART, 0));
-    assert_eq!(topic(c.call(12, &ask("t", true))), (Code::NO_ERROR, 3));
-    assert_eq!(topic(c.call(12, &ask("bad name", true))), (Code::TOPIC_EXCEPTION, 0));
-    assert_eq!(topic(c.call(12, &ask("__consumer_offsets", true))), (Code::NO_ERROR, 50));
+    assert_eq!(topic(c.call(12, &ask("t", false))), (Code::UNKNOWN_TOPIC_OR_PARTITION, 0));
+    assert_eq!(topic(c.call(12, &ask("t", true))), (Code::NONE, 3));
+    assert_eq!(topic(c.call(12, &ask("bad name", true))), (Code::INVALID_TOPIC_EXCEPTION, 0));
+    assert_eq!(topic(c.call(12, &ask("__consumer_offsets", true))), (Code::NONE, 50));
     let r = c.call(12, &ask("__consumer_offsets", true));
     assert!(r.topics[0].is_internal);
     assert_eq!((r.controller_id, r.brokers.len(), r.brokers[0].port), (1, 1, 0));
     let none = c.call(12, &MetadataRequest { topics: Some(Vec::new()), ..Default::default() });
     assert!(none.topics.is_empty());
     let strict = Node::start(&[("auto.create.topics.enable", "false")]);
-    assert_eq!(topic(strict.client().call(12, &ask("t", true))), (Code::UNKNOWN_TOPIC_OR_PART, 0));
+    assert_eq!(
+        topic(strict.client().call(12, &ask("t", true))),
+        (Code::UNKNOWN_TOPIC_OR_PARTITION, 0)
+    );
 }
 
 /// Java's admin client asks for an id under the name "", which was taken for the name: the answer
@@ -119,13 +122,13 @@ fn configs_are_altered_described_and_in_effect() {
                 set("cleanup.policy", 2, Some("compact"))
             ]
         ),
-        Code::NO_ERROR
+        Code::NONE
     );
     assert_eq!(
         alter(&mut c, vec![set("max.message.bytes", 0, Some("many"))]),
         Code::INVALID_CONFIG
     );
-    assert_eq!(Code(c.produce("t", 0, &[&"x".repeat(200)]).error_code), Code::MSG_SIZE_TOO_LARGE);
+    assert_eq!(Code(c.produce("t", 0, &[&"x".repeat(200)]).error_code), Code::MESSAGE_TOO_LARGE);
     drop(c);
     node.restart(&[("log.retention.hours", "5")]);
     let mut c = node.client();
@@ -160,7 +163,7 @@ fn configs_are_altered_described_and_in_effect() {
     ] {
         assert_eq!(got[name], (value.to_owned(), source), "{name}");
     }
-    assert_eq!(alter(&mut c, vec![set("max.message.bytes", 1, None)]), Code::NO_ERROR);
+    assert_eq!(alter(&mut c, vec![set("max.message.bytes", 1, None)]), Code::NONE);
     assert_eq!(describe(&mut c)["max.message.bytes"], ("1048588".into(), 5));
 }
 
@@ -173,7 +176,7 @@ fn a_deleted_topic_is_gone_and_its_name_may_live_again() {
     let topics = vec![delete_topics_request::DeleteTopicState { name: None, topic_id: id }];
     let r = c.call(6, &DeleteTopicsRequest { topics, ..Default::default() });
     assert_eq!((r.responses[0].error_code, r.responses[0].name.as_deref()), (0, Some("t")));
-    assert_eq!(Code(c.produce("t", 0, &["x"]).error_code), Code::UNKNOWN_TOPIC_OR_PART);
+    assert_eq!(Code(c.produce("t", 0, &["x"]).error_code), Code::UNKNOWN_TOPIC_OR_PARTITION);
     let again = c.create("t", 1, &[]);
     assert_ne!(id, again);
     assert_eq!(c.produce("t", 0, &["new"]).base_offset, 0);
@@ -194,9 +197,9 @@ fn records_are_deleted_up_to_an_offset() {
         let r = c.call(2, &DeleteRecordsRequest { topics, timeout_ms: 1000 });
         (Code(r.topics[0].partitions[0].error_code), r.topics[0].partitions[0].low_watermark)
     };
-    assert_eq!(delete(2), (Code::NO_ERROR, 2));
+    assert_eq!(delete(2), (Code::NONE, 2));
     assert_eq!(delete(9).0, Code::OFFSET_OUT_OF_RANGE);
-    assert_eq!(delete(-1), (Code::NO_ERROR, 3));
+    assert_eq!(delete(-1), (Code::NONE, 3));
     assert_eq!(c.offset("t", -2), (0, 3, -1));
 }
 

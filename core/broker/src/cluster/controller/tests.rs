@@ -119,7 +119,7 @@ impl First {
     /// The other broker takes part: its epoch.
     fn join(&self) -> i64 {
         let r = self.ask(Some(OTHER), 4, &self.registration()).unwrap();
-        assert_eq!(Code(r.error_code), Code::NO_ERROR);
+        assert_eq!(Code(r.error_code), Code::NONE);
         let beat = BrokerHeartbeatRequest {
             broker_id: OTHER,
             broker_epoch: r.broker_epoch,
@@ -232,7 +232,7 @@ fn a_broker_registers_lives_and_is_fenced_when_its_port_refuses() {
     first.other_ends();
     let unregister =
         Code(first.ask(None, 0, &UnregisterBrokerRequest { broker_id: OTHER }).unwrap().error_code);
-    assert_eq!((unregister, node.metadata.image().node(OTHER)), (Code::NO_ERROR, None));
+    assert_eq!((unregister, node.metadata.image().node(OTHER)), (Code::NONE, None));
     first.broker.close().unwrap();
 }
 
@@ -299,7 +299,10 @@ fn partitions_change_as_their_leader_and_clients_ask() {
             .map(|p| Code(p.error_code))
             .collect::<Vec<_>>()
     };
-    assert_eq!(elect(Some(vec![0, 1])), [Code::ELECTION_NOT_NEEDED, Code::UNKNOWN_TOPIC_OR_PART]);
+    assert_eq!(
+        elect(Some(vec![0, 1])),
+        [Code::ELECTION_NOT_NEEDED, Code::UNKNOWN_TOPIC_OR_PARTITION]
+    );
     assert!(elect(None).is_empty(), "all have their leader");
 
     use alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -320,9 +323,9 @@ fn partitions_change_as_their_leader_and_clients_ask() {
     // All that stay are in the ISR: the move ends at once.
     assert_eq!(
         (reassign(Some(&[OTHER, me]), true), &*state().replicas),
-        (Code::NO_ERROR, &[OTHER, me][..])
+        (Code::NONE, &[OTHER, me][..])
     );
-    assert_eq!((elect(Some(vec![0])), state().leader), (vec![Code::NO_ERROR], OTHER));
+    assert_eq!((elect(Some(vec![0])), state().leader), (vec![Code::NONE], OTHER));
     let moves = first
         .ask(None, 0, &ListPartitionReassignmentsRequest { timeout_ms: 1000, topics: None })
         .unwrap();

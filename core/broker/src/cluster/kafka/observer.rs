@@ -232,9 +232,9 @@ impl MetadataFetcher {
             return Err(FetchError::Retriable("the controller has a stale epoch".into()));
         }
         match Code(found.error_code) {
-            Code::NO_ERROR => {}
+            Code::NONE => {}
             Code::FENCED_LEADER_EPOCH
-            | Code::NOT_LEADER_FOR_PARTITION
+            | Code::NOT_LEADER_OR_FOLLOWER
             | Code::UNKNOWN_LEADER_EPOCH => {
                 if self.status.borrow().leader.is_none() {
                     self.forget_leader();
