@@ -1,58 +1,58 @@
-//! The shell of a node: it owns the node's partitions, metadata and coordinators and answers
-//! Kafka's APIs. Decisions are made in `state` and `log`; this crate brings the time, the threads
-//! and the sockets.
+//! The Kafka broker. It adds time, threads and sockets to the state machines of `wellhead_state`
+//! and the storage of `wellhead_log`.
 //!
-//! From the top down: `api` answers requests; `broker` opens a node and listens; `admin` and
-//! `registry` answer HTTP; `open`, `background`, `login` and `admission` work on the whole node.
-//! `node` keeps what follows and says how it fits together: `schemas`, `coordinator`, `commands`,
-//! `cluster`, `shards`, `replication`, `contact`, and `local`, of which the rest are parts. A
-//! module names none above it (`tests/tidy.rs`).
+//! A module imports only those below it in this table; `tests/tidy.rs` checks that.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `api` | request handlers, one per Kafka API |
+//! | `server` | startup, shutdown, background tasks, HTTP endpoints |
+//! | `authentication` | SASL, mTLS and HTTP credentials |
+//! | `node` | the state that handlers share |
+//! | `coordinator` | the coordinator runtime, consumer groups, the schema registry |
+//! | `repair` | offline repair and disaster recovery |
+//! | `cluster` | the controller, heartbeats, failover, joining |
+//! | `replication` | replica fetchers, ISR changes |
+//! | `inter_broker` | authenticated connections between nodes |
+//! | `local` | a node's configuration, directories, metadata and partitions |
+//! | `storage` | log directories |
+//! | `config` | static and dynamic configuration |
+//! | `security` | ACLs, TLS, quotas, the audit log |
+//! | `metadata` | the metadata log and its image |
+//! | `partition` | leader and follower state, the high watermark, fetch sessions |
+//! | `network` | listeners, outgoing connections, HTTP |
+//! | `task` | blocking work, delayed operations |
 
-mod admin;
-mod admission;
 pub mod api;
 mod authentication;
-mod background;
-mod blocking;
-mod broker;
-pub mod care;
-mod changes;
 pub mod cluster;
-mod commands;
 pub mod config;
-pub mod coordinator;
-mod dial;
-pub mod fetch_session;
-mod http;
-pub mod identity;
+mod coordinator;
 mod inter_broker;
-pub mod lifecycle;
-pub mod listeners;
 mod local;
-pub mod log_dirs;
-pub mod metadata;
-mod new_connections;
+mod metadata;
+mod network;
 pub mod node;
-pub mod partitions;
-mod preflight;
-mod registry;
-pub mod replica;
-mod replica_state;
+mod partition;
+pub mod repair;
 mod replication;
-pub mod request_metrics;
-mod schema_registry;
 mod security;
-mod shards;
-mod throttle;
-mod waiters;
-mod warnings;
+mod server;
+mod storage;
+mod task;
 
 pub use authentication::owner::Access as OwnerAccess;
-pub use blocking::Blocking;
-pub use broker::Broker;
 pub use cluster::certificate::Certificate;
-pub use identity::DATA_FORMAT;
-pub use lifecycle::Env;
 pub use node::Node;
+pub use server::broker::Broker;
+pub use server::lifecycle::Env;
+pub use storage::identity::DATA_FORMAT;
+pub use task::blocking::Blocking;
 pub use wellhead_log::raise_open_files_limit;
 pub use wellhead_state::placement;
+
+/// The former name of [`repair`].
+#[deprecated(since = "0.3.0", note = "renamed to `repair`; `give_up` is `repair::skip_corrupt`")]
+pub mod care {
+    pub use super::repair::{skip_corrupt as give_up, *};
+}

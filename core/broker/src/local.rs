@@ -3,15 +3,15 @@
 //! Replication, the cluster and the coordinators build on it. Their tasks hold weak references, so
 //! that dropping the node releases its directories.
 
-use crate::blocking::Blocking;
+use crate::config::warnings::config_warnings;
 use crate::config::{Config, log_config};
-use crate::dial::Dialer;
-use crate::identity::new_id;
-use crate::listeners::AdvertisedEndpoint;
-use crate::log_dirs::{LogDirs, ReplicaDir};
 use crate::metadata::MetadataStore;
-use crate::partitions::{Partition, Partitions};
-use crate::warnings::config_warnings;
+use crate::network::dial::Dialer;
+use crate::network::listeners::AdvertisedEndpoint;
+use crate::partition::{Partition, Partitions};
+use crate::storage::identity::new_id;
+use crate::storage::log_dirs::{LogDirs, ReplicaDir};
+use crate::task::blocking::Blocking;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};

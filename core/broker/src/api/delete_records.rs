@@ -3,7 +3,7 @@
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
-use crate::partitions::PendingAppends;
+use crate::partition::PendingAppends;
 use crate::security::authorizer::RequestAuthorizer;
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! DescribeLogDirs: the data directories and the sizes of the replicas in them.
 
 use super::request::{RequestBody, RequestContext};
-use crate::log_dirs::DataDir;
 use crate::node::Node;
+use crate::storage::log_dirs::DataDir;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

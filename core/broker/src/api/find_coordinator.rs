@@ -4,7 +4,7 @@
 
 use super::broker_view::{BrokerInfo, BrokerView};
 use super::request::{RequestBody, RequestContext};
-use crate::coordinator::{CoordinatorResult, partition_of};
+use crate::coordinator::group::{CoordinatorResult, partition_of};
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;

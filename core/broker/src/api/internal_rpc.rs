@@ -57,7 +57,7 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         return run_detached(
             node,
             &context,
-            crate::admin::lag::handle_request(node.clone(), message),
+            crate::server::admin::lag::handle_request(node.clone(), message),
         );
     }
     if context.version() == RpcKind::Schemas as i16 {

@@ -4,7 +4,7 @@
 use super::codes::check_leader_epoch;
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
-use crate::partitions::{Partition, PendingAppends};
+use crate::partition::{Partition, PendingAppends};
 use crate::security::authorizer::RequestAuthorizer;
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! OffsetFetch: the committed offsets of one group, or of several from version 8.
 
 use super::request::{RequestBody, RequestContext};
-use crate::coordinator::CoordinatorResult;
+use crate::coordinator::group::CoordinatorResult;
 use crate::node::Node;
 use crate::security::authorizer::RequestAuthorizer;
 use std::future::{Future, ready};

@@ -3,7 +3,7 @@
 use super::codes::check_leader_epoch;
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
-use crate::partitions::Partition;
+use crate::partition::Partition;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_log::{EpochEnd, LogError};

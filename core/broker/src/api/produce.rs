@@ -3,8 +3,8 @@
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
-use crate::partitions::Partition;
-use crate::replica::LeaderHint;
+use crate::partition::Partition;
+use crate::partition::replica::LeaderHint;
 use crate::security::authorizer::RequestAuthorizer;
 use crate::security::quotas::{Quota, QuotaType};
 use bytes::BytesMut;

@@ -1,8 +1,8 @@
 //! A request as its handler sees it, and the ways to respond.
 
+use crate::coordinator::runtime::EMBEDDED_HOST;
 use crate::node::Node;
 use crate::security::quotas::{Quota, QuotaType};
-use crate::shards::EMBEDDED_HOST;
 use bytes::{Bytes, BytesMut};
 use std::future::Future;
 use std::sync::Arc;

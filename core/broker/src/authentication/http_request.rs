@@ -5,8 +5,8 @@ use super::owner::OWNER;
 use super::{
     AuthError, Identity, by_bearer_token, by_certificate, by_password, failed, record_success,
 };
-use crate::http::HttpClient;
-use crate::listeners::Listener;
+use crate::network::http::HttpClient;
+use crate::network::listeners::Listener;
 use crate::node::Node;
 use crate::security::ListenerSecurity;
 use crate::security::authorizer::{RequestAuthorizer, RequiredPermission};

@@ -5,7 +5,7 @@ use crate::cluster::join;
 use crate::inter_broker::handshake::TLS_KEY;
 use crate::inter_broker::secret::Secret;
 use crate::inter_broker::secret_file::{read, replace};
-use crate::listeners::SecurityProtocol;
+use crate::network::listeners::SecurityProtocol;
 use crate::node::Node;
 use crate::security::ListenerSecurity;
 use serde::{Deserialize, Serialize};

@@ -7,7 +7,7 @@
 use super::Cluster;
 use super::replica_repair::must_resign;
 use crate::local::LocalNode;
-use crate::log_dirs::ReplicaDir;
+use crate::storage::log_dirs::ReplicaDir;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result, TopicId};

@@ -2,8 +2,8 @@
 
 use super::{Cluster, dir_assignments, disk_full, join, roles};
 use crate::config::{Config, registration_levels};
-use crate::listeners::AdvertisedEndpoint;
 use crate::local::LocalNode;
+use crate::network::listeners::AdvertisedEndpoint;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;

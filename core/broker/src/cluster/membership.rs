@@ -3,9 +3,9 @@
 //! exists.
 
 use super::Cluster;
+use crate::coordinator::runtime::Shards;
 use crate::local::LocalNode;
 use crate::metadata::AppliedRecords;
-use crate::shards::Shards;
 use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
 use wellhead_base::TopicId;

@@ -6,6 +6,7 @@
 
 pub(crate) mod ca;
 pub(crate) mod certificate;
+pub(crate) mod commands;
 pub mod controller;
 pub(crate) mod controller_client;
 mod dir_assignments;
@@ -23,9 +24,9 @@ mod roles;
 pub(crate) mod rotation;
 pub(crate) mod voters;
 
-pub use crate::dial::{Dialer, TcpDialer};
 pub use crate::inter_broker::{ClusterChannel, handshake, links, quorum};
-pub use crate::listeners::AdvertisedEndpoint;
+pub use crate::network::dial::{Dialer, TcpDialer};
+pub use crate::network::listeners::AdvertisedEndpoint;
 pub(crate) use membership::Membership;
 
 /// The cluster's secret, and its file in a data directory.
@@ -34,9 +35,9 @@ pub mod secret {
     pub use crate::inter_broker::secret_file::{read, read_or_create, store, token};
 }
 
-use crate::blocking::Blocking;
-use crate::preflight::{metadata_log_limits, quorum_error};
 use crate::replication::ReplicaManager;
+use crate::storage::preflight::{metadata_log_limits, quorum_error};
+use crate::task::blocking::Blocking;
 use controller::ActiveController;
 use isolation::IsolationDetector;
 use kafka::takeover;

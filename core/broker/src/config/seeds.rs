@@ -1,7 +1,7 @@
 //! The seed list: the addresses at which a node looks for its cluster.
 
 use super::PropertyReader;
-use crate::listeners::{self, Listener, ListenerProperties};
+use crate::network::listeners::{self, Listener, ListenerProperties};
 use crate::security::kafka_nodes;
 use wellhead_base::{Error, Result};
 use wellhead_net::Address;

@@ -3,8 +3,8 @@
 //! hint, so it is not synced, and an unreadable one counts as absent.
 
 use super::secret_file::content;
-use crate::listeners::AdvertisedEndpoint;
 use crate::local::LocalNode;
+use crate::network::listeners::AdvertisedEndpoint;
 use std::path::Path;
 use wellhead_base::env::{Disk, OpenMode};
 

@@ -3,7 +3,7 @@
 
 use super::fetcher::ReplicaFetcher;
 use super::{Key, ReplicationContext};
-use crate::waiters::Waiters;
+use crate::task::waiters::Waiters;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,7 +5,7 @@
 //! `Partition::propose_isr`. Accepted changes come back through the metadata log.
 
 use super::{Key, ReplicationContext};
-use crate::waiters::{Wait, Waiters};
+use crate::task::waiters::{Wait, Waiters};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

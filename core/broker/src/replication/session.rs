@@ -4,7 +4,7 @@
 //! [`FetchSessionHandler::requested`] detects that.
 
 use super::Key;
-use crate::replica::FetchPosition;
+use crate::partition::replica::FetchPosition;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Code;
 use wellhead_base::limits::CLIENT_REQUEST_ELEMENTS_MAX;

@@ -2,7 +2,7 @@
 //! change (KIP-226).
 
 use super::files::{PropertyResult, modified, read_file};
-use crate::listeners::Listener;
+use crate::network::listeners::Listener;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;

@@ -10,7 +10,7 @@ mod oauth;
 pub mod quotas;
 pub mod sasl_state;
 
-use crate::listeners::Listener;
+use crate::network::listeners::Listener;
 use certificates::{ListenerTls, dynamic_properties};
 use oauth::OAuthValidator;
 use std::collections::BTreeMap;

@@ -8,8 +8,8 @@ use super::{
 use crate::cluster::Cluster;
 use crate::inter_broker::address_file;
 use crate::inter_broker::links::NodeAddress;
-use crate::listeners::AdvertisedEndpoint;
 use crate::local::LocalNode;
+use crate::network::listeners::AdvertisedEndpoint;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;

@@ -14,7 +14,7 @@ use crate::config::Config;
 use crate::inter_broker::handshake::{AuthenticatedNode, NodeCredentials};
 use crate::inter_broker::links::{ConnectionPool, LinkError};
 use crate::inter_broker::secret::Token;
-use crate::listeners::{AdvertisedEndpoint, Listener};
+use crate::network::listeners::{AdvertisedEndpoint, Listener};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;

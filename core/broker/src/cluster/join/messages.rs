@@ -4,7 +4,7 @@
 use crate::cluster::rotation::Phase;
 use crate::config::Config;
 use crate::inter_broker::links::{ConnectionPool, LinkError, address, encode_listener_name};
-use crate::listeners::AdvertisedEndpoint;
+use crate::network::listeners::AdvertisedEndpoint;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

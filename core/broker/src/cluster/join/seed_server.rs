@@ -3,7 +3,7 @@
 
 use crate::inter_broker::handshake::{self, MECHANISM, NodeCredentials};
 use crate::inter_broker::links::{INTERNAL_API_KEY, RpcKind};
-use crate::listeners::{Listener, bind};
+use crate::network::listeners::{Listener, bind};
 use bytes::{Bytes, BytesMut};
 use futures_core::future::BoxFuture;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 
 use super::CONTROLLERS;
 use crate::config::Config;
-use crate::identity::{MEMBER_FORMAT, data_format};
 use crate::inter_broker::links::{ConnectionPool, Lane, NodeAddress};
+use crate::storage::identity::{MEMBER_FORMAT, data_format};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;

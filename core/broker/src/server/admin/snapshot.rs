@@ -1,0 +1,220 @@
+//! Collects a node's metrics as plain values, which `openmetrics` encodes.
+
+use super::cluster::{self, Gauge};
+use super::lag::{self, CommittedOffset, Lag};
+use crate::node::Node;
+use crate::partition::Partition;
+use std::sync::Arc;
+use wellhead_base::meter::HistogramSnapshot;
+use wellhead_log::Durability;
+use wellhead_state::group::{Group, GroupMetadataManager};
+use wellhead_state::image::Topic;
+use wellhead_wire::ApiKey;
+
+/// All metrics of one scrape.
+#[derive(Debug, Default)]
+pub struct MetricsSnapshot {
+    pub uptime_seconds: f64,
+    pub connections: usize,
+    pub failed_authentications: u64,
+    pub requests: Vec<(ApiKey, HistogramSnapshot)>,
+    pub commits: HistogramSnapshot,
+    pub online: bool,
+    pub recovering: bool,
+    /// Total and available bytes of the data directory with the least free space, if known.
+    pub disk: Option<(u64, u64)>,
+    pub cluster: Vec<Gauge>,
+    pub replicas_repaired: u64,
+    pub scrubbed_bytes: u64,
+    pub topics: Vec<TopicMetrics>,
+    pub groups: Vec<GroupMetrics>,
+    pub process: ProcessMetrics,
+    /// Whether to report per-partition metrics.
+    pub by_partition: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct TopicMetrics {
+    pub name: Arc<str>,
+    pub durability: &'static str,
+    /// Partitions without a leader, or whose replica on this node is out of service.
+    pub offline: usize,
+    pub partitions: Vec<PartitionMetrics>,
+}
+
+#[derive(Debug, Default, Clone)]
+pub struct PartitionMetrics {
+    pub partition: i32,
+    pub offline: bool,
+    pub size_bytes: u64,
+    pub log_start: i64,
+    pub high_watermark: i64,
+    pub log_end: i64,
+    pub records_in: u64,
+    pub bytes_in: u64,
+    pub bytes_out: u64,
+}
+
+#[derive(Debug)]
+pub struct GroupMetrics {
+    pub name: Arc<str>,
+    pub state: &'static str,
+    pub members: usize,
+    /// Each committed offset, with its lag if a replica of the partition answered.
+    pub lags: Vec<(CommittedOffset, Option<Lag>)>,
+}
+
+/// The standard Prometheus process metrics; None where the platform lacks them.
+#[derive(Debug, Default)]
+pub struct ProcessMetrics {
+    pub resident_bytes: Option<u64>,
+    pub cpu_seconds: Option<f64>,
+    pub open_files: Option<u64>,
+}
+
+/// Opens any partition that has not been used since startup.
+pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> MetricsSnapshot {
+    let groups = groups(node).await;
+    let blocking_node = node.clone();
+    let gathered = node.spawn_blocking(move || {
+        let image = blocking_node.metadata.image();
+        let topics: Vec<TopicMetrics> = image.topics().map(|t| topic(&blocking_node, t)).collect();
+        drop(image);
+        (
+            topics,
+            cluster::gauges(&blocking_node),
+            process(),
+            blocking_node.dirs.all().iter().filter_map(|d| disk(&d.path)).min_by_key(|d| d.1),
+        )
+    });
+    let (topics, cluster, process, disk) = gathered.await.unwrap_or_default();
+    MetricsSnapshot {
+        uptime_seconds: node.clock.mono_ms().saturating_sub(node.started_ms).max(0) as f64 / 1000.0,
+        connections,
+        failed_authentications: node
+            .meters
+            .failed_authentications
+            .load(std::sync::atomic::Ordering::Relaxed),
+        requests: node.meters.read(),
+        commits: node.dirs.commits(),
+        online: node.dirs.offline().is_none(),
+        recovering: node.recovering(),
+        disk,
+        cluster,
+        replicas_repaired: node.repairs.repaired.get(),
+        scrubbed_bytes: node.repairs.scrubbed_bytes.get(),
+        topics,
+        groups,
+        process,
+        by_partition: !by_topic,
+    }
+}
+
+fn topic(node: &Node, topic: &Topic) -> TopicMetrics {
+    let (mut durability, mut leaderless) = ("", Vec::new());
+    let mut partitions = Vec::with_capacity(topic.partitions.len());
+    for (partition, state) in (0..).zip(&topic.partitions) {
+        if state.leader < 0 {
+            leaderless.push(partition);
+        }
+        if node.member() && !state.replicas.contains(&node.node_id()) {
+            continue;
+        }
+        let Ok(p) = node.partition(&topic.name, partition) else {
+            partitions.push(PartitionMetrics {
+                partition,
+                offline: true,
+                ..PartitionMetrics::default()
+            });
+            continue;
+        };
+        durability = match p.log.config().durability {
+            Durability::Fsync => "fsync",
+            Durability::PageCache => "page-cache",
+        };
+        partitions.push(partition_metrics(&p, partition));
+    }
+    let failed =
+        |p: &&PartitionMetrics| p.offline && leaderless.binary_search(&p.partition).is_err();
+    let offline = leaderless.len() + partitions.iter().filter(failed).count();
+    TopicMetrics { name: topic.name.clone(), durability, offline, partitions }
+}
+
+fn partition_metrics(p: &Partition, partition: i32) -> PartitionMetrics {
+    let counts = PartitionMetrics {
+        partition,
+        records_in: p.records_in.get(),
+        bytes_in: p.bytes_in.get(),
+        bytes_out: p.bytes_out.get(),
+        ..PartitionMetrics::default()
+    };
+    match p.log.offsets() {
+        Ok(o) => PartitionMetrics {
+            size_bytes: p.log.size_bytes(),
+            log_start: o.log_start,
+            high_watermark: o.high_watermark,
+            log_end: o.log_end,
+            ..counts
+        },
+        Err(_) => PartitionMetrics { offline: true, ..counts },
+    }
+}
+
+/// The groups that this node coordinates.
+async fn groups(node: &Arc<Node>) -> Vec<GroupMetrics> {
+    let shards = node.coordinator.read_all(|groups, _| groups_of(groups)).await;
+    let mut groups: Vec<GroupMetrics> = shards.unwrap_or_default().into_iter().flatten().collect();
+    let positions = groups.iter().flat_map(|g| &g.lags).map(|(at, _)| at.clone()).collect();
+    let measured = lag::measure(node, positions).await;
+    for (position, lag) in groups.iter_mut().flat_map(|g| &mut g.lags) {
+        *lag = measured.get(position).copied();
+    }
+    groups
+}
+
+fn groups_of(groups: &GroupMetadataManager) -> Vec<GroupMetrics> {
+    let position =
+        |topic: &str, partition, offset| CommittedOffset { topic: topic.into(), partition, offset };
+    let read = |g: &Group| GroupMetrics {
+        name: g.id.clone(),
+        state: g.state().name(),
+        members: g.member_ids().count(),
+        lags: g.offsets().map(|(t, p, c)| (position(t, p, c.offset), None)).collect(),
+    };
+    groups.iter().map(read).collect()
+}
+
+fn disk(path: &std::path::Path) -> Option<(u64, u64)> {
+    let s = rustix::fs::statvfs(path).ok()?;
+    Some((s.f_blocks.saturating_mul(s.f_frsize), s.f_bavail.saturating_mul(s.f_frsize)))
+}
+
+/// From Linux' /proc.
+fn process() -> ProcessMetrics {
+    let read = |file: &str| std::fs::read_to_string(format!("/proc/self/{file}")).ok();
+    let cpu = || {
+        let stat = read("stat")?;
+        // The command name in parentheses may contain any character.
+        let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
+        let ticks = |i: usize| fields.get(i)?.parse::<u64>().ok();
+        Some(
+            (ticks(11)? + ticks(12)?) as f64
+                / rustix::param::clock_ticks_per_second().max(1) as f64,
+        )
+    };
+    let resident = || {
+        Some(
+            read("statm")?
+                .split_whitespace()
+                .nth(1)?
+                .parse::<u64>()
+                .ok()?
+                .saturating_mul(rustix::param::page_size() as u64),
+        )
+    };
+    ProcessMetrics {
+        resident_bytes: resident(),
+        cpu_seconds: cpu(),
+        open_files: std::fs::read_dir("/proc/self/fd").ok().map(|d| d.count() as u64),
+    }
+}

@@ -1,0 +1,540 @@
+//! The embeddable broker (Kafka's `BrokerServer`): opens a node, binds its listeners, and shuts it
+//! down gracefully.
+
+mod exposure;
+
+use crate::authentication::owner::{self, Access};
+use crate::cluster::certificate::{self, Ca, Certificate};
+use crate::cluster::join::{self, block_on};
+use crate::cluster::rotation;
+use crate::config::Config;
+use crate::inter_broker::address_file;
+use crate::inter_broker::handshake::NodeCredentials;
+use crate::network::dial::TcpDialer;
+use crate::network::listeners::AdvertisedEndpoint;
+use crate::network::listeners::bind::{listen, listen_error};
+use crate::node::{Node, NodeService};
+use crate::server::admin;
+use crate::server::lifecycle::Env;
+use crate::server::registry;
+use crate::task::blocking::Blocking;
+use parking_lot::Mutex;
+use std::collections::HashSet;
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use wellhead_base::env::{Clock, Rng, SystemClock};
+use wellhead_base::process::{ForkGeneration, PerProcess};
+use wellhead_base::{Code, Error, Result};
+use wellhead_log::{CommitMode, LogError, open_files_limit, real_disk};
+use wellhead_net::{Server, ServerOptions, check_not_forked, in_process, runtime};
+
+/// How long `open` waits for a new member to be unfenced.
+const JOIN_WAIT: Duration = Duration::from_secs(10);
+/// How long `close` waits for requests in flight.
+const CLOSE_GRACE: Duration = Duration::from_secs(5);
+/// The same after a disk failure, when most of them cannot finish.
+const FAILED_GRACE: Duration = Duration::from_millis(500);
+
+/// A running broker. Dropping it closes it.
+pub struct Broker {
+    node: Arc<Node>,
+    name: String,
+    listening: Vec<SocketAddr>,
+    admin: Option<SocketAddr>,
+    registry: Option<SocketAddr>,
+    running: Arc<Mutex<Option<Running>>>,
+    /// Set once the broker has shut down after a fatal error.
+    failed: watch::Receiver<Option<Error>>,
+    born: ForkGeneration,
+}
+
+/// The servers and background tasks.
+struct Running {
+    server: Server,
+    controller_server: Option<Server>,
+    tasks: Vec<JoinHandle<()>>,
+}
+
+impl Running {
+    async fn shut_down(self, node: &Arc<Node>, grace: Duration) -> Result<(), LogError> {
+        node.hand_over().await;
+        node.begin_stop();
+        if let Some(server) = &self.controller_server {
+            server.stop(Duration::ZERO).await;
+        }
+        self.server.stop(grace).await;
+        node.close(&self.tasks).await
+    }
+}
+
+/// Closes the listeners after a fatal error: other nodes detect the failure by refused connections.
+async fn shut_down_on_failure(
+    node: Weak<Node>,
+    running: Weak<Mutex<Option<Running>>>,
+    sender: watch::Sender<Option<Error>>,
+) {
+    let Some(mut failure) = node.upgrade().map(|n| n.failure()) else { return };
+    // The node was dropped.
+    if failure.wait_for(Option::is_some).await.is_err() {
+        return;
+    }
+    let Some((node, running)) = node.upgrade().zip(running.upgrade().and_then(|r| r.lock().take()))
+    else {
+        return;
+    };
+    if let Err(e) = running.shut_down(&node, FAILED_GRACE).await {
+        tracing::warn!("the data directories were not closed cleanly: {e}");
+    }
+    sender.send_replace(failure.borrow().clone());
+}
+
+impl Broker {
+    /// Starts a broker on `dir`, which is created if needed, with Kafka's broker properties. It
+    /// serves `embedded:<dir>` in this process and the addresses in `listeners`. Blocks until it is
+    /// ready, which takes milliseconds after a clean shutdown.
+    pub fn open(dir: &Path, properties: &[(String, String)]) -> Result<Broker> {
+        let config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
+        Self::open_with(dir, config)
+    }
+
+    /// Like [`Self::open`], with generic argument types.
+    pub fn start<K: AsRef<str>, V: AsRef<str>>(
+        dir: impl AsRef<Path>,
+        properties: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Broker> {
+        Self::open_with(dir.as_ref(), Config::read(properties)?)
+    }
+
+    fn open_with(dir: &Path, mut config: Config) -> Result<Broker> {
+        check_ports_free(&config)?;
+        let runtime = runtime()?;
+        join::prepare(dir, &mut config, &runtime)?;
+        let env = Env {
+            disk: real_disk(),
+            clock: Arc::new(SystemClock::default()),
+            rng: Rng::seeded(seed()?),
+            runtime: runtime.clone(),
+            blocking: Blocking::Threads,
+            commit: CommitMode::Thread,
+            open_files: open_files_limit(),
+            dial: Arc::new(TcpDialer),
+        };
+        let node = Node::open(dir, config, env)?;
+        node.dirs.all().iter().for_each(|d| warn_if_writable_by_others(&d.path));
+        let server = Server::new(
+            Arc::new(NodeService(node.clone())),
+            server_options(&node.config),
+            runtime.clone(),
+        );
+        node.start_probation();
+        let opened = (|| {
+            node.config.authorizer.audit.start(&node.clock)?;
+            certificate::refresh(&node, dir)?;
+            warn_about_security(&node);
+            let name = canonical(dir);
+            server.listen_in_process(in_process::listen(&name)?);
+            let (mut listening, mut endpoints) = (Vec::new(), Vec::new());
+            for (number, l) in node.config.listeners.iter().enumerate() {
+                let bound = listen(&server, number, l)?;
+                endpoints.extend(bound.first().map(|a| AdvertisedEndpoint::of(number, l, *a)));
+                listening.extend(bound);
+            }
+            let (here, home) = (node.clone(), name.clone());
+            block_on(&runtime, async move { here.listens(&home, endpoints).await })?;
+            // A member of our quorum records its addresses once it is admitted with them.
+            if node.cluster().is_none_or(|c| c.quorum.is_kafka()) {
+                address_file::write(&node);
+            }
+            let admin = node
+                .config
+                .admin
+                .as_ref()
+                .map(|l| admin::listen(&node, l, server.watch_connections()))
+                .transpose()?;
+            let registries = node
+                .config
+                .registry
+                .iter()
+                .map(|l| registry::listen(&node, l))
+                .collect::<Result<Vec<_>>>()?;
+            Ok((name, listening, admin, registries, serve_controller_listeners(&node)?))
+        })();
+        let (name, listening, admin, registries, controller_server) = match opened {
+            Ok(parts) => parts,
+            Err(e) => {
+                // Release the embedded name, the ports and the directory.
+                let (closing, stop) =
+                    (node.clone(), async move { server.stop(Duration::ZERO).await });
+                let _ = block_on(&runtime, async move {
+                    stop.await;
+                    if let Some(cluster) = closing.cluster() {
+                        cluster.close().await;
+                    }
+                    Ok(())
+                });
+                let _ = node.dirs.close();
+                return Err(e);
+            }
+        };
+        if is_first_open(&name) {
+            node.coordinator.evict_embedded_members_on_load();
+        }
+        let mut tasks = node.start();
+        let (admin, answering) = admin.unzip();
+        tasks.extend(answering);
+        let (registries, answering): (Vec<_>, Vec<_>) = registries.into_iter().unzip();
+        tasks.extend(answering);
+        let registry = registries.first().map(|at| *node.registry_address.get_or_init(|| *at));
+        owner::publish(dir, &node);
+        let running = Arc::new(Mutex::new(Some(Running { server, controller_server, tasks })));
+        // The task holds only weak references, so it ends with the node.
+        let (sender, failed) = watch::channel(None);
+        runtime.spawn(shut_down_on_failure(
+            Arc::downgrade(&node),
+            Arc::downgrade(&running),
+            sender,
+        ));
+        let broker = Broker {
+            node,
+            name,
+            listening,
+            admin,
+            registry,
+            running,
+            failed,
+            born: ForkGeneration::current(),
+        };
+        if broker.node.config.joining_cluster_id.is_some() {
+            broker.join(&runtime);
+            // It has a new certificate now.
+            owner::publish(dir, &broker.node);
+        }
+        Ok(broker)
+    }
+
+    /// Waits until the controller has unfenced a new member, so that it can host replicas. After
+    /// the timeout, the node keeps trying in the background and logs why.
+    fn join(&self, runtime: &Handle) {
+        let node = self.node.clone();
+        let joined = async move {
+            while node.cluster().is_some_and(|c| !c.was_unfenced())
+                && node.failure().borrow().is_none()
+            {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let _ = block_on(runtime, async move { Ok(tokio::time::timeout(JOIN_WAIT, joined).await) });
+    }
+
+    /// Checks the data directories without changing them. Returns the error that [`Self::open`]
+    /// would return, or its warnings. A missing directory is fine; one that is in use is an error.
+    pub fn inspect(dir: &Path, properties: &[(String, String)]) -> Result<Vec<String>> {
+        let mut config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
+        join::adopt_node_id(dir, &mut config)?;
+        let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
+        Node::inspect(dir, &config, &real_disk(), &clock, Rng::seeded(seed()?))
+    }
+
+    /// The token with which other nodes join the node in `dir`, which need not be running. It is
+    /// created on first use, and grants full access to the cluster.
+    pub fn cluster_token(dir: &Path) -> Result<String> {
+        join::token(dir)
+    }
+
+    /// The token of a cluster that does not exist yet. Empty nodes that share it and a seed list
+    /// (`wellhead.join`) form that cluster.
+    pub fn new_cluster_token() -> Result<String> {
+        join::new_token()
+    }
+
+    /// `HOST:PORT` of the first listener that the node in `dir` last advertised.
+    pub fn last_address(dir: &Path) -> Option<String> {
+        let AdvertisedEndpoint { host, port, .. } =
+            address_file::read(&*real_disk(), dir).into_iter().next()?;
+        let host = host.unwrap_or_else(|| "localhost".to_owned());
+        Some(wellhead_net::Address::Tcp { host, port }.to_string())
+    }
+
+    /// The SASL user name and password (SCRAM or PLAIN) of the data directory's owner, who has full
+    /// access to the node.
+    pub fn owner_login(dir: &Path) -> Result<(String, String)> {
+        owner::credentials(dir)
+    }
+    /// The client configuration for connecting to the node in `dir` as its owner. None if its
+    /// listener is plaintext.
+    pub fn owner_access(dir: &Path) -> Result<Option<Access>> {
+        owner::access(dir, None)
+    }
+    /// [`Self::owner_access`] for the listener that advertises `port`.
+    pub fn owner_access_at(dir: &Path, port: u16) -> Result<Option<Access>> {
+        owner::access(dir, Some(port))
+    }
+    /// [`Self::owner_access`] for the node's schema registry; None unless `url` is its address.
+    pub fn owner_registry_access(dir: &Path, url: &str) -> Result<Option<Access>> {
+        owner::registry_access(dir, url)
+    }
+    /// The files of the certificate for `names` in `dir`, which is issued if necessary. A node that
+    /// joins a cluster should use [`Self::cluster_certificate`].
+    pub fn certificate(dir: &Path, names: &[String]) -> Result<Certificate> {
+        if certificate::needs_ca(dir) {
+            Ca::install(dir, None)?;
+        }
+        certificate::prepare(dir, names)
+    }
+    /// Like [`Self::certificate`], but signed by the cluster's CA. Both files are complete once the
+    /// node has opened with `identity` as its `ssl.keystore.location`. It adds advertised hosts.
+    pub fn cluster_certificate(dir: &Path, names: &[String]) -> Result<Certificate> {
+        if let Some(name) = names.iter().find(|name| !wellhead_net::tls::is_valid_name(name)) {
+            return Err(Error::invalid_arg(format!("\"{name}\" is not a host name or IP address")));
+        }
+        let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let own = [&machine, "localhost", "127.0.0.1", "::1"].map(String::from);
+        certificate::prepare(dir, &[names, &own].concat())
+    }
+    /// Writes a new CA into `dir`, as a replacement for that of a cluster.
+    pub fn new_cluster_ca(dir: &Path) -> Result<()> {
+        let exists =
+            || Error::invalid_arg(format!("{} has a CA: choose a new directory", dir.display()));
+        Ca::install(dir, None)?.then_some(()).ok_or_else(exists)
+    }
+    /// Replaces the secret of the running cluster that the node in `dir` belongs to, on all nodes
+    /// but those in `skip`. Returns the new token and the nodes that have it. Blocks.
+    pub fn rotate_cluster_secret(dir: &Path, skip: &[i32]) -> Result<(String, Vec<i32>)> {
+        block_on(&runtime()?, rotation::coordinator::rotate(dir.to_owned(), skip.to_vec()))
+    }
+    /// The warnings about unauthenticated listeners that a node with these properties logs.
+    pub fn listener_warnings(properties: &[(String, String)]) -> Result<Vec<String>> {
+        Ok(exposure::unauthenticated(&Config::read(properties.iter().map(|(k, v)| (k, v)))?))
+    }
+
+    /// The value for a client's `bootstrap.servers`: the first TCP address, or else the embedded
+    /// address.
+    pub fn bootstrap_servers(&self) -> String {
+        self.listening
+            .first()
+            .map_or_else(|| self.embedded_address(), |a| reachable(*a).to_string())
+    }
+    /// The address for clients in this process, also when the broker listens on TCP.
+    pub fn embedded_address(&self) -> String {
+        wellhead_net::Address::Embedded(self.name.clone()).to_string()
+    }
+    /// The bound TCP addresses.
+    pub fn listen_addrs(&self) -> &[SocketAddr] {
+        &self.listening
+    }
+    /// The port that each listener advertises, in the order of `listeners`.
+    pub fn advertised_ports(&self) -> Vec<u16> {
+        self.node.endpoints().iter().map(|endpoint| endpoint.port).collect()
+    }
+    /// The address of `/metrics`, `/healthz` and `/readyz`, if `wellhead.admin.listener` is set.
+    pub fn admin_addr(&self) -> Option<SocketAddr> {
+        self.admin
+    }
+    /// The value for a client's `schema.registry.url`, if `registry.listeners` is set.
+    pub fn registry_url(&self) -> Option<String> {
+        let scheme = if self.node.config.registry.first()?.protocol.tls { "https" } else { "http" };
+        self.registry.map(|a| format!("{scheme}://{}", reachable(a)))
+    }
+    /// The cluster's id, as clients see it.
+    pub fn cluster_id(&self) -> String {
+        self.node.metadata.image().cluster_id().to_owned()
+    }
+    /// The fatal error that shut the broker down, if any. For example, a cluster member stops when
+    /// its metadata disk fails, and its partitions fail over.
+    pub fn failure(&self) -> Option<Error> {
+        self.failed.borrow().clone()
+    }
+    /// Calls `then` after a [`Self::failure`], unless the broker is closed first.
+    pub fn when_failed(&self, then: impl FnOnce() + Send + 'static) {
+        let mut failed = self.failed.clone();
+        self.node.runtime.spawn(async move {
+            if failed.wait_for(Option::is_some).await.is_ok() {
+                then();
+            }
+        });
+    }
+    /// The broker's internal state.
+    pub fn node(&self) -> &Arc<Node> {
+        &self.node
+    }
+
+    /// Shuts down gracefully: finishes requests in flight, syncs the logs and unlocks the
+    /// directory. Blocks for seconds at most, and is idempotent. An error means an unclean
+    /// shutdown: no acknowledged record is lost, and the next start recovers the logs.
+    pub fn close(&self) -> Result<()> {
+        let Some(running) = self.running.lock().take() else { return Ok(()) };
+        if check_not_forked(self.born).is_err() {
+            // A forked child has no runtime threads, and the directory belongs to its parent.
+            std::mem::forget(running);
+            return Ok(());
+        }
+        let node = self.node.clone();
+        let (done, wait) = std::sync::mpsc::sync_channel(1);
+        self.node.runtime.spawn(async move {
+            let _ = done.send(running.shut_down(&node, CLOSE_GRACE).await);
+        });
+        let closed = wait.recv().map_err(|_| {
+            Error::new(Code::FAIL, "the runtime ended before the broker was closed")
+        })?;
+        closed.map_err(|e| Error::new(Code::FS, format!("the broker was not closed cleanly: {e}")))
+    }
+}
+
+impl Drop for Broker {
+    fn drop(&mut self) {
+        if let Err(e) = self.close() {
+            tracing::error!("{e}");
+        }
+    }
+}
+
+impl std::fmt::Debug for Broker {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Broker")
+            .field("dir", &self.name)
+            .field("listening", &self.listening)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Seeds from Kafka's quorum properties are controller listeners, so joining nodes call there.
+fn serve_controller_listeners(node: &Arc<Node>) -> Result<Option<Server>> {
+    let listeners = &node.config.controller_listeners;
+    if listeners.is_empty() {
+        return Ok(None);
+    }
+    let (requested, answering) = (node.clone(), node.clone());
+    let me = move || match requested.cluster() {
+        Some(cluster) => Some(cluster.links.credentials()),
+        None => NodeCredentials::load(&requested).ok()?,
+    };
+    if me().is_none() {
+        return Ok(None);
+    }
+    let handler = move |peer, request| answering.join(peer, request);
+    Ok(Some(join::serve_joins(me, listeners, &node.runtime, handler)?.0))
+}
+
+fn warn_about_security(node: &Node) {
+    for warning in
+        [exposure::unauthenticated(&node.config), exposure::uncertified(&node.config)].concat()
+    {
+        tracing::warn!("{warning}");
+    }
+    rotation::warn_if_unfinished(node);
+}
+
+fn seed() -> Result<u64> {
+    let mut b = [0; 8];
+    getrandom::fill(&mut b).map_err(|e| {
+        Error::new(Code::FAIL, format!("cannot get random bytes from the operating system: {e}"))
+    })?;
+    Ok(u64::from_le_bytes(b))
+}
+
+/// Whether this process opens the directory for the first time. If so, the previous broker's
+/// process has exited, and its embedded clients with it.
+fn is_first_open(name: &str) -> bool {
+    static OPENED: PerProcess<Mutex<HashSet<String>>> = PerProcess::new();
+    OPENED.get_or_init(Mutex::default).lock().insert(name.to_owned())
+}
+
+/// The name in `embedded:` addresses, which is unique per directory.
+fn canonical(dir: &Path) -> String {
+    dir.canonicalize().unwrap_or_else(|_| PathBuf::from(dir)).to_string_lossy().into_owned()
+}
+
+fn server_options(config: &Config) -> ServerOptions {
+    let positive = |name: &str| u32::try_from(config.int(name)).ok().filter(|n| *n > 0);
+    let default = ServerOptions::default();
+    ServerOptions {
+        request_bytes_max: config.int("socket.request.max.bytes").max(1) as usize,
+        // -1 and 0 mean unlimited.
+        buffered_bytes_max: usize::try_from(config.int("queued.max.request.bytes"))
+            .ok()
+            .filter(|n| *n > 0)
+            .unwrap_or(usize::MAX >> 16),
+        idle: u64::try_from(config.int("connections.max.idle.ms")).ok().map(Duration::from_millis),
+        partial_request_timeout: config.millis("wellhead.partial.request.ms"),
+        connections_max: connection_limit(
+            config.admission().connections_max,
+            usize::try_from(open_files_limit()).unwrap_or(usize::MAX),
+        ),
+        backlog: positive("socket.listen.backlog.size").unwrap_or(default.backlog),
+        send_buffer: positive("socket.send.buffer.bytes"),
+        receive_buffer: positive("socket.receive.buffer.bytes"),
+        ..default
+    }
+}
+
+fn warn_if_writable_by_others(dir: &Path) {
+    const OTHERS_WRITE: u32 = 0o002;
+    let mode = std::fs::metadata(dir)
+        .map_or(0, |m| std::os::unix::fs::PermissionsExt::mode(&m.permissions()));
+    if mode & OTHERS_WRITE != 0 {
+        tracing::warn!(
+            mode = format!("{:o}", mode & 0o7777),
+            "the data directory {} is world-writable",
+            dir.display()
+        );
+    }
+}
+
+/// Connections get at most a third of the file descriptors. A client can retry a rejected
+/// connection, but a log that cannot open a segment goes offline.
+fn connection_limit(wanted: usize, open_files: usize) -> usize {
+    let fitting = (open_files / 3).max(1);
+    if wanted > fitting {
+        tracing::info!(
+            max_connections = wanted,
+            open_files,
+            "the open file limit is too low for max.connections: accepting at most {fitting}"
+        );
+    }
+    fitting
+}
+
+/// Reports a port conflict, the most common startup error, before a slow log recovery.
+fn check_ports_free(config: &Config) -> Result<()> {
+    for l in config.listeners.iter().chain(&config.controller_listeners) {
+        for address in l.addresses.iter().filter(|a| a.port() != 0) {
+            match TcpListener::bind(address) {
+                Err(e) if e.kind() == std::io::ErrorKind::AddrInUse => {
+                    return Err(listen_error(&l.text, &e));
+                }
+                // Binding the listener reports other errors.
+                _ => {}
+            }
+        }
+    }
+    Ok(())
+}
+
+/// An address that a client on this machine can connect to.
+fn reachable(a: SocketAddr) -> SocketAddr {
+    match a {
+        SocketAddr::V4(v4) if v4.ip().is_unspecified() => {
+            SocketAddr::from(([127, 0, 0, 1], a.port()))
+        }
+        SocketAddr::V6(v6) if v6.ip().is_unspecified() => {
+            SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, a.port()))
+        }
+        _ => a,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_leave_descriptors_to_the_logs() {
+        assert_eq!(connection_limit(10_000, 1_024), 341);
+        assert_eq!(connection_limit(10, 1), 1);
+    }
+}

@@ -1,0 +1,8 @@
+//! A running broker: startup and shutdown, background tasks, node admission and HTTP endpoints.
+
+pub mod admin;
+mod admission;
+mod background;
+pub mod broker;
+pub mod lifecycle;
+mod registry;

@@ -1,0 +1,136 @@
+//! The schema registry's HTTP listener: authentication, ACLs, and limits on size and time.
+
+use crate::authentication::{AuthError, http_request};
+use crate::config::Listener;
+use crate::coordinator::schema_registry::{
+    RegistryRequest, error_response, forbidden, interrupted,
+};
+use crate::network::http::{self, HttpService, response};
+use crate::node::{Node, StaleMetadata};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
+use hyper::{Method, Request, Response, StatusCode, body::Incoming};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use wellhead_auth::acl::{Kind, Operation};
+use wellhead_base::Result;
+use wellhead_registry::{RestResponse, TOPIC};
+
+const CONNECTIONS_MAX: usize = 512;
+/// Also the idle timeout of keep-alive connections.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(120);
+/// Long enough not to interrupt an active client.
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+const BODY_BYTES_MAX: usize = 4 << 20;
+
+const JSON: &str = "application/vnd.schemaregistry.v1+json";
+
+/// Serves the listener until the task is aborted.
+pub fn listen(node: &Arc<Node>, listener: &Listener) -> Result<(SocketAddr, JoinHandle<()>)> {
+    let (shared, requires_auth) = (node.clone(), listener.protocol.sasl);
+    let response = move |request: Request<Incoming>| -> http::ResponseFuture {
+        Box::pin(handle(shared.clone(), requires_auth, request))
+    };
+    let service = HttpService {
+        name: "the schema registry",
+        connections_max: CONNECTIONS_MAX,
+        header_timeout: HEADER_TIMEOUT,
+        connection_lifetime: CONNECTION_LIFETIME,
+        tls: node.certificate_of(listener),
+        handler: Box::new(response),
+    };
+    http::listen(&node.runtime, listener, service)
+}
+
+fn to_http_response(answer: RestResponse) -> Response<Full<Bytes>> {
+    let status = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    response(status, answer.body, JSON)
+}
+
+/// Prevents CSRF: a web page can send other content types without a CORS preflight.
+fn is_json(request: &Request<Incoming>) -> bool {
+    let given = request
+        .headers()
+        .get(CONTENT_TYPE)
+        .and_then(|t| t.to_str().ok())
+        .unwrap_or("")
+        .to_ascii_lowercase();
+    given.is_empty() && request.method() != Method::POST
+        || given.contains("json")
+        || given.starts_with("application/octet-stream")
+}
+
+async fn handle(
+    node: Arc<Node>,
+    requires_auth: bool,
+    request: Request<Incoming>,
+) -> Response<Full<Bytes>> {
+    let authorizer = match http_request::authenticate(&node, &request, requires_auth).await {
+        Ok(authorizer) => authorizer,
+        Err(AuthError::Stale) => {
+            return to_http_response(error_response(503, StaleMetadata::MESSAGE));
+        }
+        Err(AuthError::Rejected { message, .. }) => {
+            let mut response = to_http_response(error_response(401, message));
+            response.headers_mut().insert(
+                WWW_AUTHENTICATE,
+                HeaderValue::from_static("Basic realm=\"schema registry\", charset=\"UTF-8\""),
+            );
+            if node.config.listener_security.iter().any(|service| service.bearer.is_some()) {
+                let bearer = HeaderValue::from_static("Bearer realm=\"schema registry\"");
+                response.headers_mut().append(WWW_AUTHENTICATE, bearer);
+            }
+            return response;
+        }
+    };
+    let is_options = request.method() == Method::OPTIONS;
+    let method = request.method().as_str().to_owned();
+    let target = request.uri().path_and_query().map_or("/", |p| p.as_str()).to_owned();
+    if matches!(*request.method(), Method::POST | Method::PUT) && !is_json(&request) {
+        return to_http_response(error_response(
+            415,
+            format!("HTTP 415 Unsupported Media Type: send Content-Type: {JSON}"),
+        ));
+    }
+    let body = match tokio::time::timeout(
+        BODY_TIMEOUT,
+        Limited::new(request.into_body(), BODY_BYTES_MAX).collect(),
+    )
+    .await
+    {
+        Ok(Ok(body)) => body.to_bytes(),
+        Ok(Err(e)) if e.is::<LengthLimitError>() => {
+            return to_http_response(error_response(
+                413,
+                format!("the request body exceeds {BODY_BYTES_MAX} bytes"),
+            ));
+        }
+        Ok(Err(_)) | Err(_) => {
+            return to_http_response(error_response(
+                408,
+                format!("the request body was not received within {} s", BODY_TIMEOUT.as_secs()),
+            ));
+        }
+    };
+    let may_write = authorizer.permits(Operation::Write, Kind::Topic, TOPIC);
+    if !may_write && !authorizer.authorize(Operation::Read, Kind::Topic, TOPIC) {
+        return to_http_response(forbidden("read"));
+    }
+    // The request runs to completion even if the client disconnects.
+    let answered = node.schemas.clone().handle(RegistryRequest { method, target, body, may_write });
+    let answer = node.runtime.spawn(answered).await.unwrap_or_else(|_| interrupted());
+    if answer.status == StatusCode::FORBIDDEN.as_u16() {
+        // Only the registry knows which requests write. Checking again logs the denial.
+        authorizer.authorize(Operation::Write, Kind::Topic, TOPIC);
+    }
+    let mut response = to_http_response(answer);
+    if is_options {
+        let methods = HeaderValue::from_static("GET, HEAD, POST, PUT, DELETE, OPTIONS");
+        response.headers_mut().insert(ALLOW, methods);
+    }
+    response
+}

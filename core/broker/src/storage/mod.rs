@@ -1,0 +1,6 @@
+//! The data directories: their identity, partition placement and startup checks. The log itself is
+//! in `wellhead_log`.
+
+pub mod identity;
+pub mod log_dirs;
+pub mod preflight;
