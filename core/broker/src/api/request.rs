@@ -1,6 +1,6 @@
 //! A request as its handler sees it, and the ways to respond.
 
-use crate::coordinator::runtime::EMBEDDED_HOST;
+use crate::coordinator::group::EMBEDDED_HOST;
 use crate::node::Node;
 use crate::security::quotas::{Quota, QuotaType};
 use bytes::{Bytes, BytesMut};

@@ -3,17 +3,27 @@
 //! exists.
 
 use super::Cluster;
-use crate::coordinator::runtime::Shards;
 use crate::local::LocalNode;
 use crate::metadata::AppliedRecords;
 use parking_lot::Mutex;
-use std::sync::{Arc, OnceLock};
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock, Weak};
 use wellhead_base::TopicId;
+
+/// Receives the leader changes of an internal topic, after the partition has its new role and
+/// without the image's lock.
+pub(crate) trait LeadershipListener: Send + Sync {
+    fn on_election(&self, partition: i32);
+    /// This node does not lead the partition's new epoch, or its replica was closed.
+    fn on_resignation(&self, partition: i32);
+    /// Called for all topics, not only the listener's.
+    fn on_topics_deleted(&self, names: &Arc<[Arc<str>]>);
+}
 
 /// A node's cluster, if it has one, and the consumers of its metadata.
 pub(crate) struct Membership {
     pub local: Arc<LocalNode>,
-    pub shards: Arc<Shards>,
+    listeners: Mutex<BTreeMap<&'static str, Weak<dyn LeadershipListener>>>,
     /// Deleted topics whose files stay until this node's image is current (`publisher`).
     pub(super) deferred_deletions: Mutex<Vec<(Arc<str>, TopicId, usize)>>,
     cluster: OnceLock<Arc<Cluster>>,
@@ -21,8 +31,24 @@ pub(crate) struct Membership {
 
 impl Membership {
     pub fn new(local: Arc<LocalNode>) -> Membership {
-        let shards = Arc::new(Shards::new(Arc::downgrade(&local)));
-        Membership { local, shards, deferred_deletions: Mutex::default(), cluster: OnceLock::new() }
+        Membership {
+            local,
+            listeners: Mutex::default(),
+            deferred_deletions: Mutex::default(),
+            cluster: OnceLock::new(),
+        }
+    }
+
+    pub fn add_listener(&self, topic: &'static str, listener: Weak<dyn LeadershipListener>) {
+        let previous = self.listeners.lock().insert(topic, listener);
+        debug_assert!(previous.is_none(), "{topic} has two coordinators");
+    }
+
+    pub(super) fn leadership_changed(&self, topic: &str, partition: i32, is_leader: bool) {
+        let Some(listener) = self.listeners.lock().get(topic).and_then(Weak::upgrade) else {
+            return;
+        };
+        if is_leader { listener.on_election(partition) } else { listener.on_resignation(partition) }
     }
 
     /// Also true while the member is starting.
@@ -48,9 +74,10 @@ impl Membership {
     pub fn settings_changed(&self, applied: &AppliedRecords) {
         self.local.reconfigure(&applied.records);
         if !applied.removed.is_empty() {
-            let names: Vec<String> =
-                applied.removed.iter().map(|(n, _, _)| n.to_string()).collect();
-            self.shards.topics_deleted(&names);
+            let names = applied.removed.iter().map(|(name, ..)| name.clone()).collect();
+            let listeners: Vec<_> =
+                self.listeners.lock().values().filter_map(Weak::upgrade).collect();
+            listeners.iter().for_each(|listener| listener.on_topics_deleted(&names));
         }
     }
 }

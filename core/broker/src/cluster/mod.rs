@@ -27,7 +27,7 @@ pub(crate) mod voters;
 pub use crate::inter_broker::{ClusterChannel, handshake, links, quorum};
 pub use crate::network::dial::{Dialer, TcpDialer};
 pub use crate::network::listeners::AdvertisedEndpoint;
-pub(crate) use membership::Membership;
+pub(crate) use membership::{LeadershipListener, Membership};
 
 /// The cluster's secret, and its file in a data directory.
 pub mod secret {

@@ -10,7 +10,7 @@ use wellhead_base::TopicId;
 use wellhead_log::LogConfig;
 use wellhead_quorum::QUORUM_TOPIC;
 use wellhead_state::image::{
-    METADATA_TOPIC, MetadataImage, OFFSETS_TOPIC, PartitionRole, Record, Resource, Topic,
+    METADATA_TOPIC, MetadataImage, PartitionRole, Record, Resource, Topic,
 };
 
 type Key = (TopicId, i32);
@@ -165,7 +165,7 @@ pub(super) fn assign_changed(membership: &Membership, records: &[Record]) {
 }
 
 pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
-    let Membership { local, shards, .. } = membership;
+    let local = &membership.local;
     let (me, now_ms) = (local.node_id(), local.clock.mono_ms());
     let mut assigned = Vec::new();
     let _assigning = local.assigning.lock();
@@ -187,9 +187,7 @@ pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
                 tracing::info!(
                     "{name}-{partition} has moved to other nodes: its files are deleted here"
                 );
-                if name.as_ref() == OFFSETS_TOPIC {
-                    shards.left(*partition);
-                }
+                membership.leadership_changed(&name, *partition, false);
                 if let Err(e) = local.blocking.in_place(|| left.log.delete()) {
                     tracing::warn!(
                         "cannot delete the files of the reassigned partition \
@@ -212,12 +210,8 @@ pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
                     p.log.check_last_epoch(epoch);
                 }
                 p.assign(now_ms, me, role);
-                if name.as_ref() == OFFSETS_TOPIC && !as_before {
-                    if leads {
-                        shards.led(*partition);
-                    } else {
-                        shards.left(*partition);
-                    }
+                if !as_before {
+                    membership.leadership_changed(&name, *partition, leads);
                 }
                 assigned.push((*id, *partition));
             }

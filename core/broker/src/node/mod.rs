@@ -129,7 +129,7 @@ impl Node {
     pub fn begin_stop(&self) {
         self.local.set_stopping();
         self.stop_waiters.wake();
-        self.coordinator.begin_stop();
+        self.coordinator.runtime.begin_stop();
     }
     /// Whether log recovery after an unclean shutdown is in progress.
     pub fn recovering(&self) -> bool {

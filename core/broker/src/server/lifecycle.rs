@@ -175,10 +175,7 @@ impl Node {
 
     /// Starts the background tasks. Pass them to [`Self::close`].
     pub fn start(self: &Arc<Self>) -> Vec<JoinHandle<()>> {
-        {
-            let _context = self.runtime.enter();
-            self.coordinator.start(self);
-        }
+        self.coordinator.runtime.start();
         let tasks = background::start(self);
         if let Some(cluster) = self.cluster() {
             cluster.start();
@@ -196,7 +193,7 @@ impl Node {
     /// Syncs and unlocks the directories. Call it after `begin_stop`, with no request in flight.
     pub async fn close(self: &Arc<Self>, tasks: &[JoinHandle<()>]) -> Result<(), LogError> {
         tasks.iter().for_each(JoinHandle::abort);
-        self.coordinator.stop().await;
+        self.coordinator.runtime.stop().await;
         match self.cluster() {
             Some(cluster) => cluster.close().await,
             None => self.metadata.snapshot_if_grown(SNAPSHOT_AT_CLOSE_BYTES).await,

@@ -321,9 +321,7 @@ fn truncate(membership: &Membership, key: Key, p: &Partition) -> Result<bool, Lo
 
 fn reopen(membership: &Membership, key: Key, old: &Partition) {
     membership.local.partitions.remove(key.0, key.1);
-    if old.log.topic() == image::OFFSETS_TOPIC {
-        membership.shards.left(key.1);
-    }
+    membership.leadership_changed(old.log.topic(), key.1, false);
     roles::assign(membership, &BTreeSet::from([key]));
     old.replica_state.wake();
 }

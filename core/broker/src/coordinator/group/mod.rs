@@ -1,119 +1,77 @@
-//! The group coordinator as requests meet it: each becomes an operation on its group's shard.
-//!
-//! Owns: which partition of `__consumer_offsets` a group lives in, and the making of that topic by
-//! the first request that needs it. Does not own: the groups and their logs (`shards`), the
-//! protocol (`state::group`), request and response forms (`api`).
-//!
-//! Invariants: operations reach their shards in the order they arrive, also those that waited for
-//! the topic; a request is always answered, if only with an error, because dropping an operation
-//! answers it.
+//! The group coordinator (Kafka's `GroupCoordinatorService`): routes rebalances, heartbeats and
+//! offset commits to the shard of the group's `__consumer_offsets` partition.
 
+mod damage;
+mod list;
+mod machine;
 #[cfg(test)]
 mod tests;
 
-pub use crate::coordinator::runtime::CoordinatorResult;
+pub use super::runtime::{CoordinatorResult, partition_of};
+pub(crate) use machine::EMBEDDED_HOST;
 
+use super::runtime::{CoordinatorRuntime, RuntimeConfig, read_operation, response};
 use crate::cluster::Membership;
-use crate::cluster::commands;
-use crate::coordinator::runtime::{Op, Shards, read_op};
-use crate::local::LocalNode;
 use futures_core::future::BoxFuture;
-use parking_lot::Mutex;
-use std::future::Future;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use machine::{GroupContext, GroupMachine};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::oneshot;
 use wellhead_base::Code;
 use wellhead_base::env::Rng;
-use wellhead_state::group::{Effects, GroupMetadataManager, GroupOverview, Now, Reply, Token};
-use wellhead_state::image::OFFSETS_TOPIC;
+use wellhead_record::Codec;
+use wellhead_state::group::{
+    Effects, GroupConfig, GroupMetadataManager, GroupOverview, Now, Reply, Token,
+};
 
-/// Kafka's place of a group: `abs(javaHash(group)) % partitions`.
-pub fn partition_of(group: &str, partitions: i32) -> i32 {
-    let hash =
-        group.encode_utf16().fold(0i32, |h, c| h.wrapping_mul(31).wrapping_add(i32::from(c)));
-    let hash = if hash == i32::MIN { 0 } else { hash.abs() };
-    hash % partitions.max(1)
-}
-
-/// The groups of this node.
-#[derive(Debug)]
+/// The groups that this node coordinates. Each method submits its operation before it returns, so
+/// requests keep their order no matter when the futures are polled.
 pub struct GroupCoordinator {
-    inner: Arc<Inner>,
-}
-
-struct Inner {
-    membership: Weak<Membership>,
-    shards: Arc<Shards>,
-    /// Operations that wait for the offsets topic to be made, in order of arrival; None when nobody
-    /// makes it.
-    creating: Mutex<Option<Vec<(String, Op)>>>,
-    token_next: AtomicU64,
-}
-
-impl std::fmt::Debug for Inner {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Coordinator").field("shards", &self.shards.count()).finish_non_exhaustive()
-    }
+    pub(crate) runtime: Arc<CoordinatorRuntime<GroupMachine>>,
+    commit_timeout: Duration,
 }
 
 impl GroupCoordinator {
     pub(crate) fn new(membership: &Arc<Membership>) -> Self {
+        let config = &membership.local.config;
+        let int = |name: &str| config.int(name).clamp(0, i64::from(i32::MAX)) as i32;
+        let context = GroupContext {
+            config: GroupConfig {
+                session_min_ms: int("group.min.session.timeout.ms"),
+                session_max_ms: int("group.max.session.timeout.ms"),
+                size_max: int("group.max.size") as usize,
+                initial_delay_ms: int("group.initial.rebalance.delay.ms"),
+                gather_ms: int("wellhead.group.gather.ms"),
+                metadata_bytes_max: int("offset.metadata.max.bytes") as usize,
+                retention_ms: config.int("offsets.retention.minutes").saturating_mul(60_000),
+                ..GroupConfig::default()
+            },
+            membership: Arc::downgrade(membership),
+            ..GroupContext::default()
+        };
+        let codec = u8::try_from(config.int("offsets.topic.compression.codec")).ok();
+        let runtime_config = RuntimeConfig {
+            read_bytes: int("offsets.load.buffer.size").max(1) as usize,
+            codec: codec.and_then(Codec::from_bits).unwrap_or_default(),
+            expiry_interval_ms: config.int("offsets.retention.check.interval.ms").max(1),
+            ..RuntimeConfig::default()
+        };
         Self {
-            inner: Arc::new(Inner {
-                membership: Arc::downgrade(membership),
-                shards: membership.shards.clone(),
-                creating: Mutex::new(None),
-                token_next: AtomicU64::new(1),
-            }),
+            runtime: CoordinatorRuntime::new(membership, Arc::new(context), runtime_config),
+            commit_timeout: config
+                .millis("offsets.commit.timeout.ms")
+                .max(Duration::from_millis(1)),
         }
     }
 
-    /// Called before `start` by who knows that no client which shared a process with an earlier
-    /// broker of this directory is alive: their groups do not wait for them.
+    /// Call this before the node starts if the previous broker's process has exited. Groups then
+    /// rebalance without waiting for that process's members.
     pub fn evict_embedded_members_on_load(&self) {
-        self.inner.shards.outlives_its_clients();
+        self.runtime.context().evict_embedded.store(true, Ordering::Release);
     }
 
-    /// Called when the node is ready, on the runtime: loads what is on disk in the background and
-    /// starts the driver.
-    pub fn start(&self, local: &LocalNode) {
-        let member = self.inner.membership.upgrade().is_some_and(|m| m.is_member());
-        self.inner.shards.start(local, member);
-    }
-
-    /// This node leads a partition of the offsets topic from now on. Not to be called under the
-    /// image's lock.
-    pub fn led(&self, partition: i32) {
-        self.inner.shards.led(partition);
-    }
-    /// Another node leads a partition of the offsets topic, or nobody does.
-    pub fn left(&self, partition: i32) {
-        self.inner.shards.left(partition);
-    }
-    /// Topics were deleted: their committed offsets go.
-    pub fn topics_deleted(&self, names: &[String]) {
-        self.inner.shards.topics_deleted(names);
-    }
-
-    /// Takes no more requests and answers those that wait for other members, so that the server
-    /// need not wait for them. What is on its way to the log is answered when it is there.
-    pub fn begin_stop(&self) {
-        self.inner.shards.set_stopping();
-        self.inner.creating.lock().take();
-        self.inner.shards.abandon();
-    }
-
-    /// Called before the log directory is closed: appends nothing afterwards.
-    pub async fn stop(&self) {
-        self.begin_stop();
-        self.inner.shards.close().await;
-    }
-
-    /// Runs `f` on the group's machine, now or when it is loaded, before this returns if it can be;
-    /// the machine answers under the token that `f` is given. With `create` the offsets topic is
-    /// made if it is not there; without, `f` sees no groups then.
+    /// Runs `f` on the group's shard, and waits for the reply with the token that `f` gets. A
+    /// missing offsets topic is created if `create` is set; otherwise `f` sees no groups.
     pub fn write<F>(
         &self,
         group: &str,
@@ -123,23 +81,12 @@ impl GroupCoordinator {
     where
         F: FnOnce(&mut GroupMetadataManager, Now, Token, &mut Rng, &mut Effects) + Send + 'static,
     {
-        let token = self.inner.token_next.fetch_add(1, Ordering::Relaxed);
-        let (sender, receiver) = oneshot::channel();
-        let group_id = group.to_owned();
-        let op: Op = Box::new(move |r| match r {
-            Ok(ready) => {
-                ready.wait_for(token, sender);
-                ready.with_groups(|groups, now, rng, fx| f(groups, now, token, rng, fx));
-                ready.touch(&group_id);
-            }
-            Err(code) => drop(sender.send(Err(code))),
-        });
-        self.inner.submit(group, create, op);
-        async move { receiver.await.unwrap_or(Err(Code::COORDINATOR_NOT_AVAILABLE)) }
+        let (operation, receiver) = GroupMachine::operation(group, f);
+        self.runtime.submit(group, create, operation);
+        response(receiver)
     }
 
-    /// Runs `f`, which answers at once, on the group's machine. Where there is no offsets topic `f`
-    /// sees no groups.
+    /// Returns the result of `f`, which sees no groups if there is no offsets topic.
     pub fn read<T, F>(
         &self,
         group: &str,
@@ -149,12 +96,13 @@ impl GroupCoordinator {
         T: Send + 'static,
         F: FnOnce(&mut GroupMetadataManager, Now) -> T + Send + 'static,
     {
-        let (sender, receiver) = oneshot::channel();
-        self.inner.submit(group, false, read_op(sender, f));
-        async move { receiver.await.unwrap_or(Err(Code::COORDINATOR_NOT_AVAILABLE)) }
+        let (operation, receiver) =
+            read_operation(|m: &mut GroupMachine, now| f(&mut m.groups, now));
+        self.runtime.submit(group, false, operation);
+        response(receiver)
     }
 
-    /// Runs `f` on every shard there is; one that another node gets meanwhile is left out.
+    /// Runs `f` on every shard, except those that have moved to another node.
     pub fn read_all<T, F>(
         &self,
         f: F,
@@ -164,116 +112,46 @@ impl GroupCoordinator {
         F: Fn(&mut GroupMetadataManager, Now) -> T + Clone + Send + 'static,
     {
         let mut receivers = Vec::new();
-        self.inner.shards.submit_each(|| {
-            let (sender, receiver) = oneshot::channel();
+        self.runtime.submit_all(|| {
+            let f = f.clone();
+            let (operation, receiver) =
+                read_operation(move |m: &mut GroupMachine, now| f(&mut m.groups, now));
             receivers.push(receiver);
-            read_op(sender, f.clone())
+            operation
         });
         async move {
-            let mut out = Vec::with_capacity(receivers.len());
-            for r in receivers {
-                match r.await.unwrap_or(Err(Code::COORDINATOR_NOT_AVAILABLE)) {
+            let mut results = Vec::with_capacity(receivers.len());
+            for receiver in receivers {
+                match response(receiver).await {
                     Err(Code::NOT_COORDINATOR) => {}
-                    answered => out.push(answered?),
+                    result => results.push(result?),
                 }
             }
-            Ok(out)
+            Ok(results)
         }
     }
 
     /// The groups for this node's ListGroups response.
     pub(crate) fn list(&self) -> BoxFuture<'static, CoordinatorResult<Vec<GroupOverview>>> {
-        if let Some(member) = self.inner.membership.upgrade().filter(|m| m.is_member()) {
-            return Box::pin(async move { member.shards.list(&member.local).await });
+        if self.runtime.context().membership.upgrade().is_some_and(|m| m.is_member()) {
+            return Box::pin(list::in_cluster(self.runtime.clone()));
         }
         let shards = self.read_all(|groups, _| groups.list().collect::<Vec<_>>());
         Box::pin(async move { Ok(shards.await?.into_iter().flatten().collect()) })
     }
 
-    /// Makes the group's partition ready for requests: the topic made, the partition loaded.
+    /// Creates the offsets topic and loads the group's partition.
     pub fn ready(
         &self,
         group: &str,
     ) -> impl Future<Output = CoordinatorResult<()>> + Send + 'static + use<> {
-        let (sender, receiver) = oneshot::channel();
-        self.inner.submit(group, true, read_op(sender, |_, _| ()));
-        async move { receiver.await.unwrap_or(Err(Code::COORDINATOR_NOT_AVAILABLE)) }
+        let (operation, receiver) = read_operation(|_, _| ());
+        self.runtime.submit(group, true, operation);
+        response(receiver)
     }
 
     /// `offsets.commit.timeout.ms`
     pub fn commit_timeout(&self) -> Duration {
-        self.inner.shards.commit_timeout()
-    }
-}
-
-impl Inner {
-    /// Brings an operation to its group's shard.
-    fn submit(self: &Arc<Self>, group: &str, create: bool, op: Op) {
-        let Some(membership) = self.membership.upgrade().filter(|_| !self.shards.stopping()) else {
-            return op(Err(Code::COORDINATOR_NOT_AVAILABLE));
-        };
-        let local = &membership.local;
-        // A member that is catching up may not know the offsets topic yet, and would answer that
-        // nothing was committed.
-        if !local.is_current(&local.metadata.image()) {
-            return op(Err(Code::NOT_COORDINATOR));
-        }
-        // Those who came while the topic was being made go first.
-        let mut creating = self.creating.lock();
-        let partitions =
-            local.metadata.image().topic(OFFSETS_TOPIC).map(|t| t.partitions.len() as i32);
-        if let Some(waiting) = &mut *creating {
-            return waiting.push((group.to_owned(), op));
-        }
-        match partitions {
-            Some(n) => {
-                drop(creating);
-                self.dispatch(&membership, group, n, op);
-            }
-            None if create => {
-                *creating = Some(vec![(group.to_owned(), op)]);
-                drop(creating);
-                local.runtime.spawn(self.clone().create_topic(membership.clone()));
-            }
-            None => {
-                drop(creating);
-                self.shards.on_nothing(local, op);
-            }
-        }
-    }
-
-    fn dispatch(&self, membership: &Membership, group: &str, partitions: i32, op: Op) {
-        let partition = partition_of(group, partitions);
-        // Its members would keep partitions that another coordinator gives to others.
-        if membership.cluster().is_some_and(|c| c.is_self_fenced(OFFSETS_TOPIC, partition)) {
-            return op(Err(Code::COORDINATOR_NOT_AVAILABLE));
-        }
-        self.shards.submit(&membership.local, partition, op);
-    }
-
-    /// Makes the offsets topic, then lets those who waited go on in their order.
-    async fn create_topic(self: Arc<Self>, membership: Arc<Membership>) {
-        let local = &membership.local;
-        let made = commands::create_missing(&membership, vec![OFFSETS_TOPIC.to_owned()]).await;
-        let failure = match made.map(|mut m| m.pop()) {
-            Ok(Some(created)) => {
-                created.result.err().filter(|e| e.code != Code::TOPIC_ALREADY_EXISTS)
-            }
-            Ok(None) => None,
-            Err(e) => Some(e),
-        };
-        if let Some(e) = &failure {
-            tracing::error!("{OFFSETS_TOPIC} cannot be made: {e}");
-        }
-        let partitions =
-            local.metadata.image().topic(OFFSETS_TOPIC).map(|t| t.partitions.len() as i32);
-        // The lock is held until all are dispatched, so that nobody overtakes them.
-        let mut creating = self.creating.lock();
-        for (group, op) in creating.take().unwrap_or_default() {
-            match partitions {
-                Some(n) => self.dispatch(&membership, &group, n, op),
-                None => op(Err(Code::COORDINATOR_NOT_AVAILABLE)),
-            }
-        }
+        self.commit_timeout
     }
 }

@@ -1,6 +1,10 @@
-//! Tests of group placement and of the runtime's timer task. `tests/groups.rs` tests whole nodes.
+//! Tests of the group machine on the runtime. `tests/groups.rs` tests whole nodes.
 
 use super::*;
+use crate::coordinator::runtime::tests::{Bench, LOAD_WAIT_MS};
+use tokio::sync::oneshot;
+use wellhead_base::env::Clock;
+use wellhead_state::group::{NewOffset, OffsetCommit};
 
 /// Java's `String.hashCode`, which works on UTF-16, and Kafka's `Utils.abs`.
 #[test]
@@ -78,6 +82,136 @@ fn the_driver_sleeps_while_timers_are_far_away() {
             );
         }
     });
-    let turns = coordinator.inner.shards.turns.load(Ordering::Relaxed);
+    let turns = coordinator.runtime.ticks.load(Ordering::Relaxed);
     assert!(turns < 50, "{turns} turns");
+}
+
+fn group_bench() -> Bench<GroupMachine> {
+    Bench::new(Arc::default(), RuntimeConfig::default())
+}
+
+impl Bench<GroupMachine> {
+    fn commit(&self, offset: i64) -> oneshot::Receiver<CoordinatorResult<Reply>> {
+        let (operation, receiver) =
+            GroupMachine::operation("g", move |groups, now, token, _, fx| {
+                let topic_id = wellhead_base::TopicId::ZERO;
+                let offsets = vec![NewOffset {
+                    topic: "t".into(),
+                    topic_id,
+                    partition: 0,
+                    offset,
+                    leader_epoch: -1,
+                    metadata: None,
+                }];
+                let commit = OffsetCommit {
+                    group: "g",
+                    generation: -1,
+                    member_id: "",
+                    instance_id: None,
+                    retention_ms: -1,
+                    version: 9,
+                    offsets,
+                };
+                groups.commit(now, token, &commit, fx);
+            });
+        self.shard.submit(operation);
+        receiver
+    }
+
+    fn committed(&self) -> Option<i64> {
+        let id = wellhead_base::TopicId::ZERO;
+        let mut read = self.run(move |m| m.groups.fetch("g", "t", id, 0).map(|c| c.offset));
+        read.try_recv().unwrap().unwrap()
+    }
+}
+
+#[test]
+fn a_request_waits_for_a_load_but_not_for_long() {
+    let b = group_bench();
+    assert!(b.shard.begin_load() && !b.shard.begin_load());
+    let mut early = b.ping();
+    b.clock.advance(LOAD_WAIT_MS - 1);
+    assert_eq!(b.shard.tick(false), Some(b.clock.mono_ms() + 1));
+    assert!(early.try_recv().is_err());
+    b.clock.advance(1);
+    b.shard.tick(false);
+    assert_eq!(early.try_recv(), Ok(Err(Code::COORDINATOR_LOAD_IN_PROGRESS)));
+    assert_eq!(b.ping().try_recv(), Ok(Err(Code::COORDINATOR_LOAD_IN_PROGRESS)));
+    b.shard.load();
+    assert_eq!(b.ping().try_recv(), Ok(Ok(())));
+}
+
+#[test]
+fn those_who_waited_for_the_load_go_in_their_order() {
+    let b = group_bench();
+    b.shard.begin_load();
+    let mut first = b.commit(10);
+    let mut second = b.commit(20);
+    b.shard.load();
+    assert!(first.try_recv().is_err(), "not durable yet");
+    b.logs.commit_now().unwrap();
+    b.shard.tick(false);
+    for r in [&mut first, &mut second] {
+        assert_eq!(r.try_recv(), Ok(Ok(Reply::Commit(vec![Code::NONE]))));
+    }
+    assert_eq!(b.committed(), Some(20));
+}
+
+#[test]
+fn a_commit_is_seen_and_acknowledged_when_it_is_durable_and_after_closing_nothing_is_appended() {
+    let b = group_bench();
+    b.shard.begin_load();
+    b.shard.load();
+    let mut first = b.commit(10);
+    b.shard.tick(false);
+    assert!(first.try_recv().is_err() && b.committed().is_none() && !b.shard.is_idle());
+    b.logs.commit_now().unwrap();
+    assert!(b.shard.is_idle());
+    assert_eq!(
+        (first.try_recv(), b.committed()),
+        (Ok(Ok(Reply::Commit(vec![Code::NONE]))), Some(10))
+    );
+    // The directory is gone under it: the commit fails and what was committed stays.
+    b.logs.close().unwrap();
+    let mut late = b.commit(11);
+    let Ok(Ok(Reply::Commit(codes))) = late.try_recv() else { panic!("not answered") };
+    assert!(!codes[0].is_ok());
+    assert_eq!(b.committed(), Some(10));
+    b.shard.close();
+    assert_eq!(b.ping().try_recv(), Ok(Err(Code::COORDINATOR_NOT_AVAILABLE)));
+}
+
+#[test]
+fn what_another_leader_appends_is_no_acknowledgement_here() {
+    let mut b = group_bench();
+    b.elected(1);
+    let mut first = b.commit(10);
+    b.logs.commit_now().unwrap();
+    b.shard.tick(false);
+    assert!(first.try_recv().is_err(), "node 2 has not got it");
+    b.followed(1, 1);
+    b.shard.tick(false);
+    assert_eq!(first.try_recv(), Ok(Ok(Reply::Commit(vec![Code::NONE]))));
+    let mut late = b.commit(11);
+    b.led_by(2, 2);
+    b.shard.tick(false);
+    assert_eq!(late.try_recv(), Ok(Ok(Reply::Commit(vec![Code::NOT_COORDINATOR]))));
+    assert_eq!(b.ping().try_recv(), Ok(Err(Code::NOT_COORDINATOR)));
+}
+
+#[test]
+fn a_new_leader_answers_once_all_that_it_has_is_visible() {
+    let mut b = group_bench();
+    b.elected(1);
+    let mut first = b.commit(10);
+    b.logs.commit_now().unwrap();
+    // Nobody was told that it is committed, and nobody is told that it is not.
+    b.elected(3);
+    assert!(matches!(first.try_recv(), Err(oneshot::error::TryRecvError::Closed)));
+    let mut ping = b.ping();
+    b.shard.tick(false);
+    assert!(ping.try_recv().is_err());
+    b.followed(3, 1);
+    b.shard.tick(false);
+    assert_eq!((ping.try_recv(), b.committed()), (Ok(Ok(())), Some(10)));
 }

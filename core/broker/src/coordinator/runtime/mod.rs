@@ -1,383 +1,355 @@
-//! The groups that this node has: `state`'s group machines over those partitions of the offsets
-//! topic that it leads, a [`shard`] for each.
+//! Hosts a [`StateMachine`] per partition of an internal topic (Kafka's `CoordinatorRuntime`). It
+//! creates the topic, replays its partitions, appends writes, and fires timers.
 //!
-//! Owns: loading a partition, the order of decisions and appends, the requests that wait, the
-//! timers. Does not own: which partition a group lives in and the making of the topic
-//! (`coordinator`), the protocol (`state::group`), the log (`log`).
+//! A [`Shard`] lasts for one leader epoch; the next epoch replays the log into a new one.
 //!
-//! Operations run in the order they arrive: at once when the shard is loaded, else as soon as it
-//! is. Whatever an operation wants in the log is appended under the shard's lock, so the log has
-//! the order of the decisions; its answers go out when the high watermark has passed it. One task,
-//! the driver, completes appends, lets timers fire and drops expired offsets.
-//!
-//! In a cluster a group is where its partition's leader is. A shard lasts as long as this node
-//! leads in one epoch: an election begins a new one, which reads the log anew, and its end closes
-//! it ([`Shards::led`], [`Shards::left`]).
-//!
-//! Invariants: no answer that depends on a record is given before the record is durable; nothing is
-//! appended after `close`; a partition's earlier shard is closed before its next one reads the log.
+//! - Operations run in arrival order, even if they wait for the topic or for a load.
+//! - A write is appended only in its shard's epoch, and succeeds only once it is committed.
+//! - A partition's previous shard is closed before the next one reads the log.
 
-mod list;
 mod loader;
+mod machine;
 mod shard;
-
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
+pub(crate) use machine::{LogEntry, RuntimeConfig, StateMachine};
 pub use shard::CoordinatorResult;
-pub(crate) use shard::{EMBEDDED_HOST, Op};
+pub(crate) use shard::{Operation, Shard, ShardEnv, WriteError};
 
+use crate::cluster::{LeadershipListener, Membership, commands};
 use crate::local::LocalNode;
+use crate::partition::Partition;
 use crate::task::waiters::Wait;
 use parking_lot::Mutex;
-use shard::{Shard, Shared};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-use wellhead_base::Code;
-use wellhead_record::Codec;
-use wellhead_state::group::{GroupConfig, GroupMetadataManager, Now};
-use wellhead_state::image::OFFSETS_TOPIC;
+use wellhead_base::{Code, Result};
+use wellhead_state::group::Now;
 
-/// Threads that load partitions when the node starts.
+/// Threads that load the partitions of a standalone node at startup.
 const LOAD_THREADS: usize = 4;
-/// How long `close` waits for appends that are under way.
+/// How long a shutdown waits for pending writes.
 const STOP_WAIT: Duration = Duration::from_secs(5);
-/// The driver looks at least this often, so that a shard that is stuck in loading is noticed.
-const DRIVE_AT_LEAST_MS: i64 = 60_000;
+/// The driver's longest sleep.
+const TICK_INTERVAL_MAX_MS: i64 = 60_000;
 
-/// See the module.
-pub(crate) struct Shards {
-    local: Weak<LocalNode>,
-    config: OnceLock<Config>,
-    /// By partition; made when first needed. Lock order: this one before a shard's.
-    shards: Mutex<BTreeMap<i32, Arc<Shard>>>,
-    shared: Shared,
+type Shards<S> = BTreeMap<i32, Arc<Shard<S>>>;
+type KeyedOperations<S> = Vec<(String, Operation<S>)>;
+
+/// The shards of one internal topic on this node. Locks are taken in the order of the fields, and
+/// before any shard's.
+pub(crate) struct CoordinatorRuntime<S: StateMachine> {
+    membership: Weak<Membership>,
+    env: Arc<ShardEnv<S>>,
+    /// Set while the topic is being created.
+    awaiting_topic: Mutex<Option<KeyedOperations<S>>>,
+    shards: Mutex<Shards<S>>,
     stopping: AtomicBool,
-    /// By partition. Taken after `shards`.
-    handovers: Mutex<BTreeMap<i32, list::Handover>>,
-    /// Turns that the driver took, for a test that it sleeps between them.
     #[cfg(test)]
-    pub turns: std::sync::atomic::AtomicU64,
+    pub ticks: std::sync::atomic::AtomicU64,
 }
 
-struct Config {
-    group: GroupConfig,
-    expiry_interval_ms: i64,
-    load_bytes: usize,
-    commit_timeout: Duration,
-}
-
-impl Shards {
-    pub fn new(local: Weak<LocalNode>) -> Shards {
-        Shards {
-            local,
-            config: OnceLock::new(),
+impl<S: StateMachine> CoordinatorRuntime<S> {
+    pub fn new(
+        membership: &Arc<Membership>,
+        context: S::Context,
+        config: RuntimeConfig,
+    ) -> Arc<Self> {
+        let runtime = Arc::new(Self {
+            membership: Arc::downgrade(membership),
+            env: ShardEnv::new(context, config, membership.local.clock.clone()),
+            awaiting_topic: Mutex::default(),
             shards: Mutex::default(),
-            shared: Shared::new(),
-            handovers: Mutex::default(),
             stopping: AtomicBool::new(false),
             #[cfg(test)]
-            turns: 0.into(),
-        }
+            ticks: 0.into(),
+        });
+        membership.add_listener(S::TOPIC, Arc::<Self>::downgrade(&runtime));
+        runtime
     }
 
-    pub fn count(&self) -> usize {
-        self.shards.lock().len()
+    pub fn context(&self) -> &S::Context {
+        &self.env.context
     }
 
-    /// No client that shared a process with an earlier broker of this directory is alive.
-    pub fn outlives_its_clients(&self) {
-        self.shared.outlived.store(true, Ordering::Release);
-    }
-
-    /// Starts the driver. A node that is no `member` loads what is on disk, in the background.
-    pub fn start(self: &Arc<Self>, local: &LocalNode, member: bool) {
-        self.config(local);
-        local.runtime.spawn(drive(Arc::downgrade(self), local.clock.mono_ms()));
-        if member {
-            // What this node leads it is told when it takes part again; the image may be of before.
-            // The groups are of many processes.
-            self.shared.outlived.store(false, Ordering::Release);
+    /// Starts the driver of an event-driven machine. A standalone node also loads its partitions; a
+    /// member waits for elections, since its image may be stale.
+    pub fn start(self: &Arc<Self>) {
+        let Some(membership) = self.membership.upgrade() else { return };
+        let local = &membership.local;
+        local.runtime.spawn(Self::drive(Arc::downgrade(self), self.env.clone()));
+        if membership.is_member() {
             return;
         }
-        // All of them are there before the first request, so that a list of groups waits for every
-        // one. A shard whose folder is missing fails to load, and so does a list of groups.
+        // All shards exist before the first request, so `submit_all` misses none. One whose folder
+        // is missing fails to load, which fails such requests too.
         let mut stored = local.dirs.partitions_on_disk();
         stored.extend(local.dirs.partitions_missing(&local.metadata.image()));
         let shards: Vec<_> = stored
             .into_iter()
-            .filter(|(t, _)| t == OFFSETS_TOPIC)
-            .filter_map(|(_, p)| self.shard(local, p).ok())
-            .filter(|s| s.begin_load(&self.shared))
+            .filter(|(topic, _)| topic == S::TOPIC)
+            .filter_map(|(_, partition)| self.leader_shard(local, partition).ok())
+            .filter(|shard| shard.begin_load())
             .collect();
-        for some in shards.chunks(shards.len().div_ceil(LOAD_THREADS).max(1)) {
-            let (shards, some, bytes) =
-                (self.clone(), some.to_vec(), self.config(local).load_bytes);
-            local.spawn_blocking(move || {
-                some.iter().for_each(|shard| shard.load(&shards.shared, bytes));
-            });
+        for chunk in shards.chunks(shards.len().div_ceil(LOAD_THREADS).max(1)).map(<[_]>::to_vec) {
+            local.spawn_blocking(move || chunk.iter().for_each(|shard| shard.load()));
         }
     }
 
-    /// This node leads a partition of the offsets topic from now on, as the partition itself knows
-    /// already: its groups are loaded in the background. Does nothing where they are here in this
-    /// epoch. Not to be called under the image's lock.
-    pub fn led(self: &Arc<Self>, partition: i32) {
-        let Some(local) = self.local.upgrade().filter(|_| !self.stopping.load(Ordering::SeqCst))
-        else {
-            return;
-        };
-        // The members that its log has may share their process with a broker that lives.
-        self.shared.outlived.store(false, Ordering::Release);
-        if let Ok(shard) = self.shard(&local, partition) {
-            self.load(&local, &shard);
-        }
-    }
-
-    /// Another node leads a partition of the offsets topic, as the partition itself knows already,
-    /// or nobody does: those who wait here are sent there.
-    pub fn left(&self, partition: i32) {
-        let mut shards = self.shards.lock();
-        if let Some(shard) = shards.remove(&partition) {
-            self.record_handover(partition, &shard);
-            shard.abandon(&self.shared, Code::NOT_COORDINATOR);
-            shard.close();
-        }
-    }
-
-    /// Topics were deleted: their committed offsets go.
-    pub fn topics_deleted(&self, names: &[String]) {
-        let shards = self.all();
-        if names.iter().any(|n| n == OFFSETS_TOPIC) {
-            self.shards.lock().clear();
-            for shard in shards {
-                shard.abandon(&self.shared, Code::NOT_COORDINATOR);
-                shard.close();
-            }
-            return;
-        }
-        for shard in shards {
-            let names = names.to_vec();
-            shard.submit(
-                &self.shared,
-                Box::new(move |r| {
-                    if let Ok(ready) = r {
-                        let names: Vec<&str> = names.iter().map(String::as_str).collect();
-                        ready.with_groups(|groups, _, _, fx| groups.topics_deleted(&names, fx));
-                    }
-                }),
-            );
-        }
-    }
-
-    /// No shard is begun from now on, and the driver ends once all are closed.
-    pub fn set_stopping(&self) {
+    /// Rejects new operations and fails the waiting ones. Pending writes still complete.
+    pub fn begin_stop(&self) {
         self.stopping.store(true, Ordering::SeqCst);
-    }
-    pub fn stopping(&self) -> bool {
-        self.stopping.load(Ordering::SeqCst)
-    }
-
-    /// Answers those who wait for other members.
-    pub fn abandon(&self) {
-        for shard in self.all() {
-            shard.abandon(&self.shared, Code::COORDINATOR_NOT_AVAILABLE);
-        }
+        self.awaiting_topic.lock().take();
+        self.all().iter().for_each(|shard| shard.fail_pending(Code::COORDINATOR_NOT_AVAILABLE));
     }
 
-    /// Waits for the appends that are under way; there are none afterwards.
-    pub async fn close(&self) {
-        let shards = self.all();
+    /// Waits for pending writes, and closes all shards.
+    pub async fn stop(&self) {
+        self.begin_stop();
         let deadline = Instant::now() + STOP_WAIT;
-        for shard in shards {
-            while !shard.is_idle(&self.shared) {
-                let mut wait = Wait::new();
-                shard.wait_on(&mut wait);
-                if shard.is_idle(&self.shared) || !wait.woken(deadline).await {
-                    break;
-                }
-            }
+        for shard in self.all() {
+            let mut wait = Wait::new();
+            wait.on(&shard.partition.waiters);
+            while !shard.is_idle() && wait.woken(deadline).await {}
             shard.close();
         }
-        self.shared.poke.wake();
+        self.env.driver.wake();
     }
 
-    /// Brings an operation to the shard of this partition, which is loaded for it if need be.
-    pub fn submit(self: &Arc<Self>, local: &LocalNode, partition: i32, op: Op) {
-        match self.shard(local, partition) {
-            Ok(shard) => {
-                self.load(local, &shard);
-                shard.submit(&self.shared, op);
-            }
-            Err(code) => op(Err(code)),
+    /// Succeeds if the topic exists afterwards.
+    pub async fn create_topic(membership: &Arc<Membership>) -> Result<()> {
+        let mut created = commands::create_missing(membership, vec![S::TOPIC.to_owned()]).await?;
+        let error = created.pop().and_then(|topic| topic.result.err());
+        error.filter(|e| e.code != Code::TOPIC_ALREADY_EXISTS).map_or(Ok(()), Err)
+    }
+
+    /// Runs `operation` on the shard that owns `key`. A missing topic is created if `create` is
+    /// set; otherwise the operation sees an empty machine.
+    pub fn submit(self: &Arc<Self>, key: &str, create: bool, operation: Operation<S>) {
+        let Some(membership) = self.running() else {
+            return operation(Err(Code::COORDINATOR_NOT_AVAILABLE));
+        };
+        let local = &membership.local;
+        // A member that is catching up may not know the topic yet, and would report empty state.
+        if !local.is_current(&local.metadata.image()) {
+            return operation(Err(Code::NOT_COORDINATOR));
+        }
+        let mut awaiting = self.awaiting_topic.lock();
+        if let Some(queued) = &mut *awaiting {
+            return queued.push((key.to_owned(), operation));
+        }
+        let partitions = Self::partition_count(local);
+        if partitions.is_none() && create {
+            *awaiting = Some(vec![(key.to_owned(), operation)]);
+            local.runtime.spawn(self.clone().create_and_resume(membership.clone()));
+            return;
+        }
+        drop(awaiting);
+        if let Some(count) = partitions {
+            self.route(&membership, partition_of(key, count), operation);
+        } else {
+            let mut empty = S::new(self.context(), -1, 0);
+            operation(Ok((&mut empty, self.env.now())));
+            empty.poll_write();
         }
     }
 
-    /// Brings an operation to every shard there is.
-    pub fn submit_each(&self, mut op: impl FnMut() -> Op) {
-        for shard in self.all() {
-            shard.submit(&self.shared, op());
+    /// Runs `operation` on a partition's shard, which is loaded if necessary.
+    pub fn submit_to(&self, local: &LocalNode, partition: i32, operation: Operation<S>) {
+        match self.load(local, partition) {
+            Ok(shard) => shard.submit(operation),
+            Err(code) => operation(Err(code)),
         }
     }
 
-    /// Runs an operation where there is no offsets topic: it sees no groups.
-    pub fn on_nothing(&self, local: &LocalNode, op: Op) {
-        shard::on_nothing(&local.clock, &self.config(local).group, op);
+    pub fn submit_all(&self, mut operation: impl FnMut() -> Operation<S>) {
+        self.all().iter().for_each(|shard| shard.submit(operation()));
     }
 
-    /// `offsets.commit.timeout.ms`
-    pub fn commit_timeout(&self) -> Duration {
-        self.config.get().map_or(Duration::from_secs(5), |c| c.commit_timeout)
+    /// No shard is added or resigns while `read` runs.
+    pub fn with_shards<T>(&self, read: impl FnOnce(&Shards<S>) -> T) -> T {
+        read(&self.shards.lock())
     }
 
-    fn config(&self, local: &LocalNode) -> &Config {
-        self.config.get_or_init(|| {
-            let c = &local.config;
-            let small = |name: &str| c.int(name).clamp(0, i64::from(i32::MAX)) as i32;
-            Config {
-                group: GroupConfig {
-                    session_min_ms: small("group.min.session.timeout.ms"),
-                    session_max_ms: small("group.max.session.timeout.ms"),
-                    size_max: small("group.max.size") as usize,
-                    initial_delay_ms: small("group.initial.rebalance.delay.ms"),
-                    gather_ms: small("wellhead.group.gather.ms"),
-                    metadata_bytes_max: small("offset.metadata.max.bytes") as usize,
-                    retention_ms: c.int("offsets.retention.minutes").saturating_mul(60_000),
-                    ..GroupConfig::default()
-                },
-                expiry_interval_ms: c.int("offsets.retention.check.interval.ms").max(1),
-                load_bytes: small("offsets.load.buffer.size").max(1) as usize,
-                commit_timeout: Duration::from_millis(
-                    c.int("offsets.commit.timeout.ms").max(1) as u64
-                ),
-            }
+    /// A log-driven machine's shard for a local replica, whether leader or follower.
+    pub fn replica_shard(&self, partition: &Arc<Partition>) -> Arc<Shard<S>> {
+        const { assert!(S::LOG_DRIVEN) };
+        self.get_or_replace(partition, 0, |shard| {
+            Arc::ptr_eq(&shard.partition, partition) && shard.epoch == partition.leader_epoch()
         })
     }
 
-    fn all(&self) -> Vec<Arc<Shard>> {
+    /// None once the node is stopping.
+    pub fn running(&self) -> Option<Arc<Membership>> {
+        self.membership.upgrade().filter(|_| !self.stopping.load(Ordering::SeqCst))
+    }
+
+    fn all(&self) -> Vec<Arc<Shard<S>>> {
         self.shards.lock().values().cloned().collect()
     }
 
-    /// The shard of a partition that exists and that this node leads.
-    fn shard(&self, local: &LocalNode, partition: i32) -> CoordinatorResult<Arc<Shard>> {
-        if let Some(s) = self.shards.lock().get(&partition).filter(|s| s.leads()) {
-            return Ok(s.clone());
+    fn partition_count(local: &LocalNode) -> Option<i32> {
+        local.metadata.image().topic(S::TOPIC).map(|topic| topic.partitions.len() as i32)
+    }
+
+    fn route(&self, membership: &Membership, partition: i32, operation: Operation<S>) {
+        // Another coordinator may already be making conflicting decisions.
+        if membership.cluster().is_some_and(|c| c.is_self_fenced(S::TOPIC, partition)) {
+            return operation(Err(Code::COORDINATOR_NOT_AVAILABLE));
         }
-        // Outside of the lock: opening looks at the metadata, whose lock a deletion of topics holds
-        // when it comes here.
-        let log = local.partition(OFFSETS_TOPIC, partition).map_err(|code| match code {
-            Code::NOT_LEADER_OR_FOLLOWER => Code::NOT_COORDINATOR,
-            _ => Code::COORDINATOR_NOT_AVAILABLE,
-        })?;
-        log.check_leader().map_err(|_| Code::NOT_COORDINATOR)?;
-        let seed = local.rng.lock().next_u64();
-        let codec = u8::try_from(local.config.int("offsets.topic.compression.codec"))
-            .ok()
-            .and_then(Codec::from_bits)
-            .unwrap_or_default();
-        let new = Arc::new(
-            Shard::new(log, local.clock.clone(), self.config(local).group.clone(), seed)
-                .compressed(codec),
-        );
-        let shard = {
-            let mut shards = self.shards.lock();
-            match shards.get(&partition).filter(|s| s.leads()) {
-                Some(made_meanwhile) => made_meanwhile.clone(),
-                None => {
-                    // Under the lock, so that it appends nothing behind what the new one reads.
-                    if let Some(old) = shards.insert(partition, new.clone()) {
-                        old.abandon(&self.shared, Code::NOT_COORDINATOR);
-                        old.close();
-                    }
-                    new
-                }
+        self.submit_to(&membership.local, partition, operation);
+    }
+
+    async fn create_and_resume(self: Arc<Self>, membership: Arc<Membership>) {
+        if let Err(e) = Self::create_topic(&membership).await {
+            tracing::error!("cannot create {}: {e}", S::TOPIC);
+        }
+        let partitions = Self::partition_count(&membership.local);
+        // Holding the lock keeps new operations from overtaking the queued ones.
+        let mut awaiting = self.awaiting_topic.lock();
+        for (key, operation) in awaiting.take().unwrap_or_default() {
+            match partitions {
+                Some(count) => self.route(&membership, partition_of(&key, count), operation),
+                None => operation(Err(Code::COORDINATOR_NOT_AVAILABLE)),
             }
-        };
-        // The driver registers with the new shard's log.
-        self.shared.poke.wake();
+        }
+    }
+
+    /// Returns the leader's shard, and starts loading it unless that has happened.
+    fn load(&self, local: &LocalNode, partition: i32) -> CoordinatorResult<Arc<Shard<S>>> {
+        let shard = self.leader_shard(local, partition)?;
+        if shard.begin_load() {
+            let shard = shard.clone();
+            local.spawn_blocking(move || shard.load());
+        }
         Ok(shard)
     }
 
-    /// Has it loaded in the background, unless it is or was.
-    fn load(self: &Arc<Self>, local: &LocalNode, shard: &Arc<Shard>) {
-        if shard.begin_load(&self.shared) {
-            let (shards, shard, bytes) =
-                (self.clone(), shard.clone(), self.config(local).load_bytes);
-            local.spawn_blocking(move || shard.load(&shards.shared, bytes));
+    fn leader_shard(&self, local: &LocalNode, index: i32) -> CoordinatorResult<Arc<Shard<S>>> {
+        if let Some(shard) = self.shards.lock().get(&index).filter(|shard| shard.is_leader()) {
+            return Ok(shard.clone());
         }
+        // Opening takes the image's lock, which must not be taken under `shards`.
+        let partition = local.partition(S::TOPIC, index).map_err(|code| match code {
+            Code::NOT_LEADER_OR_FOLLOWER => Code::NOT_COORDINATOR,
+            _ => Code::COORDINATOR_NOT_AVAILABLE,
+        })?;
+        partition.check_leader().map_err(|_| Code::NOT_COORDINATOR)?;
+        let seed = local.rng.lock().next_u64();
+        Ok(self.get_or_replace(&partition, seed, Shard::is_leader))
     }
-}
 
-/// An operation that is answered at once, with what `f` gives.
-pub(crate) fn read_op<T: Send + 'static>(
-    sender: oneshot::Sender<CoordinatorResult<T>>,
-    f: impl FnOnce(&mut GroupMetadataManager, Now) -> T + Send + 'static,
-) -> Op {
-    Box::new(move |r| match r {
-        Ok(ready) => {
-            let mut out = None;
-            ready.with_groups(|groups, now, _, _| out = Some(f(groups, now)));
-            if let Some(out) = out {
-                drop(sender.send(Ok(out)));
-            }
+    fn get_or_replace(
+        &self,
+        partition: &Arc<Partition>,
+        seed: u64,
+        is_current: impl Fn(&Shard<S>) -> bool,
+    ) -> Arc<Shard<S>> {
+        debug_assert_eq!(partition.log.topic(), S::TOPIC);
+        let (mut shards, index) = (self.shards.lock(), partition.log.partition());
+        if let Some(shard) = shards.get(&index).filter(|shard| is_current(shard)) {
+            return shard.clone();
         }
-        Err(code) => drop(sender.send(Err(code))),
-    })
-}
+        let shard = Arc::new(Shard::new(partition.clone(), self.env.clone(), seed));
+        if let Some(previous) = shards.insert(index, shard.clone()) {
+            previous.unload();
+        }
+        // The driver must register with the new shard's partition.
+        self.env.driver.wake();
+        shard
+    }
 
-/// Completes appends, fires timers and expires offsets until the node is gone or stops.
-async fn drive(weak: Weak<Shards>, started_ms: i64) {
-    let mut known: Vec<Weak<Shard>> = Vec::new();
-    let mut wait = Wait::new();
-    let mut expire_at = None;
-    let mut first = true;
-    loop {
-        let deadline = {
-            let Some(this) = weak.upgrade() else { return };
-            let Some(local) = this.local.upgrade() else { return };
-            if std::mem::take(&mut first) {
-                wait.on(&this.shared.poke);
-            }
+    /// The driver: ticks all shards whenever a high watermark moves or a timer is due.
+    async fn drive(runtime: Weak<Self>, env: Arc<ShardEnv<S>>) {
+        let interval_ms = env.config.expiry_interval_ms;
+        let mut expire_at = env.clock.mono_ms().saturating_add(interval_ms);
+        let (mut wait, mut registered) = (Wait::new(), Vec::new());
+        wait.on(&env.driver);
+        while let Some(this) = runtime.upgrade() {
             #[cfg(test)]
-            this.turns.fetch_add(1, Ordering::Relaxed);
-            let interval = this.config(&local).expiry_interval_ms;
-            let now = local.clock.mono_ms();
-            let expire_at = expire_at.get_or_insert(started_ms + interval);
-            this.shared.wake_at.store(i64::MAX, Ordering::SeqCst);
+            this.ticks.fetch_add(1, Ordering::Relaxed);
+            let now = env.clock.mono_ms();
+            env.wake_at.store(i64::MAX, Ordering::SeqCst);
             let shards = this.all();
-            if !shards.iter().map(Arc::as_ptr).eq(known.iter().map(Weak::as_ptr)) {
-                // Register with every log anew; a wake that comes between is not lost, as
-                // everything is looked at below.
-                let mut again = Wait::new();
-                again.on(&this.shared.poke);
-                for s in &shards {
-                    s.wait_on(&mut again);
-                }
-                wait = again;
-                known = shards.iter().map(Arc::downgrade).collect();
+            if !shards.iter().map(Arc::as_ptr).eq(registered.iter().map(Weak::as_ptr)) {
+                wait = Wait::new();
+                wait.on(&env.driver);
+                shards.iter().for_each(|shard| wait.on(&shard.partition.waiters));
+                registered = shards.iter().map(Arc::downgrade).collect();
+                // A shard that was added just now has woken the previous `wait`.
+                continue;
             }
-            let due = *expire_at <= now;
-            if due {
-                *expire_at = now + interval;
+            let expire = expire_at <= now;
+            if expire {
+                expire_at = now.saturating_add(interval_ms);
             }
-            let next = shards
-                .iter()
-                .filter_map(|shard| shard.drive(&this.shared, due))
-                .min()
-                .unwrap_or(i64::MAX);
+            let limit = expire_at.min(now + TICK_INTERVAL_MAX_MS);
+            let next = shards.iter().filter_map(|shard| shard.tick(expire)).fold(limit, i64::min);
             if this.stopping.load(Ordering::SeqCst) && shards.iter().all(|s| s.is_closed()) {
                 return;
             }
-            let at = next.min(*expire_at).min(now + DRIVE_AT_LEAST_MS);
-            // A timer that was set since is nearer than this only if it says so, or has already
-            // poked.
-            let at = at.min(this.shared.wake_at.fetch_min(at, Ordering::SeqCst));
-            Instant::now() + Duration::from_millis((at - local.clock.mono_ms()).max(0) as u64)
-        };
-        wait.woken(deadline).await;
+            drop((this, shards));
+            // An operation may have set an earlier timer during the tick.
+            let next = next.min(env.wake_at.fetch_min(next, Ordering::SeqCst));
+            let sleep_ms = (next - env.clock.mono_ms()).max(0) as u64;
+            wait.woken(Instant::now() + Duration::from_millis(sleep_ms)).await;
+        }
     }
+}
+
+impl<S: StateMachine> LeadershipListener for CoordinatorRuntime<S> {
+    fn on_election(&self, partition: i32) {
+        if let Some(membership) = self.running().filter(|_| !S::LOG_DRIVEN) {
+            // After a failure, the next request retries and gets the error.
+            let _ = self.load(&membership.local, partition);
+        }
+    }
+
+    fn on_resignation(&self, partition: i32) {
+        let mut shards = self.shards.lock();
+        if let Some(shard) = shards.remove(&partition) {
+            shard.resign();
+        }
+    }
+
+    fn on_topics_deleted(&self, names: &Arc<[Arc<str>]>) {
+        if names.iter().any(|name| &**name == S::TOPIC) {
+            return std::mem::take(&mut *self.shards.lock()).values().for_each(|s| s.unload());
+        }
+        self.submit_all(|| {
+            let names = names.clone();
+            Box::new(move |shard| {
+                if let Ok((machine, _)) = shard {
+                    machine.on_topics_deleted(&names);
+                }
+            })
+        });
+    }
+}
+
+/// The partition of a group id or transactional id, as in Kafka: `abs(hashCode) % partitions`.
+pub fn partition_of(key: &str, partitions: i32) -> i32 {
+    let hash = key.encode_utf16().fold(0i32, |h, c| h.wrapping_mul(31).wrapping_add(i32::from(c)));
+    let hash = if hash == i32::MIN { 0 } else { hash.abs() };
+    hash % partitions.max(1)
+}
+
+/// An operation that responds at once with the result of `read`.
+pub(crate) fn read_operation<S, T: Send + 'static>(
+    read: impl FnOnce(&mut S, Now) -> T + Send + 'static,
+) -> (Operation<S>, oneshot::Receiver<CoordinatorResult<T>>) {
+    let (sender, receiver) = oneshot::channel();
+    (Box::new(|shard| drop(sender.send(shard.map(|(machine, now)| read(machine, now))))), receiver)
+}
+
+/// Waits for an operation's response. An operation that was dropped gets a retriable error.
+pub(crate) async fn response<T>(
+    receiver: oneshot::Receiver<CoordinatorResult<T>>,
+) -> CoordinatorResult<T> {
+    receiver.await.unwrap_or(Err(Code::COORDINATOR_NOT_AVAILABLE))
 }

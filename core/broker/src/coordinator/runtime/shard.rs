@@ -1,471 +1,388 @@
-//! One partition of the offsets topic with its groups, for as long as this node leads it in one
-//! epoch: its load, the operations on it, its appends under way, its timers.
-//!
-//! Invariant: what another leader appended is never taken for what was appended here. So whoever
-//! looks at the watermark asks afterwards whether this node still leads.
+//! One partition of an internal topic and its state machine, for one leader epoch.
 
 use super::loader;
+use super::machine::{RuntimeConfig, StateMachine};
 use crate::partition::Partition;
-use crate::task::waiters::{Wait, Waiters};
+use crate::task::waiters::Waiters;
 use parking_lot::Mutex;
-use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use tokio::sync::oneshot;
+use std::sync::atomic::{AtomicI64, Ordering};
+use tokio::time::Instant;
 use wellhead_base::Code;
 use wellhead_base::bugs::{self, Bug};
-use wellhead_base::env::{Clock, Rng};
-use wellhead_log::AppendOrigin;
-use wellhead_record::{BatchBuilder, BuilderOptions, Codec, NO_HEADERS};
-use wellhead_state::group::{
-    AfterAppend, Append, Effects, GroupConfig, GroupMetadataManager, GroupOverview, Now, Reply,
-    Token,
-};
+use wellhead_base::env::Clock;
+use wellhead_log::{AppendError, ReadUpTo};
+use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
+use wellhead_state::group::{KeyValue, Now};
 
-/// A request does not wait longer for its partition to load: the client is told to ask again.
-pub(super) const LOAD_WAIT_MS: i64 = 2_000;
-/// How the log of the groups names the host of members that share the broker's process.
-pub(crate) const EMBEDDED_HOST: &str = "/embedded";
+/// After this, requests for a loading shard fail with COORDINATOR_LOAD_IN_PROGRESS.
+pub(crate) const LOAD_WAIT_MS: i64 = 2_000;
 
-/// What is answered to a request: by the machine, or why it could not be asked.
+/// A machine's response, or the reason why it is unavailable.
 pub type CoordinatorResult<T> = Result<T, Code>;
 
-/// What all shards share with their driver.
-pub(super) struct Shared {
-    /// When the driver wakes next; monotonic milliseconds.
-    pub wake_at: AtomicI64,
-    /// Wakes the driver: an append became durable, a timer is nearer than it knows.
-    pub poke: Arc<Waiters>,
-    /// The process that had the directory open before this one has ended, and its members with it.
-    pub outlived: AtomicBool,
+/// Runs on the loaded machine, under the shard's lock. At shutdown it may be dropped instead.
+pub(crate) type Operation<S> = Box<dyn FnOnce(CoordinatorResult<(&mut S, Now)>) + Send>;
+
+/// Why [`Shard::write`] failed.
+#[derive(Debug)]
+pub(crate) enum WriteError {
+    /// Nothing was appended.
+    Rejected(AppendError),
+    /// Only the first batches were appended.
+    Partial(AppendError),
+    /// All records were appended, and may still commit.
+    Uncommitted(Code),
 }
 
-impl Shared {
-    pub(super) fn new() -> Self {
-        Self {
-            wake_at: AtomicI64::new(i64::MAX),
-            poke: Arc::default(),
-            outlived: AtomicBool::new(false),
-        }
+/// What the shards of a runtime share with each other and with its driver.
+pub(crate) struct ShardEnv<S: StateMachine> {
+    pub context: S::Context,
+    pub config: RuntimeConfig,
+    pub clock: Arc<dyn Clock>,
+    /// The monotonic time of the driver's next tick.
+    pub(super) wake_at: AtomicI64,
+    pub(super) driver: Arc<Waiters>,
+}
+
+impl<S: StateMachine> ShardEnv<S> {
+    pub fn new(context: S::Context, config: RuntimeConfig, clock: Arc<dyn Clock>) -> Arc<Self> {
+        Arc::new(Self { context, config, clock, wake_at: i64::MAX.into(), driver: Arc::default() })
     }
 
-    /// A timer is due at `at`; the driver is woken when that is earlier than it knows.
+    pub(super) fn now(&self) -> Now {
+        Now { mono_ms: self.clock.mono_ms(), wall_ms: self.clock.wall_ms() }
+    }
+
     fn wake_by(&self, at: i64) {
         if self.wake_at.fetch_min(at, Ordering::SeqCst) > at {
-            self.poke.wake();
+            self.driver.wake();
         }
     }
 }
 
-/// One operation: on the loaded shard, or told why there is none. Called exactly once.
-pub(crate) type Op = Box<dyn FnOnce(CoordinatorResult<&mut Ready>) + Send>;
-
-/// One partition of the offsets topic.
-pub(super) struct Shard {
-    partition: Arc<Partition>,
-    /// The leader epoch in which the groups are here.
-    epoch: i32,
-    clock: Arc<dyn Clock>,
-    config: GroupConfig,
-    codec: Codec,
-    state: Mutex<State>,
+/// A state machine bound to a partition and a leader epoch.
+pub(crate) struct Shard<S: StateMachine> {
+    pub partition: Arc<Partition>,
+    pub(super) epoch: i32,
+    env: Arc<ShardEnv<S>>,
+    seed: u64,
+    /// The next offset to replay into a log-driven machine. Locked before `state`.
+    replayed: Mutex<i64>,
+    state: Mutex<State<S>>,
 }
 
-struct State {
-    load: Load,
-    ready: Ready,
+struct State<S: StateMachine> {
+    phase: Phase<S>,
+    machine: S,
+    /// Incomplete writes in log order, each with its last offset or its error.
+    pending: VecDeque<(Result<i64, Code>, S::Continuation)>,
+    /// The machine's deadline after the last event.
+    deadline: i64,
 }
 
-/// Cold → Loading → Loaded; Loading → Cold when it failed, to be tried again by the next request;
-/// any → Closed.
-enum Load {
-    Cold,
-    Loading(Loading),
-    Loaded,
+/// A failed load returns to `Unloaded`, so that the next request retries it.
+enum Phase<S> {
+    Unloaded,
+    Loading(Loading<S>),
+    Active,
     Closed,
 }
 
-struct Loading {
+struct Loading<S> {
     since_ms: i64,
-    /// Who waits for it, in order of arrival.
-    waiting: Vec<Op>,
-    /// What the log has up to this offset. It counts once all of that is visible: the leader before
-    /// may have acknowledged none of it, and an answer that rests on it must not be taken back.
-    read: Option<(GroupMetadataManager, i64)>,
+    queued: Vec<Operation<S>>,
+    /// The replayed machine and the log end offset. It is not served until that offset is
+    /// committed, because another election could still truncate the log.
+    loaded: Option<(S, i64)>,
 }
 
-/// What operations work on.
-pub(crate) struct Ready {
-    groups: GroupMetadataManager,
-    rng: Rng,
-    now: Now,
-    waiting: HashMap<Token, oneshot::Sender<CoordinatorResult<Reply>>>,
-    /// Appends that are not durable yet, in the order of the log, and among them in their place
-    /// those that failed.
-    appended: VecDeque<Appending>,
-    /// When which group wants to be woken; an entry that `armed` does not confirm is old.
-    timers: BinaryHeap<Reverse<(i64, Arc<str>)>>,
-    armed: HashMap<Arc<str>, i64>,
-    /// Of the operation that runs: what it caused, and the groups whose timers may have changed.
-    fx: Effects,
-    touched: Vec<Arc<str>>,
-}
-
-/// An append's last offset, or why it failed, and what follows from it.
-struct Appending {
-    last: Result<i64, Code>,
-    stored: Vec<(Arc<str>, AfterAppend)>,
-}
-
-impl Ready {
-    fn new(config: GroupConfig, seed: u64) -> Self {
-        Self {
-            groups: GroupMetadataManager::new(config),
-            rng: Rng::seeded(seed),
-            now: Now { mono_ms: 0, wall_ms: 0 },
-            waiting: HashMap::new(),
-            appended: VecDeque::new(),
-            timers: BinaryHeap::new(),
-            armed: HashMap::new(),
-            fx: Effects::default(),
-            touched: Vec::new(),
-        }
-    }
-    /// `sender` gets the machine's answer under `token`.
-    pub(crate) fn wait_for(
-        &mut self,
-        token: Token,
-        sender: oneshot::Sender<CoordinatorResult<Reply>>,
-    ) {
-        self.waiting.insert(token, sender);
-    }
-    pub(crate) fn with_groups(
-        &mut self,
-        f: impl FnOnce(&mut GroupMetadataManager, Now, &mut Rng, &mut Effects),
-    ) {
-        f(&mut self.groups, self.now, &mut self.rng, &mut self.fx);
-    }
-    /// The operation may have changed this group's timers.
-    pub(crate) fn touch(&mut self, group: &str) {
-        self.touched.push(group.into());
-    }
-
-    fn send_replies(&mut self) {
-        for (token, reply) in self.fx.replies.drain(..) {
-            if let Some(sender) = self.waiting.remove(&token) {
-                // Nobody listens any more when the client went away.
-                drop(sender.send(Ok(reply)));
-            }
-        }
-    }
-    fn arm(&mut self, group: &Arc<str>, shared: &Shared) {
-        let Some(at) = self.groups.wake_at(group) else { return };
-        let armed = self.armed.entry(group.clone()).or_insert(i64::MAX);
-        if at < *armed {
-            *armed = at;
-            self.timers.push(Reverse((at, group.clone())));
-            shared.wake_by(at);
-        }
+impl<S> Loading<S> {
+    fn fail_queued(&mut self, code: Code) {
+        self.queued.drain(..).for_each(|operation| operation(Err(code)));
     }
 }
 
-/// Runs `op` where there is no offsets topic and so no group.
-pub(super) fn on_nothing(clock: &Arc<dyn Clock>, config: &GroupConfig, op: Op) {
-    let mut ready = Ready::new(config.clone(), 0);
-    ready.now = Now { mono_ms: clock.mono_ms(), wall_ms: clock.wall_ms() };
-    op(Ok(&mut ready));
-    ready.send_replies();
-}
-
-impl Shard {
-    pub(super) fn new(
-        partition: Arc<Partition>,
-        clock: Arc<dyn Clock>,
-        config: GroupConfig,
-        seed: u64,
-    ) -> Self {
-        let state = Mutex::new(State { load: Load::Cold, ready: Ready::new(config.clone(), seed) });
-        Self {
-            epoch: partition.leader_epoch(),
-            partition,
-            clock,
-            config,
-            codec: Codec::None,
-            state,
-        }
-    }
-    /// What it writes is compressed from now on.
-    pub(super) fn compressed(self, codec: Codec) -> Self {
-        Self { codec, ..self }
+impl<S: StateMachine> Shard<S> {
+    pub fn new(partition: Arc<Partition>, env: Arc<ShardEnv<S>>, seed: u64) -> Self {
+        let state = Mutex::new(State {
+            phase: if S::LOG_DRIVEN { Phase::Active } else { Phase::Unloaded },
+            machine: S::new(&env.context, partition.log.partition(), seed),
+            pending: VecDeque::new(),
+            deadline: i64::MAX,
+        });
+        Self { epoch: partition.leader_epoch(), partition, env, seed, replayed: 0.into(), state }
     }
 
-    fn now(&self) -> Now {
-        Now { mono_ms: self.clock.mono_ms(), wall_ms: self.clock.wall_ms() }
-    }
-    /// Whether the groups are still here.
-    pub(super) fn leads(&self) -> bool {
+    pub fn is_leader(&self) -> bool {
         self.partition.is_leader_in(self.epoch)
     }
 
-    /// The groups, also after the leadership has ended. Empty unless they are loaded.
-    pub(super) fn list(&self) -> Vec<GroupOverview> {
-        self.state.lock().ready.groups.list().collect()
+    /// Reads the machine without a leadership check. It is empty unless the shard is active.
+    pub fn inspect<T>(&self, read: impl FnOnce(&S) -> T) -> T {
+        read(&self.state.lock().machine)
     }
 
-    /// Registers for the log's advance.
-    pub(super) fn wait_on(&self, wait: &mut Wait) {
-        wait.on(&self.partition.waiters);
+    /// Replays a log-driven machine up to the high watermark, and reads it. Blocks on the disk.
+    pub fn read_committed<T>(&self, read: impl FnOnce(&S) -> T) -> Result<T, String> {
+        const { assert!(S::LOG_DRIVEN) };
+        let (mut next, now) = (self.replayed.lock(), self.env.now());
+        let (log, bytes) = (&self.partition.log, self.env.config.read_bytes);
+        // Locks per record, so that a long replay does not block a leader change.
+        loader::replay(log, &mut next, ReadUpTo::HighWatermark, bytes, &mut |entry| {
+            self.state.lock().machine.replay(now, entry)
+        })?;
+        Ok(self.inspect(read))
     }
 
-    /// True when the caller must now call `load`.
-    pub(super) fn begin_load(&self, shared: &Shared) -> bool {
+    /// Waits until everything in the log is committed.
+    pub async fn barrier(&self, deadline: Instant) -> Result<(), Code> {
+        let end = self.partition.log.offsets().map_err(|e| e.code())?.log_end;
+        self.partition.wait_committed_in(end - 1, self.epoch, deadline).await
+    }
+
+    /// Appends records for a log-driven machine, and waits until they are committed.
+    pub async fn write(&self, records: &[KeyValue], deadline: Instant) -> Result<(), WriteError> {
+        const { assert!(S::LOG_DRIVEN) };
+        let last = match &*self.state.lock() {
+            State { phase: Phase::Closed, .. } => {
+                Err(WriteError::Rejected(append_error(Code::NOT_COORDINATOR, "the leader changed")))
+            }
+            state => self.append(state, records),
+        }?;
+        let committed = self.partition.wait_committed_in(last, self.epoch, deadline);
+        committed.await.map_err(WriteError::Uncommitted)
+    }
+
+    /// Returns true if the caller must now call [`Self::load`].
+    pub fn begin_load(&self) -> bool {
         let mut state = self.state.lock();
-        if matches!(state.load, Load::Cold) {
-            let now = self.clock.mono_ms();
-            state.load = Load::Loading(Loading { since_ms: now, waiting: Vec::new(), read: None });
-            shared.wake_by(now + LOAD_WAIT_MS);
-            return true;
+        let unloaded = matches!(state.phase, Phase::Unloaded);
+        if unloaded {
+            let since_ms = self.env.clock.mono_ms();
+            state.phase = Phase::Loading(Loading { since_ms, queued: Vec::new(), loaded: None });
+            self.env.wake_by(since_ms + LOAD_WAIT_MS);
         }
-        false
+        unloaded
     }
 
-    /// Runs `op` now, or when the load is done.
-    pub(super) fn submit(&self, shared: &Shared, op: Op) {
-        let mut state = self.state.lock();
-        match &mut state.load {
-            Load::Loading(_) | Load::Loaded if !self.leads() => {
-                drop(state);
-                op(Err(Code::NOT_COORDINATOR));
-            }
-            Load::Loaded => {
-                state.ready.now = self.now();
-                op(Ok(&mut state.ready));
-                self.carry_out(shared, &mut state.ready);
-            }
-            Load::Loading(l) if self.clock.mono_ms() - l.since_ms >= LOAD_WAIT_MS => {
-                drop(state);
-                op(Err(Code::COORDINATOR_LOAD_IN_PROGRESS));
-            }
-            Load::Loading(l) => l.waiting.push(op),
-            Load::Cold | Load::Closed => {
-                drop(state);
-                op(Err(Code::COORDINATOR_NOT_AVAILABLE));
-            }
-        }
-    }
-
-    /// Reads the partition's log from its start; those who waited run once all of it is visible.
-    /// Blocks on the disk.
-    pub(super) fn load(&self, shared: &Shared, bytes_at_once: usize) {
-        let loaded =
-            loader::read(&self.partition.log, self.config.clone(), self.now(), bytes_at_once);
-        let mut state = self.state.lock();
-        // Else it was closed meanwhile.
-        let Load::Loading(loading) = &mut state.load else { return };
-        match loaded {
-            Err(reason) => {
-                tracing::error!(
-                    partition = self.partition.log.partition(),
-                    "the groups of an offsets partition cannot be loaded: {reason}"
-                );
-                let waiting = std::mem::take(&mut loading.waiting);
-                state.load = Load::Cold;
-                drop(state);
-                for op in waiting {
-                    op(Err(Code::COORDINATOR_NOT_AVAILABLE));
-                }
-            }
-            Ok(read) => {
-                loading.read = Some(read);
-                self.begin(shared, &mut state);
-            }
-        }
-    }
-
-    /// Begins to serve what was read, once all of it is visible.
-    fn begin(&self, shared: &Shared, state: &mut State) {
-        let Load::Loading(loading) = &mut state.load else { return };
-        let high_watermark = self.partition.log.high_watermark();
-        if loading.read.as_ref().is_none_or(|(_, end)| high_watermark < *end) || !self.leads() {
-            return;
-        }
-        let waiting = std::mem::take(&mut loading.waiting);
-        let Some((groups, _)) = loading.read.take() else { return };
-        state.load = Load::Loaded;
-        let ready = &mut state.ready;
-        ready.groups = groups;
-        ready.now = self.now();
-        ready.with_groups(|groups, now, _, fx| {
-            groups.loaded(now, fx);
-            if shared.outlived.load(Ordering::Acquire) {
-                groups.evict_host(EMBEDDED_HOST, now, fx);
-            }
-        });
-        ready.touched = ready.groups.iter().map(|g| g.id.clone()).collect();
-        self.carry_out(shared, ready);
-        for op in waiting {
-            op(Ok(&mut *ready));
-            self.carry_out(shared, ready);
-        }
-    }
-
-    /// Carries out what an operation caused: replies go out, records go to the log, timers are set.
-    fn carry_out(&self, shared: &Shared, ready: &mut Ready) {
-        loop {
-            ready.send_replies();
-            let appends = std::mem::take(&mut ready.fx.appends);
-            if appends.is_empty() {
-                break;
-            }
-            self.append(ready, appends);
-            // Under class page-cache what is written is visible at once; and an append that failed
-            // is answered.
-            self.complete(ready);
-        }
-        for group in std::mem::take(&mut ready.touched) {
-            ready.arm(&group, shared);
-        }
-    }
-
-    fn append(&self, ready: &mut Ready, appends: Vec<Append>) {
-        let mut builder =
-            BatchBuilder::new(BuilderOptions { codec: self.codec, ..BuilderOptions::default() });
-        let mut built = Ok(());
-        for (key, value) in appends.iter().flat_map(|a| &a.records) {
-            built = built.and_then(|()| {
-                builder.append(ready.now.wall_ms, Some(key), value.as_deref(), NO_HEADERS).map(drop)
-            });
-        }
+    /// Replays the whole log into a new machine. Blocks on the disk.
+    pub fn load(&self) {
+        let (log, now, bytes) = (&self.partition.log, self.env.now(), self.env.config.read_bytes);
+        let (mut machine, mut end) = (S::new(&self.env.context, log.partition(), self.seed), 0);
         let result =
-            built.and_then(|()| builder.finish()).map_err(|e| e.code()).and_then(|mut batch| {
-                self.partition.append(&mut batch, AppendOrigin::Coordinator, &*self.clock).map_err(
-                    |e| {
-                        if !self.leads() {
-                            return Code::NOT_COORDINATOR;
-                        }
-                        tracing::error!(
-                            partition = self.partition.log.partition(),
-                            "an append to the offsets topic failed: {e}"
-                        );
-                        e.code
-                    },
-                )
-            });
-        let stored = appends.into_iter().map(|a| (a.group, a.after)).collect();
-        ready.appended.push_back(Appending { last: result.map(|a| a.last_offset), stored });
+            loader::replay(log, &mut end, ReadUpTo::LogEnd, bytes, &mut |e| machine.replay(now, e));
+        // A corrupt batch header may claim offsets that the log does not have.
+        let end = end.min(log.log_end_offset());
+        let mut state = self.state.lock();
+        let Phase::Loading(loading) = &mut state.phase else {
+            return debug_assert!(matches!(state.phase, Phase::Closed), "a shard was loaded twice");
+        };
+        if let Err(reason) = result {
+            tracing::error!("{}-{} cannot be loaded: {reason}", S::TOPIC, log.partition());
+            loading.fail_queued(Code::COORDINATOR_NOT_AVAILABLE);
+            state.phase = Phase::Unloaded;
+        } else {
+            loading.loaded = Some((machine, end));
+            self.try_activate(&mut state);
+        }
     }
 
-    /// Lets everything that is durable by now, or failed, have its consequences.
-    fn complete(&self, ready: &mut Ready) {
-        if ready.appended.is_empty() {
+    /// Runs `operation` now, or queues it until the load completes.
+    pub fn submit(&self, operation: Operation<S>) {
+        let state = &mut *self.state.lock();
+        let now = self.env.now();
+        match &mut state.phase {
+            Phase::Unloaded | Phase::Closed => operation(Err(Code::COORDINATOR_NOT_AVAILABLE)),
+            _ if !self.is_leader() => operation(Err(Code::NOT_COORDINATOR)),
+            Phase::Loading(loading) if now.mono_ms - loading.since_ms >= LOAD_WAIT_MS => {
+                operation(Err(Code::COORDINATOR_LOAD_IN_PROGRESS));
+            }
+            Phase::Loading(loading) => loading.queued.push(operation),
+            Phase::Active => {
+                operation(Ok((&mut state.machine, now)));
+                self.flush(state, now);
+            }
+        }
+    }
+
+    /// Completes writes and fires timers. Returns the monotonic time of the next tick.
+    pub fn tick(&self, expire: bool) -> Option<i64> {
+        let state = &mut *self.state.lock();
+        self.try_activate(state);
+        let now = self.env.now();
+        match &mut state.phase {
+            Phase::Active => {}
+            Phase::Unloaded | Phase::Closed => return None,
+            Phase::Loading(loading) => {
+                let due = Some(loading.since_ms + LOAD_WAIT_MS).filter(|at| *at > now.mono_ms);
+                if due.is_none() {
+                    loading.fail_queued(Code::COORDINATOR_LOAD_IN_PROGRESS);
+                }
+                return due;
+            }
+        }
+        self.complete_writes(state, now);
+        if expire {
+            state.machine.expire(now);
+        }
+        self.flush(state, now);
+        while state.deadline <= now.mono_ms {
+            state.machine.on_deadline(now);
+            self.flush(state, now);
+        }
+        state.machine.next_deadline()
+    }
+
+    /// Completes the committed writes, and returns whether none is left.
+    pub fn is_idle(&self) -> bool {
+        let state = &mut *self.state.lock();
+        if matches!(state.phase, Phase::Active) {
+            let now = self.env.now();
+            self.complete_writes(state, now);
+            self.flush(state, now);
+        }
+        state.pending.is_empty()
+    }
+
+    /// Fails the waiting requests, except those that wait for a write.
+    pub(super) fn fail_pending(&self, code: Code) {
+        let state = &mut *self.state.lock();
+        if let Phase::Loading(loading) = &mut state.phase {
+            loading.fail_queued(code);
+            state.phase = Phase::Closed;
+        } else if matches!(state.phase, Phase::Active) {
+            state.machine.fail_pending(code);
+            self.flush(state, self.env.now());
+        }
+    }
+
+    pub(super) fn resign(&self) {
+        self.state.lock().machine.on_resignation(self.env.now());
+        self.unload();
+    }
+
+    pub(super) fn unload(&self) {
+        self.fail_pending(Code::NOT_COORDINATOR);
+        self.close();
+    }
+
+    /// Nothing is appended afterwards. An event-driven machine is dropped, which fails the requests
+    /// that still wait. A log-driven one stays for reads in progress.
+    pub fn close(&self) {
+        let mut state = self.state.lock();
+        state.phase = Phase::Closed;
+        state.pending.clear();
+        if !S::LOG_DRIVEN {
+            state.machine = S::new(&self.env.context, self.partition.log.partition(), self.seed);
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        matches!(self.state.lock().phase, Phase::Closed)
+    }
+
+    /// None after a leader change. Leadership is checked last, because a high watermark from a
+    /// later epoch may cover records that have replaced this shard's.
+    fn high_watermark(&self) -> Option<i64> {
+        let high_watermark = self.partition.log.high_watermark();
+        self.is_leader().then_some(high_watermark)
+    }
+
+    fn try_activate(&self, state: &mut State<S>) {
+        let Phase::Loading(loading) = &mut state.phase else { return };
+        let committed = loading.loaded.take_if(|(_, end)| self.high_watermark() >= Some(*end));
+        let Some((machine, _)) = committed else { return };
+        let (queued, now) = (std::mem::take(&mut loading.queued), self.env.now());
+        debug_assert!(state.pending.is_empty(), "a shard wrote before it was loaded");
+        (state.phase, state.machine) = (Phase::Active, machine);
+        state.machine.on_loaded(now);
+        self.flush(state, now);
+        for operation in queued {
+            operation(Ok((&mut state.machine, now)));
+            self.flush(state, now);
+        }
+    }
+
+    /// Appends the machine's queued writes and schedules its next timer.
+    fn flush(&self, state: &mut State<S>, now: Now) {
+        while let Some((records, then)) = state.machine.poll_write() {
+            let last = self.append(state, &records).map_err(|error| match error {
+                _ if !self.is_leader() => Code::NOT_COORDINATOR,
+                WriteError::Uncommitted(code) => code,
+                WriteError::Rejected(e) | WriteError::Partial(e) => {
+                    let partition = self.partition.log.partition();
+                    tracing::error!("cannot append to {}-{partition}: {e}", S::TOPIC);
+                    e.code
+                }
+            });
+            if let (Some((Ok(previous), _)), Ok(last)) = (state.pending.back(), last) {
+                debug_assert!(*previous < last, "writes out of log order: {previous}, {last}");
+            }
+            state.pending.push_back((last, then));
+            // A failed append, or one with page-cache durability, may be complete already.
+            self.complete_writes(state, now);
+        }
+        let deadline = state.machine.next_deadline().unwrap_or(i64::MAX);
+        // Only for an earlier deadline: the driver would otherwise wake itself on every tick.
+        if deadline < std::mem::replace(&mut state.deadline, deadline) {
+            self.env.wake_by(deadline);
+        }
+    }
+
+    /// Returns the last offset. Holding `state` keeps the log in the order of the decisions.
+    fn append(&self, state: &State<S>, records: &[KeyValue]) -> Result<i64, WriteError> {
+        debug_assert!(matches!(state.phase, Phase::Active), "an inactive shard appended");
+        let mut rest = records;
+        let mut last = self.append_batch(&mut rest).map_err(WriteError::Rejected)?;
+        while !rest.is_empty() {
+            last = self.append_batch(&mut rest).map_err(WriteError::Partial)?;
+        }
+        Ok(last)
+    }
+
+    /// Takes one batch from the front of `records`.
+    fn append_batch(&self, records: &mut &[KeyValue]) -> Result<i64, AppendError> {
+        let (RuntimeConfig { codec, origin, batch_bytes, .. }, clock) =
+            (self.env.config, &*self.env.clock);
+        let mut builder = BatchBuilder::new(BuilderOptions { codec, ..BuilderOptions::default() });
+        let (mut bytes, now_ms) = (0, clock.wall_ms());
+        while bytes < batch_bytes
+            && let Some((key, value)) = records.split_off_first()
+        {
+            let added = builder.append(now_ms, Some(key), value.as_deref(), NO_HEADERS);
+            added.map_err(|e| append_error(e.code(), &e.to_string()))?;
+            bytes += key.len() + value.as_deref().map_or(0, <[u8]>::len);
+        }
+        let mut batch = builder.finish().map_err(|e| append_error(e.code(), &e.to_string()))?;
+        let appended = self.partition.append_in_epoch(self.epoch, &mut batch, origin, clock)?;
+        debug_assert_eq!(appended.leader_epoch, self.epoch, "a shard wrote in another epoch");
+        Ok(appended.last_offset)
+    }
+
+    fn complete_writes(&self, state: &mut State<S>, now: Now) {
+        if state.pending.is_empty() {
             return;
         }
-        let high_watermark = self.partition.log.high_watermark();
-        // Asked after the watermark was read: what it has passed under another leader is not what
-        // was appended here.
-        let (high_watermark, failed) = if self.leads() {
-            (high_watermark, self.partition.log.failed().map(|e| e.code()))
-        } else {
-            (i64::MIN, Some(Code::NOT_COORDINATOR))
+        let (high_watermark, failed) = match self.high_watermark() {
+            Some(offset) => (offset, self.partition.log.failed().map(|e| e.code())),
+            None => (i64::MIN, Some(Code::NOT_COORDINATOR)),
         };
-        while let Some(front) = ready.appended.front() {
-            let result = match (front.last, failed) {
+        while let Some((last, _)) = state.pending.front() {
+            let result = match (*last, failed) {
                 (Ok(last), _) if last < high_watermark || bugs::on(Bug::CommitBeforeDurable) => {
                     Ok(())
                 }
                 (Err(code), _) | (Ok(_), Some(code)) => Err(code),
                 (Ok(_), None) => break,
             };
-            let Some(done) = ready.appended.pop_front() else { break };
-            for (group, s) in done.stored {
-                ready.groups.on_appended(ready.now, &group, s, result, &mut ready.fx);
-                ready.touched.push(group);
-            }
+            let Some((_, then)) = state.pending.pop_front() else { break };
+            state.machine.on_write_complete(now, then, result);
         }
     }
+}
 
-    /// The driver's turn: appends, timers that are due, and with `expire` old offsets. Returns when
-    /// the next turn is due, in monotonic milliseconds.
-    pub(super) fn drive(&self, shared: &Shared, expire: bool) -> Option<i64> {
-        let mut state = self.state.lock();
-        self.begin(shared, &mut state);
-        if let Load::Loading(loading) = &mut state.load {
-            let due = loading.since_ms + LOAD_WAIT_MS;
-            if due <= self.clock.mono_ms() {
-                let waiting = std::mem::take(&mut loading.waiting);
-                drop(state);
-                for op in waiting {
-                    op(Err(Code::COORDINATOR_LOAD_IN_PROGRESS));
-                }
-                return None;
-            }
-            return Some(due);
-        }
-        if !matches!(state.load, Load::Loaded) {
-            return None;
-        }
-        let ready = &mut state.ready;
-        ready.now = self.now();
-        self.complete(ready);
-        if expire {
-            ready.with_groups(|groups, now, _, fx| groups.expire(now, fx));
-        }
-        self.carry_out(shared, ready);
-        while let Some(Reverse((at, _))) = ready.timers.peek() {
-            if *at > ready.now.mono_ms {
-                return Some(*at);
-            }
-            let Some(Reverse((at, group))) = ready.timers.pop() else { break };
-            if ready.armed.get(&group) == Some(&at) {
-                ready.armed.remove(&group);
-                ready.with_groups(|groups, now, _, fx| groups.on_time(now, &group, fx));
-                ready.touched.push(group);
-                self.carry_out(shared, ready);
-            }
-        }
-        None
-    }
-
-    /// Answers everyone who waits for others; appends that are under way still complete.
-    pub(super) fn abandon(&self, shared: &Shared, code: Code) {
-        let mut state = self.state.lock();
-        if let Load::Loading(loading) = &mut state.load {
-            let waiting = std::mem::take(&mut loading.waiting);
-            state.load = Load::Closed;
-            drop(state);
-            for op in waiting {
-                op(Err(code));
-            }
-        } else if matches!(state.load, Load::Loaded) {
-            let ready = &mut state.ready;
-            ready.now = self.now();
-            ready.with_groups(|groups, _, _, fx| groups.fail_pending(code, fx));
-            self.carry_out(shared, ready);
-        }
-    }
-
-    /// No append is under way. Completes what has become durable.
-    pub(super) fn is_idle(&self, shared: &Shared) -> bool {
-        let mut state = self.state.lock();
-        if !matches!(state.load, Load::Loaded) {
-            return true;
-        }
-        let ready = &mut state.ready;
-        ready.now = self.now();
-        self.complete(ready);
-        self.carry_out(shared, ready);
-        ready.appended.is_empty()
-    }
-
-    /// Nothing is appended from now on; whoever still waits is answered by being dropped.
-    pub(super) fn close(&self) {
-        let mut state = self.state.lock();
-        state.load = Load::Closed;
-        state.ready.waiting.clear();
-        state.ready.appended.clear();
-    }
-    pub(super) fn is_closed(&self) -> bool {
-        matches!(self.state.lock().load, Load::Closed)
-    }
+fn append_error(code: Code, message: &str) -> AppendError {
+    AppendError { code, message: message.to_owned(), record_errors: Vec::new() }
 }

@@ -14,20 +14,19 @@ mod message;
 
 pub(crate) use message::RegistryRequest;
 
-use crate::cluster::commands;
+use super::runtime::{CoordinatorRuntime, RuntimeConfig, Shard};
 use crate::cluster::{Cluster, Membership};
 use crate::inter_broker::links::{Lane, LinkError, RpcKind};
 use crate::local::LocalNode;
-use crate::partition::Partition;
 use bytes::Bytes;
-use machine::{Followed, follow};
+use machine::SchemaMachine;
 use message::{Budget, Outcome};
-use parking_lot::RwLock;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
-use wellhead_base::{Code, TopicId};
+use wellhead_base::Code;
+use wellhead_log::AppendOrigin;
 use wellhead_registry::{Decision, RegistryError, Request, RestResponse, TOPIC, store_error};
 
 /// Longer than the failover of a hung leader.
@@ -39,6 +38,8 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// How long an isolated node waits for the leader before it looks up an id locally.
 const BY_ID_TIMEOUT: Duration = Duration::from_secs(1);
 const FORBIDDEN: u16 = 403;
+/// Well below the default `max.message.bytes`.
+const BATCH_BYTES: usize = 256 << 10;
 /// Requests that run with the full budget at once, besides the change that holds the write lock.
 const LARGE_REQUESTS_MAX: usize = 2;
 const LARGE_REQUEST_WAIT: Duration = Duration::from_secs(20);
@@ -46,18 +47,15 @@ const LARGE_REQUEST_WAIT: Duration = Duration::from_secs(20);
 /// A node's schema registry.
 pub(crate) struct SchemaRegistry {
     membership: Arc<Membership>,
-    followed: RwLock<Followed>,
+    runtime: Arc<Runtime>,
     /// Held from a change's decision until its commit.
     write_lock: tokio::sync::Mutex<()>,
     large_requests: Arc<Semaphore>,
 }
 
-/// This node's replica of the topic.
-#[derive(Clone)]
-struct Replica {
-    topic: TopicId,
-    partition: Arc<Partition>,
-}
+type Runtime = CoordinatorRuntime<SchemaMachine>;
+/// This node's replica of the topic, in one leader epoch.
+type Replica = Arc<Shard<SchemaMachine>>;
 
 /// An error without a registry-specific code.
 pub(crate) fn error_response(status: u16, message: impl Into<String>) -> RestResponse {
@@ -80,11 +78,15 @@ fn failed(reason: String) -> Outcome {
 
 impl SchemaRegistry {
     pub(crate) fn new(membership: &Arc<Membership>) -> Arc<SchemaRegistry> {
-        let (followed, write_lock) = Default::default();
+        let config = RuntimeConfig {
+            batch_bytes: BATCH_BYTES,
+            origin: AppendOrigin::Client,
+            ..RuntimeConfig::default()
+        };
         Arc::new(SchemaRegistry {
             membership: membership.clone(),
-            followed,
-            write_lock,
+            runtime: Runtime::new(membership, (), config),
+            write_lock: tokio::sync::Mutex::default(),
             large_requests: Arc::new(Semaphore::new(LARGE_REQUESTS_MAX)),
         })
     }
@@ -201,13 +203,9 @@ impl SchemaRegistry {
     }
 
     async fn create_topic(&self) -> Result<(), Outcome> {
-        let created = commands::create_missing(&self.membership, vec![TOPIC.to_owned()]).await;
-        let Some(e) = created.map_or_else(Some, |mut m| m.pop()?.result.err()) else {
-            return Ok(());
-        };
+        let Err(e) = Runtime::create_topic(&self.membership).await else { return Ok(()) };
         let reason = format!("cannot create the topic {TOPIC}: {e}");
         match e.code {
-            Code::TOPIC_ALREADY_EXISTS => Ok(()),
             Code::LEADER_NOT_AVAILABLE | Code::NOT_CONTROLLER => Err(Outcome::NotApplied(reason)),
             _ => Err(failed(reason)),
         }
@@ -299,7 +297,7 @@ impl SchemaRegistry {
             )));
         }
         match local.partition_by_id(topic.id, 0) {
-            Ok(partition) => Ok(Replica { topic: topic.id, partition }),
+            Ok(partition) => Ok(self.runtime.replica_shard(&partition)),
             Err(code) if self.membership.is_member() => Err(Outcome::NotApplied(unread(code))),
             Err(code) => Err(failed(unread(code))),
         }
@@ -310,10 +308,10 @@ impl SchemaRegistry {
     async fn decide(
         self: &Arc<Self>,
         replica: Option<&Replica>,
-        question: &RegistryRequest,
+        request: &RegistryRequest,
         budget: Budget,
     ) -> Result<Decision, Outcome> {
-        let permit = if budget == Budget::Full && !question.may_write {
+        let permit = if budget == Budget::Full && !request.may_write {
             let permit = timeout(LARGE_REQUEST_WAIT, self.large_requests.clone().acquire_owned());
             Some(permit.await.map_err(|_| {
                 failed(format!(
@@ -325,14 +323,21 @@ impl SchemaRegistry {
         } else {
             None
         };
-        let (schemas, replica, question) = (self.clone(), replica.cloned(), question.clone());
+        let (schemas, replica, request) = (self.clone(), replica.cloned(), request.clone());
         let decided = self.local().spawn_blocking(move || {
             let _permit = permit;
             let cluster = schemas.local().metadata.image().cluster_id().to_owned();
-            let RegistryRequest { method, target, body, .. } = &question;
+            let RegistryRequest { method, target, body, .. } = &request;
             let request = Request { method, target, body };
-            let state = replica.map(|r| follow(&schemas.followed, r.topic, &r.partition));
-            let state = state.transpose().map_err(failed)?.unwrap_or_default();
+            let state = replica.map(|shard| shard.read_committed(SchemaMachine::snapshot));
+            let state = state
+                .transpose()
+                .map_err(|reason| {
+                    let reason = format!("the topic {TOPIC} cannot be read: {reason}");
+                    tracing::error!("the schema registry is unavailable: {reason}");
+                    failed(reason)
+                })?
+                .unwrap_or_default();
             match budget {
                 Budget::Small => state.decide_if_small(request, &cluster).ok_or(Outcome::Large),
                 Budget::Full => Ok(state.decide(request, &cluster)),

@@ -1,0 +1,223 @@
+//! Adapts `wellhead_state::group`, which decides rebalances and offset commits, to the runtime.
+
+use super::damage::Damage;
+use crate::cluster::Membership;
+use crate::coordinator::runtime::{CoordinatorResult, LogEntry, Operation, StateMachine};
+use parking_lot::Mutex;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap, HashMap};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use tokio::sync::oneshot;
+use wellhead_base::Code;
+use wellhead_base::env::Rng;
+use wellhead_state::group::{
+    AfterAppend, Effects, GroupConfig, GroupMetadataManager, GroupOverview, KeyValue, Now, Reply,
+    Token, decode,
+};
+use wellhead_state::image::OFFSETS_TOPIC;
+
+/// The stored client host of members that run in the broker's process.
+pub(crate) const EMBEDDED_HOST: &str = "/embedded";
+const HANDOVER_MS: i64 = 500;
+
+/// State that all group shards of a node share.
+#[derive(Default)]
+pub(crate) struct GroupContext {
+    pub config: GroupConfig,
+    pub membership: Weak<Membership>,
+    /// The process that last had the directory has exited, and its embedded members with it.
+    pub evict_embedded: AtomicBool,
+    /// By partition. Locked after the runtime's locks.
+    pub handovers: Mutex<BTreeMap<i32, Handover>>,
+}
+
+/// The groups of a partition that this node has just stopped leading. A client may ask the new
+/// leader before it has applied the election, and the old one afterwards. Neither would list the
+/// groups, so the old one continues to for a moment.
+pub(crate) struct Handover {
+    pub until_ms: i64,
+    pub groups: Vec<GroupOverview>,
+}
+
+/// The groups of one `__consumer_offsets` partition (Kafka's `GroupCoordinatorShard`).
+pub(crate) struct GroupMachine {
+    pub groups: GroupMetadataManager,
+    context: Arc<GroupContext>,
+    partition: i32,
+    rng: Rng,
+    damage: Damage,
+    last_token: Token,
+    waiting: HashMap<Token, oneshot::Sender<CoordinatorResult<Reply>>>,
+    /// An entry that differs from its group's in `deadlines` is obsolete.
+    timers: BinaryHeap<Reverse<(i64, Arc<str>)>>,
+    deadlines: HashMap<Arc<str>, i64>,
+    effects: Effects,
+    /// The groups whose deadline the current event may have changed.
+    touched: Vec<Arc<str>>,
+}
+
+impl GroupMachine {
+    /// An operation on `group` whose reply may come later, under the token that `f` gets.
+    pub fn operation<F>(
+        group: &str,
+        f: F,
+    ) -> (Operation<Self>, oneshot::Receiver<CoordinatorResult<Reply>>)
+    where
+        F: FnOnce(&mut GroupMetadataManager, Now, Token, &mut Rng, &mut Effects) + Send + 'static,
+    {
+        let ((sender, receiver), group) = (oneshot::channel(), Arc::from(group));
+        let operation: Operation<Self> = Box::new(move |shard| match shard {
+            Ok((this, now)) => {
+                this.last_token += 1;
+                this.waiting.insert(this.last_token, sender);
+                f(&mut this.groups, now, this.last_token, &mut this.rng, &mut this.effects);
+                this.touched.push(group);
+            }
+            Err(code) => drop(sender.send(Err(code))),
+        });
+        (operation, receiver)
+    }
+
+    pub fn list(&self) -> Vec<GroupOverview> {
+        self.groups.list().collect()
+    }
+
+    fn schedule_timers(&mut self) {
+        for group in self.touched.drain(..) {
+            let Some(at) = self.groups.wake_at(&group) else { continue };
+            if self.deadlines.get(&group).is_none_or(|scheduled| at < *scheduled) {
+                self.deadlines.insert(group.clone(), at);
+                self.timers.push(Reverse((at, group)));
+            }
+        }
+        debug_assert!(self.deadlines.len() <= self.timers.len(), "a deadline has no timer");
+    }
+}
+
+impl StateMachine for GroupMachine {
+    const TOPIC: &'static str = OFFSETS_TOPIC;
+    const LOG_DRIVEN: bool = false;
+    type Context = Arc<GroupContext>;
+    type Continuation = Vec<(Arc<str>, AfterAppend)>;
+
+    fn new(context: &Self::Context, partition: i32, seed: u64) -> Self {
+        Self {
+            groups: GroupMetadataManager::new(context.config.clone()),
+            context: context.clone(),
+            partition,
+            rng: Rng::seeded(seed),
+            damage: Damage::default(),
+            last_token: 0,
+            waiting: HashMap::new(),
+            timers: BinaryHeap::new(),
+            deadlines: HashMap::new(),
+            effects: Effects::default(),
+            touched: Vec::new(),
+        }
+    }
+
+    /// Skips corruption; see [`Damage`].
+    fn replay(&mut self, now: Now, entry: LogEntry<'_>) -> Result<(), String> {
+        let partition = self.partition;
+        match entry {
+            LogEntry::Record(record) => {
+                let Some(key) = record.key else { return Ok(()) };
+                self.damage.replaced(key);
+                match decode(key, record.value) {
+                    Ok(decoded) => self.groups.replay(now, decoded),
+                    // A record from a newer version must not prevent loading the others.
+                    Err(e) => tracing::warn!(
+                        partition,
+                        offset = record.offset,
+                        "a record of the offsets topic cannot be read: {e}"
+                    ),
+                }
+            }
+            LogEntry::Corrupt(record) => {
+                self.damage.corrupt(record.offset, record.key.unwrap_or_default());
+            }
+            LogEntry::Unreadable { offset, records, reason } => {
+                tracing::warn!(
+                    partition,
+                    records,
+                    "the offsets topic cannot be read from offset {offset}: {reason}"
+                );
+                self.damage.unreadable(offset, records);
+            }
+        }
+        Ok(())
+    }
+
+    fn on_loaded(&mut self, now: Now) {
+        if let Some(summary) = std::mem::take(&mut self.damage).summary() {
+            tracing::error!(partition = self.partition, "the offsets topic is damaged: {summary}");
+        }
+        self.groups.loaded(now, &mut self.effects);
+        // In a cluster, embedded members may belong to another broker's process.
+        let standalone = || self.context.membership.upgrade().is_some_and(|m| !m.is_member());
+        if self.context.evict_embedded.load(Ordering::Acquire) && standalone() {
+            self.groups.evict_host(EMBEDDED_HOST, now, &mut self.effects);
+        }
+        self.touched = self.groups.iter().map(|group| group.id.clone()).collect();
+    }
+
+    fn poll_write(&mut self) -> Option<(Vec<KeyValue>, Self::Continuation)> {
+        for (token, reply) in self.effects.replies.drain(..) {
+            debug_assert!(token <= self.last_token, "a reply to an unknown request");
+            if let Some(sender) = self.waiting.remove(&token) {
+                // The client may have disconnected.
+                drop(sender.send(Ok(reply)));
+            }
+        }
+        if self.effects.appends.is_empty() {
+            self.schedule_timers();
+            return None;
+        }
+        let (mut records, mut then) = (Vec::new(), Vec::new());
+        for append in self.effects.appends.drain(..) {
+            records.extend(append.records);
+            then.push((append.group, append.after));
+        }
+        Some((records, then))
+    }
+
+    fn on_write_complete(&mut self, now: Now, then: Self::Continuation, result: Result<(), Code>) {
+        for (group, after) in then {
+            self.groups.on_appended(now, &group, after, result, &mut self.effects);
+            self.touched.push(group);
+        }
+    }
+
+    fn next_deadline(&self) -> Option<i64> {
+        self.timers.peek().map(|Reverse((at, _))| *at)
+    }
+
+    fn on_deadline(&mut self, now: Now) {
+        let Some(Reverse((at, group))) = self.timers.pop() else { return };
+        debug_assert!(at <= now.mono_ms, "a timer fired early");
+        if self.deadlines.get(&group) == Some(&at) {
+            self.deadlines.remove(&group);
+            self.groups.on_time(now, &group, &mut self.effects);
+            self.touched.push(group);
+        }
+    }
+
+    fn expire(&mut self, now: Now) {
+        self.groups.expire(now, &mut self.effects);
+    }
+
+    fn on_topics_deleted(&mut self, names: &[Arc<str>]) {
+        let names: Vec<&str> = names.iter().map(|name| &**name).collect();
+        self.groups.topics_deleted(&names, &mut self.effects);
+    }
+
+    fn on_resignation(&mut self, now: Now) {
+        let handover = Handover { until_ms: now.mono_ms + HANDOVER_MS, groups: self.list() };
+        self.context.handovers.lock().insert(self.partition, handover);
+    }
+
+    fn fail_pending(&mut self, code: Code) {
+        self.groups.fail_pending(code, &mut self.effects);
+    }
+}
