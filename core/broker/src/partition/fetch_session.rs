@@ -298,6 +298,7 @@ impl FetchSessionCache {
         session.add_all(requested.entries, requested.from_follower);
         requested.forgotten.iter().for_each(|(topic, partition)| session.forget(topic, *partition));
         session.changes.waiters.wake();
+        debug_assert_eq!(session.slots.len(), session.by_slot.len(), "the slot index is stale");
         let epoch = session.epoch;
         let id = if session.is_empty() {
             // As in Kafka, an empty session is closed.

@@ -100,6 +100,30 @@ impl ReplicaState {
         self.leader_state.store(leader_state.0, Ordering::Release);
     }
 
+    /// Asserts that the lock-free fields agree with the state machine, whose lock the caller holds.
+    pub(crate) fn assert_consistent(&self, replica: &Replica) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let published = self.leader_state();
+        match replica {
+            Replica::Leader(leader) => debug_assert_eq!(
+                published,
+                LeaderState::new(leader.epoch(), true, leader.writable().is_ok()),
+                "the published leader state is stale"
+            ),
+            Replica::Follower(follower) => debug_assert_eq!(
+                published,
+                LeaderState::new(follower.leader_epoch(), false, false),
+                "a follower is published as a leader or with another epoch"
+            ),
+            Replica::Idle { .. } => debug_assert!(
+                !published.is_leader() || !self.replicated.load(Ordering::Acquire),
+                "a replicated partition leads without tracking its followers"
+            ),
+        }
+    }
+
     /// The log's callback after an append or a sync.
     pub(crate) fn on_log_advance(&self, log: &Weak<PartitionLog>) {
         if !self.replicated.load(Ordering::Acquire) {

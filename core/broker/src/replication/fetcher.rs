@@ -206,6 +206,7 @@ impl ReplicaFetcher {
     /// Updates a partition's fetch position in the session.
     fn refresh(&mut self, key: Key) {
         let Some(follower) = self.followers.get_mut(&key) else { return };
+        debug_assert!(follower.paused_until.is_none(), "a paused partition is being fetched");
         let partition = match follower.partition.upgrade() {
             Some(partition) => partition,
             None => match self.context.open(key) {
@@ -257,6 +258,8 @@ impl ReplicaFetcher {
     }
 
     fn send(&mut self, now: Instant) {
+        debug_assert!(self.unsynced.is_disjoint(&self.late), "a partition is in two states");
+        debug_assert!(self.in_flight.len() <= 2, "more than two fetches are in flight");
         self.backoff_until = self.backoff_until.filter(|until| now < *until);
         if !self.unsynced.is_empty() {
             if now < self.sync_deadline {

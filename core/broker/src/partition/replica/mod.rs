@@ -94,6 +94,7 @@ impl Partition {
             }
             set_high_watermark(&self.log, state.replica.watermark());
             shared.set_leader_state(LeaderState::new(epoch, leads, leads && has_min_isr));
+            shared.assert_consistent(&state.replica);
         }
         shared.wake();
     }
@@ -136,14 +137,25 @@ impl Partition {
             ours = EpochEnd { epoch: fetch.last_epoch, end: self.log.log_start_offset() };
         }
         let mut state = self.replica_state.state.lock();
+        self.replica_state.assert_consistent(&state.replica);
         let Replica::Leader(leader) = &mut state.replica else {
             return Err(Code::NOT_LEADER_OR_FOLLOWER);
         };
+        let before = leader.watermark();
         // The follower may know of an append before its hook has run.
         leader
             .on_log_advanced(ReplicaEnds { appended: written.appended, durable: written.durable });
         leader.set_log_start(self.start_for_followers(self.log.log_start_offset()));
         let outcome = leader.fetch(now_ms, fetch, |_| ours)?;
+        debug_assert!(leader.watermark() >= before, "a leader's high watermark moved back");
+        debug_assert!(
+            leader.watermark() <= before.max(written.appended),
+            "the high watermark passed the leader's log end"
+        );
+        debug_assert!(
+            leader.watermark() == before || self.leader_state().has_min_isr(),
+            "the high watermark advanced below min.insync.replicas"
+        );
         let moved = set_high_watermark(&self.log, leader.watermark());
         drop(state);
         if moved {
@@ -154,7 +166,15 @@ impl Partition {
     /// Returns a proposal to shrink or expand the ISR, if one is due.
     pub fn propose_isr(&self, now_ms: i64, lag_ms: i64) -> Option<IsrProposal> {
         match &mut self.replica_state.state.lock().replica {
-            Replica::Leader(leader) => leader.shrink_or_expand_isr(now_ms, lag_ms),
+            Replica::Leader(leader) => leader.shrink_or_expand_isr(now_ms, lag_ms).inspect(|p| {
+                let (role, isr) = (leader.role(), || p.isr.iter().map(|(id, _)| id));
+                debug_assert!(isr().any(|id| *id == role.leader), "an ISR without its leader");
+                debug_assert!(
+                    isr().all(|id| role.replicas.contains(id)),
+                    "a non-replica in the ISR"
+                );
+                debug_assert_eq!(p.leader_epoch, self.leader_epoch(), "a stale ISR proposal");
+            }),
             _ => None,
         }
     }
@@ -204,6 +224,7 @@ impl Partition {
         let _guard = self.replica_state.follower_write.try_lock()?;
         let (leader, leader_epoch, offset, high_watermark) = {
             let state = self.replica_state.state.lock();
+            self.replica_state.assert_consistent(&state.replica);
             let Replica::Follower(f) = &state.replica else { return None };
             (f.leader(), f.leader_epoch(), f.fetch_offset(log_ends(&self.log))?, f.watermark())
         };
@@ -263,6 +284,7 @@ impl Partition {
         wall_ms: i64,
         response: LeaderResponse<'_>,
     ) -> Result<(), AppendError> {
+        debug_assert!(self.replica_state.follower_write.is_locked());
         let epoch = response.leader_epoch;
         let offsets = self.log.offsets()?;
         let (step, watermark) = match &mut self.replica_state.state.lock().replica {
@@ -320,7 +342,12 @@ impl Partition {
         if let Replica::Follower(f) = &mut state.replica
             && f.leader_epoch() == epoch
         {
+            let before = f.watermark();
             f.appended(response.high_watermark, end);
+            debug_assert!(
+                (before..=before.max(end.min(response.high_watermark))).contains(&f.watermark()),
+                "a follower's high watermark moved back, or passed its log end or the leader's"
+            );
             set_high_watermark(&self.log, f.watermark());
             let start = response.log_start.min(f.watermark());
             state.pending_start = (start > self.log.log_start_offset()).then_some((epoch, start));
