@@ -22,8 +22,8 @@ use crate::storage::log_dirs::ReplicaDir;
 use crate::task::waiters::Waiters;
 use parking_lot::Mutex;
 use std::ops::Deref;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use wellhead_base::Result;
 use wellhead_base::env::{Clock, Rng};
 use wellhead_net::{Endpoint, Peer};
@@ -54,6 +54,7 @@ pub struct Node {
     recovering: AtomicBool,
     /// See `catch_up`.
     caught_up: AtomicBool,
+    first_contact_ms: OnceLock<i64>,
     stop_waiters: Arc<Waiters>,
     pub(crate) reserved_ids: Mutex<Vec<ReservedId>>,
     conflict: conflict::ConflictGuard,
@@ -92,6 +93,7 @@ impl Node {
             meters: RequestMetrics::default(),
             recovering: AtomicBool::new(false),
             caught_up: AtomicBool::new(false),
+            first_contact_ms: OnceLock::new(),
             stop_waiters: Arc::default(),
             reserved_ids: Mutex::default(),
             conflict: conflict::ConflictGuard::default(),
