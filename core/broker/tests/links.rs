@@ -60,7 +60,7 @@ fn asked(broker: &Broker, api: ApiKey) -> u64 {
 }
 
 #[test]
-fn all_who_ask_share_one_connection_for_each_lane_and_it_heals() {
+fn requests_share_one_connection_per_lane_and_reconnect() {
     let (dir, broker, me) = first();
     let at = broker.listen_addrs()[0];
     runtime().unwrap().block_on(async {
@@ -113,7 +113,7 @@ async fn futures_all<F: Future>(all: Vec<F>) -> Vec<F::Output> {
 }
 
 #[test]
-fn who_is_silent_is_lost_and_not_refused() {
+fn a_timeout_is_lost_and_not_refused() {
     let (_dir, _broker, me) = first();
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     runtime().unwrap().block_on(async {
@@ -137,7 +137,7 @@ fn who_is_silent_is_lost_and_not_refused() {
 }
 
 #[test]
-fn each_stranger_gets_a_sentence_that_says_what_to_do() {
+fn authentication_errors_say_what_to_do() {
     let (_dir, broker, me) = first();
     let at = broker.listen_addrs()[0];
     let without = tempfile::tempdir().unwrap();
@@ -147,7 +147,7 @@ fn each_stranger_gets_a_sentence_that_says_what_to_do() {
         let elsewhere = NodeCredentials { cluster: "elsewhere".into(), ..me.clone() };
         for (me, to, want) in [
             (&other, place(at), "wellhead cluster token"),
-            (&elsewhere, place(at), "of the cluster elsewhere"),
+            (&elsewhere, place(at), "belongs to cluster elsewhere"),
             (&me, NodeAddress { node: 6, ..place(at) }, "advertised.listeners"),
             (&me, place(alone.listen_addrs()[0]), "wellhead cluster token"),
         ] {
@@ -178,7 +178,7 @@ fn a_token_is_enough_to_ask_and_not_to_be_a_node() {
             ConnectionPool::for_token(&token).join(&[tcp(at)], Bytes::from_static(b"{}")).await
         };
         assert!(
-            matches!(join(wrong).await, Err(LinkError::Authentication(reason)) if reason.contains("token"))
+            matches!(join(wrong).await, Err(LinkError::Authentication(e)) if e.contains("token"))
         );
         let response = join(token).await;
         assert!(!matches!(response, Err(LinkError::Authentication(_))), "{response:?}");
@@ -191,7 +191,7 @@ async fn as_client(at: SocketAddr) -> Connection {
 }
 
 #[test]
-fn no_stranger_can_use_what_is_between_nodes() {
+fn inter_broker_apis_require_node_authentication() {
     let (_dir, broker, _) = first();
     let at = broker.listen_addrs()[0];
     runtime().unwrap().block_on(async {
@@ -419,7 +419,7 @@ fn metadata_from(
 }
 
 #[test]
-fn a_named_address_speaks_for_its_broker_of_apache_kafkas_and_for_nobody_else() {
+fn a_listed_address_is_trusted_only_as_its_kafka_broker() {
     let dir = tempfile::tempdir().expect("a directory");
     secret::read_or_create(dir.path()).expect("a secret");
     let properties = [

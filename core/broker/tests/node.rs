@@ -445,7 +445,7 @@ fn a_waiting_fetch_is_woken_by_the_append_and_not_by_its_deadline() {
 }
 
 #[test]
-fn fetch_sessions_answer_with_news_only() {
+fn incremental_fetches_return_only_changes() {
     let node = Node::start(&[]);
     let mut c = node.client();
     c.create("t", 3, &[]);

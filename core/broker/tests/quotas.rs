@@ -10,7 +10,7 @@ use wellhead_wire::messages::{
     create_topics_request::CreatableTopic, delete_topics_request::DeleteTopicState,
 };
 
-/// Asks by a connection of its own: whoever has taken too much waits on his.
+/// Uses a new connection, because a throttled one is muted.
 async fn ask<R: Request>(at: &Address, client: &str, version: i16, request: R) -> R::Response {
     let connection = Connection::connect(at, &ConnectOptions::default()).await.expect("connecting");
     let frame = encode_request(&request, version, 1, Some(client)).expect("a request");

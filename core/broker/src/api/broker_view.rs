@@ -171,9 +171,9 @@ mod tests {
         })
     }
 
-    /// Whom a client of each listener of node 1 is told of, and who leads what.
+    /// The brokers and leaders that node 1 reports on each of its listeners.
     #[test]
-    fn clients_are_told_of_their_own_listener_and_of_nobody_who_is_fenced() {
+    fn clients_see_their_own_listener_and_no_fenced_broker() {
         let dir = tempfile::tempdir().unwrap();
         let properties = [
             ("listeners", "INTERNAL://127.0.0.1:0,EXTERNAL://127.0.0.1:0"),

@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_tells_how_far_the_others_are() {
+    fn the_leader_reports_replica_progress() {
         let (one, two, three) = (member(1), member(2), member(3));
         let mut status = QuorumStatus {
             term: 7,

@@ -181,7 +181,7 @@ mod tests {
     use wellhead_wire::messages::EnvelopeResponse;
 
     #[test]
-    fn what_is_written_is_read_and_kafkas_readers_can_do_it_too() {
+    fn responses_round_trip_and_stay_kafka_compatible() {
         let response = Bytes::from_static(b"the client's answer");
         for result in [
             ForwardResult::Response { response: response.clone(), decided: Some(1 << 40) },

@@ -57,7 +57,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                 Ok(status) => {
                     if was_fenced && !status.fenced {
                         tracing::info!(
-                            "node {} is active in cluster {}",
+                            "node {} takes part in cluster {}",
                             cluster.node_id,
                             local.metadata.image().cluster_id()
                         );

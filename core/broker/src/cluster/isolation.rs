@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rival_is_who_has_stopped_following_and_may_be_alive_while_no_controller_answers() {
+    fn a_silent_live_follower_may_have_taken_over() {
         const SESSION: i64 = 3_000;
         let long = 1_000 + FENCE_AFTER_SESSIONS * SESSION;
         let state = State {

@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_wait_for_the_decision_on_a_node_that_is_missed_and_no_longer() {
+    fn responses_wait_only_until_the_failover() {
         let missed = || State { suspected: [(2, (7, 1_000))].into(), ..State::default() };
         let (me, end) = ((1, 0), 1_000 + FAILOVER_WAIT_MS);
         assert_eq!(
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_wait_until_this_life_of_the_node_takes_part_and_no_longer() {
+    fn responses_wait_only_until_this_broker_is_unfenced() {
         let back = || State { restarted_ms: Some(1_000), ..State::default() };
         let end = 1_000 + STARTUP_WAIT_MS;
         assert_eq!(
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_killed_is_named_for_a_while() {
+    fn a_crashed_broker_stays_listed_briefly() {
         let after = |images: &[MetadataImage], ms: i64| {
             let mut state = State::default();
             images.iter().for_each(|image| state.update(image, 1_000, 5));

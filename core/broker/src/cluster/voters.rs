@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_away_for_good_is_replaced_if_there_is_a_node_to_spare() {
+    fn a_spare_node_replaces_an_absent_voter() {
         let four = status(&[1, 2, 3], &[4]);
         assert_eq!(chosen(&four, &[1, 2, 4], &[]), None, "it may come back");
         assert_eq!(chosen(&four, &[1, 2, 4], &[3]), Some(vec![1, 2, 4]));
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_taken_out_leaves_its_vote_to_a_node_to_spare() {
+    fn a_spare_node_replaces_a_removed_voter() {
         let five = status(&[1, 2, 3], &[4, 5]);
         let without = |id: i32, active: &[i32]| {
             let voters = replaced(&five, &member(id), &active.iter().copied().collect())?;

@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_effect_and_what_empties_a_topic_is_said_once() {
+    fn ineffective_and_destructive_configs_warn_once() {
         let quiet = [
             set("t", "retention.ms", "1000"),
             set("t", "preallocate", "false"),

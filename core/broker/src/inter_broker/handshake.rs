@@ -215,8 +215,8 @@ pub(crate) fn claimed_membership(message: &[u8]) -> Option<String> {
 }
 
 /// Why a node without a secret refuses the handshake.
-pub(crate) const NO_SECRET: &str = "the remote broker is not in a Wellhead cluster; to make it the first node, run `wellhead \
-     cluster token` on its data directory";
+pub(crate) const NO_SECRET: &str = "the remote broker is not in a Wellhead cluster; to make it \
+    the first node, run `wellhead cluster token` on its data directory";
 
 /// Checks that the node id and directory id belong together or are both new. The error is for the
 /// peer's operator.
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn who_knows_the_secret_is_believed_and_others_are_told_what_to_do() {
+    fn only_the_cluster_secret_authenticates() {
         let (initiator, responder) = (me(1, 7, "c"), me(2, 7, "c"));
         let nonce = [2; 32];
         let (hello, peer) = respond(&responder, nonce, &say(&initiator, None)).unwrap();
@@ -396,8 +396,8 @@ mod tests {
 
         let refused = |message: &[u8]| respond(&responder, nonce, message).unwrap_err();
         let other = me(1, 8, "c");
-        assert!(refused(&say(&other, Some(&proof(&other)))).contains("another secret"));
-        assert!(refused(&say(&me(1, 7, "d"), None)).contains("of the cluster d"));
+        assert!(refused(&say(&other, Some(&proof(&other)))).contains("secret differs"));
+        assert!(refused(&say(&me(1, 7, "d"), None)).contains("belongs to cluster d"));
         let mut later = say(&initiator, None).to_vec();
         later[0] = 2;
         assert!(refused(&later).contains("same version"));
@@ -405,12 +405,12 @@ mod tests {
         assert!(
             respond(&responder, [3; 32], &say(&initiator, Some(&proof(&initiator))))
                 .unwrap_err()
-                .contains("another secret")
+                .contains("secret differs")
         );
     }
 
     #[test]
-    fn no_bytes_are_too_strange_to_be_refused() {
+    fn malformed_messages_are_rejected() {
         let (initiator, responder) = (me(1, 7, "c"), me(2, 7, "c"));
         let whole = say(&initiator, Some(&[9; 32]));
         for n in 0..whole.len() {

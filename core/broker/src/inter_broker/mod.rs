@@ -94,9 +94,10 @@ impl ClusterChannel {
             )
         };
         let address = self.controller().ok_or_else(none)?;
+        let sent = self.links.request(&address, Lane::Control, request, version, time_limit);
         let response = tokio::select! {
             biased;
-            response = self.links.request(&address, Lane::Control, request, version, time_limit) => response,
+            response = sent => response,
             Some(successor) = self.successor_of(address.node) => {
                 Err(LinkError::Lost(format!("node {successor} has become the controller")))
             }

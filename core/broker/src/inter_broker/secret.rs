@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use wellhead_base::TopicId;
 
 /// The cluster's secret. A rotation keeps its first six bytes, increments the next two and draws
-/// the other 24 anew. So a node can tell offline whether a token is older or newer than its own
+/// the other 24 again. So a node can tell offline whether a token is older or newer than its own
 /// secret, or unrelated, as after a recovery.
 #[derive(Clone)]
 pub struct Secret([u8; 32]);
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn each_typo_is_told_as_one() {
+    fn every_typo_is_detected() {
         let token =
             Token { secret: secret(3), cluster: "MkU3OEVBNTcwNTJENDM2Qk".into() }.to_string();
         for at in 3..token.len() {
@@ -306,7 +306,7 @@ mod tests {
                 assert!(e.contains("typo") && !e.contains(&token[3..20]), "{typo}: {e}");
             }
         }
-        assert!(Token::parse("").unwrap_err().contains("no token"));
+        assert!(Token::parse("").unwrap_err().contains("not a Wellhead cluster token"));
         assert!(Token::parse("whatever").unwrap_err().contains("typo"));
         assert!(Token::parse(&token.replacen('1', "2", 1)).unwrap_err().contains("later version"));
         assert!(Token::parse(&format!("wh1{}", "0".repeat(100_000))).unwrap_err().contains("typo"));

@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_made_once_and_is_its_owners_alone() {
+    fn the_secret_is_created_once_and_is_private() {
         let dir = tempfile::tempdir().unwrap();
         assert!(read(&*real_disk(), dir.path()).unwrap().is_none());
         let created: Vec<String> = std::thread::scope(|s| {
@@ -222,6 +222,11 @@ mod tests {
         store(dir.path(), &other).unwrap();
         assert_eq!(token(dir.path(), "c").unwrap().to_string(), other.to_string());
         fs::write(&path, "nonsense").unwrap();
-        assert!(read_or_create(dir.path()).unwrap_err().to_string().contains("does not hold"));
+        assert!(
+            read_or_create(dir.path())
+                .unwrap_err()
+                .to_string()
+                .contains("not a valid cluster secret")
+        );
     }
 }

@@ -592,7 +592,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn who_has_the_image_may_look_again_while_a_change_waits() {
+    fn nested_image_reads_do_not_deadlock_with_a_writer() {
         let dir = tempfile::tempdir().unwrap();
         let open = crate::Broker::start(dir.path(), [("listeners", "")]).unwrap();
         let node = open.node();

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn one_client_is_no_company_for_itself() {
+    fn a_single_client_does_not_delay_a_rebalance() {
         use ApiKey::{ApiVersions, FindCoordinator, JoinGroup, Metadata};
         let mut n = after(&[
             (1, ApiVersions),
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn others_who_look_around_are_company_for_a_moment() {
+    fn bootstrapping_clients_count_briefly() {
         use ApiKey::{ApiVersions, Fetch, JoinGroup, Metadata, Produce};
         let hello = [
             (1, ApiVersions),
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_producer_is_no_company_and_neither_is_its_bootstrap_connection() {
+    fn a_producers_connections_do_not_count() {
         use ApiKey::{ApiVersions, JoinGroup, Metadata, Produce};
         let producer =
             [(1, ApiVersions), (1, Metadata), (2, ApiVersions), (2, Metadata), (2, Produce)];
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_is_remembered_in_part_only() {
+    fn tracked_connections_are_bounded() {
         let mut n = NewConnections::default();
         for c in 0..10_000 {
             n.on_request(c, "c", ApiKey::ApiVersions, 0);

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_hears_of_its_own_partitions_once() {
+    fn a_session_is_notified_once_per_partition() {
         let (a, b) = (FollowerSessions::default(), FollowerSessions::default());
         let (one, two) =
             (Arc::new(ChangedPartitions::default()), Arc::new(ChangedPartitions::default()));

@@ -410,7 +410,7 @@ mod tests {
     /// A leader told the watermark while the role changed. The follower did not take it on, and
     /// heard it no more until the next record.
     #[test]
-    fn what_was_told_in_another_leader_epoch_is_told_again() {
+    fn offsets_are_resent_in_a_new_leader_epoch() {
         let mut session = FetchSession::default();
         let mut response = |leader_epoch| {
             let slot = session.put(CachedPartition::new(key("a"), 0, 7, 1000, leader_epoch));
@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn a_followers_session_looks_at_what_it_was_not_told() {
+    fn a_followers_session_reads_only_pending_partitions() {
         let (mut s, mut rng) = (FetchSessionCache::new(1), Rng::seeded(4));
         assert!(s.request(ask(0, 0, &[("a", 0)], &[]), 0, &mut rng).unwrap().id > 0);
         let from_follower =

@@ -90,7 +90,8 @@ impl Partition {
     }
     /// Whether this node leads and the ISR has other members.
     pub fn others_in_sync(&self) -> bool {
-        matches!(&self.replica_state.state.lock().replica, Replica::Leader(l) if l.role().isr.len() > 1)
+        let state = self.replica_state.state.lock();
+        matches!(&state.replica, Replica::Leader(l) if l.role().isr.len() > 1)
     }
 
     /// Appends batches in place; see `PartitionLog::append`. Takes microseconds and does not wait

@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_counts_for_what_its_request_had_told() {
+    fn a_response_applies_only_to_the_requested_position() {
         let mut a = opened();
         let (first, _) = a.request(500);
         a.set(A, fetch(11));
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_session_begins_anew_in_its_own_place() {
+    fn a_lost_session_is_replaced() {
         let mut a = opened();
         a.remove(B);
         assert_eq!(

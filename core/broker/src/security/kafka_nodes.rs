@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_speaks_for_those_that_are_named_with_its_address() {
+    fn a_connection_matches_the_brokers_listed_with_its_address() {
         let nodes = KafkaNodes::read("4@10.0.0.4, 5@10.0.0.4,6@[fe80::6]", 1).unwrap();
         for (from, ids) in [
             ("10.0.0.4:5000", vec![4, 5]),
@@ -116,7 +116,7 @@ mod tests {
             ("10.0.0.4", "ID@HOST"),
             ("x@10.0.0.4", "node.id before"),
             ("-1@10.0.0.4", "node.id before"),
-            ("1@10.0.0.4", "this very node"),
+            ("1@10.0.0.4", "the local node.id"),
             ("4@10.0.0.4,4@10.0.0.5", "twice"),
             ("4@0.0.0.0", "one machine"),
             ("4@no.such.host.invalid", "not known"),

@@ -129,7 +129,10 @@ fn first_join_interrupted(config: &Config, dirs: &LogDirs, disk: &Arc<dyn Disk>)
 }
 
 pub fn quorum_error(e: &std::io::Error) -> Error {
-    Error::new(Code::FS, format!("cannot open this node's copy of the cluster's metadata: {e}"))
+    Error::new(
+        Code::FS,
+        format!("this node's copy of the cluster's metadata cannot be opened: {e}"),
+    )
 }
 
 pub fn settings(config: &Config, dirs: &LogDirs) -> ImageSettings {

@@ -56,12 +56,12 @@ impl Cluster {
     /// Runs `command` on the current image, and returns its response once its records are committed
     /// and applied. NOT_CONTROLLER may also mean that leadership was lost midway, and the command
     /// may then have been applied.
-    pub async fn decide<R: Send + 'static>(
-        self: &Arc<Self>,
-        command: impl FnOnce(&mut Controller, DecisionContext, &MetadataImage, &mut Rng) -> Decision<R>
-        + Send
-        + 'static,
-    ) -> Result<R> {
+    pub async fn decide<R: Send + 'static, F>(self: &Arc<Self>, command: F) -> Result<R>
+    where
+        F: FnOnce(&mut Controller, DecisionContext, &MetadataImage, &mut Rng) -> Decision<R>
+            + Send
+            + 'static,
+    {
         let local = self.local.upgrade().ok_or_else(stopping)?;
         let cluster = self.clone();
         let task = local.runtime.spawn(async move { cluster.decide_now(command).await });
@@ -72,8 +72,8 @@ impl Cluster {
     /// long after their callers have timed out.
     async fn lock_controller(&self) -> Result<MutexGuard<'_, Option<ActiveController>>> {
         let none = || {
-            let reason = "a majority of the voters is unreachable, so the cluster cannot change its \
-                 metadata";
+            // The CLI, including released versions, matches the end of this message.
+            let reason = "a majority of the voters is unreachable: the cluster takes no changes";
             Err(Error::new(Code::NOT_CONTROLLER, reason))
         };
         let mut turn = std::pin::pin!(self.active_controller.lock());
@@ -98,10 +98,10 @@ impl Cluster {
         }
     }
 
-    async fn decide_now<R>(
-        &self,
-        command: impl FnOnce(&mut Controller, DecisionContext, &MetadataImage, &mut Rng) -> Decision<R>,
-    ) -> Result<R> {
+    async fn decide_now<R, F>(&self, command: F) -> Result<R>
+    where
+        F: FnOnce(&mut Controller, DecisionContext, &MetadataImage, &mut Rng) -> Decision<R>,
+    {
         let mut lead = self.lock_controller().await?;
         let Some(term) = self.quorum.leader_term() else {
             *lead = None;

@@ -229,8 +229,8 @@ fn prepare_member(
             return Err(Error::invalid_arg(format!(
                 "the token has another secret than {dir}/cluster.secret. After `wellhead cluster \
                  recover`, the old token is retired: give every node the one that `wellhead \
-                 cluster token` prints on the recovered node (docs/guides/recovery.md). If the file is \
-                 damaged instead, move it away: the node restores it from the token"
+                 cluster token` prints on the recovered node (docs/guides/recovery.md). If the \
+                 file is damaged instead, move it away: the node restores it from the token"
             )));
         }
         Some(t) if is_retired(metadata_dir, &t.secret) => {

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_costs_what_nothing_later_replaced() {
+    fn corruption_loses_only_the_latest_record_of_a_key() {
         let commits: Vec<(&str, i64)> =
             (0..60).map(|i| (["g", "h", "i"][i % 3], i as i64)).collect();
         let all = |groups: &Shard<GroupMachine>| ["g", "h", "i"].map(|g| committed(groups, g));
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_is_named_with_its_count() {
+    fn lost_keys_are_listed_and_counted() {
         let key = |group: &str| [&[0, 1][..], &text(group), &text("t"), &[0; 4]].concat();
         let mut damage = Damage::default();
         assert_eq!(damage.summary(), None);

@@ -142,7 +142,7 @@ fn a_request_waits_for_a_load_but_not_for_long() {
 }
 
 #[test]
-fn those_who_waited_for_the_load_go_in_their_order() {
+fn operations_queued_during_a_load_keep_their_order() {
     let b = group_bench();
     b.shard.begin_load();
     let mut first = b.commit(10);
@@ -182,7 +182,7 @@ fn a_commit_is_seen_and_acknowledged_when_it_is_durable_and_after_closing_nothin
 }
 
 #[test]
-fn what_another_leader_appends_is_no_acknowledgement_here() {
+fn a_leader_change_fails_pending_commits() {
     let mut b = group_bench();
     b.elected(1);
     let mut first = b.commit(10);
@@ -200,12 +200,12 @@ fn what_another_leader_appends_is_no_acknowledgement_here() {
 }
 
 #[test]
-fn a_new_leader_answers_once_all_that_it_has_is_visible() {
+fn a_new_leader_serves_once_its_log_is_committed() {
     let mut b = group_bench();
     b.elected(1);
     let mut first = b.commit(10);
     b.logs.commit_now().unwrap();
-    // Nobody was told that it is committed, and nobody is told that it is not.
+    // The outcome is unknown, so the commit gets neither success nor failure.
     b.elected(3);
     assert!(matches!(first.try_recv(), Err(oneshot::error::TryRecvError::Closed)));
     let mut ping = b.ping();

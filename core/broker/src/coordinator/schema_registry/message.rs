@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_and_a_part_of_it_is_not() {
+    fn messages_round_trip_and_truncated_ones_fail() {
         let requested = question("POST", "/subjects/ä/versions?normalize=true");
         let [message, small] = [Budget::Full, Budget::Small].map(|budget| {
             let message = requested.write(budget).unwrap();
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_do_more_the_second_time_is_not_repeated() {
+    fn only_idempotent_requests_are_retried() {
         for (method, target, body, repeated) in [
             ("POST", "/subjects/a/versions", r#"{"schema":"{\"name\":\"version\"}"}"#, true),
             ("PUT", "/config", r#"{"compatibility":"FULL"}"#, true),

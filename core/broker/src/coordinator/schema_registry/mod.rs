@@ -250,7 +250,7 @@ impl SchemaRegistry {
                     Outcome::Unknown(format!("the leader did not respond: {reason}"))
                 }
             },
-            () = replaced => Outcome::Unknown(format!("the leader, node {leader}, did not respond")),
+            () = replaced => Outcome::Unknown(format!("leader {leader} did not respond")),
         }
     }
 

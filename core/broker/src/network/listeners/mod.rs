@@ -140,8 +140,8 @@ pub fn read(texts: &ListenerProperties) -> Result<Vec<Listener>> {
     let listeners = entries("listeners", &texts.listeners)?;
     let advertised = entries("advertised.listeners", &texts.advertised)?;
     if listeners.is_empty() && items(&texts.listeners).next().is_some() {
-        let reason = "all listeners are in controller.listener.names, so no client could connect; add \
-             one for clients";
+        let reason = "all listeners are in controller.listener.names, so no client could connect; \
+                      add one for clients";
         return Err(invalid_value("listeners", &texts.listeners, reason));
     }
     let protocols = protocols(&texts.protocols, &listeners)?;
@@ -363,8 +363,8 @@ mod tests {
             ..ListenerProperties::default()
         }
     }
-    /// What the clients of each listener are told when they connect to 10.0.0.1:7.
-    fn told(texts: &ListenerProperties) -> Result<Vec<String>> {
+    /// Each listener's advertised address for a connection to 10.0.0.1:7.
+    fn advertised_to_clients(texts: &ListenerProperties) -> Result<Vec<String>> {
         let local = "10.0.0.1:7".parse().unwrap();
         Ok(read(texts)?
             .iter()
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_told_the_address_of_their_own_listener() {
+    fn each_listener_advertises_its_own_address() {
         let map = "controller:plaintext,Internal:PLAINTEXT,EXTERNAL:PLAINTEXT";
         let two = "INTERNAL://127.0.0.1:1,external://127.0.0.1:2,CONTROLLER://127.0.0.1:3";
         for (listeners, advertised, map, want) in [
@@ -399,7 +399,7 @@ mod tests {
             ("", "h:5", "", &[]),
         ] {
             assert_eq!(
-                told(&texts(listeners, advertised, map)).unwrap(),
+                advertised_to_clients(&texts(listeners, advertised, map)).unwrap(),
                 want,
                 "{listeners} as {advertised}"
             );
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_speaks_what_its_name_stands_for() {
+    fn listener_names_map_to_protocols() {
         let map = "EXTERNAL:sasl_ssl,SSL:PLAINTEXT";
         let all = read(&texts(
             "EXTERNAL://127.0.0.1:1,SSL://127.0.0.1:2,SASL_PLAINTEXT://127.0.0.1:3,127.0.0.1:4",
@@ -435,8 +435,8 @@ mod tests {
     fn mistakes_say_what_is_missing() {
         for (listeners, advertised, map, part) in [
             ("EXTERNAL://:1", "", "", "add EXTERNAL:PLAINTEXT"),
-            ("EXTERNAL://:1", "", "EXTERNAL:TLS", "SASL_SSL behind the colon"),
-            ("PLAINTEXT://:1", "", "plaintext:TLS", "SASL_SSL behind the colon"),
+            ("EXTERNAL://:1", "", "EXTERNAL:TLS", "SASL_SSL after the colon"),
+            ("PLAINTEXT://:1", "", "plaintext:TLS", "SASL_SSL after the colon"),
             ("PLAINTEXT://:1", "", "PLAINTEXT=SSL", "NAME:PROTOCOL"),
             (
                 "PLAINTEXT://:1",

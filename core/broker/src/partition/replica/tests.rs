@@ -225,7 +225,7 @@ fn a_record_is_acknowledged_when_the_isr_has_synced_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_waits_hears_of_the_watermark_and_of_the_end_of_a_leadership() {
+async fn waiters_wake_on_high_watermark_and_leader_changes() {
     use std::time::Duration;
     use tokio::time::Instant;
     let c = Cluster::new(&[1, 2]);
@@ -249,7 +249,7 @@ async fn who_waits_hears_of_the_watermark_and_of_the_end_of_a_leadership() {
 }
 
 #[test]
-fn followers_cut_what_the_new_leader_does_not_have() {
+fn followers_truncate_to_the_new_leaders_log() {
     let mut c = Cluster::new(&[1, 2, 3]);
     for i in 0..40 {
         c.leader().produce(&format!("first {i}")).unwrap();
@@ -303,7 +303,7 @@ fn a_leader_alone_after_a_restart_serves_what_was_visible() {
 }
 
 #[test]
-fn a_newcomer_begins_where_the_leaders_log_starts_and_joins() {
+fn a_new_replica_starts_at_the_leaders_log_start() {
     let mut c = Cluster::new(&[1, 2]);
     for i in 0..100 {
         c.leader().produce(&format!("{i}")).unwrap();
@@ -330,7 +330,7 @@ fn a_newcomer_begins_where_the_leaders_log_starts_and_joins() {
 }
 
 #[test]
-fn a_newcomer_takes_the_batch_in_whose_middle_the_leaders_log_starts() {
+fn a_new_replica_accepts_a_batch_that_spans_the_log_start() {
     let mut c = Cluster::new(&[1, 2]);
     c.brokers[2].kill();
     let mut batch = BatchBuilder::new(BuilderOptions::default());
@@ -389,7 +389,7 @@ fn one_replica_becomes_three_and_one_again() {
 }
 
 #[test]
-fn what_is_older_than_the_assignment_changes_nothing() {
+fn a_stale_role_is_ignored() {
     let mut c = Cluster::new(&[1, 2, 3]);
     let old = c.role.clone();
     c.elect(2);
@@ -410,7 +410,7 @@ fn what_is_older_than_the_assignment_changes_nothing() {
 /// Elections, kills, slow disks and slow followers by chance: what was acknowledged stays, in its
 /// place, on everybody who may lead.
 #[test]
-fn what_was_acknowledged_survives_every_election() {
+fn acknowledged_records_survive_every_election() {
     let mut all_acknowledged = 0;
     for seed in 0..30 {
         let mut rng = Rng::seeded(seed);
@@ -493,7 +493,7 @@ fn what_was_acknowledged_survives_every_election() {
 /// all epochs ended at its start, and its followers cut everything. The simulation of a whole
 /// cluster found it.
 #[test]
-fn a_leader_whose_log_is_gone_has_nobody_cut_his() {
+fn a_leader_without_a_log_causes_no_truncation() {
     let c = Cluster::new(&[1, 2, 3]);
     for value in ["a", "b"] {
         c.leader().produce(value).unwrap();
@@ -519,7 +519,7 @@ fn a_leader_whose_log_is_gone_has_nobody_cut_his() {
 }
 
 #[test]
-fn a_follower_shows_what_it_knows_to_be_visible_and_a_leader_names_who_has_it() {
+fn consumers_fetch_committed_records_from_followers() {
     let mut c = Cluster::new(&[1, 2]);
     let readable = |c: &Cluster| [1, 2, 3].map(|id| c.broker(id).p().readable_offset());
     let (leads, unknown) = (Err(Code::NOT_LEADER_OR_FOLLOWER), Err(Code::OFFSET_NOT_AVAILABLE));

@@ -13,8 +13,8 @@ pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
     for (listener, security) in config.listeners.iter().zip(&config.listener_security) {
         if listener.is_exposed() && !security.sasl && !security.requires_certificate() {
             let remedy = match listener.name.as_deref() {
-                _ if listener.protocol.tls => "use SASL_SSL (--login) or ssl.client.auth=required",
-                None | Some("PLAINTEXT") => "add --tls --login",
+                _ if listener.protocol.tls => "use SASL_SSL (--sasl) or ssl.client.auth=required",
+                None | Some("PLAINTEXT") => "add --tls --sasl",
                 Some(_) => "map it to SASL_SSL in listener.security.protocol.map",
             };
             warnings.push(format!(
@@ -36,7 +36,7 @@ pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
         if !listener.protocol.sasl {
             warnings.push(format!(
                 "the schema registry at {at} {OPEN}. Unless ACLs restrict User:ANONYMOUS, anybody \
-                 can change and delete schemas: add --tls --login"
+                 can change and delete schemas: add --tls --sasl"
             ));
         } else if !listener.protocol.tls {
             warnings.push(format!(

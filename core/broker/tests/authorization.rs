@@ -18,7 +18,7 @@ const NO_RIGHT: [ApiKey; 3] =
     [ApiKey::RenewDelegationToken, ApiKey::ExpireDelegationToken, ApiKey::DescribeCluster];
 
 #[test]
-fn what_needs_no_right_stands_here() {
+fn only_these_apis_need_no_acl() {
     let free: Vec<ApiKey> =
         TABLE.iter().filter(|r| r.permissions.is_empty()).map(|r| r.key).collect();
     let mut want = [&BEFORE_LOGIN[..], &NO_RIGHT].concat();
@@ -30,7 +30,7 @@ fn what_needs_no_right_stands_here() {
 }
 
 #[test]
-fn who_has_not_logged_in_gets_no_answer() {
+fn unauthenticated_requests_close_the_connection() {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = Broker::start(dir.path(), [("listeners", "SASL_PLAINTEXT://127.0.0.1:0")])
         .expect("a broker");
