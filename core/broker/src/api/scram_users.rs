@@ -54,10 +54,10 @@ pub(super) fn describe(
         None => requested.extend(known.keys().map(|name| ((*name).to_owned(), Code::NONE))),
         Some(users) => {
             for user in users {
-                let there = known.contains_key(user.name.as_str());
+                let exists = known.contains_key(user.name.as_str());
                 match requested.entry(user.name) {
                     btree_map::Entry::Vacant(e) => {
-                        drop(e.insert(if there { Code::NONE } else { Code::RESOURCE_NOT_FOUND }))
+                        e.insert(if exists { Code::NONE } else { Code::RESOURCE_NOT_FOUND });
                     }
                     btree_map::Entry::Occupied(mut e) => drop(e.insert(Code::DUPLICATE_RESOURCE)),
                 }

@@ -29,7 +29,7 @@ pub fn handle(
         return Ok(context.respond(&failed(code)));
     }
     let synced = node.coordinator.write(&group, false, move |groups, now, token, _, fx| {
-        groups.sync(now, token, &request, fx)
+        groups.sync(now, token, &request, fx);
     });
     Ok(context.respond_later(async move {
         match synced.await {

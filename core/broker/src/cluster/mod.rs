@@ -7,15 +7,15 @@
 pub(crate) mod ca;
 pub(crate) mod certificate;
 pub(crate) mod commands;
-pub mod controller;
+mod controller;
 pub(crate) mod controller_client;
 mod dir_assignments;
 mod disk_full;
 mod heartbeat;
-pub mod internal_topics;
+mod internal_topics;
 mod isolation;
 pub(crate) mod join;
-pub mod kafka;
+mod kafka;
 mod liveness;
 mod membership;
 mod publisher;
@@ -24,7 +24,7 @@ mod roles;
 pub(crate) mod rotation;
 pub(crate) mod voters;
 
-pub use crate::inter_broker::{ClusterChannel, handshake, links, quorum};
+pub use crate::inter_broker::{ClusterChannel, handshake, links};
 pub use crate::network::dial::{Dialer, TcpDialer};
 pub use crate::network::listeners::AdvertisedEndpoint;
 pub(crate) use membership::{LeadershipListener, Membership};
@@ -35,6 +35,7 @@ pub mod secret {
     pub use crate::inter_broker::secret_file::{read, read_or_create, store, token};
 }
 
+use crate::inter_broker::quorum::{MetadataQuorum, Observer};
 use crate::replication::ReplicaManager;
 use crate::storage::preflight::{metadata_log_limits, quorum_error};
 use crate::task::blocking::Blocking;
@@ -45,7 +46,6 @@ use links::ConnectionPool;
 use liveness::Liveness;
 use parking_lot::Mutex;
 pub(crate) use publisher::MetadataPublisher;
-use quorum::{MetadataQuorum, Observer};
 use std::ops::Deref;
 use std::sync::Arc;
 use tokio::task::JoinHandle;

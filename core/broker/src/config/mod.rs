@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use wellhead_base::props::broker::{self, PropertyLookup};
 use wellhead_base::props::{Kind, Properties, Property};
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Error, Result};
 use wellhead_net::{Address, ConnectionQuotas};
 use wellhead_state::image::MetadataImage;
 
@@ -369,12 +369,6 @@ pub fn type_id(p: &Property) -> i8 {
         Kind::List | Kind::ListOf(_) | Kind::Replicas => 7,
         Kind::Secret => 9,
     }
-}
-
-/// The error of an operation on the data directory, with Kafka's code turned into what a caller of
-/// this process knows.
-pub fn local(code: Code, message: String) -> Error {
-    Error::fatal(code, message)
 }
 
 #[cfg(test)]

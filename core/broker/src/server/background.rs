@@ -2,8 +2,8 @@
 //! reloading. Periodic work handles one partition at a time, so a task uses at most one core.
 
 use crate::authentication::owner;
-use crate::cluster::quorum::MetadataQuorum;
 use crate::config::{dynamic_int, dynamic_millis, dynamic_text, log_config};
+use crate::inter_broker::quorum::MetadataQuorum;
 use crate::node::Node;
 use crate::security::ListenerSecurity;
 use std::collections::HashSet;

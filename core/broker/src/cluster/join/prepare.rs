@@ -310,7 +310,7 @@ fn prepare_empty(
     secret_file::store(metadata_dir, token)?;
     match role {
         BootstrapRole::Joiner(id) => {
-            (config.node_id, config.joining_cluster_id) = (id, Some(token.cluster.clone()))
+            (config.node_id, config.joining_cluster_id) = (id, Some(token.cluster.clone()));
         }
         BootstrapRole::Founder(id) => {
             tracing::info!("all seeds are empty: node {id} founds cluster {}", token.cluster);

@@ -135,22 +135,19 @@ struct MetadataFetcher {
 
 impl MetadataFetcher {
     async fn run(mut self) {
-        let mut logged = false;
         loop {
             match self.step().await {
-                Ok(_) => logged = false,
+                Ok(_) => {}
                 Err(FetchError::Retriable(reason)) => {
                     tracing::debug!("Apache Kafka's controllers: {reason}");
                     sleep(RETRY_BACKOFF).await;
                 }
                 Err(FetchError::Fatal(reason)) => {
                     // The image is frozen from now on, so the node must stop acting as a broker.
-                    if !std::mem::replace(&mut logged, true) {
-                        tracing::error!(
-                            "this node can no longer follow Apache Kafka's metadata, and is \
+                    tracing::error!(
+                        "this node can no longer follow Apache Kafka's metadata, and is \
                              inactive until it is restarted: {reason}"
-                        );
-                    }
+                    );
                     self.status.send_modify(|s| (s.leader, s.failed) = (None, Some(reason)));
                     return;
                 }

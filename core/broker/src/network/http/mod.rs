@@ -146,7 +146,7 @@ async fn handshake(
             serve(http, Box::new(stream), client(subject), on_loopback, activity).await;
         }
         Ok(Err(reason)) => {
-            tracing::debug!("TLS handshake with {from} for {} failed: {reason}", http.name)
+            tracing::debug!("TLS handshake with {from} for {} failed: {reason}", http.name);
         }
         Err(_) => {}
     }
