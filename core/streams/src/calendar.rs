@@ -1,18 +1,18 @@
-//! The calendar: milliseconds since the epoch to days, months and years and back, in UTC; and times
-//! as ISO 8601 text. Knows no time zone beside a numeric offset in a text.
+//! Converts between epoch milliseconds, UTC dates and ISO 8601 text. Text may have a numeric
+//! offset; named time zones are not supported.
 //!
-//! The days are chrono's. Its years end at 262,142 and those of a time stamp do not, so it is asked
-//! about the first 400, after which the Gregorian calendar repeats itself.
+//! chrono's years end at 262,142, and timestamps go further. Dates are therefore mapped into one
+//! 400-year era, the period of the Gregorian calendar.
 
 use chrono::{Datelike, NaiveDate};
 
 pub const DAY_MS: i64 = 86_400_000;
 const ERA_YEARS: i64 = 400;
 const ERA_DAYS: i64 = 146_097;
-/// 1970-01-01 as chrono counts days: 0001-01-01 is the first.
+/// 1970-01-01 as a chrono day number, where 0001-01-01 is day 1.
 const EPOCH: i64 = 719_163;
 
-/// The first day of a month in the first era. A month that there is not is the nearest one.
+/// The first day of a month in the first era. The month is clamped to 1..=12.
 fn first_of_month(year: i64, month: i64) -> NaiveDate {
     let (year, month) = (year.rem_euclid(ERA_YEARS) as i32, month.clamp(1, 12) as u32);
     NaiveDate::from_ymd_opt(year, month, 1).expect("every month has a first day")
@@ -46,7 +46,7 @@ impl TextCursor<'_> {
         self.0 = rest;
         Some(head.iter().fold(0, |x, d| x * 10 + i64::from(d - b'0')))
     }
-    /// Two digits; as somebody typed it, also one.
+    /// Reads two digits or, if lenient, one.
     fn field(&mut self, lenient: bool) -> Option<i64> {
         self.digits(2).or_else(|| if lenient { self.digits(1) } else { None })
     }
@@ -59,16 +59,18 @@ impl TextCursor<'_> {
     }
 }
 
-/// A date ("2024-02-29", which is its midnight) or a date and a time ("2024-02-29T12:30:05.250Z"; a
-/// space in place of the T, no seconds, no fraction, and +01:00, +0100 or +01 in place of the Z,
-/// also behind a space, are understood). Without a zone it is UTC. What is finer than a millisecond
-/// is dropped. None for what is not such a time, also for a 30th of February.
+/// Parses an ISO 8601 date (`2024-02-29`, at midnight) or timestamp (`2024-02-29T12:30:05.250Z`)
+/// into epoch milliseconds. Returns `None` for invalid text and for dates such as 30 February.
+///
+/// A space may replace the `T`. Seconds and the fraction are optional, and digits below a
+/// millisecond are dropped. The offset is `Z` (the default), or `+01:00`, `+0100` or `+01` after an
+/// optional space.
 pub fn parse(text: &str) -> Option<i64> {
     read(text, false)
 }
 
-/// As [`parse`], of a time that somebody typed: zeros in front may be missing ("2024-2-9 8:05"),
-/// and the minutes or the whole clock, also before a zone ("2024-02-09T08+01", "2024-02-09Z").
+/// A lenient [`parse`] for user input. Leading zeros may be omitted (`2024-2-9 8:05`), and so may
+/// the minutes or the whole time of day (`2024-02-09T08+01`, `2024-02-09Z`).
 pub fn parse_typed(text: &str) -> Option<i64> {
     read(text, true)
 }
@@ -113,7 +115,7 @@ fn read(text: &str, lenient: bool) -> Option<i64> {
     } else if !lenient {
         return None;
     }
-    // A leap second is the last millisecond of its minute's end: the epoch does not count it.
+    // Unix time has no leap seconds, so one maps to the last millisecond of its minute.
     if hour > 23 || minute > 59 || second > 60 {
         return None;
     }
@@ -137,8 +139,8 @@ fn read(text: &str, lenient: bool) -> Option<i64> {
         .then_some(local - sign * (hours * 60 + minutes) * 60_000)
 }
 
-/// "2024-02-29T12:30:05.250Z". Years outside 0 to 9999 carry a sign, as ISO 8601 has it; `parse`
-/// does not read those.
+/// Appends a timestamp as `2024-02-29T12:30:05.250Z`. Years outside 0 to 9999 have a sign, as in
+/// ISO 8601; [`parse`] does not accept those.
 pub fn write(ms: i64, out: &mut Vec<u8>) {
     use std::io::Write;
     let (year, month, day) = date_of(ms.div_euclid(DAY_MS));
@@ -150,7 +152,7 @@ pub fn write(ms: i64, out: &mut Vec<u8>) {
     } else {
         write!(out, "{year:+07}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{milli:03}Z")
     };
-    wrote.expect("a vector takes what is written");
+    wrote.expect("writing to memory cannot fail");
 }
 
 #[cfg(test)]

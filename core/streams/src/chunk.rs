@@ -1,9 +1,7 @@
-//! The unit of work: rows as columns, with a time each and, where they are changes of a table, what
-//! kind of change each row is.
+//! A batch of rows as Arrow columns, with each row's event time and change type.
 //!
-//! Owns: the row kinds and the reshaping that every operator needs (filter, take, join of chunks).
-//! Columns are shared, so a clone is cheap. Invariants: every column, `times` and `ops` have the
-//! same length, and a column has the type that the schema says.
+//! Columns are reference-counted, so a clone is cheap. Invariants: all columns, `times` and `ops`
+//! have the same length, and each column has the type that the schema declares.
 
 use crate::headers::Headers;
 use crate::types::Schema;
@@ -15,10 +13,11 @@ use arrow_buffer::ScalarBuffer;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
-/// What a row says. A stream has `Insert` rows, and `Delete` rows where a record had no value
-/// (their value columns are null). The changes of a table come as `Insert` (a new key), `Delete` (a
-/// key that goes; with the row that was) or as a pair of `Before` and `After` of one key, next to
-/// each other.
+/// A row's change type, like Flink's `RowKind`.
+///
+/// A stream has `Insert` rows, and `Delete` rows with null value columns for tombstones. A table's
+/// changelog has `Insert` for a new key, `Delete` with the old row, and an adjacent pair of
+/// `Before` and `After` for an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Op {
@@ -28,21 +27,22 @@ pub enum Op {
     After,
 }
 impl Op {
-    /// The row holds from now on.
+    /// Whether the row is added, as opposed to retracted.
     pub fn adds(self) -> bool {
         matches!(self, Op::Insert | Op::After)
     }
 }
 
-/// Where rows came from, for dead letters and for `_topic`, `_partition` and `_offset`.
+/// The source of a chunk's rows, for dead letters and for `_topic`, `_partition` and `_offset`.
 #[derive(Clone, Debug)]
 pub struct Origin {
     pub topic: Arc<str>,
     pub partition: i32,
-    /// Per row; empty where rows no longer are records of a topic.
+    /// One per row, or empty if the rows no longer correspond to records.
     pub offsets: ScalarBuffer<i64>,
 }
 
+/// A batch of rows in columnar form.
 #[derive(Clone, Debug)]
 pub struct Chunk {
     pub schema: Arc<Schema>,
@@ -56,8 +56,8 @@ pub struct Chunk {
     pub headers: Option<Headers>,
 }
 
-/// An Arrow kernel's error. Operators check types before they call one, so it is a fault of ours or
-/// memory that ran out.
+/// Converts an Arrow kernel's error. Operators check types first, so it indicates a bug or
+/// exhausted memory.
 pub fn kernel(e: arrow_schema::ArrowError) -> Error {
     Error::new(Code::FAIL, format!("a column operation failed: {e}"))
 }
@@ -74,8 +74,7 @@ impl Chunk {
         c
     }
     pub fn with_ops(mut self, ops: Option<Arc<[Op]>>) -> Chunk {
-        // A chunk without a row kind other than Insert is plain: operators have a shorter way for
-        // those.
+        // Operators have a fast path for insert-only chunks.
         self.ops = ops.filter(|o| o.iter().any(|x| *x != Op::Insert));
         self.check();
         self
@@ -88,7 +87,7 @@ impl Chunk {
         self.headers = headers;
         self
     }
-    /// A row's headers as they are kept in state.
+    /// A row's headers in their state store encoding.
     pub(crate) fn headers_of(&self, row: usize) -> Option<&[u8]> {
         self.headers.as_ref()?.bytes(row)
     }
@@ -128,7 +127,7 @@ impl Chunk {
     pub fn value_columns(&self) -> &[ArrayRef] {
         &self.columns[self.schema.key_len()..]
     }
-    /// The same rows under other columns.
+    /// Replaces the columns and keeps the per-row metadata.
     pub fn replace(&self, schema: Arc<Schema>, columns: Vec<ArrayRef>) -> Chunk {
         let (ops, origin, headers) = (self.ops.clone(), self.origin.clone(), self.headers.clone());
         let c = Chunk { schema, columns, times: self.times.clone(), ops, origin, headers };
@@ -148,7 +147,7 @@ impl Chunk {
         let rows: Vec<usize> = (0..self.len()).filter(chosen).collect();
         Ok(self.rebuilt(columns, &rows))
     }
-    /// The rows at `rows`, in that order; a row may come several times.
+    /// Selects rows by index. An index may repeat.
     pub fn take(&self, rows: &[u32]) -> Result<Chunk> {
         let index = UInt32Array::from_iter_values(rows.iter().copied());
         let columns = self
@@ -174,11 +173,11 @@ impl Chunk {
         c.origin = origin;
         c.with_headers(self.headers.as_ref().and_then(|h| h.take(rows.iter().map(|r| Some(*r)))))
     }
-    /// The first `n` rows, and the others.
+    /// Splits after the first `n` rows.
     pub fn split_at(&self, n: usize) -> (Chunk, Chunk) {
         (self.slice(0, n), self.slice(n, self.len() - n))
     }
-    /// `len` rows from `from` on, without a copy of the columns.
+    /// Returns `len` rows starting at `from`, without copying the columns.
     pub fn slice(&self, from: usize, len: usize) -> Chunk {
         let columns = self.columns.iter().map(|c| c.slice(from, len)).collect();
         let mut c = Chunk::new(self.schema.clone(), columns, self.times.slice(from, len))
@@ -190,7 +189,7 @@ impl Chunk {
         });
         c.with_headers(self.headers.as_ref().and_then(|h| h.slice(from, len)))
     }
-    /// All rows of `chunks`, which share one schema, in order. None for no chunk.
+    /// Concatenates chunks of one schema. Returns `None` for an empty slice.
     pub fn concat(chunks: &[Chunk]) -> Result<Option<Chunk>> {
         let Some(first) = chunks.first() else { return Ok(None) };
         if chunks.len() == 1 {
@@ -211,12 +210,12 @@ impl Chunk {
             Chunk::new(first.schema.clone(), columns, times).with_ops(ops).with_headers(headers),
         ))
     }
-    /// No rows.
+    /// A chunk without rows.
     pub fn empty(schema: &Arc<Schema>) -> Chunk {
         let columns = schema.fields().iter().map(|f| new_null_array(&f.ty.arrow(), 0)).collect();
         Chunk::new(schema.clone(), columns, Vec::new())
     }
-    /// As Arrow's own batch, with the columns of the key first and a last column `_timestamp`.
+    /// Converts to an Arrow batch: the key columns, the value columns, then `_timestamp`.
     pub fn to_record_batch(&self) -> Result<RecordBatch> {
         let mut fields: Vec<arrow_schema::Field> = self
             .schema

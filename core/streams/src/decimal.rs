@@ -1,36 +1,37 @@
-//! Exact decimals: a whole number of units, each worth ten to the power of minus the scale. Owns
-//! their texts, read and written digit by digit and never by way of a double, and what casts and
-//! arithmetic need of them. A column's precision and scale are its `Type`'s.
+//! Fixed-point decimals, whose value is `units * 10^-scale`: parsing, formatting and arithmetic.
+//!
+//! Text is converted digit by digit, never through a double. A column's precision and scale are
+//! part of its `Type`.
 
 use arrow_buffer::i256;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Write};
 
-/// The most digits that a decimal has: what Arrow's 128 bits hold.
+/// The maximum precision, which is that of Arrow's `Decimal128`.
 pub const DIGITS_MAX: u8 = 38;
 
 /// Ten to the power of `n`, which is at most 38.
 pub(crate) fn pow10(n: u8) -> i128 {
     10i128.pow(u32::from(n.min(DIGITS_MAX)))
 }
-/// Whether so many units have no more digits than the precision allows.
+/// Whether `units` has at most `precision` digits.
 pub(crate) fn fits(units: i128, precision: u8) -> bool {
     units.unsigned_abs() < pow10(precision).unsigned_abs()
 }
 
-/// Why a text is no decimal of a scale.
+/// The reason that text is not a valid decimal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ParseError {
     NotANumber,
     TooLarge,
 }
 
-/// A number's text in units of the scale, halves away from zero, and whether that is all of it.
-/// Exponents are understood; blanks are not.
+/// Parses a number at `scale`, rounding half away from zero. Returns the unscaled value and whether
+/// it is exact. Accepts an exponent but no whitespace.
 pub(crate) fn read(text: &[u8], scale: u8) -> Result<(i128, bool), ParseError> {
     let parts = NumberParts::of(text).ok_or(ParseError::NotANumber)?;
-    // So many of the digits stand before the last place that the scale has; there may be fewer
-    // digits than that, or a negative number.
+    // The number of leading digits that fit the scale. It may be negative or exceed the digit
+    // count.
     let keep = parts.point.saturating_add(i64::from(scale));
     let mut units = 0i128;
     let mut rest = parts.digits();
@@ -48,8 +49,7 @@ pub(crate) fn read(text: &[u8], scale: u8) -> Result<(i128, bool), ParseError> {
             .and_then(|p| units.checked_mul(p))
             .ok_or(ParseError::TooLarge)?;
     }
-    // Before the first digit there are zeros, so that only a place right behind what was kept can
-    // round up.
+    // If `keep` is negative, the first dropped digit is an implicit zero and cannot round up.
     let next = if keep < 0 { None } else { rest.next() };
     let exact = next.is_none_or(|d| d == 0)
         && rest.all(|d| d == 0)
@@ -60,11 +60,11 @@ pub(crate) fn read(text: &[u8], scale: u8) -> Result<(i128, bool), ParseError> {
     Ok((if parts.negative { -units } else { units }, exact))
 }
 
-/// A number's text, looked at but not yet read.
+/// The validated components of a number's text.
 struct NumberParts<'a> {
     negative: bool,
     mantissa: &'a [u8],
-    /// How many of the digits stand before the point, exponent and all.
+    /// The number of digits before the decimal point, after applying the exponent.
     point: i64,
 }
 impl<'a> NumberParts<'a> {
@@ -96,7 +96,7 @@ impl<'a> NumberParts<'a> {
                 if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
                     return None;
                 }
-                // Beyond this any number is zero or too large, whatever its digits are.
+                // A larger exponent gives zero or overflows for any mantissa.
                 let n =
                     digits.iter().fold(0i64, |n, d| (n * 10 + i64::from(d - b'0')).min(1 << 40));
                 if down { -n } else { n }
@@ -109,12 +109,11 @@ impl<'a> NumberParts<'a> {
     }
 }
 
-/// Appends the text: all places that the scale has, and a zero before the point where nothing else
-/// stands there.
+/// Appends the value with `scale` decimal places and at least one integer digit.
 pub(crate) fn write(units: i128, scale: u8, out: &mut String) {
     let scale = usize::from(scale);
     let start = out.len() + usize::from(units < 0);
-    write!(out, "{units}").expect("a text takes what is written");
+    write!(out, "{units}").expect("writing to memory cannot fail");
     if scale > 0 {
         while out.len() - start <= scale {
             out.insert(start, '0');
@@ -122,7 +121,7 @@ pub(crate) fn write(units: i128, scale: u8, out: &mut String) {
         out.insert(out.len() - scale, '.');
     }
 }
-/// The same into bytes.
+/// Like [`write()`], for a byte buffer.
 pub(crate) fn write_bytes(units: i128, scale: u8, out: &mut Vec<u8>) {
     let mut text = String::with_capacity(usize::from(DIGITS_MAX) + 3);
     write(units, scale, &mut text);
@@ -140,27 +139,26 @@ pub(crate) fn to_float(units: i128, scale: u8) -> f64 {
     write(units, scale, &mut text);
     text.parse().unwrap_or(f64::NAN)
 }
-/// A double in units of the scale, rounded; none where it does not fit.
+/// Rounds a double to `scale`. Returns `None` on overflow.
 pub(crate) fn from_float(x: f64, scale: u8) -> Option<i128> {
     let units = (x * 10f64.powi(i32::from(scale))).round();
     (units.abs() < 1e38).then_some(units as i128)
 }
 
-/// The units at another scale, halves away from zero; none where they do not fit 128 bits.
+/// Changes the scale, rounding half away from zero. Returns `None` on overflow.
 pub(crate) fn rescale(units: i128, from: u8, to: u8) -> Option<i128> {
     if to >= from {
         return units.checked_mul(pow10(to - from));
     }
     Some(divide(units, pow10(from - to)))
 }
-/// Halves go away from zero.
+/// Rounds half away from zero.
 fn divide(units: i128, by: i128) -> i128 {
     let (q, r) = (units / by, units % by);
     if r.unsigned_abs() >= by.unsigned_abs().div_ceil(2) { q + units.signum() } else { q }
 }
 
-/// `a * 10^up / b`, cut toward zero; none for a division by zero and for what does not fit 128
-/// bits.
+/// `a * 10^up / b`, truncated toward zero. Returns `None` on division by zero or overflow.
 pub(crate) fn ratio(a: i128, up: u8, b: i128) -> Option<i128> {
     match a.checked_mul(pow10(up)) {
         Some(a) if up <= DIGITS_MAX => a.checked_div(b),
@@ -172,7 +170,7 @@ fn wide(x: i128, up: u8) -> Option<i256> {
     let first = i256::from_i128(x).checked_mul(i256::from_i128(pow10(up)))?;
     first.checked_mul(i256::from_i128(pow10(up.saturating_sub(DIGITS_MAX))))
 }
-/// What remains of `a * 10^up_a` over `b * 10^up_b`.
+/// `(a * 10^up_a) % (b * 10^up_b)`.
 pub(crate) fn remainder(a: i128, up_a: u8, b: i128, up_b: u8) -> Option<i128> {
     match (a.checked_mul(pow10(up_a)), b.checked_mul(pow10(up_b))) {
         (Some(a), Some(b)) => a.checked_rem(b),
@@ -180,19 +178,18 @@ pub(crate) fn remainder(a: i128, up_a: u8, b: i128, up_b: u8) -> Option<i128> {
     }
 }
 
-/// An exact constant: as many places behind the point as its text has.
+/// An exact decimal literal. Its scale is the number of decimal places in its text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Decimal {
     units: i128,
     scale: u8,
 }
 impl Decimal {
-    /// `units` are worth ten to the power of minus `scale` each. None where there are more than 38
-    /// digits, before or behind the point.
+    /// The value `units * 10^-scale`. Returns `None` if the precision or scale exceeds 38.
     pub fn new(units: i128, scale: u8) -> Option<Decimal> {
         (scale <= DIGITS_MAX && fits(units, DIGITS_MAX)).then_some(Decimal { units, scale })
     }
-    /// Reads `-12.50`; none for what is no number, or one of more than 38 digits.
+    /// Parses text such as `-12.50`. Returns `None` if it is invalid or has more than 38 digits.
     pub fn parse(text: &str) -> Option<Decimal> {
         let text = text.trim().as_bytes();
         let parts = NumberParts::of(text)?;
@@ -203,8 +200,8 @@ impl Decimal {
         let (units, _) = read(text, scale).ok()?;
         Decimal::new(units, scale)
     }
-    /// A double by its digits. None where it has more than the 15 of which a double is sure: there
-    /// its text may have said others.
+    /// Converts a double of at most 15 significant digits. With more, the double may differ from
+    /// the literal that it was parsed from.
     pub(crate) fn from_exact_float(x: f64) -> Option<Decimal> {
         let text = x.to_string();
         let digits = text.bytes().filter(u8::is_ascii_digit).skip_while(|d| *d == b'0').count();
@@ -213,7 +210,7 @@ impl Decimal {
     pub fn units(self) -> i128 {
         self.units
     }
-    /// The units of a column of that type; none where it would lose a digit.
+    /// The unscaled value as `decimal(precision, scale)`. Returns `None` if a digit would be lost.
     pub fn at(self, precision: u8, scale: u8) -> Option<i128> {
         let units = rescale(self.units, self.scale, scale).filter(|u| fits(*u, precision))?;
         (scale >= self.scale || rescale(units, scale, self.scale) == Some(self.units))
@@ -222,7 +219,7 @@ impl Decimal {
     pub fn scale(self) -> u8 {
         self.scale
     }
-    /// The fewest digits that a column needs to hold it.
+    /// The smallest precision that holds the value.
     pub fn precision(self) -> u8 {
         let digits = self.units.unsigned_abs().checked_ilog10().map_or(1, |n| n as u8 + 1);
         digits.max(self.scale)
@@ -235,7 +232,7 @@ impl fmt::Display for Decimal {
         f.write_str(&text)
     }
 }
-/// As text: a number would be read as a double on its way.
+/// Serializes as a string, because JSON parsers would round a number to a double.
 impl Serialize for Decimal {
     fn serialize<S: serde::Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
         s.collect_str(self)
@@ -246,7 +243,7 @@ impl<'de> Deserialize<'de> for Decimal {
         let text = String::deserialize(d)?;
         let wrong = || {
             serde::de::Error::custom(format!(
-                "\"{text}\" is no decimal number of at most {DIGITS_MAX} digits"
+                "\"{text}\" is not a decimal number of at most {DIGITS_MAX} digits"
             ))
         };
         Decimal::parse(&text).ok_or_else(wrong)

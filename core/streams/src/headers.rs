@@ -1,9 +1,7 @@
-//! The headers of records on their way through a program.
+//! Record headers, in the encoding that chunks and state stores share.
 //!
-//! Owns: how they lie in memory and in state. Does not own: whose headers a row has, which each
-//! operator says: those of the record that it was made of, and an aggregate's result those of the
-//! latest row in it. Where no row has headers there is nothing of this, so that programs without
-//! them pay nothing.
+//! Operators decide which headers a row gets: usually those of its input record, and for an
+//! aggregate those of the latest row. A chunk without headers allocates nothing for them.
 
 use crate::format;
 use arrow_array::builder::LargeBinaryBuilder;
@@ -11,18 +9,18 @@ use arrow_array::{Array, LargeBinaryArray, StringArray};
 use serde_json::Value;
 use wellhead_base::{Error, Result};
 
-/// The column in which expressions see headers, and by which a program writes its own.
+/// The pseudo-column through which expressions read and set headers.
 pub const COLUMN: &str = "_headers";
 
 /// A header's name and value.
 pub type Header<'a> = (&'a str, Option<&'a [u8]>);
 
-/// Of each row of a chunk its headers, in their order; names may repeat. At least one row has some.
+/// The ordered headers of each row of a chunk. Names may repeat. At least one row has headers.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Headers(LargeBinaryArray);
 
-/// Appends a header: the length of its name (4 bytes, little-endian), the name, that of its value
-/// and one (0: null), the value.
+/// Appends the name's length, the name, the value's length plus one (0 for null) and the value.
+/// Lengths are 4 bytes, little-endian.
 fn encode_header(to: &mut Vec<u8>, (name, value): Header<'_>) {
     let len = |n: usize| u32::try_from(n).expect("a record is smaller than 4 GiB").to_le_bytes();
     to.extend_from_slice(&len(name.len()));
@@ -31,7 +29,7 @@ fn encode_header(to: &mut Vec<u8>, (name, value): Header<'_>) {
     to.extend_from_slice(value.unwrap_or_default());
 }
 
-/// The headers that `put` wrote. What is damaged ends them.
+/// Iterates over encoded headers, and stops at corrupt data.
 fn decode_headers(mut bytes: &[u8]) -> impl Iterator<Item = Header<'_>> {
     #[expect(clippy::option_option, reason = "the outer one is an end, the inner one a null")]
     fn part<'a>(bytes: &mut &'a [u8], less: usize) -> Option<Option<&'a [u8]>> {
@@ -50,7 +48,7 @@ fn decode_headers(mut bytes: &[u8]) -> impl Iterator<Item = Header<'_>> {
     })
 }
 
-/// Whether these are headers to their last byte.
+/// Whether all of `bytes` decodes as headers.
 pub(crate) fn is_well_formed(bytes: &[u8]) -> bool {
     decode_headers(bytes)
         .map(|(name, value)| 8 + name.len() + value.map_or(0, <[u8]>::len))
@@ -59,7 +57,7 @@ pub(crate) fn is_well_formed(bytes: &[u8]) -> bool {
 }
 
 impl Headers {
-    /// Of the rows' headers; None where no row has any.
+    /// Collects each row's headers. Returns `None` if no row has any.
     pub fn of<'a, H: IntoIterator<Item = Header<'a>>>(
         rows: impl IntoIterator<Item = H>,
     ) -> Option<Headers> {
@@ -71,7 +69,7 @@ impl Headers {
         }
         Headers::non_empty(all)
     }
-    /// Of what `bytes` gave.
+    /// Collects rows in the encoding of [`Self::bytes`].
     pub(crate) fn from_encoded<'a>(
         rows: impl IntoIterator<Item = Option<&'a [u8]>>,
     ) -> Option<Headers> {
@@ -83,7 +81,7 @@ impl Headers {
         let all = all.finish();
         (all.null_count() < all.len()).then_some(Headers(all))
     }
-    /// How many rows there are.
+    /// The number of rows.
     pub fn len(&self) -> usize {
         self.0.len()
     }
@@ -93,12 +91,12 @@ impl Headers {
     pub fn get(&self, row: usize) -> impl Iterator<Item = Header<'_>> {
         decode_headers(self.bytes(row).unwrap_or_default())
     }
-    /// A row's headers as state keeps them; None where it has none.
+    /// A row's encoded headers, if it has any.
     pub(crate) fn bytes(&self, row: usize) -> Option<&[u8]> {
         self.0.is_valid(row).then(|| self.0.value(row))
     }
-    /// As expressions see them (`_headers`): an object for each row that has some, of texts, or of
-    /// base64 where a value is none. Of headers of one name the last counts.
+    /// The `_headers` column: a JSON object per row. Values that are not UTF-8 are base64, and the
+    /// last duplicate name wins.
     pub(crate) fn json(&self) -> StringArray {
         let text =
             |v: &[u8]| std::str::from_utf8(v).map_or_else(|_| format::to_base64(v), str::to_owned);
@@ -108,8 +106,7 @@ impl Headers {
         };
         (0..self.len()).map(one).collect()
     }
-    /// What a program made of them, in a column of that name: where it has an object, its members
-    /// in place of the row's own.
+    /// Applies a computed `_headers` column: each non-null object replaces its row's headers.
     pub(crate) fn with_overrides(
         own: Option<&Headers>,
         column: &StringArray,
@@ -122,7 +119,7 @@ impl Headers {
             }
             let wrong = || {
                 Error::invalid_arg(format!(
-                    "{COLUMN} is an object of texts, not {}",
+                    "{COLUMN} must be an object of strings, not {}",
                     format::quoted(column.value(row))
                 ))
             };
@@ -141,7 +138,7 @@ impl Headers {
         }
         Ok(Headers::from_encoded(rows.iter().map(Option::as_deref)))
     }
-    /// Those of some rows, in that order; none for None.
+    /// Selects rows by index. `None` gives a row without headers.
     pub(crate) fn take(&self, rows: impl IntoIterator<Item = Option<usize>>) -> Option<Headers> {
         Headers::from_encoded(rows.into_iter().map(|r| self.bytes(r?)))
     }
@@ -149,7 +146,7 @@ impl Headers {
         let part = self.0.slice(from, len);
         (part.null_count() < len).then_some(Headers(part))
     }
-    /// Those of several chunks, which come with their numbers of rows.
+    /// Concatenates the headers of chunks, each given with its row count.
     pub(crate) fn concat<'a>(
         parts: impl Iterator<Item = (Option<&'a Headers>, usize)> + Clone,
     ) -> Option<Headers> {
@@ -160,11 +157,11 @@ impl Headers {
     }
 }
 
-/// Rows' headers while a chunk is made, where few have some or all come out of state.
+/// A builder of [`Headers`] that stores only the rows that have any.
 #[derive(Default)]
 pub(crate) struct SparseHeaders(Vec<(usize, Vec<u8>)>);
 impl SparseHeaders {
-    /// Row `row`, which comes behind those before, has these.
+    /// Sets a row's encoded headers. Rows must be added in ascending order.
     pub fn encode_header(&mut self, row: usize, headers: Option<&[u8]>) {
         if let Some(h) = headers.filter(|h| !h.is_empty()) {
             self.0.push((row, h.to_vec()));

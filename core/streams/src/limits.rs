@@ -1,12 +1,11 @@
-//! Every bound of the streams engine.
+//! Limits of windows in the streams engine.
 
-/// A hopping window's size over its advance: in so many windows one row is at most.
+/// The maximum number of hopping windows that contain one row: size divided by advance.
 pub const WINDOWS_PER_ROW_MAX: i64 = 10_000;
-/// The longest window and the longest grace: a hundred years.
+/// The maximum window size and grace period: a hundred years.
 pub const WINDOW_MS_MAX: i64 = 100 * 365 * 86_400_000;
-/// Closed windows can be asked for so much longer (milliseconds of event time), or for as long
-/// again as they last.
+/// How long closed windows stay available to interactive queries, in event time. A longer window is
+/// retained for its own size.
 pub const PAST_MS: i64 = 86_400_000;
-/// That many results of closed windows a table keeps at most in a process; beyond it the earliest
-/// windows go first.
+/// The maximum number of closed-window results per table and process. The oldest are evicted first.
 pub const PAST_RESULTS_MAX: usize = 100_000;

@@ -1,62 +1,63 @@
-//! What became of rows that are in no answer: how many there were, why, and the first of each kind.
+//! The dropped-record report: how many records were excluded from the results, by source and
+//! reason, with the first example of each.
 //!
-//! Owns: the counts by fate and source, and the sentences that tell them. Does not own: who counts
-//! (the engine, queries, files) and who shows them (the command, the bindings). Adding costs a look
-//! at a few entries, once for a batch, and the text of an example is made once for its kind.
+//! The engine, queries and file readers add to it; the command and the bindings display it. An
+//! update scans a few entries once per batch, and each example is formatted only once.
 
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 use std::fmt;
 use wellhead_base::{Code, Error, Result};
 
-/// Why a row is in no answer.
+/// The reason that a record was excluded from the results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fate {
-    /// It could not be read, and nobody takes such records.
+    /// The record could not be decoded, and the application has no `dead_letters()` stream.
     Unreadable,
-    /// It could not be read and went to the reader of `dead_letters()`.
+    /// The record could not be decoded and was sent to `dead_letters()`.
     DeadLetter,
-    /// It came after its window was closed.
+    /// The record arrived after its window had closed.
     Late,
-    /// It came after some of its windows were closed, and is in the others.
+    /// The record arrived after some of its windows had closed. It is counted in the others.
     PartlyLate,
-    /// It came after its window was closed, and went to the reader of `late()`.
+    /// The record was late and was sent to the side output `late()`.
     Aside,
-    /// It has no key or no value where one is needed.
+    /// The record lacks a required key or value.
     Skipped,
 }
 impl Fate {
-    /// The program asked for such rows and has them elsewhere: nothing is lost.
+    /// Whether the application receives such records in a side output, so that they are not lost.
     pub fn is_taken(self) -> bool {
         matches!(self, Fate::DeadLetter | Fate::Aside)
     }
 }
 
-/// One row of many. What is not known of it is None.
+/// The location of one dropped record, as far as it is known, and the cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Example {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<i64>,
-    /// Of a file, from 1.
+    /// The line in a file, starting at 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<u64>,
-    /// A sentence about "it", without a full stop.
+    /// The cause, as a sentence without a final period.
     pub reason: String,
 }
 
-/// Rows of one source that share a fate. As JSON it has its sentence too, as `text`.
+/// The records of one source that were dropped for the same reason. Its JSON form includes the
+/// `Display` text as `text`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub fate: Fate,
-    /// The topic or the file; of rows that an operator made before, that operator.
+    /// The topic, the file, or the operator that produced the rows.
     pub source: String,
     pub count: u64,
     pub first: Example,
 }
 
-/// As JSON it is the list of its entries.
+/// A report of dropped records. Its JSON form is the list of entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[serde(transparent)]
 pub struct Told {
@@ -64,7 +65,7 @@ pub struct Told {
 }
 
 impl Told {
-    /// More rows of a source. `first` is asked only where they are the first of their kind.
+    /// Counts dropped records. `first` is called only for a new combination of source and reason.
     pub fn add(&mut self, fate: Fate, source: &str, count: u64, first: impl FnOnce() -> Example) {
         if count == 0 {
             return;
@@ -76,29 +77,29 @@ impl Told {
             }
         }
     }
-    /// What another one counted, behind what this one did.
+    /// Adds the counts of another report. Existing examples are kept.
     pub fn merge(&mut self, other: &Told) {
         for e in &other.entries {
             self.add(e.fate, &e.source, e.count, || e.first.clone());
         }
     }
-    /// In the order in which the first ones came. Each is a sentence by `Display`.
+    /// The entries in order of first occurrence.
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }
-    /// Whether rows of the same source and fate are in it.
+    /// Whether the report has an entry with the same source and reason.
     pub fn has(&self, other: &Entry) -> bool {
         self.entries.iter().any(|e| (e.fate, &e.source) == (other.fate, &other.source))
     }
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
-    /// For those who take only whole answers: an error (`BAD_MSG`) that tells what is lost.
+    /// Fails with `BAD_MSG` if any record was lost. The message lists the losses.
     pub fn strict(&self) -> Result<()> {
         let lost = Told { entries: self.lost().cloned().collect() };
         if lost.is_empty() { Ok(()) } else { Err(Error::new(Code::BAD_MSG, lost.to_string())) }
     }
-    /// Those that nobody has.
+    /// The entries whose records did not go to a side output.
     pub fn lost(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter().filter(|e| !e.fate.is_taken())
     }
@@ -116,7 +117,7 @@ impl Serialize for Entry {
     }
 }
 
-/// A sentence for each entry, each on its line.
+/// One line per entry.
 impl fmt::Display for Told {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (i, e) in self.entries.iter().enumerate() {
@@ -163,7 +164,7 @@ impl fmt::Display for Example {
     }
 }
 
-/// A time between rows, in the largest unit that it has two of.
+/// Formats a duration in the largest unit that fits into it at least twice.
 pub(crate) fn format_duration(ms: i64) -> String {
     let units =
         [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes"), (1000, "seconds")];

@@ -1,5 +1,4 @@
-//! The types of columns, and the schema that names them. Owns the correspondence to Arrow's types;
-//! nothing else decides it.
+//! Column types and schemas, and their mapping to Arrow types.
 
 pub mod nested;
 mod text;
@@ -11,14 +10,14 @@ use std::fmt;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// A column's type. Integers are 64 bits and floats double precision: one width each keeps every
-/// operator small, and what a narrower source holds fits.
+/// A column's type. Integers and floats are always 64 bits wide, which keeps the operators small;
+/// narrower input is widened.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Type {
     Bool,
     Int,
     Float,
-    /// Exact numbers of `precision` digits, `scale` of them behind the point: money.
+    /// An exact number with `precision` digits, `scale` of them after the decimal point.
     Decimal {
         precision: u8,
         scale: u8,
@@ -27,34 +26,34 @@ pub enum Type {
     Bytes,
     /// Milliseconds since the Unix epoch, UTC.
     Timestamp,
-    /// JSON text of any shape, kept as it came.
+    /// Any JSON value, stored as its original text.
     Json,
     List(Box<Type>),
-    /// At least one member, with unique names. See [`Type::structure`].
+    /// At least one field, with unique names. See [`Type::structure`].
     Struct(Vec<Field>),
     /// Keys (string, int or bool) and values. See [`Type::map`].
     Map(Box<Type>, Box<Type>),
 }
 
 impl Type {
-    /// A decimal type: 1 to 38 digits, of which none to all stand behind the point.
+    /// A decimal type. Fails unless `precision` is 1 to 38 and `scale` is at most `precision`.
     pub fn decimal(precision: u8, scale: u8) -> Result<Type> {
         if (1..=DIGITS_MAX).contains(&precision) && scale <= precision {
             return Ok(Type::Decimal { precision, scale });
         }
         Err(Error::invalid_arg(format!(
-            "decimal({precision},{scale}) is no type: a decimal has 1 to {DIGITS_MAX} digits, and \
-             as many or fewer of them behind the point"
+            "decimal({precision},{scale}) is not a valid type: the precision must be 1 to \
+             {DIGITS_MAX} digits, and the scale must not exceed it"
         )))
     }
-    /// A struct type. Fails without members, or if two have the same name.
+    /// A struct type. Fails without fields, or if two have the same name.
     pub fn structure(members: Vec<Field>) -> Result<Type> {
         if members.is_empty() {
-            return Err(Error::invalid_arg("a struct needs at least one member"));
+            return Err(Error::invalid_arg("a struct needs at least one field"));
         }
         let mut names = std::collections::HashSet::new();
         if let Some(Field { name, .. }) = members.iter().find(|m| !names.insert(&m.name)) {
-            return Err(Error::invalid_arg(format!("a struct has two members named \"{name}\"")));
+            return Err(Error::invalid_arg(format!("a struct has two fields named \"{name}\"")));
         }
         Ok(Type::Struct(members))
     }
@@ -76,7 +75,7 @@ impl Type {
             other => other.is_nested(),
         }
     }
-    /// Arrow's type of the column. JSON is text there.
+    /// The corresponding Arrow type. JSON is `Utf8`.
     pub fn arrow(&self) -> DataType {
         match self {
             Type::Bool => DataType::Boolean,
@@ -91,8 +90,8 @@ impl Type {
             Type::Map(key, value) => DataType::Map(nested::entries(key, value), false),
         }
     }
-    /// The type that holds a column of Arrow's, where there is one. Narrow numbers are widened and
-    /// views are read as what they view.
+    /// The type that can hold an Arrow column, if any. Narrow numbers are widened, and view types
+    /// map to their plain equivalents.
     pub fn of_arrow(t: &DataType) -> Option<Type> {
         Some(match t {
             DataType::Boolean => Type::Bool,
@@ -138,19 +137,19 @@ impl Type {
     pub fn numeric(&self) -> bool {
         matches!(self, Type::Int | Type::Float | Type::Decimal { .. })
     }
-    /// Whether every value of this type is one of the other, digit by digit.
+    /// Whether `other` can hold every value of this type exactly.
     pub fn fits(&self, other: &Type) -> bool {
         match (self, other) {
             (a, b) if a == b => true,
             (Type::Decimal { precision: p, scale: s }, Type::Decimal { precision, scale }) => {
                 s <= scale && p - s <= precision - scale
             }
-            // 19 digits, and no integer of 64 bits has more.
+            // A 64-bit integer has at most 19 digits.
             (Type::Int, Type::Decimal { precision, scale }) => precision - scale >= 19,
             _ => false,
         }
     }
-    /// The name users write; aliases of SQL, Python and Arrow are understood too.
+    /// Parses a type name. SQL, Python and Arrow aliases are accepted.
     pub fn parse(text: &str) -> Result<Type> {
         text::parse(text, 0)
     }
@@ -174,7 +173,7 @@ impl Type {
             "json" => Type::Json,
             _ => {
                 return Err(Error::invalid_arg(format!(
-                    "\"{t}\" is not a type: bool, int, float, decimal(digits, behind the point), \
+                    "\"{t}\" is not a type: use bool, int, float, decimal(precision, scale), \
                      string, bytes, timestamp, json, list<type>, struct<name: type, ...> or \
                      map<key, value>"
                 )));
@@ -183,8 +182,7 @@ impl Type {
     }
 }
 
-/// The `(10, 2)` of a decimal: without it 38 digits, 10 of them behind the point; with one number
-/// none behind it.
+/// Parses the `(10, 2)` of a decimal type. The default is `(38, 10)`, and `(p)` means `(p, 0)`.
 fn parse_decimal_arguments(t: &str, rest: &str) -> Result<Type> {
     if rest.is_empty() {
         return Type::decimal(DIGITS_MAX, 10);
@@ -195,8 +193,8 @@ fn parse_decimal_arguments(t: &str, rest: &str) -> Result<Type> {
         Some([precision]) => Type::decimal(*precision, 0),
         Some([precision, scale]) => Type::decimal(*precision, *scale),
         _ => Err(Error::invalid_arg(format!(
-            "\"{t}\" is not a type: a decimal is written decimal(10,2), for 10 digits of which 2 \
-             are behind the point, and has at most {DIGITS_MAX}"
+            "\"{t}\" is not a type: write decimal(10,2) for 10 digits with 2 decimal places; \
+             the maximum precision is {DIGITS_MAX}"
         ))),
     }
 }
@@ -243,8 +241,7 @@ impl Field {
     }
 }
 
-/// The columns of a chunk. The first `key` of them are the record's key, the others its value;
-/// names are unique.
+/// The uniquely named columns of a chunk: the key columns, then the value columns.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Schema {
     fields: Vec<Field>,
@@ -252,7 +249,7 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// `fields` begins with the `key` columns of the record's key. Every column may be null.
+    /// Creates a schema whose first `key` fields are the record key. All columns are nullable.
     pub fn new(fields: Vec<Field>, key: usize) -> Result<Arc<Schema>> {
         assert!(key <= fields.len(), "the key's columns are among the columns");
         for (i, f) in fields.iter().enumerate() {
@@ -274,7 +271,7 @@ impl Schema {
     pub fn value_fields(&self) -> &[Field] {
         &self.fields[self.key..]
     }
-    /// How many columns the key has; they are the first.
+    /// The number of key columns.
     pub fn key_len(&self) -> usize {
         self.key
     }
@@ -287,7 +284,7 @@ impl Schema {
     pub fn index(&self, name: &str) -> Option<usize> {
         self.fields.iter().position(|f| f.name == name)
     }
-    /// The column's place, or an error that names what there is.
+    /// The column's index, or an error that lists the available columns.
     pub fn find(&self, name: &str) -> Result<usize> {
         self.index(name).ok_or_else(|| {
             let names: Vec<&str> = self.fields.iter().map(|f| f.name.as_str()).collect();
@@ -319,8 +316,7 @@ impl fmt::Display for Schema {
     }
 }
 
-/// The name that is nearest to a misspelt one, where one is near: at most a third of its letters
-/// differ.
+/// Suggests the closest match for a misspelled name, if at most a third of its characters differ.
 pub fn nearest<'a>(name: &str, among: &[&'a str]) -> Option<&'a str> {
     let lower = name.to_lowercase();
     let best = among.iter().map(|n| (strsim::levenshtein(&lower, &n.to_lowercase()), *n)).min()?;

@@ -1,6 +1,4 @@
-//! Avro's schemas as the JSON that they are written in: full names, and one text made of several.
-//!
-//! Does not own: records under a schema (`format`), and where the texts come from (`registry`).
+//! Operations on Avro schemas as JSON text: merging versions and inlining references.
 
 mod union;
 
@@ -8,12 +6,12 @@ pub use union::{inline_references, union};
 
 use serde_json::Value;
 
-/// The texts in a list, as aliases and symbols are.
+/// The strings in a JSON array, such as aliases or enum symbols.
 pub fn string_items(list: &Value) -> impl Iterator<Item = &str> {
     list.as_array().into_iter().flatten().filter_map(Value::as_str)
 }
 
-/// A name with its namespace, unless it has one of its own.
+/// Qualifies a name with the namespace, unless it already has one.
 pub fn full_name(name: &str, namespace: &str) -> String {
     if name.contains('.') || namespace.is_empty() {
         name.to_owned()

@@ -1,29 +1,29 @@
-//! The schemas of one topic as one that reads them all.
+//! Merges the versions of an Avro schema into one reader schema that can read them all.
 //!
-//! A field that any of them has is there; where it says no default itself it may be null, so that a
-//! record without it can be read, whenever it was written. Numbers get the type that holds both,
-//! enums all symbols, and what has no type in common is a union of both. The newest schema comes
-//! first, and what it says counts. Types are written out where they are first used, also those that
-//! another text defines.
+//! The result has every field of every version. A field without a default becomes nullable, so that
+//! records without it stay readable. Numbers are widened, enums get all symbols, and incompatible
+//! types become a union. The newest version takes precedence. Named types, including referenced
+//! ones, are defined at their first use.
 
 use super::{full_name, string_items};
 use serde_json::{Map, Value, json};
 use std::collections::HashMap;
 use wellhead_base::{Error, Result};
 
-/// Types within each other.
+/// The maximum nesting depth of types.
 const DEPTH_MAX: usize = 60;
 const PRIMITIVES: [&str; 8] =
     ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
 const NAMED: [&str; 4] = ["record", "error", "enum", "fixed"];
 
-/// By their full names, with the namespace that each stands in.
+/// Type definitions by full name, each with its enclosing namespace.
 type NamedTypes = HashMap<String, (Value, String)>;
 
-/// Schema texts, the newest last, as one.
+/// Merges schemas that are ordered from oldest to newest.
 pub fn union(schemas: &[&str]) -> Result<String> {
-    let (newest, older) =
-        schemas.split_last().ok_or_else(|| Error::invalid_arg("a union of no schemas"))?;
+    let (newest, older) = schemas
+        .split_last()
+        .ok_or_else(|| Error::invalid_arg("cannot merge an empty list of Avro schemas"))?;
     let mut all = merge_pair(newest, newest, &[], true)?;
     for schema in older.iter().rev() {
         all = merge_pair(&all, schema, &[], true)?;
@@ -31,7 +31,7 @@ pub fn union(schemas: &[&str]) -> Result<String> {
     Ok(all)
 }
 
-/// A schema with the types that it takes from others. What is written under it stays the same.
+/// Inlines the types that `schema` references in `others`. The binary encoding does not change.
 pub fn inline_references(schema: &str, others: &[&str]) -> Result<String> {
     merge_pair(schema, schema, others, false)
 }
@@ -54,10 +54,10 @@ fn merge_pair(newer: &str, older: &str, others: &[&str], optional: bool) -> Resu
     let merged = union.merge(root(&a, &names[0]), root(&b, &names[1]), 0);
     merged
         .map(|v| v.to_string())
-        .map_err(|e| Error::invalid_arg(format!("the Avro schema is wrong: {e}")))
+        .map_err(|e| Error::invalid_arg(format!("invalid Avro schema: {e}")))
 }
 
-/// Notes the types that a schema defines.
+/// Collects the named types that a schema defines.
 fn collect_named_types(v: &Value, namespace: &str, names: &mut NamedTypes) {
     match v {
         Value::Array(branches) => {
@@ -87,7 +87,7 @@ fn collect_named_types(v: &Value, namespace: &str, names: &mut NamedTypes) {
     }
 }
 
-/// A type where it stands.
+/// A type with the context that resolves names inside it.
 #[derive(Clone, Copy)]
 struct TypeRef<'a> {
     names: &'a NamedTypes,
@@ -98,7 +98,7 @@ impl<'a> TypeRef<'a> {
     fn at(self, v: &'a Value) -> TypeRef<'a> {
         TypeRef { v, ..self }
     }
-    /// Past names, and past types that have nothing but a type in them.
+    /// Follows name references and unwraps `{"type": ...}`.
     fn resolve(self) -> Result<TypeRef<'a>, String> {
         let mut p = self;
         for _ in 0..DEPTH_MAX {
@@ -130,7 +130,7 @@ impl<'a> TypeRef<'a> {
     fn type_name(&self) -> &'a str {
         self.v.as_str().or_else(|| self.v["type"].as_str()).unwrap_or_default()
     }
-    /// The full name of what has one.
+    /// The full name of a named type.
     fn name(&self) -> String {
         full_name(
             self.v["name"].as_str().unwrap_or_default(),
@@ -140,13 +140,13 @@ impl<'a> TypeRef<'a> {
     fn fields(&self) -> Vec<&'a Value> {
         self.v["fields"].as_array().into_iter().flatten().collect()
     }
-    /// Of numbers the width, and whether they are whole.
+    /// For a numeric type: its rank in the promotion order, and whether it is an integer.
     fn number(&self) -> Option<(u8, bool)> {
         let width =
             ["int", "long", "float", "double"].iter().position(|n| *n == self.type_name())?;
         Some((width as u8, width < 2))
     }
-    /// What is one type in a union of both.
+    /// Whether both types become one branch of a merged union.
     fn mergeable(&self, other: &TypeRef) -> bool {
         if self.type_name() != other.type_name() {
             return self.number().is_some() && other.number().is_some();
@@ -160,10 +160,10 @@ impl<'a> TypeRef<'a> {
 
 #[derive(Default)]
 struct Merger {
-    /// What both types of a pair were made to.
+    /// The generated name of each pair of named types that is already merged.
     merged_names: HashMap<(String, String), String>,
     name_counts: HashMap<String, usize>,
-    /// Fields without a default may be null.
+    /// Makes fields without a default nullable.
     optional: bool,
 }
 
@@ -247,7 +247,7 @@ impl Merger {
         let short = pair.0.rsplit('.').next().unwrap_or_default().to_owned();
         let uses = self.name_counts.entry(short.clone()).or_default();
         *uses += 1;
-        // Without a namespace: aliases are full names then, and tell whose type it was.
+        // The name has no namespace, so the aliases are full names and identify the original types.
         let name = if *uses == 1 { short } else { format!("{short}_{uses}") };
         self.merged_names.insert(pair.clone(), name.clone());
         let mut aliases = vec![pair.0, pair.1];

@@ -1,7 +1,7 @@
-//! Resolves an expression against a schema: names become places, types are found, coercions are
-//! written down as casts, and what does not depend on the row is computed. All that is wrong with
-//! an expression is said here; computing it later cannot fail for its types. Which coercions there
-//! are is said in `typed`.
+//! The binder: resolves column names, infers types, inserts implicit casts and folds constants.
+//!
+//! All type errors are reported here, so evaluation cannot raise one. `typed` has the coercion
+//! rules.
 
 use super::eval::{self, BoundNode, Value, eval_case};
 use super::functions::{self, Function};
@@ -16,7 +16,7 @@ use std::fmt;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// An expression that is ready to be computed over chunks of one schema.
+/// A type-checked expression that can be evaluated over chunks of one schema.
 #[derive(Clone)]
 pub struct Bound {
     node: BoundNode,
@@ -27,7 +27,7 @@ pub struct Bound {
 impl Bound {
     pub fn new(expr: &Expr, schema: &Schema) -> Result<Bound> {
         let typed = bind(expr, schema, 0)?;
-        // A null that nothing has given a type is a string, as good as any.
+        // An untyped null defaults to string.
         let typed = if typed.ty.is_none() { coerce(typed, &Type::String, expr)? } else { typed };
         Ok(Bound {
             node: typed.node,
@@ -35,7 +35,7 @@ impl Bound {
             text: expr.to_string().into(),
         })
     }
-    /// The same for a condition: an error where the result is not bool.
+    /// Binds a predicate. Fails unless its type is bool.
     pub fn condition(expr: &Expr, schema: &Schema) -> Result<Bound> {
         let typed = bind(expr, schema, 0)?;
         if !matches!(typed.ty, None | Some(Type::Bool)) {
@@ -50,30 +50,30 @@ impl Bound {
     pub fn ty(&self) -> &Type {
         &self.ty
     }
-    /// The place of the column that it is, where it is no more than a column.
+    /// The column index, if the expression is a plain column reference.
     pub fn column(&self) -> Option<usize> {
         if let BoundNode::Column(i) = self.node { Some(i) } else { None }
     }
-    /// Its value as an array of one, where no row is needed to know it.
+    /// The value as a one-element array, if the expression is constant.
     pub fn constant(&self) -> Option<&ArrayRef> {
         if let BoundNode::Const(a) = &self.node { Some(a) } else { None }
     }
-    /// One value per row of the chunk.
+    /// Evaluates to one value per row.
     pub fn eval(&self, chunk: &Chunk) -> Result<ArrayRef> {
         self.value(chunk)?.into_array(chunk.len())
     }
-    /// The same without expanding what is one value for all rows.
+    /// Like [`Self::eval`], but does not expand a scalar result.
     pub fn value(&self, chunk: &Chunk) -> Result<Value> {
         let v = eval::value(&self.node, chunk)?;
         debug_assert_eq!(*v.array().data_type(), self.ty.arrow(), "an expression gives its type");
         debug_assert!(v.is_scalar() || v.array().len() == chunk.len(), "and a value per row");
         Ok(v)
     }
-    /// The rows for which a condition holds: null stays null, and the chunk's filter drops it.
-    /// `Bound::condition` makes sure while the plan is made that it is one.
+    /// Evaluates a predicate that was bound by [`Self::condition`]. The mask may contain nulls,
+    /// which [`Chunk::filter`] treats as false.
     pub fn filter(&self, chunk: &Chunk) -> Result<BooleanArray> {
         if self.ty != Type::Bool {
-            return Err(Error::invalid_arg(format!("{self:?} is no condition")));
+            return Err(Error::invalid_arg(format!("{self:?} is not a condition")));
         }
         Ok(self.eval(chunk)?.as_boolean().clone())
     }
@@ -87,8 +87,8 @@ impl fmt::Debug for Bound {
 fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<TypedNode> {
     if depth > DEPTH_MAX {
         return Err(Error::invalid_arg(format!(
-            "an expression may be nested {DEPTH_MAX} deep and no deeper; compute parts of it in a \
-             step before"
+            "the expression is nested more than {DEPTH_MAX} deep; compute parts of it in an \
+             earlier step"
         )));
     }
     match expr {
@@ -154,7 +154,7 @@ fn column(name: &str, schema: &Schema) -> Result<TypedNode> {
     Ok(TypedNode { node, ty })
 }
 
-/// A call of a function whose arguments are bound.
+/// Binds a function call whose arguments are already bound.
 fn call(f: &'static Function, list: Vec<TypedNode>, source: &[Expr]) -> Result<TypedNode> {
     if list.len() < f.args.0 || list.len() > f.args.1 {
         let want = match f.args {
@@ -177,7 +177,7 @@ fn call(f: &'static Function, list: Vec<TypedNode>, source: &[Expr]) -> Result<T
     }
 }
 
-/// `args` are the values of the conditions, and one more for where none holds.
+/// `args` holds the THEN value of each condition, followed by the ELSE value.
 fn bind_case(conditions: Vec<TypedNode>, mut args: Args<'_>) -> Result<TypedNode> {
     let all: Vec<usize> = (0..args.list.len()).collect();
     let ty = args.unify(&all)?;

@@ -1,26 +1,27 @@
-//! Expressions written in Rust: `col("price").gt(100).and(col("side").eq("buy"))`.
+//! The Rust builder API for expressions: `col("price").gt(100).and(col("side").eq("buy"))`.
 
 use super::{Expr, Scalar};
 use crate::decimal::Decimal;
 use crate::types::Type;
 
-/// A column by its name.
+/// A column reference.
 pub fn col(name: impl Into<String>) -> Expr {
     Expr::Col(name.into())
 }
-/// A constant.
+/// A literal.
 pub fn lit(value: impl Into<Scalar>) -> Expr {
     Expr::Lit(value.into())
 }
-/// A function of the table in `functions`.
+/// A call of a scalar function.
 pub fn call(name: impl Into<String>, args: impl IntoIterator<Item = Expr>) -> Expr {
     Expr::Call { name: name.into(), args: args.into_iter().collect() }
 }
-/// `case().when(a, b).otherwise(c)`; `.end()` where nothing else is wanted than null.
+/// Starts a CASE: `case().when(a, b).otherwise(c)`. Finish with `.end()` for a null default.
 pub fn case() -> CaseBuilder {
     CaseBuilder { when: Vec::new() }
 }
 
+/// A CASE expression under construction. See [`case`].
 #[derive(Clone, Debug, Default)]
 pub struct CaseBuilder {
     when: Vec<(Expr, Expr)>,
@@ -77,8 +78,7 @@ macro_rules! methods {
         })*
     };
 }
-// `eq`, `ne`, `lt`... of `PartialEq` and `PartialOrd` take references and give bool, so nothing is
-// hidden by these.
+// These do not shadow `PartialEq` and `PartialOrd`, whose methods take references and return bool.
 #[allow(clippy::should_implement_trait)]
 impl Expr {
     methods! {

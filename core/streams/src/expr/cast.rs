@@ -1,11 +1,12 @@
-//! Casts between types. A value that cannot be cast gives null, never an error: one bad record must
-//! not stop the others.
+//! Cast kernels. A failed cast gives null, so that one bad record cannot stop a batch.
 //!
-//! Text to a number drops blanks around it; float to int rounds halves to even, text to int away
-//! from zero; text to bool knows true/t/yes/1 and false/f/no/0; text to timestamp is ISO 8601; an
-//! int or float as timestamp is milliseconds. JSON as anything is its scalar (a JSON string without
-//! its quotes), and as a list its elements, each cast by itself. Text as JSON must be JSON. What
-//! has more digits than a decimal's places is rounded, halves away from zero.
+//! - String to number ignores surrounding whitespace.
+//! - Float to int rounds half to even. String to int and casts to decimal round half away from
+//!   zero.
+//! - String to bool accepts true, t, yes, y, 1 and false, f, no, n, 0.
+//! - String to timestamp parses ISO 8601. A number is epoch milliseconds.
+//! - JSON casts as its scalar value (a string without quotes), or element by element to a list.
+//! - String to JSON requires valid JSON.
 
 mod nested;
 
@@ -26,10 +27,10 @@ use std::fmt::Write;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// The float as an int, rounded; none where it does not fit.
+/// Rounds to an int. Returns `None` on overflow.
 fn rounded(x: f64) -> Option<i64> {
     let r = x.round_ties_even();
-    // The float of i64::MAX is 2^63, which is one too many.
+    // `i64::MAX as f64` is 2^63, which is out of range.
     (i64::MIN as f64..i64::MAX as f64).contains(&r).then_some(r as i64)
 }
 pub(crate) fn text_to_int(s: &str) -> Option<i64> {
@@ -51,7 +52,7 @@ pub(crate) fn text_to_bool(s: &str) -> Option<bool> {
     }
 }
 
-/// The texts of a column: of JSON the scalars.
+/// The strings of a column, or the unquoted scalars of a JSON column.
 fn texts(a: &StringArray, of: bool) -> impl Iterator<Item = Option<Cow<'_, str>>> {
     a.iter().map(move |s| if of { json::text(s?) } else { s.map(Cow::Borrowed) })
 }
@@ -169,7 +170,7 @@ pub(crate) fn kernel(from: &Type, to: &Type) -> Result<Kernel> {
     Ok(Arc::new(move |args, _| one(args[0].array(), js)))
 }
 
-/// Gives a column's values as units of a decimal.
+/// Converts a column to unscaled decimal values.
 type Units = Box<dyn Fn(&ArrayRef) -> Vec<Option<i128>> + Send + Sync>;
 
 /// Casts to decimals, and from them to other numbers.
@@ -231,7 +232,7 @@ fn exact_kernel(from: &Type, to: &Type) -> Option<Kernel> {
     }
 }
 
-/// A column as texts, or as JSON texts: there strings and times stand in quotes.
+/// Formats a column as strings or, if `quoted`, as JSON.
 fn write_column(a: &ArrayRef, ty: &Type, quoted: bool) -> StringArray {
     let mut out = StringBuilder::with_capacity(a.len(), a.len() * 8);
     let mut text = String::new();
@@ -246,7 +247,7 @@ fn write_column(a: &ArrayRef, ty: &Type, quoted: bool) -> StringArray {
     out.finish()
 }
 
-/// Appends the text of one value; false where it has none. Members of lists are written as JSON.
+/// Appends a value's text, or returns false if it has none. List elements are written as JSON.
 pub(crate) fn write_value(
     a: &ArrayRef,
     ty: &Type,
@@ -264,7 +265,7 @@ pub(crate) fn write_value(
             if quoted && !x.is_finite() {
                 return false;
             }
-            // The shortest text that reads as this number, and never as an int.
+            // The shortest text that round-trips and does not look like an int.
             let _ = write!(out, "{x:?}");
         }
         Type::Decimal { scale, .. } => {

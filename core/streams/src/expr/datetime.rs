@@ -1,16 +1,16 @@
-//! Times and lengths of time in expressions: their texts, by the calendar of `crate::calendar`.
+//! Parses and formats the timestamps, durations and intervals in expressions.
 
 use crate::calendar;
 pub(crate) use crate::calendar::{DAY_MS, date_of, days_of};
 use crate::types::nearest;
 use wellhead_base::{Error, Result};
 
-/// `2024-01-31T12:00:00.000Z`; none for a year that has not four digits.
+/// Formats as `2024-01-31T12:00:00.000Z`. Returns `None` for years outside 0 to 9999.
 pub fn format_millis(ms: i64) -> Option<String> {
     let mut text = String::with_capacity(24);
     write_millis(ms, &mut text).then_some(text)
 }
-/// Appends it; false, with nothing written, for a year that has not four digits.
+/// Appends the text of [`format_millis`], or returns false without writing.
 pub(crate) fn write_millis(ms: i64, out: &mut String) -> bool {
     let written = (0..=9999).contains(&date_of(ms.div_euclid(DAY_MS)).0);
     if written {
@@ -21,12 +21,12 @@ pub(crate) fn write_millis(ms: i64, out: &mut String) -> bool {
     written
 }
 
-/// Reads ISO 8601; see `calendar::parse`.
+/// Parses an ISO 8601 timestamp. See [`calendar::parse`].
 pub fn parse_millis(text: &str) -> Option<i64> {
     calendar::parse(text)
 }
 
-/// Units with one length, in milliseconds. A month or a year has none.
+/// The fixed-length units, in milliseconds.
 const UNITS: [(&str, i64); 6] = [
     ("millisecond", 1),
     ("second", 1000),
@@ -36,25 +36,24 @@ const UNITS: [(&str, i64); 6] = [
     ("week", 7 * DAY_MS),
 ];
 
-/// Reads `10s`, `500ms`, `1.5 hours`, `1h 30m`, `INTERVAL`'s texts too. The error says what was not
-/// understood.
+/// Parses a duration such as `10s`, `500ms`, `1.5 hours` or `1h 30m` into milliseconds.
 pub fn parse_duration(text: &str) -> Result<i64> {
     let (_, ms) = parse_parts(text, false)?;
-    // Fractions of a unit are not exact themselves.
+    // Allow for floating-point error in fractional units.
     if (ms - ms.round()).abs() > 1e-3 {
         return Err(Error::invalid_arg(format!(
-            "'{text}' is not a length of time: it has no whole number of milliseconds"
+            "'{text}' is not a valid duration: it is not a whole number of milliseconds"
         )));
     }
     Ok(ms.round() as i64)
 }
-/// The same with months and years, where they may be: the months, and the milliseconds.
+/// Parses an interval into months and milliseconds. `calendar` allows months, quarters and years.
 pub(crate) fn parse_interval(text: &str, calendar: bool) -> Result<(i64, i64)> {
     parse_parts(text, calendar).map(|(months, ms)| (months, ms.round() as i64))
 }
 fn parse_parts(text: &str, calendar: bool) -> Result<(i64, f64)> {
     let invalid =
-        |what: String| Error::invalid_arg(format!("'{text}' is not a length of time: {what}"));
+        |what: String| Error::invalid_arg(format!("'{text}' is not a valid duration: {what}"));
     let mut rest = text.trim();
     let (mut total, mut months) = (0f64, 0i64);
     if rest.is_empty() {
@@ -66,7 +65,7 @@ fn parse_parts(text: &str, calendar: bool) -> Result<(i64, f64)> {
             .unwrap_or(rest.len());
         let number: f64 = rest[..digits]
             .parse()
-            .map_err(|_| invalid(format!("a number and a unit are wanted at \"{rest}\"")))?;
+            .map_err(|_| invalid(format!("expected a number and a unit at \"{rest}\"")))?;
         let after = rest[digits..].trim_start();
         let letters = after.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(after.len());
         match unit_months(&after[..letters])
@@ -86,7 +85,7 @@ fn parse_parts(text: &str, calendar: bool) -> Result<(i64, f64)> {
     }
     Ok((months, total))
 }
-/// The months of a unit that has no length of its own.
+/// The number of months in a calendar unit.
 fn unit_months(unit: &str) -> Option<i64> {
     Some(match unit.to_ascii_lowercase().as_str() {
         "month" | "months" | "mon" | "mons" => 1,
@@ -95,7 +94,7 @@ fn unit_months(unit: &str) -> Option<i64> {
         _ => return None,
     })
 }
-/// The milliseconds of a unit: its name in the singular or plural, or its usual letters.
+/// The length of a unit, given its singular, plural or abbreviated name.
 pub(crate) fn unit_millis(unit: &str) -> Result<i64> {
     let u = unit.to_ascii_lowercase();
     let full = match u.as_str() {
@@ -107,7 +106,7 @@ pub(crate) fn unit_millis(unit: &str) -> Result<i64> {
         "w" => "week",
         "month" | "months" | "mon" | "year" | "years" | "y" | "quarter" | "quarters" => {
             return Err(Error::invalid_arg(format!(
-                "a {} has no fixed length; say days",
+                "a {} has no fixed length; use days",
                 u.trim_end_matches('s')
             )));
         }
@@ -119,7 +118,7 @@ pub(crate) fn unit_millis(unit: &str) -> Result<i64> {
             nearest(full, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
         let shown = if unit.is_empty() { "nothing".to_owned() } else { format!("\"{unit}\"") };
         Error::invalid_arg(format!(
-            "{shown} is not a unit of {} (or ms, s, m, h, d, w){near}",
+            "{shown} is not a unit: use {} (or ms, s, m, h, d, w){near}",
             known.join(", ")
         ))
     })

@@ -1,14 +1,14 @@
-//! The one text of an expression. Names of stores and topics are made of it, so it must not change:
-//! the golden texts in `tests` say what it is. `Expr::parse` reads it back to the same expression,
-//! with a function's alias replaced by its name.
+//! The canonical SQL text of an expression.
+//!
+//! Store and topic names are derived from it, so it must not change; golden tests pin it.
+//! `Expr::parse` reads it back to the same expression, with function aliases resolved.
 
 use super::{Expr, Scalar, format_millis, functions};
 use crate::types::Type;
 use std::fmt::{self, Display, Formatter};
 
-/// Words that SQL takes for itself where a column may stand. The list is ours and not the parser's,
-/// so that a new parser changes no text; a test holds that each other word of the parser reads as a
-/// column.
+/// Keywords that need quotes as column names. The list is independent of sqlparser's, so that an
+/// upgrade changes no text. A test checks that all other keywords parse as columns.
 const RESERVED: [&str; 54] = [
     "all",
     "and",
@@ -66,7 +66,7 @@ const RESERVED: [&str; 54] = [
     "with",
 ];
 
-/// An identifier, in quotes where it could not be read without.
+/// Writes an identifier, quoted if necessary.
 pub(crate) fn ident(name: &str, f: &mut Formatter<'_>) -> fmt::Result {
     let plain = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
@@ -77,8 +77,7 @@ pub(crate) fn ident(name: &str, f: &mut Formatter<'_>) -> fmt::Result {
     }
 }
 
-/// Operators that stand between their arguments. All of them are written in parentheses: no reader
-/// has to know which binds tighter.
+/// The infix operators. They are always parenthesized, so precedence does not matter.
 fn infix(name: &str) -> Option<&'static str> {
     Some(match name {
         "=" => "=",
@@ -153,8 +152,8 @@ impl Display for Expr {
                         f.write_str("))")
                     }
                     _ => {
-                        // A name that is no word (an operator with too few arguments, an unknown
-                        // function) must not read as something else.
+                        // Quote unknown functions and operators with a wrong arity, so that they
+                        // parse back as calls.
                         if functions::lookup(name).is_some()
                             && name.starts_with(|c: char| c.is_ascii_alphabetic())
                             && !["in", "and", "or", "not"].contains(&name)
@@ -194,7 +193,7 @@ impl Display for Scalar {
             Scalar::Null => f.write_str("NULL"),
             Scalar::Bool(b) => write!(f, "{b}"),
             Scalar::Int(i) => write!(f, "{i}"),
-            // Debug keeps ".0" or an exponent, which is what makes the text a float again.
+            // Debug keeps ".0" or an exponent, so the text parses back as a float.
             Scalar::Float(x) if x.is_finite() => write!(f, "{x:?}"),
             Scalar::Float(x) => write!(f, "CAST('{x}' AS float)"),
             Scalar::Decimal(d) => {

@@ -1,5 +1,5 @@
-//! A bound expression over a chunk. Owns the two shapes of a value (a column, or one value for all
-//! rows) and the readers that let a kernel take either without expanding the second.
+//! Vectorized evaluation of bound expressions. A value is an array or a scalar, and the argument
+//! accessors let a kernel read either without expanding the scalar.
 
 use crate::chunk::{Chunk, kernel};
 use crate::decimal::fits;
@@ -14,18 +14,17 @@ use arrow_buffer::{ArrowNativeType, BooleanBuffer, NullBuffer};
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// What an expression gives for the rows of a chunk.
+/// The result of evaluating an expression over a chunk.
 #[derive(Clone, Debug)]
 pub enum Value {
-    /// One per row.
+    /// One value per row.
     Array(ArrayRef),
-    /// One for all rows: an array of one.
+    /// The same value for all rows, as a one-element array.
     Scalar(ArrayRef),
 }
 
-/// Computes a function. At least one of the arguments is an array unless all are arrays of one row:
-/// what the arguments share for all rows is computed once and stays a scalar. The result has as
-/// many rows as were asked for.
+/// A vectorized function of arguments and a row count, which returns that many rows. Arguments are
+/// never all scalars: `apply` passes those as one-row arrays and keeps the result a scalar.
 pub(crate) type Kernel = Arc<dyn Fn(&[Value], usize) -> Result<ArrayRef> + Send + Sync>;
 
 #[derive(Clone)]
@@ -36,7 +35,7 @@ pub(crate) enum BoundNode {
     Partition,
     Offset,
     Headers,
-    /// An array of one.
+    /// A one-element array.
     Const(ArrayRef),
     Call {
         args: Vec<BoundNode>,
@@ -57,7 +56,7 @@ impl Value {
     pub fn is_scalar(&self) -> bool {
         matches!(self, Value::Scalar(_))
     }
-    /// One per row, whatever it was.
+    /// Converts to an array, repeating a scalar `rows` times.
     pub fn into_array(self, rows: usize) -> Result<ArrayRef> {
         match self {
             Value::Array(a) => Ok(a),
@@ -78,7 +77,7 @@ impl Datum for Value {
     }
 }
 
-/// What a part of an expression gives for the rows of a chunk.
+/// Evaluates a node over a chunk.
 pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
     let rows = chunk.len();
     Ok(match node {
@@ -118,7 +117,7 @@ pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
     })
 }
 
-/// Calls a kernel: once where all rows share the arguments.
+/// Calls a kernel, on a single row if all arguments are scalars.
 pub(crate) fn apply(kernel: &Kernel, args: Vec<Value>, rows: usize) -> Result<Value> {
     if !args.is_empty() && args.iter().all(Value::is_scalar) {
         let args: Vec<Value> = args.into_iter().map(|a| Value::Array(a.array().clone())).collect();
@@ -144,8 +143,8 @@ pub(crate) fn eval_case(when: Vec<(Value, Value)>, otherwise: Value, rows: usize
     Ok(result)
 }
 
-/// A kernel whose result is null where any argument is: it never sees a null scalar, and `nulls`
-/// are the rows it may skip.
+/// Wraps a kernel whose result is null if any argument is. `f` never sees a null scalar, and may
+/// skip the rows in its null buffer.
 pub(crate) fn strict(
     ty: Type,
     f: impl Fn(&[Value], usize, Option<NullBuffer>) -> Result<ArrayRef> + Send + Sync + 'static,
@@ -164,7 +163,7 @@ pub(crate) fn nulls(args: &[Value]) -> Option<NullBuffer> {
         .fold(None, |n, a| NullBuffer::union(n.as_ref(), a.array().nulls()))
 }
 
-/// Strings of a value by row.
+/// Row access to a string argument.
 #[derive(Clone, Copy)]
 pub(crate) struct StringArg<'a> {
     pub array: &'a StringArray,
@@ -178,12 +177,12 @@ impl<'a> StringArg<'a> {
         let i = row * self.step;
         self.array.is_valid(i).then(|| self.array.value(i))
     }
-    /// The text of a row that is known not to be null.
+    /// The string in a row that is not null.
     pub fn at(&self, row: usize) -> &'a str {
         self.array.value(row * self.step)
     }
 }
-/// Bytes of a value by row; texts are read as their bytes.
+/// Row access to a bytes or string argument.
 pub(crate) enum BytesArg<'a> {
     Text(StringArg<'a>),
     Bytes(&'a BinaryArray, usize),
@@ -202,7 +201,7 @@ impl<'a> BytesArg<'a> {
         }
     }
 }
-/// Numbers of a value by row, nulls not looked at.
+/// Row access to a numeric argument, ignoring validity.
 #[derive(Clone, Copy)]
 pub(crate) struct NumberArg<'a, N> {
     pub values: &'a [N],
@@ -229,7 +228,7 @@ impl<'a> NumberArg<'a, i64> {
     }
 }
 
-/// Integers as the column of a type: integers or timestamps.
+/// Builds an int or timestamp column.
 pub(crate) fn int_column(values: Vec<i64>, nulls: Option<NullBuffer>, ty: &Type) -> ArrayRef {
     let a = Int64Array::new(values.into(), nulls);
     if *ty == Type::Timestamp {
@@ -239,7 +238,7 @@ pub(crate) fn int_column(values: Vec<i64>, nulls: Option<NullBuffer>, ty: &Type)
     }
 }
 
-/// A column of units; what there is none of, or what has too many digits, is null.
+/// Builds a decimal column from unscaled values. Values that exceed the precision become null.
 pub(crate) fn decimal_column(
     values: Vec<Option<i128>>,
     nulls: Option<NullBuffer>,

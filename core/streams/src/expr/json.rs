@@ -1,18 +1,18 @@
-//! Finds a value inside JSON text without parsing the rest: members before it are skipped byte by
-//! byte. Owns paths (`$.a.b[0]`). Does not check the text: of text that is no JSON it finds
-//! something or nothing, and never panics.
+//! JSON path lookup (`$.a.b[0]`) that skips other values without parsing them.
+//!
+//! The input is not validated. Malformed JSON gives an arbitrary result, but never a panic.
 
 use std::borrow::Cow;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PathStep {
     Key(String),
-    /// From the front, or from the end when negative.
+    /// A negative index counts from the end.
     Index(i64),
 }
 
-/// Reads `$.a.b[0]`, `$['a b']`, `$."a b"` and the same without `$`; a quote inside brackets is
-/// doubled. The error says what is wrong at which byte.
+/// Parses `$.a.b[0]`, `$['a b']` or `$."a b"`. The `$` is optional, and a quote inside brackets is
+/// doubled. Errors include the byte offset.
 pub(crate) fn parse_path(path: &str) -> Result<Vec<PathStep>, String> {
     let mut steps = Vec::new();
     let b = path.as_bytes();
@@ -41,9 +41,7 @@ pub(crate) fn parse_path(path: &str) -> Result<Vec<PathStep>, String> {
             if b[i] == b'.' {
                 i += 1;
             } else if !bare {
-                return Err(format!(
-                    "a step of '{path}' begins with . or [, not with what is at byte {i}"
-                ));
+                return Err(format!("expected . or [ at byte {i} of the path '{path}'"));
             }
             if b.get(i) == Some(&b'"') {
                 let end = b[i + 1..]
@@ -79,7 +77,7 @@ fn closing(b: &[u8], open: usize) -> Option<usize> {
     }
     None
 }
-/// The path as `parse_path` reads it back.
+/// The inverse of [`parse_path`].
 pub(crate) fn path_text(steps: &[PathStep]) -> String {
     let mut out = "$".to_owned();
     for s in steps {
@@ -110,7 +108,7 @@ pub(crate) fn find<'a>(json: &'a str, path: &[PathStep]) -> Option<&'a str> {
     (end > at).then(|| &json[at..end])
 }
 
-/// How many items an array has.
+/// The length of a JSON array.
 pub(crate) fn length(json: &str) -> Option<i64> {
     let b = json.as_bytes();
     let start = skip_whitespace(b, 0);
@@ -139,7 +137,7 @@ fn skip_whitespace(b: &[u8], mut i: usize) -> usize {
     }
     i
 }
-/// Past the closing quote of the string that opens at `i`.
+/// The offset after the string that starts at `i`.
 fn skip_string(b: &[u8], i: usize) -> Option<usize> {
     let mut i = i + 1;
     loop {
@@ -150,7 +148,7 @@ fn skip_string(b: &[u8], i: usize) -> Option<usize> {
         }
     }
 }
-/// Past the value at `i`. Brackets are counted, not matched: text that is JSON needs no more.
+/// The offset after the value at `i`. Counting brackets is sufficient for valid JSON.
 fn skip(b: &[u8], i: usize) -> Option<usize> {
     match b.get(i)? {
         b'"' => skip_string(b, i),
@@ -182,8 +180,7 @@ fn skip(b: &[u8], i: usize) -> Option<usize> {
         ),
     }
 }
-/// Where the value of a member begins. Of several with one name the last counts, so the object is
-/// read to its end.
+/// The offset of a field's value. The last duplicate wins, so the whole object is scanned.
 fn find_field(b: &[u8], at: usize, key: &str) -> Option<usize> {
     if b.get(at) != Some(&b'{') {
         return None;
@@ -243,8 +240,7 @@ fn element(b: &[u8], at: usize, index: i64) -> Option<usize> {
     (n == index && b.get(i).is_some_and(|c| !matches!(c, b']' | b','))).then_some(i)
 }
 
-/// A JSON value as plain text: a string without its quotes, null as nothing, anything else as it is
-/// written.
+/// A JSON value as plain text: strings are unquoted, null is `None`, and others are unchanged.
 pub(crate) fn text(value: &str) -> Option<Cow<'_, str>> {
     let v = value.trim_ascii();
     match v.as_bytes().first()? {
@@ -260,7 +256,7 @@ pub(crate) fn text(value: &str) -> Option<Cow<'_, str>> {
         _ => Some(Cow::Borrowed(v)),
     }
 }
-/// Appends a string in quotes.
+/// Appends a JSON string literal.
 pub(crate) fn quote(s: &str, out: &mut String) {
     out.push('"');
     for c in s.chars() {

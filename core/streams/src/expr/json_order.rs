@@ -2,7 +2,7 @@
 //!
 //! Kinds order as in PostgreSQL's jsonb: string < number < boolean < array < object. Numbers
 //! compare exactly, however they are written. Arrays compare by element, and objects by their
-//! members sorted by name. A top-level JSON null is SQL's NULL. The state of `min` and `max` stores
+//! fields sorted by name. A top-level JSON null is SQL's NULL. The state of `min` and `max` stores
 //! these keys, so their layout must not change.
 
 use super::json;

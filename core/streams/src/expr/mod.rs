@@ -1,7 +1,10 @@
-//! Expressions over the columns of a chunk. This file owns what they are; `build` makes them in
-//! Rust, `display` writes their one text, `text` reads them from SQL, `bind` resolves them against
-//! a schema and `eval` computes them. `functions` is the table of what can be called. From the
-//! ground up: `eval`, `cast`, `typed`, `functions`, `bind`.
+//! Scalar expressions over the columns of a chunk.
+//!
+//! An [`Expr`] is built in Rust ([`col`], [`lit`], [`call`]) or parsed from SQL ([`Expr::parse`]).
+//! [`Bound`] type-checks it against a schema and evaluates it. [`functions`] lists the built-in
+//! functions.
+//!
+//! The layers, from the bottom, are `eval`, `cast`, `typed`, `functions` and `bind`.
 
 mod bind;
 mod build;
@@ -30,7 +33,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use wellhead_base::Result;
 
-/// A constant.
+/// A literal value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Scalar {
@@ -38,10 +41,10 @@ pub enum Scalar {
     Bool(bool),
     Int(i64),
     Float(f64),
-    /// In JSON: its text.
+    /// Serialized as a string.
     Decimal(Decimal),
     String(String),
-    /// In JSON: an array of numbers.
+    /// Serialized as an array of numbers.
     Bytes(Vec<u8>),
     /// Milliseconds since the Unix epoch.
     Timestamp(i64),
@@ -56,7 +59,7 @@ pub enum Expr {
     /// A column, or one of `_timestamp`, `_topic`, `_partition`, `_offset`, `_headers`.
     Col(String),
     Lit(Scalar),
-    /// A function or an operator of the table in `functions`.
+    /// A call of a function or operator in [`functions`].
     Call {
         name: String,
         args: Vec<Expr>,
@@ -71,8 +74,8 @@ pub enum Expr {
     },
 }
 
-/// The columns that every chunk has beside those of its schema, and `_headers`, a JSON object; a
-/// column of the schema with that name hides it.
+/// The metadata pseudo-columns of every chunk, in addition to `_headers` (a JSON object). A schema
+/// column of the same name takes precedence.
 pub const PSEUDO: [(&str, Type); 4] = [
     ("_timestamp", Type::Timestamp),
     ("_topic", Type::String),
@@ -80,12 +83,11 @@ pub const PSEUDO: [(&str, Type); 4] = [
     ("_offset", Type::Int),
 ];
 
-/// How deep an expression may be nested: every walk over one is recursive, and its text comes from
-/// users.
+/// The maximum nesting depth. Expressions come from users, and all traversals are recursive.
 pub const DEPTH_MAX: usize = 64;
 
 impl Expr {
-    /// The columns it reads, pseudo columns among them.
+    /// The referenced columns, including pseudo-columns.
     pub fn columns(&self) -> BTreeSet<&str> {
         let mut found = BTreeSet::new();
         self.walk(&mut |e| {
@@ -95,7 +97,7 @@ impl Expr {
         });
         found
     }
-    /// Every part of it, outermost first.
+    /// Visits every subexpression in pre-order.
     pub fn walk<'a>(&'a self, visit: &mut impl FnMut(&'a Expr)) {
         visit(self);
         for part in self.parts() {
@@ -112,7 +114,7 @@ impl Expr {
             Expr::Cast { expr, .. } => vec![expr],
         }
     }
-    /// The type of its result over columns of `schema`, or what is wrong with it.
+    /// Type-checks the expression against `schema` and returns its result type.
     pub fn ty(&self, schema: &Schema) -> Result<Type> {
         Ok(Bound::new(self, schema)?.ty().clone())
     }

@@ -1,11 +1,14 @@
-//! Parts of an expression with their types, and how one becomes another type: what `bind` and the
-//! functions that it calls both work with.
+//! Typed expression nodes and implicit type coercion, shared by the binder and the functions.
 //!
-//! Coercions, and there are no others: null takes any type; int becomes float beside a float; json
-//! becomes what stands beside it (float beside a number); a string *constant* is read as what
-//! stands beside it; an int constant beside a timestamp is milliseconds. Beside a decimal an int is
-//! one too, and so is a constant with a point, by its digits; beside a column of floats a decimal
-//! is a float.
+//! These are the only implicit coercions between operands:
+//!
+//! - Null takes any type.
+//! - An int combined with a float becomes a float.
+//! - JSON takes the other operand's type, or float if that is numeric.
+//! - A string literal is parsed as the other operand's type.
+//! - An int literal combined with a timestamp is epoch milliseconds.
+//! - An int or a fractional literal combined with a decimal becomes an exact decimal.
+//! - A decimal combined with a float column becomes a float.
 
 use super::eval::{BoundNode, Kernel, Value, apply};
 use super::{Expr, Scalar, cast};
@@ -21,7 +24,7 @@ use std::fmt;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// A part with its type; none is a null that has no type yet.
+/// A bound node and its type. `None` is an untyped null.
 #[derive(Clone)]
 pub(crate) struct TypedNode {
     pub node: BoundNode,
@@ -64,7 +67,7 @@ pub(crate) fn constant(s: &Scalar) -> TypedNode {
     TypedNode { node: BoundNode::Const(array), ty: Some(ty) }
 }
 
-/// A kernel over these parts; its result, where they all are constants.
+/// Builds a call node, and folds it if all arguments are constant.
 pub(super) fn node(
     list: Vec<TypedNode>,
     ty: Type,
@@ -101,7 +104,7 @@ pub(crate) fn convert(from: TypedNode, to: &Type) -> Result<TypedNode> {
     }
 }
 
-/// An implicit cast, where the header of this file allows it.
+/// An implicit cast, by the rules in the module documentation.
 pub(super) fn coerce(from: TypedNode, to: &Type, source: &Expr) -> Result<TypedNode> {
     let Some(ty) = &from.ty else { return convert(from, to) };
     let allowed = match (ty, to) {
@@ -115,7 +118,7 @@ pub(super) fn coerce(from: TypedNode, to: &Type, source: &Expr) -> Result<TypedN
     };
     if !allowed {
         return Err(Error::invalid_arg(format!(
-            "{source} is {ty}, and {to} is wanted: write CAST({source} AS {to}) if that is meant"
+            "{source} is {ty}, but {to} is required: write CAST({source} AS {to}) to convert it"
         )));
     }
     let was_null = from.constant().is_some_and(|c| c.is_null(0));
@@ -132,15 +135,15 @@ pub(super) fn coerce(from: TypedNode, to: &Type, source: &Expr) -> Result<TypedN
     Ok(typed)
 }
 
-/// What binding a call came to.
+/// The result of binding a function call.
 pub(crate) enum BoundCall {
     Kernel(Type, Kernel),
-    /// A value for each of these conditions, and one more.
+    /// The conditions of a CASE. The remaining arguments are its THEN and ELSE values.
     Case(Vec<TypedNode>),
     Done(TypedNode),
 }
 
-/// The arguments of a call while it is bound.
+/// The arguments of a call during binding.
 pub(crate) struct Args<'a> {
     pub function: &'static str,
     pub list: Vec<TypedNode>,
@@ -163,7 +166,7 @@ impl Args<'_> {
             None => format!("argument {} ({})", i + 1, name(self.list[i].ty.as_ref())),
         }
     }
-    /// Makes an argument this type, or says that it cannot be.
+    /// Converts an argument implicitly.
     pub fn coerce(&mut self, i: usize, ty: &Type) -> Result<()> {
         let source = self.source.get(i).cloned().unwrap_or(Expr::Lit(Scalar::Null));
         let typed =
@@ -171,13 +174,13 @@ impl Args<'_> {
         self.list[i] = typed;
         Ok(())
     }
-    /// Makes an argument this type by an explicit cast.
+    /// Converts an argument by an explicit cast.
     pub fn cast(&mut self, i: usize, ty: &Type) -> Result<()> {
         let typed = convert(self.list[i].clone(), ty).map_err(|e| self.error(e.message()))?;
         self.list[i] = typed;
         Ok(())
     }
-    /// Makes an argument int or float: a decimal and json become float, and so does a null.
+    /// Coerces an argument to int or float. Decimal, JSON and null become float.
     pub fn coerce_number(&mut self, i: usize) -> Result<Type> {
         match self.ty(i) {
             Some(t @ (Type::Int | Type::Float)) => Ok(t.clone()),
@@ -187,7 +190,7 @@ impl Args<'_> {
             Some(_) => Err(self.error(format!("{} is not a number", self.describe(i)))),
         }
     }
-    /// Makes some arguments one type, and says which.
+    /// Coerces the given arguments to a common type, and returns it.
     pub fn unify(&mut self, of: &[usize]) -> Result<Type> {
         let exact = |i: &usize| matches!(self.ty(*i), Some(Type::Decimal { .. }));
         if of.iter().any(exact) {
@@ -199,8 +202,8 @@ impl Args<'_> {
         }
         Ok(ty)
     }
-    /// A constant beside a decimal is one by its digits, as many as it has; what is no such number
-    /// stays, and so does a double of more digits than it is sure of.
+    /// Converts a numeric literal to an exact decimal. Other arguments, and doubles with more than
+    /// 15 digits, are unchanged.
     pub fn literal_to_decimal(&mut self, i: usize) {
         let Some(c) = self.list[i].constant().filter(|c| c.is_valid(0)) else { return };
         let exact = match self.ty(i) {
@@ -218,7 +221,7 @@ impl Args<'_> {
     fn common_type(&self, of: &[usize]) -> Result<Option<Type>> {
         let is = |i: usize, ty: &Type| self.ty(i) == Some(ty);
         let any = |f: &dyn Fn(usize) -> bool| of.iter().any(|i| f(*i));
-        // Constants that will be read as what stands beside them have no say.
+        // Operands that adapt to the others do not influence the common type.
         let others = any(&|i| self.ty(i).is_some() && !is(i, &Type::String));
         let times = any(&|i| is(i, &Type::Timestamp));
         let yields = |i: usize| {
@@ -266,7 +269,7 @@ impl Args<'_> {
             None => Type::Json,
         }))
     }
-    /// The decimal that holds all of two types, one of which is a decimal.
+    /// The narrowest decimal type that holds both types, at least one of which is a decimal.
     fn wider(&self, a: &Type, b: &Type, i: usize, j: usize) -> Result<Type> {
         let digits = |t: &Type| {
             if let Type::Decimal { precision, scale } = t {
@@ -278,14 +281,14 @@ impl Args<'_> {
         let ((before_a, behind_a), (before_b, behind_b)) = (digits(a), digits(b));
         let (before, behind) = (before_a.max(before_b), behind_a.max(behind_b));
         if before + behind > DIGITS_MAX {
-            // A constant of twenty places stands beside an int: a double is near enough, and was
-            // all there was.
+            // For example an int and a literal with 20 decimal places. A double is precise enough,
+            // and released programs use one.
             if [i, j].iter().any(|i| self.list[*i].constant().is_some()) {
                 return Ok(Type::Float);
             }
             return Err(self.error(format!(
-                "{} and {} have no type in common: it would have {} digits, and {DIGITS_MAX} are \
-                 the most; cast one of them",
+                "{} and {} have no type in common: it would need {} digits, and the maximum \
+                 is {DIGITS_MAX}; cast one of them",
                 self.describe(i),
                 self.describe(j),
                 before + behind
@@ -293,13 +296,13 @@ impl Args<'_> {
         }
         Type::decimal(before + behind, behind)
     }
-    /// The text of an argument that is a constant and not null.
+    /// The value of a non-null constant string argument.
     pub fn constant_text(&self, i: usize) -> Option<&str> {
         let a = self.list[i].constant()?;
         let s = a.as_string_opt::<i32>()?;
         s.is_valid(0).then(|| s.value(0))
     }
-    /// The word of an argument that has to be one of a few, in lower case.
+    /// Matches a constant argument against `known`, ignoring case and a plural `s`.
     pub fn constant_word(&self, i: usize, what: &str, known: &[&str]) -> Result<String> {
         let Some(text) = self.constant_text(i) else {
             return Err(self.error(format!("{} must be a constant: {what}", self.describe(i))));

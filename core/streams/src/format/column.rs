@@ -1,9 +1,7 @@
-//! A column while it grows: what every decoder appends its values to. Owns validity and offsets;
-//! the arrays that come out are Arrow's.
+//! Column builders, to which decoders append values and which produce Arrow arrays.
 //!
-//! Invariants: a column has one entry for each row appended so far; a row that turns out bad is
-//! either cut off again (`truncate`) or made null where it stands (`void`). Offsets are 32 bits in
-//! Arrow, so a column refuses bytes beyond 2 GiB instead of overflowing.
+//! A builder has one entry per appended row. An invalid row is either removed (`truncate`) or set
+//! to null (`void`). Arrow's offsets have 32 bits, so appending fails beyond 2 GiB.
 
 use crate::decimal;
 use crate::types::{Field, Type, nested};
@@ -16,6 +14,7 @@ use arrow_array::{
 use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use std::sync::Arc;
 
+/// A builder of one column. Appending a value of another type panics.
 pub struct Column {
     ty: Type,
     data: ColumnData,
@@ -29,14 +28,14 @@ enum ColumnData {
     Int(Vec<i64>),
     Float(Vec<f64>),
     Decimal(Vec<i128>),
-    /// String, Json and Bytes: where each row ends, beginning with 0, and the bytes.
+    /// String, Json and Bytes: offsets starting with 0, and the data.
     Bytes(Vec<i32>, Vec<u8>),
     /// List and Map. The elements of a map are structs of key and value.
     List(Vec<i32>, Box<Column>),
     Struct(Vec<Column>),
 }
 
-/// Bytes that no longer fit under offsets of 32 bits.
+/// The error for a 32-bit offset overflow.
 pub(crate) const TOO_LONG: &str = "the column would hold more than 2 GiB in one chunk";
 
 impl Column {
@@ -83,7 +82,7 @@ impl Column {
             ColumnData::Decimal(v) => v.push(0),
             ColumnData::Bytes(ends, _) => ends.push(ends[ends.len() - 1]),
             ColumnData::List(ends, child) => {
-                // Elements of a list that broke off go with it.
+                // Discard the elements of an unfinished list.
                 let end = ends[ends.len() - 1];
                 child.truncate(end as usize);
                 ends.push(end);
@@ -100,7 +99,7 @@ impl Column {
         }
         self.valid.push(true);
     }
-    /// An integer, or milliseconds.
+    /// Appends an int, or a timestamp in milliseconds.
     pub fn int(&mut self, x: i64) {
         match &mut self.data {
             ColumnData::Int(v) => v.push(x),
@@ -115,7 +114,7 @@ impl Column {
         }
         self.valid.push(true);
     }
-    /// Units of the column's scale, not more than its precision has digits for.
+    /// Appends an unscaled value, which must fit the column's precision.
     pub fn decimal(&mut self, units: i128) {
         match &mut self.data {
             ColumnData::Decimal(v) => v.push(units),
@@ -123,7 +122,7 @@ impl Column {
         }
         self.valid.push(true);
     }
-    /// The same from a number's text, which has to fit digit by digit: nothing is rounded.
+    /// Parses and appends a decimal. It must fit exactly; nothing is rounded.
     pub fn decimal_text(&mut self, text: &[u8]) -> Result<(), String> {
         let Type::Decimal { precision, scale } = self.ty else {
             unreachable!("a decimal for a column of {}", self.ty)
@@ -131,9 +130,7 @@ impl Column {
         let shown = || super::quoted(&String::from_utf8_lossy(text));
         match decimal::read(text, scale) {
             Err(decimal::ParseError::NotANumber) => Err(format!("{} is not a number", shown())),
-            Ok((_, false)) => {
-                Err(format!("{} has more than {scale} digits behind the point", shown()))
-            }
+            Ok((_, false)) => Err(format!("{} has more than {scale} decimal places", shown())),
             Ok((units, true)) if decimal::fits(units, precision) => {
                 self.decimal(units);
                 Ok(())
@@ -145,16 +142,15 @@ impl Column {
             )),
         }
     }
-    /// Bytes; a column of text takes UTF-8 only, which the caller has checked.
+    /// Appends bytes. For a string column, the caller must have validated them as UTF-8.
     pub fn bytes(&mut self, x: &[u8]) -> Result<(), &'static str> {
         self.bytes_with(|to| {
             to.extend_from_slice(x);
             Ok(())
         })
     }
-    /// Bytes of `source`, if they are few and not at its end: 16 are copied, whatever their number
-    /// is, which costs less than to copy as many as there are. None, and nothing appended, where
-    /// that cannot be.
+    /// A fast path that appends `source[from..to]` with a fixed 16-byte copy. Returns `None`
+    /// without appending if the value is longer, or starts within 16 bytes of the end of `source`.
     #[inline]
     pub fn short(&mut self, source: &[u8], from: usize, to: usize) -> Option<()> {
         let ColumnData::Bytes(ends, bytes) = &mut self.data else { return None };
@@ -168,7 +164,7 @@ impl Column {
         self.valid.push(true);
         Some(())
     }
-    /// Bytes that `write` appends. What it appended is taken back if it fails.
+    /// Appends the bytes that `write` produces, or nothing if it fails.
     pub fn bytes_with<E: From<&'static str>>(
         &mut self,
         write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
@@ -196,7 +192,7 @@ impl Column {
         };
         child
     }
-    /// Ends a list: the elements appended since the last one ended are its own.
+    /// Ends a list that consists of the elements appended since the previous one.
     pub fn list(&mut self) -> Result<(), &'static str> {
         let ColumnData::List(ends, child) = &mut self.data else {
             unreachable!("a list for a column of {}", self.ty)
@@ -207,8 +203,8 @@ impl Column {
         self.valid.push(true);
         Ok(())
     }
-    /// The column of a struct's member, if it is declared. Append one value, which replaces an
-    /// earlier one of this row, and call `end_struct` after the last member.
+    /// The column of a struct's field, if it is declared. Append one value, which replaces an
+    /// earlier one of this row, and call `end_struct` after the last field.
     pub(super) fn struct_field(&mut self, name: &[u8]) -> Option<&mut Column> {
         let (Type::Struct(members), ColumnData::Struct(columns)) = (&self.ty, &mut self.data)
         else {
@@ -218,7 +214,7 @@ impl Column {
         column.truncate(self.valid.len());
         Some(column)
     }
-    /// Ends a struct. Members without a value are null.
+    /// Ends a struct. Fields without a value are null.
     pub(super) fn end_struct(&mut self) {
         let ColumnData::Struct(members) = &mut self.data else {
             unreachable!("a struct for a column of {}", self.ty)
@@ -243,7 +239,7 @@ impl Column {
         entries.end_struct();
         Ok(())
     }
-    /// Keeps the first `rows`, and drops elements of a list that has not ended.
+    /// Keeps the first `rows` rows, and discards the elements of an unfinished list.
     pub fn truncate(&mut self, rows: usize) {
         if rows < self.valid.len() {
             self.nulls -= self.valid[rows..].iter().filter(|v| !**v).count();
@@ -265,7 +261,7 @@ impl Column {
             ColumnData::Struct(members) => members.iter_mut().for_each(|m| m.truncate(rows)),
         }
     }
-    /// Makes a row that was appended null.
+    /// Sets an appended row to null.
     pub fn void(&mut self, row: usize) {
         if self.valid[row] {
             self.valid[row] = false;
@@ -314,7 +310,7 @@ impl Column {
     }
 }
 
-/// Makes `row` null in all members, discarding the values of a struct that failed halfway.
+/// Makes `row` null in all fields, discarding the values of a struct that failed halfway.
 #[inline(never)]
 fn null_fields(members: &mut [Column], row: usize) {
     for member in members {
@@ -336,8 +332,7 @@ pub(super) fn null_rows<'a>(
     columns.iter().map(|c| nulled(c.as_ref())).collect()
 }
 
-/// The columns of a decoder that reads row by row: a row's values are appended one column after the
-/// other, and `bad` takes them back.
+/// The column builders of a row-oriented decoder, with its unreadable rows.
 pub(crate) struct RowBuilder {
     pub columns: Vec<Column>,
     bad: Vec<(usize, String)>,
@@ -352,7 +347,7 @@ impl RowBuilder {
             row: 0,
         }
     }
-    /// The row's end: columns that got nothing are null, and all are if the row is bad.
+    /// Ends a row. Columns without a value are null, and on an error all of them are.
     pub fn end(&mut self, outcome: Result<(), String>) {
         if let Err(why) = outcome {
             self.columns.iter_mut().for_each(|c| c.truncate(self.row));

@@ -1,8 +1,8 @@
-//! JSON as Kafka Connect's converter has it with schemas (`schemas.enable=true`):
-//! `{"schema": ..., "payload": {...}}`. Sinks such as JDBC's need the schema in every record.
+//! The JSON of Kafka Connect's `JsonConverter` with `schemas.enable=true`: `{"schema": ...,
+//! "payload": {...}}`. Sinks such as JDBC need the schema in every record.
 //!
-//! This file writes it, and `read` reads it. Connect has no type for arbitrary JSON, so json
-//! columns are written as strings.
+//! This file has the encoder, and `read` the decoder. Connect has no type for arbitrary JSON, so
+//! json columns are written as strings.
 
 mod read;
 
@@ -20,7 +20,7 @@ pub(super) fn writer(fields: &[Field]) -> frame::FramedEncoder {
     frame::FramedEncoder::with_affixes(head.into(), Box::new(json::JsonEncoder::new(&texts)), b"}")
 }
 
-/// The type with texts in place of JSON, which has the same columns.
+/// Replaces json with string, which has the same Arrow layout.
 fn text(ty: &Type) -> Type {
     match ty {
         Type::Json => Type::String,
@@ -47,7 +47,7 @@ fn schema(ty: &Type) -> Value {
         Type::Bool => plain("boolean"),
         Type::Int => plain("int64"),
         Type::Float => plain("double"),
-        // Connect's converter takes a number for it as well as base64.
+        // `JsonConverter` accepts a number as well as base64.
         Type::Decimal { precision, scale } => json!({
             "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "version": 1,
             "optional": true,

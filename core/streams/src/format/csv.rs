@@ -1,15 +1,15 @@
-//! One line of separated fields, quoted as RFC 4180 has it, in the order of the columns.
+//! One CSV line (RFC 4180) per record, with the fields in column order.
 //!
-//! A field without quotes is what stands between the delimiters; it has no quote and no line break
-//! in it, and spaces around it belong to a text and to nothing else. A field in quotes may hold
-//! anything, a quote as two; spaces around the quotes are none of it. Nothing between two
-//! delimiters is null; `""` is an empty text. One line break at the line's end is allowed and not
-//! written, whichever system's it is or what is left of it, and so is a byte-order mark at its
-//! beginning. A line with fewer fields than columns is a bad row; fields beyond the columns are
-//! skipped, though they must be well-formed. A value's text is what `text` reads and writes.
+//! - An unquoted field contains no quote or line break. Surrounding spaces are kept only in string
+//!   columns.
+//! - A quoted field may contain anything, with quotes doubled. Spaces outside the quotes are
+//!   ignored.
+//! - An empty field is null, and `""` is an empty string.
+//! - A leading byte-order mark and one trailing LF, CRLF or CR are accepted, but not written.
+//! - Too few fields make the record unreadable. Extra fields are validated and skipped.
 //!
-//! The crate `csv`, which reads files, is not used here: it cannot tell a null from `""`, and it
-//! takes a broken line without a word.
+//! Values use the text format's representation. The `csv` crate is not used because it cannot
+//! distinguish null from `""`, and silently accepts malformed lines.
 
 use super::column::RowBuilder;
 use super::{Decoded, Decoder, Encoder, check_columns, text};
@@ -20,8 +20,7 @@ use wellhead_base::{Error, Result};
 pub(super) struct CsvCodec {
     fields: Vec<Field>,
     delimiter: u8,
-    /// A field in quotes without its doubled quotes, or a value's text before it is known whether
-    /// it needs quotes.
+    /// An unescaped field when decoding, or a value before quoting when encoding.
     scratch: Vec<u8>,
 }
 
@@ -32,8 +31,8 @@ impl CsvCodec {
             .filter(|b| b.is_ascii() && !matches!(b, b'"' | b'\n' | b'\r'));
         let Some(delimiter) = byte else {
             return Err(Error::invalid_arg(format!(
-                "{delimiter:?} cannot separate the fields of CSV: one ASCII character, no quote \
-                 and no line break"
+                "{delimiter:?} is not a valid CSV delimiter: use one ASCII character other \
+                 than a quote or line break"
             )));
         };
         Ok(CsvCodec { fields: fields.to_vec(), delimiter, scratch: Vec::new() })
@@ -48,8 +47,7 @@ impl CsvCodec {
             let spaces =
                 bytes[at..].iter().take_while(|b| **b == b' ' && self.delimiter != b' ').count();
             let quoted = bytes.get(at + spaces) == Some(&b'"');
-            // The delimiter, quotes and line breaks are ASCII, so that a cut there is between
-            // characters.
+            // Delimiters, quotes and line breaks are ASCII, so these are character boundaries.
             let field = if quoted {
                 at = self.quoted(bytes, at + spaces + 1)?;
                 at += bytes[at..]
@@ -72,12 +70,12 @@ impl CsvCodec {
                     return Err(match b {
                         b'\n' | b'\r' => format!("a second line begins at byte {at}"),
                         _ if quoted => {
-                            format!("something follows the quotes of field {} at byte {at}", n + 1)
+                            format!(
+                                "unexpected text after the closing quote of field {} at byte {at}",
+                                n + 1
+                            )
                         }
-                        _ => format!(
-                            "a quote within field {}, which is not in quotes, at byte {at}",
-                            n + 1
-                        ),
+                        _ => format!("unexpected quote in unquoted field {} at byte {at}", n + 1),
                     });
                 }
                 _ => {}
@@ -107,14 +105,14 @@ impl CsvCodec {
                 .filter(|(count, _)| count + 1 >= self.fields.len());
             let hint = other.map(|(_, d)| format!(": is its delimiter {d:?}?")).unwrap_or_default();
             return Err(format!(
-                "{n} field{} where {} columns were declared{hint}",
+                "found {n} field{}, but {} columns are declared{hint}",
                 if n == 1 { "" } else { "s" },
                 self.fields.len()
             ));
         }
         Ok(())
     }
-    /// Fills `scratch` with what is in the quotes that opened before `at`; where they are closed.
+    /// Unescapes the quoted field at `at` into `scratch`, and returns the offset after it.
     fn quoted(&mut self, bytes: &[u8], mut at: usize) -> Result<usize, String> {
         self.scratch.clear();
         loop {
@@ -223,13 +221,13 @@ mod tests {
             (';', "1,5;2", Ok([Some("1,5"), Some("2")])),
             ('\t', "a\tb", Ok([Some("a"), Some("b")])),
             (',', "a,b,c,\"d\"", Ok([Some("a"), Some("b")])),
-            (',', "a", Err("1 field where 2 columns were declared")),
-            (',', "", Err("1 field where 2 columns were declared")),
-            (',', "a;b", Err("1 field where 2 columns were declared: is its delimiter ';'?")),
+            (',', "a", Err("found 1 field, but 2 columns are declared")),
+            (',', "", Err("found 1 field, but 2 columns are declared")),
+            (',', "a;b", Err("found 1 field, but 2 columns are declared: is its delimiter ';'?")),
             (',', "a,b\nc", Err("a second line begins at byte 3")),
             (',', "a,b,\"c", Err("the line ends within quotes")),
-            (',', "a,x\"y\"", Err("a quote within field 2, which is not in quotes, at byte 3")),
-            (',', "\"a\" x,b", Err("something follows the quotes of field 1 at byte 4")),
+            (',', "a,x\"y\"", Err("unexpected quote in unquoted field 2 at byte 3")),
+            (',', "\"a\" x,b", Err("unexpected text after the closing quote of field 1 at byte 4")),
         ] {
             let want =
                 want.map(|w| w.map(|c| c.map(str::to_owned)).to_vec()).map_err(str::to_owned);

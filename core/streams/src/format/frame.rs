@@ -1,8 +1,8 @@
-//! The head that Confluent's serializers put before a record: a zero byte, and the schema's id in a
-//! registry in four bytes. Protobuf's has then the place of its message in the schema (`protobuf`).
+//! Confluent's wire format: a zero byte and a four-byte schema id before each record. Protobuf adds
+//! message indexes.
 //!
-//! Owns: the head, and formats that are otherwise as without it. Avro's reader looks into it
-//! itself, as it picks a schema by the id.
+//! These wrappers add the header to another format. The Avro decoder parses it itself, because it
+//! selects a writer schema by id.
 
 use super::{Decoded, Decoder, Encoder};
 use arrow_array::ArrayRef;
@@ -12,21 +12,24 @@ pub(super) fn header(schema_id: u32) -> Vec<u8> {
     [&[0][..], &schema_id.to_be_bytes()].concat()
 }
 
-/// The schema's id, and what follows.
+/// Splits a payload into its schema id and the rest.
 pub(super) fn open(payload: &[u8]) -> Result<(u32, &[u8]), String> {
     let Some((header, rest)) = payload.split_first_chunk::<5>() else {
-        return Err(format!("{} bytes where the schema's id alone takes 5", payload.len()));
+        return Err(format!(
+            "the record has {} bytes, but the header of Confluent's wire format needs 5",
+            payload.len()
+        ));
     };
     if header[0] != 0 {
         return Err(format!(
-            "the first byte is {} and not the 0 of Confluent's wire format",
+            "the first byte is {}, but Confluent's wire format starts with 0",
             header[0]
         ));
     }
     Ok((u32::from_be_bytes([header[1], header[2], header[3], header[4]]), rest))
 }
 
-/// Past the place of a message, which follows the schema's id, or why it is another's.
+/// Skips Protobuf's message indexes, or fails if they identify another message type.
 pub(super) type SkipMessageIndexes = Box<dyn Fn(&[u8]) -> Result<&[u8], String> + Send>;
 
 pub(super) struct FramedDecoder {
@@ -38,9 +41,7 @@ impl FramedDecoder {
     fn open<'a>(&self, payload: &'a [u8]) -> Result<&'a [u8], String> {
         let (id, rest) = open(payload)?;
         match self.schema_id {
-            Some(want) if want != id => {
-                Err(format!("written under schema {id} where {want} is read"))
-            }
+            Some(want) if want != id => Err(format!("written with schema {id}, expected {want}")),
             _ => self.skip_indexes.as_ref().map_or(Ok(rest), |pass| pass(rest)),
         }
     }
@@ -60,12 +61,12 @@ impl Decoder for FramedDecoder {
     }
 }
 
-/// Writes the same bytes before each record of another format, and behind it.
+/// Surrounds each record of another encoder with a fixed header and trailer.
 pub(super) struct FramedEncoder {
     pub inner: Box<dyn Encoder>,
     header: Vec<u8>,
     trailer: &'static [u8],
-    /// The records without them.
+    /// The inner encoder's output: bytes and end offsets.
     plain: (Vec<u8>, Vec<usize>),
 }
 impl FramedEncoder {
@@ -76,9 +77,7 @@ impl FramedEncoder {
         message_indexes: &[u8],
     ) -> Result<FramedEncoder> {
         let id = schema_id.ok_or_else(|| {
-            Error::invalid_arg(format!(
-                "framed {format} is written with the schema's id: give schema_id"
-            ))
+            Error::invalid_arg(format!("writing framed {format} requires schema_id"))
         })?;
         Ok(FramedEncoder::with_affixes([&header(id)[..], message_indexes].concat(), inner, b""))
     }

@@ -1,4 +1,5 @@
-//! Against what Confluent's serializers, fastavro and Google's protobuf wrote (vectors/framed.py).
+//! Tests against the output of Confluent's serializers, fastavro and Google's protobuf
+//! (`vectors/framed.py`).
 
 use super::tests::cell;
 use super::*;
@@ -93,20 +94,26 @@ fn as_confluent_writes_it() {
             .expect("encoded");
         assert_eq!(out, payload, "{kind} {of}");
         // Without the id nothing is written, and another one is another schema.
-        assert!(any.encoder(&fields).err().expect("no id").message().contains("give schema_id"));
+        assert!(
+            any.encoder(&fields).err().expect("no id").message().contains("requires schema_id")
+        );
         let mut other = payload.clone();
         other[4] += 100;
         let id = r["schema_id"].as_u64().expect("an id");
         assert_eq!(
             why(&one, &fields, &other),
-            format!("written under schema {} where {id} is read", id + 100)
+            format!("written with schema {}, expected {id}", id + 100)
         );
         assert!(
-            why(&any, &fields, &payload[..4])
-                .contains("4 bytes where the schema's id alone takes 5")
+            why(&any, &fields, &payload[..4]).contains(
+                "the record has 4 bytes, but the header of Confluent's wire format needs 5"
+            )
         );
         other[0] = b'{';
-        assert!(why(&any, &fields, &other).contains("the first byte is 123 and not the 0"));
+        assert!(
+            why(&any, &fields, &other)
+                .contains("the first byte is 123, but Confluent's wire format starts with 0")
+        );
     }
     // Another message of the schema is not read as this one.
     let order = format(
@@ -205,10 +212,10 @@ fn schemas_that_do_not_go_together() {
         };
         Format::AvroWith(options).decoder(&[]).err().expect("an error").message().to_owned()
     };
-    let begin = "what was written under one Avro schema cannot be read as the other: ";
+    let begin = "the Avro writer schema is incompatible with the reader schema: ";
     assert_eq!(
         refused(a("long"), a("int")),
-        format!("{begin}field \"a\": long where the reader's schema has another type")
+        format!("{begin}field \"a\": long does not match the type in the reader's schema")
     );
     let new = record(json!([{"name": "b", "type": "int"}]));
     assert_eq!(
@@ -218,7 +225,7 @@ fn schemas_that_do_not_go_together() {
     let bad = record(json!([{"name": "b", "type": "int", "default": "x"}]));
     assert_eq!(
         refused(a("int"), bad),
-        format!("{begin}the default of field \"b\": \"x\" is none of its type")
+        format!("{begin}the default of field \"b\": \"x\" does not match the field's type")
     );
     let ring = record(json!([{"name": "r", "type": "R", "default": {}}]));
     assert!(refused(a("int"), ring).contains("too deep"));
@@ -236,7 +243,7 @@ fn schemas_that_do_not_go_together() {
     let d = decode(&f, &fields, &[b"\0", b"\x02"]);
     assert_eq!(
         d.bad,
-        [(1, "field \"e\": the symbol \"B\", which the reader's schema has not".to_owned())]
+        [(1, "field \"e\": the symbol \"B\" is not in the reader's schema".to_owned())]
     );
     let options = AvroOptions {
         schema: a("int"),
@@ -250,7 +257,7 @@ fn schemas_that_do_not_go_together() {
         decode(&Format::AvroWith(options), &[Field::new("a", Type::Int)], &[b"\x02\x02", b"\0"]);
     assert_eq!(
         d.bad,
-        [(1, "field \"a\": null where the reader's schema has another type".to_owned())]
+        [(1, "field \"a\": null does not match the type in the reader's schema".to_owned())]
     );
 }
 
@@ -279,7 +286,7 @@ fn records_name_their_schemas() {
         (row(&fields, &d, 0), row(&fields, &d, 1)),
         (json!({"a": 1, "b": "?"}), json!({"a": 2, "b": "x"}))
     );
-    assert_eq!(d.bad, [(2, "written under schema 9 where 7 or 8 is read".to_owned())]);
+    assert_eq!(d.bad, [(2, "written with schema 9, expected 7 or 8".to_owned())]);
 
     let f = format(json!({
         "avro": {
@@ -303,7 +310,7 @@ fn records_name_their_schemas() {
     );
     assert!(
         d.bad[0].1.contains("fingerprint 0000000000000000")
-            && d.bad[1].1.contains("does not begin as an object"),
+            && d.bad[1].1.contains("lacks the header of Avro's single-object"),
         "{:?}",
         d.bad
     );

@@ -1,7 +1,7 @@
 //! Warnings about records that are readable but do not match their declaration: a column that no
 //! record has, a timestamp in the wrong unit, Debezium's placeholder for an unchanged value.
 //!
-//! A question is settled by the first value that refutes it, after which it costs nothing.
+//! A check ends at the first value that refutes it, and then costs nothing.
 
 #[cfg(test)]
 mod tests;
@@ -35,7 +35,7 @@ pub struct InputCheck(Arc<Mutex<Findings>>);
 
 #[derive(Debug, Default)]
 struct Findings {
-    /// By topic, column and question. None: refuted or already logged.
+    /// By topic, column and kind of check. None: refuted or already logged.
     warnings: BTreeMap<(String, String, CheckKind), Option<String>>,
     logs: bool,
 }
@@ -74,7 +74,7 @@ impl InputCheck {
         self.0.lock().warnings.values().flatten().cloned().collect()
     }
 
-    /// Returns whether the question is still open.
+    /// Returns whether the check is still pending.
     fn record(&self, topic: &str, watch: &PendingCheck, evidence: Evidence) -> bool {
         let strong = matches!(evidence, Evidence::Strong(_));
         let warning = match evidence {
@@ -105,7 +105,7 @@ impl Drop for Findings {
     }
 }
 
-/// One decoder's open questions.
+/// One decoder's pending checks.
 pub(super) struct Probe {
     check: InputCheck,
     topic: String,
@@ -117,9 +117,9 @@ pub(super) struct Probe {
 
 struct PendingCheck {
     kind: CheckKind,
-    /// A column, or the dotted name of a struct member.
+    /// A column, or the dotted name of a struct field.
     name: String,
-    /// The index of the column, then those of the members.
+    /// The index of the column, then those of the fields.
     indices: Vec<usize>,
 }
 
@@ -199,7 +199,7 @@ impl Probe {
             let Some((parent, rest)) = first_missing(record, &path) else {
                 return Evidence::Refuted;
             };
-            // A missing struct is reported without its members.
+            // A missing struct is reported without its fields.
             let inherited = watch.indices.len() > 1 && rest.contains('.');
             if parent.is_null() || inherited || matches!(evidence, Evidence::Strong(_)) {
                 continue;
@@ -245,7 +245,7 @@ impl Probe {
     }
 }
 
-/// All columns and struct members, with their dotted names and indices.
+/// All columns and struct fields, with their dotted names and indices.
 fn flatten(fields: &[Field]) -> Vec<(String, Vec<usize>, &Type)> {
     let mut all = Vec::new();
     for (i, Field { name, ty }) in fields.iter().enumerate() {
@@ -294,7 +294,7 @@ fn cause(parent: &Value, path: &str, undeclared: &[&str]) -> Option<String> {
     Some(format!("did you mean {near:?}?"))
 }
 
-/// The full dotted name of `path` anywhere inside the member `name`.
+/// The full dotted name of `path` anywhere inside the field `name`.
 fn find_below(name: &str, value: &Value, path: &str) -> Option<String> {
     let below = match first_missing(value, path) {
         None => path.to_owned(),

@@ -1,13 +1,12 @@
-//! Bytes of records to columns and back.
+//! Record formats (serdes): decode payloads into Arrow columns, and encode columns as payloads.
 //!
-//! One file per format. What they share is here and in `column` (a growing column), `time`
-//! (ISO 8601) and `text` (the text of one value). A payload that cannot be read is a bad row, null
-//! in every column and with its reason; it is never a panic and never makes an allocation that the
-//! payload's own length does not pay for. A null payload is a row of nulls and not bad.
+//! An unreadable payload gives a row of nulls and a reason. It never causes a panic or an
+//! allocation out of proportion to its length. A null payload gives a row of nulls and is not an
+//! error.
 //!
-//! Encoders of one column (raw, text, int64, int32, double, Avro that is no record) write nothing
-//! for a null and say by `null_is_none` that it is a null payload, as Kafka's serializers have it.
-//! Releases before wrote a payload of no bytes: where that can be no value it is read as null.
+//! Single-column formats (raw, text, int64, int32, double, non-record Avro) encode a null as a null
+//! payload, like Kafka's serializers. Earlier releases wrote an empty payload, which is read as
+//! null if it cannot be a value.
 
 mod avro;
 mod column;
@@ -50,16 +49,16 @@ use base64::Engine;
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
 
-/// How the bytes of a key or of a value are to be read and written.
+/// The serialization format of a record key or value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Format {
-    /// The bytes themselves, as one column of type bytes.
+    /// The unchanged payload, as one bytes column.
     Raw,
-    /// One column; text as it is (UTF-8), and other types as their text ("42", "true").
+    /// One column as UTF-8 text, such as `42` or `true`.
     Text,
-    /// An object with a member for each column; members that no column names are skipped.
+    /// An object with a field for each column. Undeclared fields are skipped.
     Json,
-    /// One line of separated fields, in the order of the columns.
+    /// One line of delimited fields, in column order.
     Csv { delimiter: char },
     /// One integer of 8 bytes, big-endian (Kafka's LongSerializer).
     Int64,
@@ -67,29 +66,25 @@ pub enum Format {
     Int32,
     /// One double of 8 bytes, big-endian (Kafka's DoubleSerializer).
     Double,
-    /// Avro's binary encoding of one record under this schema (JSON text), without a header, or
-    /// behind the five bytes of Confluent's wire format when `framed`.
+    /// Binary Avro with this schema (JSON text). `framed` selects Confluent's wire format.
     Avro {
         schema: String,
         framed: bool,
-        /// The id under which the schema is registered: written in the frame, and the only one read
-        /// when given.
+        /// The schema's registry id. It is written in the header, and records with another id are
+        /// rejected.
         schema_id: Option<u32>,
     },
-    /// Avro of several schemas, or in its single-object encoding.
+    /// Avro with several writer schemas, or in single-object encoding.
     AvroWith(AvroOptions),
     /// A Protobuf message of a FileDescriptorSet.
     Protobuf { descriptors: Vec<u8>, message: String },
-    /// JSON as Kafka Connect's converter has it with schemas: in every record the schema, and the
-    /// columns in its `payload`.
+    /// The `schema` and `payload` envelope of Kafka Connect's `JsonConverter`.
     ConnectJson,
-    /// JSON as Confluent's serializer for JSON Schema writes it: behind the schema's id in a
-    /// registry, which is as in `Avro`.
+    /// JSON in Confluent's wire format. `schema_id` is as for [`Format::Avro`].
     FramedJson { schema_id: Option<u32> },
-    /// Protobuf as Confluent's serializer writes it: behind the schema's id, which is as in `Avro`,
-    /// and the message's place in it.
+    /// Protobuf in Confluent's wire format. `schema_id` is as for [`Format::Avro`].
     FramedProtobuf { descriptors: Vec<u8>, message: String, schema_id: Option<u32> },
-    /// Any of the last three, by the schemas that a registry has.
+    /// Avro, JSON Schema or Protobuf, with schemas from a schema registry.
     Registered(Registered),
     /// Debezium's change events in another format: `Json` (with or without Connect's schemas), Avro
     /// or `Registered`. The columns are those of the captured table. It cannot be written.
@@ -98,21 +93,20 @@ pub enum Format {
     TimeUnits { of: Box<Format>, units: BTreeMap<String, TimeUnit> },
 }
 
-/// What a decoder made of some records: a column for each field, and the rows that could not be
-/// read (null in every column) with the reason why.
+/// A decoded batch: one column per field, and the index and reason of each unreadable row.
+/// Unreadable rows are null in every column.
 #[derive(Debug, Default)]
 pub struct Decoded {
     pub columns: Vec<ArrayRef>,
     pub bad: Vec<(usize, String)>,
-    /// Why nothing was read at all: what is left out for this would be lost. Then there are no
-    /// columns.
+    /// An error that fails the whole batch, because skipping the records would lose data. There are
+    /// no columns in that case.
     pub stop: Option<Error>,
 }
 
-/// Reads payloads into columns. Made once per source, so that it may keep buffers and what it
-/// learnt of the records' shape.
+/// Decodes payloads into columns. One instance per source keeps its buffers and caches.
 pub trait Decoder: Send {
-    /// A null payload gives a row of nulls, which is not bad.
+    /// Decodes a batch. A null payload gives a row of nulls and is not an error.
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded;
     /// The rows of the last `decode` that delete their key although they have a payload, ascending.
     fn deleted(&self) -> &[usize] {
@@ -120,10 +114,10 @@ pub trait Decoder: Send {
     }
 }
 
-/// Writes rows of columns as payloads.
+/// Encodes rows as payloads.
 pub trait Encoder: Send {
-    /// Appends each row's bytes to `out` and the end of each row's bytes to `ends`. The columns are
-    /// those that the encoder was made for.
+    /// Appends each row's payload to `out` and its end offset to `ends`. The columns must match the
+    /// encoder's fields.
     fn encode(
         &mut self,
         columns: &[ArrayRef],
@@ -137,8 +131,8 @@ pub trait Encoder: Send {
 }
 
 impl Format {
-    /// A decoder into `fields`, which may be some of those that there are; an error where the
-    /// format cannot give them.
+    /// Creates a decoder for `fields`, which may be a subset of the record's. Fails if the format
+    /// cannot supply them.
     pub fn decoder(&self, fields: &[Field]) -> Result<Box<dyn Decoder>> {
         Ok(match self {
             Format::Raw => Box::new(raw::RawCodec::new(fields)?),
@@ -186,7 +180,7 @@ impl Format {
             }
         })
     }
-    /// An encoder of `fields`.
+    /// Creates an encoder for `fields`.
     pub fn encoder(&self, fields: &[Field]) -> Result<Box<dyn Encoder>> {
         Ok(match self {
             Format::Raw => Box::new(raw::RawCodec::new(fields)?),
@@ -280,8 +274,8 @@ impl Format {
             _ => Ok(None),
         }
     }
-    /// As what a topic holds that is to be read: what a registry has is looked up. Without
-    /// `declared` columns it has to be there.
+    /// Prepares the format for a source by fetching its registry schemas. The subject must exist
+    /// unless the columns are `declared`.
     pub fn read(self, declared: bool) -> Result<Format> {
         match self {
             Format::Registered(r) if r.schemas.is_empty() => {
@@ -309,8 +303,8 @@ impl Format {
             other => Ok(other),
         }
     }
-    /// As what is to be written to a topic. Schemas are made of columns but for Protobuf's, which
-    /// have to be there.
+    /// Prepares the format for a sink. A Protobuf schema must already be registered; other schemas
+    /// are generated from the columns.
     pub fn written(self) -> Result<Format> {
         match self {
             Format::Registered(r)
@@ -321,9 +315,9 @@ impl Format {
             other => Ok(other),
         }
     }
-    /// The columns that a reader gets who names none: `name` for formats of one column; those of
-    /// the schema for Avro and Protobuf; None for JSON and CSV, where they must be named.
-    /// An error is a schema that is none.
+    /// Infers the columns: one called `name` for single-column formats, or those of the schema.
+    /// Returns `None` if columns must be declared, as for JSON and CSV. Fails if the schema is
+    /// invalid.
     pub fn fields(&self, name: &str) -> Result<Option<Vec<Field>>> {
         Ok(match self {
             Format::Raw => Some(vec![Field::new(name, Type::Bytes)]),
@@ -352,8 +346,7 @@ fn avro_options(schema: &str, framed: bool, schema_id: Option<u32>) -> AvroOptio
     AvroOptions { schema: schema.to_owned(), head, schema_id, writers: Vec::new() }
 }
 
-/// A format of one column takes one field of a type it knows. No field at all is a reader that uses
-/// none.
+/// Checks that there is at most one field and that its type is supported.
 fn check_single_field(format: &str, fields: &[Field], types: &[Type]) -> Result<()> {
     let Some(f) = fields.first() else { return Ok(()) };
     if fields.len() > 1 {
@@ -376,17 +369,17 @@ fn check_single_field(format: &str, fields: &[Field], types: &[Type]) -> Result<
     Ok(())
 }
 
-/// The one column of an encoder of one column.
+/// Validates and returns the input of a single-column encoder.
 fn single_column<'a>(fields: &[Field], columns: &'a [ArrayRef]) -> Result<&'a ArrayRef> {
     check_columns(fields, columns)?;
-    columns.first().ok_or_else(|| Error::invalid_arg("an encoder of one column was given none"))
+    columns.first().ok_or_else(|| Error::invalid_arg("a single-column encoder received no column"))
 }
 
-/// The columns are those that the encoder was made for, so that it may read them by their types.
+/// Checks that the columns match an encoder's fields, and returns the row count.
 fn check_columns(fields: &[Field], columns: &[ArrayRef]) -> Result<usize> {
     if fields.len() != columns.len() {
         return Err(Error::invalid_arg(format!(
-            "{} columns for an encoder of {}",
+            "the encoder received {} columns, expected {}",
             columns.len(),
             fields.len()
         )));
@@ -394,7 +387,7 @@ fn check_columns(fields: &[Field], columns: &[ArrayRef]) -> Result<usize> {
     for (f, c) in fields.iter().zip(columns) {
         if !c.data_type().equals_datatype(&f.ty.arrow()) {
             return Err(Error::invalid_arg(format!(
-                "column \"{}\" is {} where the encoder writes {}",
+                "column \"{}\" is {}, but the encoder writes {}",
                 f.name,
                 c.data_type(),
                 f.ty
@@ -416,7 +409,7 @@ fn integers(column: &ArrayRef) -> &[i64] {
     }
 }
 
-/// Whether a text is one JSON value of any kind.
+/// Checks that `text` is exactly one JSON value.
 pub(crate) fn check_json(text: &str) -> Result<(), String> {
     json::check(text.as_bytes())
 }
@@ -442,21 +435,20 @@ fn parse_texts(texts: &StringArray, ty: &Type) -> Decoded {
     rows.finish()
 }
 
-/// A piece of someone's payload in a message: short, and with what cannot be printed escaped.
+/// Truncates and escapes a payload for an error message.
 pub(crate) fn quoted(text: &str) -> String {
     let mut short = text.chars().take(40);
     let head: String = short.by_ref().collect();
     format!("{head:?}{}", if text.len() > head.len() { "..." } else { "" })
 }
 
-/// A text without the byte-order mark that programs of Windows put before their first line: it is
-/// no letter, and no JSON either.
+/// Removes the UTF-8 byte-order mark that Windows programs write.
 fn strip_bom(text: &[u8]) -> &[u8] {
     text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
 }
 
 fn not_utf8(e: &std::str::Utf8Error) -> String {
-    format!("not UTF-8 from byte {} on", e.valid_up_to())
+    format!("not UTF-8 at byte {}", e.valid_up_to())
 }
 
 /// Base64 with the standard alphabet; the padding may be left out.
@@ -466,7 +458,7 @@ const BASE64: base64::engine::GeneralPurpose = base64::engine::GeneralPurpose::n
         .with_decode_padding_mode(base64::engine::DecodePaddingMode::Indifferent),
 );
 
-/// The bytes of base64, as an option's text has them.
+/// Decodes base64, ignoring whitespace.
 pub(crate) fn from_base64(text: &str) -> Result<Vec<u8>, String> {
     let joined: String = text.split_whitespace().collect();
     BASE64.decode(joined).map_err(|e| format!("not base64: {e}"))

@@ -1,5 +1,5 @@
-//! Numbers of a fixed width, big-endian: what Kafka's LongSerializer, IntegerSerializer and
-//! DoubleSerializer write.
+//! Fixed-width big-endian numbers, as in Kafka's `LongSerializer`, `IntegerSerializer` and
+//! `DoubleSerializer`.
 
 use super::column::RowBuilder;
 use super::{Decoded, Decoder, Encoder, check_single_field, single_column};
@@ -19,7 +19,7 @@ pub(super) struct NumberCodec {
     fields: Vec<Field>,
 }
 impl NumberCodec {
-    /// An integer column or, of 8 bytes, one of timestamps (milliseconds).
+    /// `Int64` also accepts a timestamp column, in milliseconds.
     pub fn new(width: Width, fields: &[Field]) -> Result<NumberCodec> {
         match width {
             Width::Int64 => check_single_field("int64", fields, &[Type::Int, Type::Timestamp])?,
@@ -34,7 +34,7 @@ impl Decoder for NumberCodec {
         let mut rows = RowBuilder::new(&self.fields, payloads.len());
         for p in payloads {
             let outcome = match (p, rows.columns.first_mut()) {
-                // A null as releases before wrote it.
+                // Earlier releases encoded null as an empty payload.
                 (Some([]), Some(column)) => {
                     let _: () = column.null();
                     Ok(())
@@ -57,11 +57,10 @@ impl Decoder for NumberCodec {
     }
 }
 fn exact<const N: usize>(bytes: &[u8], what: &str) -> Result<[u8; N], String> {
-    bytes.try_into().map_err(|_| format!("{} bytes where {N} make {what}", bytes.len()))
+    bytes.try_into().map_err(|_| format!("found {} bytes, expected {N} for {what}", bytes.len()))
 }
 impl Encoder for NumberCodec {
-    /// An integer beyond 32 bits is an error where the format has 32: it would come back as
-    /// another.
+    /// A value that overflows `int32` is an error and is never truncated.
     fn encode(
         &mut self,
         columns: &[ArrayRef],

@@ -1,4 +1,4 @@
-//! The bytes themselves, one column of type bytes.
+//! The raw format: the unchanged payload as one bytes column.
 
 use super::column::RowBuilder;
 use super::{Decoded, Decoder, Encoder, check_single_field, single_column};

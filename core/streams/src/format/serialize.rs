@@ -1,4 +1,5 @@
-//! A format as plans have it in JSON: its name, or an object of its name with its options.
+//! The JSON representation of a [`Format`] in plans: a name, or an object with the name and
+//! options.
 
 use super::{AvroHead, AvroOptions, Format, Registered, TimeUnit, WriterSchema};
 use serde::de::Error;
@@ -62,7 +63,7 @@ struct JsonOptions {
 fn comma() -> char {
     ','
 }
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it so")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
 fn is_false(x: &bool) -> bool {
     !x
 }
@@ -118,7 +119,7 @@ impl<'de> Deserialize<'de> for Format {
             let o = JsonOptions::deserialize(options).map_err(D::Error::custom)?;
             return match (o.framed, o.schema_id) {
                 _ if o.connect && o.framed => {
-                    Err(D::Error::custom("json is framed or connect, and not both"))
+                    Err(D::Error::custom("json can be framed or connect, but not both"))
                 }
                 (false, None) if o.connect => Ok(Format::ConnectJson),
                 (true, schema_id) => Ok(Format::FramedJson { schema_id }),
@@ -140,7 +141,7 @@ impl<'de> Deserialize<'de> for Format {
                 Format::Avro { schema, framed, schema_id }
             }
             FormatRepr::Avro { framed: true, single_object: true, .. } => {
-                return Err(D::Error::custom("avro is framed or single_object, and not both"));
+                return Err(D::Error::custom("avro can be framed or single_object, but not both"));
             }
             FormatRepr::Avro { schema, framed, schema_id, single_object, writers } => {
                 let head = match (framed, single_object) {
@@ -167,5 +168,5 @@ impl<'de> Deserialize<'de> for Format {
 }
 
 fn unframed(format: &str) -> String {
-    format!("{format} has a schema_id only where it is framed")
+    format!("{format} accepts a schema_id only if it is framed")
 }

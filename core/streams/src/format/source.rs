@@ -94,7 +94,7 @@ fn value_decoder(source: &Source, format: &Format, fields: &[Field]) -> Result<B
     Ok(Box::new(debezium::DebeziumDecoder::new(of, fields, mode)?))
 }
 
-/// Whether the source declares members of Debezium's envelope itself.
+/// Whether the source declares fields of Debezium's envelope itself.
 fn names_envelope(source: &Source, format: &Format) -> bool {
     use crate::types::Type;
     let is_after = |f: &Field| {

@@ -1,4 +1,4 @@
-//! Formats of one column, and what every format has in common.
+//! Tests of the single-column formats and of behaviour common to all formats.
 
 use super::*;
 
@@ -141,10 +141,10 @@ fn a_byte_order_mark_is_no_part_of_a_value() {
 #[test]
 fn bad_rows_say_why() {
     for (format, ty, payload, why) in [
-        (Format::Int64, Type::Int, &b"1234"[..], "4 bytes where 8 make an integer"),
-        (Format::Int32, Type::Int, b"123", "3 bytes where 4 make an integer of 32 bits"),
-        (Format::Double, Type::Float, b"123456789", "9 bytes where 8 make a double"),
-        (Format::Text, Type::String, b"ab\xff", "not UTF-8 from byte 2 on"),
+        (Format::Int64, Type::Int, &b"1234"[..], "found 4 bytes, expected 8 for an integer"),
+        (Format::Int32, Type::Int, b"123", "found 3 bytes, expected 4 for an integer of 32 bits"),
+        (Format::Double, Type::Float, b"123456789", "found 9 bytes, expected 8 for a double"),
+        (Format::Text, Type::String, b"ab\xff", "not UTF-8 at byte 2"),
         (Format::Text, Type::Int, b"12a", "\"12a\" is not an integer of 64 bits"),
         (Format::Text, Type::Int, b" ", "\" \" is not an integer of 64 bits"),
         (
@@ -159,7 +159,7 @@ fn bad_rows_say_why() {
             Format::Text,
             Type::Timestamp,
             b"noon",
-            "\"noon\" is not a time (ISO 8601, or milliseconds)",
+            "\"noon\" is not a timestamp (ISO 8601, or milliseconds)",
         ),
         (Format::Text, Type::Json, b"{", "not JSON: ends too early at byte 1"),
     ] {
@@ -201,6 +201,6 @@ fn a_format_refuses_columns_it_cannot_hold() {
     );
     assert_eq!(
         e.expect_err("another type").message(),
-        "column \"x\" is Utf8 where the encoder writes int"
+        "column \"x\" is Utf8, but the encoder writes int"
     );
 }

@@ -1,8 +1,4 @@
-//! One column as text: strings as they are, other types as their text.
-//!
-//! Also owns the text of a single value, which CSV shares. Text is read strictly: no spaces around
-//! a number, "true" and "false" in any case, and a time as ISO 8601 or as a number of milliseconds.
-//! A byte-order mark before it is no part of it.
+//! The text format: one column as UTF-8 text. A leading byte-order mark is ignored.
 
 use super::column::{Column, RowBuilder};
 use super::{Decoded, Decoder, Encoder, base64_text, check_single_field, json, single_column};
@@ -39,7 +35,7 @@ impl Decoder for TextCodec {
         let mut rows = RowBuilder::new(&self.fields, payloads.len());
         for p in payloads {
             let outcome = match (p, rows.columns.first_mut()) {
-                // A null as releases before wrote it.
+                // Earlier releases encoded null as an empty payload.
                 (Some([]), Some(column)) if *column.ty() != Type::String => {
                     let _: () = column.null();
                     Ok(())
@@ -76,7 +72,7 @@ impl Encoder for TextCodec {
     }
 }
 
-/// Appends the value that `text` is to a column of its type. Nested values are JSON.
+/// Parses `text` as the column's type and appends it. Nested values are JSON.
 pub(super) fn read(text: &str, column: &mut Column) -> Result<(), String> {
     let not = |what: &str| format!("{} is not {what}", super::quoted(text));
     match column.ty() {
@@ -94,7 +90,7 @@ pub(super) fn read(text: &str, column: &mut Column) -> Result<(), String> {
         Type::Bool => return Err(not("true or false")),
         Type::Timestamp => {
             let ms = text.parse().ok().or_else(|| calendar::parse(text));
-            column.int(ms.ok_or_else(|| not("a time (ISO 8601, or milliseconds)"))?);
+            column.int(ms.ok_or_else(|| not("a timestamp (ISO 8601, or milliseconds)"))?);
         }
         Type::List(_) | Type::Struct(_) | Type::Map(..) => {
             json::check(text.as_bytes()).map_err(|e| format!("not JSON: {e}"))?;
@@ -104,7 +100,7 @@ pub(super) fn read(text: &str, column: &mut Column) -> Result<(), String> {
     Ok(())
 }
 
-/// Appends a value's text. The row is not null. Nested values are JSON.
+/// Appends the text of a non-null value. Nested values are JSON.
 pub(super) fn write(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>) {
     match ty {
         Type::String | Type::Json => {
@@ -112,13 +108,11 @@ pub(super) fn write(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>)
         }
         Type::Bytes => super::write_base64(column.as_binary::<i32>().value(row), out),
         Type::Int => {
-            write!(out, "{}", super::integers(column)[row])
-                .expect("a vector takes what is written");
+            write!(out, "{}", super::integers(column)[row]).expect("writing to memory cannot fail");
         }
-        // Debug keeps the ".0" of a whole number and turns to exponents where the digits would go
-        // on; both read back to the same double.
+        // Debug keeps ".0" and uses exponents for extreme values. Both round-trip.
         Type::Float => write!(out, "{:?}", column.as_primitive::<Float64Type>().value(row))
-            .expect("a vector takes what is written"),
+            .expect("writing to memory cannot fail"),
         Type::Decimal { scale, .. } => {
             decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out);
         }

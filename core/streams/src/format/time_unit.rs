@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
 
-/// What a number in a timestamp column counts since the Unix epoch.
+/// The unit of an epoch number in a timestamp column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", try_from = "String")]
 pub enum TimeUnit {
@@ -22,9 +22,9 @@ pub enum TimeUnit {
     Nanoseconds,
 }
 
-/// The decimal places of a number that count.
+/// The number of significant decimal places.
 const SCALE: u8 = 9;
-/// A millisecond in nanoseconds, with `PLACES` decimal places.
+/// A millisecond in nanoseconds, with `SCALE` decimal places.
 const MILLISECOND: i128 = 1_000_000_000_000_000;
 
 impl TimeUnit {

@@ -1,4 +1,4 @@
-//! A registry for tests: our own machine behind a socket of this process.
+//! An in-process schema registry for tests: `wellhead-registry` behind a loopback socket.
 
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -73,11 +73,11 @@ impl MockRegistry {
     pub fn url(&self) -> String {
         format!("http://{}", self.address)
     }
-    /// How many requests came.
+    /// The number of HTTP requests received.
     pub fn requests(&self) -> usize {
         self.requests.load(Ordering::Relaxed)
     }
-    /// What a client would do; the id.
+    /// Registers a schema and returns its id.
     pub fn register(&self, subject: &str, schema: &Value) -> u32 {
         let (status, response) = decide(
             &self.state,
@@ -92,12 +92,11 @@ impl MockRegistry {
     pub fn get(&self, path: &str) -> Value {
         serde_json::from_str(&decide(&self.state, "GET", path, b"").1).expect("JSON")
     }
-    /// So that it can be restored.
+    /// Soft-deletes a version.
     pub fn delete(&self, subject: &str, version: u32) {
         let path = format!("/subjects/{subject}/versions/{version}");
         assert_eq!(decide(&self.state, "DELETE", &path, b"").0, 200);
     }
-    /// Any change is taken from now on.
     pub fn disable_compatibility_checks(&self) {
         assert_eq!(decide(&self.state, "PUT", "/config", br#"{"compatibility":"NONE"}"#).0, 200);
     }

@@ -1,11 +1,8 @@
-//! A schema registry with Confluent's REST interface, as those ask it who read and write records.
+//! A blocking client for Confluent's Schema Registry REST API.
 //!
-//! Owns: what it said of ids, for the whole process, as an id means one schema for ever;
-//! references, which are written out; patience with one that is away. Does not own: what schemas
-//! mean (`format`).
-//!
-//! It is asked when a plan names it, and by a running program when a record comes with an id that
-//! it has not seen. That call waits for the answer.
+//! It resolves schema references, retries transient failures, and caches schemas for the whole
+//! process, since an id never changes its schema. It is called when a plan is built, and when a
+//! record has an unknown id.
 
 #[cfg(test)]
 pub(crate) mod mock;
@@ -23,17 +20,16 @@ use wellhead_client::registry_auth::RegistryAuth;
 pub use wellhead_client::registry_auth::is_property;
 use wellhead_net::http::{self, HttpEndpoint, HttpRequest, encoded};
 
-/// The newest versions of a subject that are read: those before give no columns of their own.
+/// Only this many of a subject's newest versions contribute columns.
 const VERSIONS_MAX: usize = 100;
-/// Schemas that one may refer to, with those that they refer to.
+/// The maximum number of a schema's transitive references.
 const REFERENCES_MAX: usize = 200;
-/// Ids that are remembered.
 const CACHED_SCHEMAS_MAX: usize = 100_000;
-/// Attempts while nobody answers, each after twice the pause of the one before.
+/// The number of attempts per request, with exponential backoff between them.
 const ATTEMPTS: u32 = 7;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 100 });
 
-/// What a schema is written in.
+/// A schema's type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SchemaKind {
@@ -42,7 +38,7 @@ pub enum SchemaKind {
     Protobuf,
 }
 impl SchemaKind {
-    /// As registries call it; they leave out Avro.
+    /// The API's `schemaType`. Responses omit it for Avro.
     fn name(self) -> &'static str {
         match self {
             SchemaKind::Avro => "AVRO",
@@ -66,15 +62,15 @@ impl std::fmt::Display for SchemaKind {
 pub struct RegisteredSchema {
     pub id: u32,
     pub kind: SchemaKind,
-    /// The text, with what it refers to. Of Protobuf a FileDescriptorSet in base64, whose last file
-    /// is the schema.
+    /// The schema text, with Avro references inlined. For Protobuf, a base64 `FileDescriptorSet`
+    /// whose last file is the schema.
     pub schema: String,
 }
 
-/// One registry.
+/// A schema registry client.
 #[derive(Debug)]
 pub struct Registry {
-    /// They hold the same, and are asked in turn.
+    /// Equivalent endpoints, which are tried in order.
     addresses: Vec<HttpEndpoint>,
     shown: String,
     /// Kept here and not in the plan, because plans are stored and printed.
@@ -113,20 +109,20 @@ fn context(subject: &str) -> &str {
 }
 
 impl Registry {
-    /// The registry at an address, or at several with commas that hold the same. Nobody is asked
-    /// yet.
+    /// Returns the shared client for a URL, or for a comma-separated list of failover URLs. Sends
+    /// no request.
     pub fn at(url: &str) -> Result<Arc<Registry>> {
         let url = url.trim().trim_end_matches('/');
         if let Some(cached) = CLIENTS.lock().get(url) {
             return Ok(cached.clone());
         }
         let endpoint = |one: &str| match HttpEndpoint::parse(one) {
-            Ok(endpoint) if endpoint.has_query() => Err("it has a question mark"),
+            Ok(endpoint) if endpoint.has_query() => Err("it must not have a query string"),
             parsed => parsed,
         };
         let wrong = |one: &str, why| {
             Error::invalid_arg(format!(
-                "\"{}\" is no address of a schema registry: {why}",
+                "\"{}\" is not a valid schema registry URL: {why}",
                 http::redact_url(one)
             ))
         };
@@ -144,12 +140,12 @@ impl Registry {
         });
         Ok(CLIENTS.lock().entry(url.to_owned()).or_insert(new).clone())
     }
-    /// Its address without a login.
+    /// The URL without credentials.
     pub fn shown(&self) -> &str {
         &self.shown
     }
 
-    /// What is said, or why it is refused. Who does not answer, or is overburdened, is asked again.
+    /// Sends a request, and retries after transport errors, 429 and 5xx.
     fn request(
         &self,
         method: &str,
@@ -195,7 +191,10 @@ impl Registry {
                     Ok(reply) if reply.status / 100 == 2 => {
                         let value = serde_json::from_slice(&reply.body);
                         return value.map(Ok).map_err(|_| {
-                            self.error(Code::BAD_MSG, "it does not speak as a schema registry does")
+                            self.error(
+                                Code::BAD_MSG,
+                                "the response is not JSON; check that the URL is a schema registry",
+                            )
                         });
                     }
                     Ok(reply) => {
@@ -213,7 +212,7 @@ impl Registry {
     fn error(&self, code: Code, why: &str) -> Error {
         Error::new(code, format!("the schema registry at {}: {why}", self.shown))
     }
-    /// None: it has none.
+    /// Returns `None` for 404.
     fn get(&self, path: &str) -> Result<Option<Value>> {
         match self.request("GET", path, "")? {
             Ok(value) => Ok(Some(value)),
@@ -224,7 +223,7 @@ impl Registry {
         }
     }
 
-    /// The schema of an id that a record of the subject has. None: the registry has none.
+    /// Looks up a schema by id in the subject's context. Returns `None` for an unknown id.
     pub fn by_id(&self, subject: &str, id: u32) -> Result<Option<Arc<RegisteredSchema>>> {
         let context = context(subject);
         if let Some(cached) = self.cache.lock().get(&(context.to_owned(), id)) {
@@ -238,12 +237,12 @@ impl Registry {
         let Some(found) = self.get(&format!("/schemas/ids/{id}{query}"))? else { return Ok(None) };
         self.read(context, id, &found).map(Some)
     }
-    /// The newest versions of a subject, the newest last. None: there is no such subject.
+    /// A subject's newest 100 versions, oldest first. Returns `None` for an unknown subject.
     pub fn of_subject(&self, subject: &str) -> Result<Option<Vec<Arc<RegisteredSchema>>>> {
         let all = self.versions(subject, "")?;
         Ok((!all.is_empty()).then_some(all))
     }
-    /// Those that were deleted and can be restored. Records that name them may still be there.
+    /// A subject's soft-deleted versions, which existing records may still use.
     pub fn deleted_of(&self, subject: &str) -> Result<Vec<Arc<RegisteredSchema>>> {
         self.versions(subject, "?deleted=true&deletedOnly=true")
     }
@@ -254,7 +253,7 @@ impl Registry {
             versions.as_array().into_iter().flatten().filter_map(Value::as_i64).collect();
         let mut out = Vec::new();
         for version in &versions[versions.len().saturating_sub(VERSIONS_MAX)..] {
-            // One that was deleted meanwhile is none.
+            // Skip a version that was deleted concurrently.
             let Some(found) = self.get(&format!("{path}/{version}{query}"))? else { continue };
             let id = found["id"].as_u64().and_then(|id| u32::try_from(id).ok());
             let id = id.ok_or_else(|| {
@@ -264,7 +263,7 @@ impl Registry {
         }
         Ok(out)
     }
-    /// Registers a schema, or finds it there; its id.
+    /// Registers a schema, unless it is already registered, and returns its id.
     pub fn register(&self, subject: &str, kind: SchemaKind, schema: &str) -> Result<u32> {
         let mut body = json!({ "schema": schema });
         if kind != SchemaKind::Avro {
@@ -278,11 +277,11 @@ impl Registry {
         let refused = |r: ErrorResponse| {
             self.error(
                 Code::INVALID_ARG,
-                &format!("{subject} does not take the schema of these columns: {}", r.message),
+                &format!("subject {subject} rejected the schema of these columns: {}", r.message),
             )
         };
         let id = reply.map_err(refused)?["id"].as_u64().and_then(|id| u32::try_from(id).ok());
-        id.ok_or_else(|| self.error(Code::BAD_MSG, "it gave no id"))
+        id.ok_or_else(|| self.error(Code::BAD_MSG, "the response has no schema id"))
     }
 
     fn read(&self, context: &str, id: u32, found: &Value) -> Result<Arc<RegisteredSchema>> {
@@ -294,11 +293,13 @@ impl Registry {
             Some("PROTOBUF") => SchemaKind::Protobuf,
             Some(other) => {
                 return Err(wrong(format!(
-                    "it is of the type {other}; Avro, JSON Schema and Protobuf are read"
+                    "its type is {other}; only Avro, JSON Schema and Protobuf are supported"
                 )));
             }
         };
-        let text = found["schema"].as_str().ok_or_else(|| wrong("it has no text".to_owned()))?;
+        let text = found["schema"]
+            .as_str()
+            .ok_or_else(|| wrong("the response has no schema text".to_owned()))?;
         let mut references = Vec::new();
         self.references(context, found, &mut references)?;
         let schema = match kind {
@@ -318,7 +319,7 @@ impl Registry {
         cached.insert((context.to_owned(), id), schema.clone());
         Ok(schema)
     }
-    /// What a schema refers to, and what those refer to.
+    /// Collects a schema's transitive references as pairs of name and text.
     fn references(
         &self,
         context: &str,
@@ -347,14 +348,11 @@ impl Registry {
             let missing = || {
                 self.error(
                     Code::BAD_MSG,
-                    &format!(
-                        "it has no version {} of {subject}, which a schema refers to",
-                        r["version"]
-                    ),
+                    &format!("the referenced version {} of {subject} does not exist", r["version"]),
                 )
             };
             let other = self.get(&path)?.ok_or_else(missing)?;
-            // Its place is taken before it is filled: schemas could refer to each other.
+            // Reserve the entry first, since references may form a cycle.
             let at = out.len();
             out.push((name.to_owned(), String::new()));
             self.references(context, &other, out)?;
@@ -369,7 +367,7 @@ struct ErrorResponse {
     message: String,
 }
 
-/// What a refusal says: its message, or the beginning of whatever came.
+/// The `message` of an error response, or else the start of its body.
 fn error_message(body: &[u8]) -> String {
     let reply: Value = serde_json::from_slice(body).unwrap_or_default();
     match reply["message"].as_str() {

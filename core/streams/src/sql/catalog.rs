@@ -1,9 +1,7 @@
-//! What streams and tables there are by name, and what statements do to them and to a plan.
+//! The SQL catalog: maps stream and table names to topics and plan nodes, and executes statements.
 //!
-//! Owns: names, and which node of the plan or which topic each stands for. Does not own the plan:
-//! it may be one that a builder of any language has made, whose streams and tables are then here by
-//! the names that the user gave. A topic becomes a node of the plan when a query first reads it;
-//! where the plan reads it already in the same way, that node is used.
+//! The caller owns the plan, which may come from a builder in any language. A topic becomes a
+//! source node when a query first reads it, and an identical existing source is reused.
 
 mod insert;
 
@@ -20,37 +18,36 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// A stream or table as data, for fronts that keep the catalog between calls: a node of the plan,
-/// or a topic, or both.
+/// A serializable catalog entry for a stream or table: a plan node, a topic, or both.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
     pub name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeId>,
-    /// The topic that it is read from, when a query reads it.
+    /// How queries read its topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
     /// How rows are inserted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sink: Option<Sink>,
-    /// How late rows of it may be where a query does not say so.
+    /// The default grace period of queries that read it.
     #[serde(default)]
     pub grace_ms: i64,
 }
 
-/// What a statement gave.
+/// The result of a SQL statement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// It is done; a line that says so.
+    /// A one-line confirmation.
     Done(String),
-    /// SHOW: name and what it is, a line each. DESCRIBE: column and type.
+    /// Pairs of name and description for SHOW, or of column and type for DESCRIBE.
     Rows(Vec<(String, String)>),
-    /// EXPLAIN: several lines.
+    /// The output of EXPLAIN.
     Text(String),
-    /// SELECT: the plan's node that gives the rows.
+    /// The plan node that produces a SELECT's rows.
     Query(NodeId),
-    /// CREATE ... AS: a stream or table that is made by the plan's node.
+    /// The stream or table of a CREATE ... AS, and the plan node that produces it.
     Made { name: String, node: NodeId },
 }
 
@@ -79,18 +76,16 @@ impl CatalogObject {
     }
 }
 
+/// The streams and tables that SQL statements can refer to.
 #[derive(Clone, Default)]
 pub struct Catalog {
-    /// In the order in which they were made. Shared with copies of the catalog, which cost little
-    /// so.
+    /// In creation order. They are shared, so cloning the catalog is cheap.
     objects: Vec<Arc<CatalogObject>>,
-    /// Where each lies among them.
+    /// The index in `objects` of each name.
     indexes: HashMap<String, usize>,
-    /// Those that the statement at hand was the first to read: where it is wrong they are not read
-    /// yet.
+    /// The objects that got a source node from the current statement, for rollback.
     newly_read: Vec<usize>,
-    /// The schema registry that formats without a schema of their own are looked up in, unless a
-    /// statement names another.
+    /// The default schema registry URL, for formats without an inline schema.
     pub registry: Option<String>,
 }
 
@@ -98,7 +93,7 @@ impl Catalog {
     pub fn new() -> Catalog {
         Catalog::default()
     }
-    /// A catalog over a plan from its entries. An error where an entry stands for nothing.
+    /// Restores a catalog from its entries. Fails if an entry has neither a valid node nor a topic.
     pub fn load(plan: &Plan, entries: Vec<Entry>) -> Result<Catalog> {
         let checked =
             if entries.iter().any(|e| e.node.is_some()) { Some(plan.check()?) } else { None };
@@ -129,16 +124,16 @@ impl Catalog {
     pub fn contains(&self, name: &str) -> bool {
         self.indexes.contains_key(name)
     }
-    /// How what a name means is written: exactly so, or the only one that is equal but for case.
+    /// The declared spelling of a name, which matches exactly or unambiguously ignoring case.
     pub fn name_of(&self, name: &str) -> Option<&str> {
         self.index_of(name).map(|at| self.objects[at].entry.name.as_str())
     }
-    /// What it is and its columns; an error that offers the nearest name.
+    /// Looks up an entry with its kind and schema. The error suggests the nearest name.
     pub fn find(&self, name: &str) -> Result<(&Entry, Kind, &Arc<Schema>)> {
         let o = &self.objects[self.object(name)?];
         Ok((&o.entry, o.kind, &o.schema))
     }
-    /// Forgets a name; the plan stays as it is.
+    /// Removes a name without changing the plan.
     pub fn forget(&mut self, name: &str) {
         if let Some(at) = self.indexes.get(name).copied() {
             self.remove(at);
@@ -154,7 +149,7 @@ impl Catalog {
         self.indexes.values_mut().filter(|p| **p > at).for_each(|p| *p -= 1);
         o
     }
-    /// Takes back what a statement did before it failed: it only adds, and marks what it reads.
+    /// Rolls back a failed statement, which can only have added objects and source nodes.
     fn undo(&mut self, objects: usize) {
         for o in self.objects.drain(objects..) {
             self.indexes.remove(&o.entry.name);
@@ -163,15 +158,15 @@ impl Catalog {
             Arc::make_mut(&mut self.objects[at]).entry.node = None;
         }
     }
-    /// The plan's node of a stream or table, made if need be.
+    /// The plan node of a stream or table, which is created if necessary.
     pub fn node(&mut self, plan: &mut Plan, name: &str) -> Result<(NodeId, Kind)> {
         self.register_sources(plan)?;
         let r = self.relation(plan, name)?;
         self.mark_queried(name);
         Ok((r.node, self.objects[self.object(name)?].kind))
     }
-    /// From now on what queries have made is read from the topics that they fill, as by another
-    /// program.
+    /// Detaches the catalog from its plan. Later queries read earlier results from their topics, as
+    /// another application would.
     pub fn detach(&mut self) {
         for o in self.objects.iter_mut().filter(|o| o.entry.node.is_some()) {
             let o = Arc::make_mut(o);
@@ -217,8 +212,7 @@ impl Catalog {
         copy
     }
 
-    /// Does what a statement says to the plan; where it is wrong plan and catalog stay as they
-    /// were.
+    /// Applies a statement to the plan. On error, the plan and the catalog are unchanged.
     pub fn execute(&mut self, plan: &mut Plan, s: &Statement) -> Result<Answer> {
         let (nodes, objects) = (plan.nodes.len(), self.objects.len());
         self.newly_read.clear();
@@ -229,11 +223,11 @@ impl Catalog {
         } else {
             insert::read_by(s).for_each(|name| self.mark_queried(name));
         }
-        // The plan's checker speaks of nodes, which are not what was written.
+        // Remove node numbers, which mean nothing to the author of the SQL.
         result.map_err(|e| Place::default().of(&e))
     }
 
-    /// Topics that the plan reads are there under their own names.
+    /// Adds the plan's source topics under their topic names.
     fn register_sources(&mut self, plan: &Plan) -> Result<()> {
         let mut checked = None;
         let named: HashSet<NodeId> = self.objects.iter().filter_map(|o| o.entry.node).collect();
@@ -261,7 +255,7 @@ impl Catalog {
         match s {
             Statement::Create { kind, name, if_not_exists, columns, with } => {
                 if self.check_name(name, *if_not_exists)? {
-                    return Ok(Answer::Done(format!("{name} is there already")));
+                    return Ok(Answer::Done(format!("{name} already exists")));
                 }
                 let created = source(*kind, name, columns, with, self.registry.as_deref())?;
                 self.add(created);
@@ -269,7 +263,7 @@ impl Catalog {
             }
             Statement::CreateAs { kind, name, if_not_exists, with, query } => {
                 if self.check_name(name, *if_not_exists)? {
-                    return Ok(Answer::Done(format!("{name} is there already")));
+                    return Ok(Answer::Done(format!("{name} already exists")));
                 }
                 let object = self.create_as(plan, *kind, name, with, query)?;
                 let created = Answer::Made {
@@ -288,7 +282,7 @@ impl Catalog {
                 Ok(Answer::Query(node))
             }
             Statement::Explain(q) => {
-                // As it would run alone: the plan stays as it is.
+                // Work on copies, so that the plan is unchanged.
                 let (mut alone, mut me) = (plan.clone(), self.clone());
                 me.query(&mut alone, q)?;
                 Ok(Answer::Text(alone.check()?.describe()))
@@ -297,7 +291,7 @@ impl Catalog {
             Statement::Describe(name) => self.describe(name),
             Statement::Drop { kind, name, if_exists, delete_topic } => {
                 if *if_exists && self.index_of(name).is_none() {
-                    return Ok(Answer::Done(format!("{name} is not there")));
+                    return Ok(Answer::Done(format!("{name} does not exist")));
                 }
                 if *delete_topic {
                     return Err(cli_only("DELETE TOPIC"));
@@ -305,7 +299,7 @@ impl Catalog {
                 self.drop_object(*kind, name)
             }
             Statement::Values { .. } => Err(cli_only("INSERT INTO ... VALUES")),
-            Statement::Ask(_) => Err(cli_only("a question that ends")),
+            Statement::Ask(_) => Err(cli_only("a one-off query")),
             Statement::Terminate(_) => Err(cli_only("TERMINATE")),
         }
     }
@@ -348,13 +342,13 @@ impl Catalog {
         }
         self.check_unused(at)?;
         self.remove(at);
-        Ok(Answer::Done(format!("{name} is gone")))
+        Ok(Answer::Done(format!("dropped {name}")))
     }
 
     fn check_name(&self, name: &str, if_not_exists: bool) -> Result<bool> {
         let exists = self.contains(name);
         if exists && !if_not_exists {
-            Err(Error::invalid_arg(format!("there is a stream or table {name} already")))
+            Err(Error::invalid_arg(format!("a stream or table named {name} already exists")))
         } else {
             Ok(exists)
         }
@@ -370,7 +364,9 @@ impl Catalog {
             let all: Vec<&str> = self.objects.iter().map(|o| o.entry.name.as_str()).collect();
             let near = match nearest(name, &all) {
                 Some(n) => format!("; did you mean {n}?"),
-                None if all.is_empty() => "; CREATE STREAM says what a topic holds".to_owned(),
+                None if all.is_empty() => {
+                    "; declare a topic's columns with CREATE STREAM".to_owned()
+                }
                 None => format!(" among {}", names::listed(all.into_iter())),
             };
             Error::invalid_arg(format!("there is no stream or table {name}{near}"))
@@ -382,12 +378,12 @@ impl Catalog {
             Ok(())
         } else {
             Err(Error::invalid_arg(format!(
-                "{} is part of the program: queries read or fill it",
+                "{} is in use: queries of this application read or write it",
                 e.name
             )))
         }
     }
-    /// CREATE OR REPLACE: what was called so is forgotten, unless the new statement is wrong.
+    /// CREATE OR REPLACE. The old entry is restored if the new statement fails.
     fn replace(&mut self, plan: &mut Plan, s: &Statement) -> Result<Answer> {
         let (Statement::Create { name, .. } | Statement::CreateAs { name, .. }) = s else {
             return self.statement(plan, s);
@@ -431,8 +427,7 @@ impl Catalog {
             (Kind::Stream, true) => r.node = plan.push(NodeOp::ToStream, vec![r.node]),
             (Kind::Table, false) => {
                 return Err(Error::invalid_arg(format!(
-                    "{name} would be a stream: CREATE STREAM it, or GROUP BY what its rows are to \
-                     be unique by"
+                    "{name} would be a stream: use CREATE STREAM, or GROUP BY the table's key"
                 )));
             }
             _ => {}
@@ -486,7 +481,7 @@ impl Catalog {
         })
     }
 
-    /// The column that is the event time of a node's rows, where it has one.
+    /// The event time column of a node's rows, if there is one.
     fn time_of(&self, plan: &Plan, node: NodeId) -> Option<String> {
         let n = plan.nodes.get(node)?;
         let input = || n.inputs.first().and_then(|i| self.time_of(plan, *i));
@@ -528,15 +523,15 @@ impl Catalog {
 
 fn cli_only(what: &str) -> Error {
     Error::invalid_arg(format!(
-        "{what} is for the prompt, `wellhead sql`: a program has no rows and no topics of its own"
+        "{what} is only supported at the prompt, `wellhead sql`, and not in an application"
     ))
 }
 fn reject_limit(q: &Query) -> Result<()> {
     match q.limit {
         None => Ok(()),
         Some(_) => Err(Error::invalid_arg(
-            "there is no LIMIT here: a stream has no end, and its reader stops it (the prompt, \
-             `wellhead sql`, knows LIMIT)",
+            "LIMIT is only supported at the prompt, `wellhead sql`: an application's query \
+             runs until it is stopped",
         )),
     }
 }
@@ -549,7 +544,7 @@ fn article(kind: Kind) -> &'static str {
     }
 }
 
-/// An entry with what the plan, or its topic, says of it.
+/// Derives an entry's kind and schema from its plan node or source.
 fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<CatalogObject> {
     let name = entry.name.clone();
     if let (Some(node), Some(checked)) = (entry.node, checked) {
@@ -615,7 +610,7 @@ fn source(
         Some("latest") => true,
         Some(other) => {
             return Err(Error::invalid_arg(format!(
-                "the option from is 'earliest' or 'latest', not '{other}'"
+                "the option from must be 'earliest' or 'latest', not '{other}'"
             )));
         }
     };
@@ -637,7 +632,7 @@ fn source(
         fields = known.into_iter().filter(|f| !key.iter().any(|k| k.name == f.name)).collect();
         if fields.is_empty() && key.is_empty() {
             return Err(Error::invalid_arg(format!(
-                "{name} needs its columns, in parentheses behind the name"
+                "{name} needs its columns, in parentheses after the name"
             )));
         }
     }
@@ -666,7 +661,7 @@ fn source(
         from_latest,
         strict,
     };
-    // What is wrong with it is said now and not when it is first read.
+    // Validate the source now instead of at its first use.
     let mut alone = Plan::default();
     alone.push(NodeOp::Source(source.clone()), vec![]);
     alone.check().map_err(|e| {

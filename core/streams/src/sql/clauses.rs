@@ -26,6 +26,7 @@ const UNNEST: &str = "use unnest(column) in the select list of a one-off query, 
 const SAMPLE: &str = "in a one-off query, WHERE random() < 0.1 takes one row of ten";
 const REMOVE: &str = "remove it";
 
+/// The engine that runs a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Engine {
     Continuous,

@@ -1,4 +1,4 @@
-//! Statements as text that reads back to them.
+//! Formats statements as SQL that parses back to the same statements.
 
 use super::parse::is_clause_keyword;
 use super::{Column, From, Item, Join, Kind, Options, Query, Show, Statement, Windowed};

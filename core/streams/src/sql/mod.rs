@@ -1,9 +1,8 @@
-//! Streaming SQL: statements as data. `parse` reads them from text. Owns what the statements mean
-//! as words, not what they do: turning them into a plan is another step, which knows what streams
-//! and tables there are.
+//! Streaming SQL. [`parse()`] turns text into [`Statement`]s, and a [`Catalog`] or [`Session`]
+//! compiles them into a plan.
 //!
-//! A column with its stream's name before it, `b.price`, is the column `b.price` in an expression
-//! here; of two streams that are joined it has to be written so where both have it.
+//! In a parsed statement, a qualified column is one name, such as `b.price`. The qualifier is
+//! required if both sides of a join have the column.
 
 mod catalog;
 #[doc(hidden)]
@@ -42,9 +41,10 @@ use crate::plan::{Emit, How, Window};
 use crate::types::Type;
 use wellhead_base::Error;
 
+/// A parsed SQL statement.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Statement {
-    /// `CREATE STREAM name (column type [KEY], ...) WITH (...)`: what a topic holds.
+    /// `CREATE STREAM name (column type [KEY], ...) WITH (...)`: declares a topic's columns.
     Create {
         kind: Kind,
         name: String,
@@ -52,7 +52,7 @@ pub enum Statement {
         columns: Vec<Column>,
         with: Options,
     },
-    /// `CREATE TABLE name [WITH (...)] AS SELECT ...`: a topic that a query fills.
+    /// `CREATE TABLE name [WITH (...)] AS SELECT ...`: writes a query's results to a topic.
     CreateAs {
         kind: Kind,
         name: String,
@@ -60,30 +60,29 @@ pub enum Statement {
         with: Options,
         query: Query,
     },
-    /// `CREATE OR REPLACE ...`: what was there under that name before is gone, with the rows that
-    /// its query made.
+    /// `CREATE OR REPLACE ...`: discards the previous definition and the rows that its query
+    /// produced.
     Replace(Box<Statement>),
-    /// `INSERT INTO name SELECT ...`: more rows for a stream that is there.
+    /// `INSERT INTO name SELECT ...`: adds a query's rows to an existing stream.
     Insert {
         into: String,
         query: Query,
     },
-    /// `INSERT INTO name (columns) VALUES (...), (...)`: rows written by hand. Without columns the
-    /// values are in the order of all of them.
+    /// `INSERT INTO name (columns) VALUES (...), (...)`. The column list defaults to all columns.
     Values {
         into: String,
         columns: Option<Vec<String>>,
         rows: Vec<Vec<Expr>>,
     },
-    /// Without EMIT a query is answered once; with it the rows come for as long as somebody reads.
+    /// A query for the streams engine. With EMIT it runs until it is stopped.
     Select(Query),
-    /// The same without EMIT at the prompt: all of SQL, by an engine that ends.
+    /// A one-off query: a SELECT without EMIT, as returned by [`parse_script`].
     Ask(Question),
-    /// What would run.
+    /// Shows a query's plan.
     Explain(Query),
     Show(Show),
     Describe(String),
-    /// Ends a query that runs.
+    /// Stops a running query.
     Terminate(String),
     Drop {
         kind: Kind,
@@ -93,7 +92,7 @@ pub enum Statement {
     },
 }
 
-/// What SHOW lists.
+/// The object type that SHOW lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Show {
     Streams,
@@ -102,25 +101,28 @@ pub enum Show {
     Queries,
 }
 
+/// The kind of a catalog object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Stream,
     Table,
-    /// A table that every process has whole.
+    /// A table that is fully replicated to every instance, like Kafka Streams' `GlobalKTable`.
     GlobalTable,
 }
 
-/// `WITH (name = value, ...)`, names in lower case, in the order of the text.
+/// The options of `WITH (name = value, ...)` in source order, with lowercase names.
 pub type Options = Vec<(String, Scalar)>;
 
+/// A column definition in CREATE.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Column {
     pub name: String,
     pub ty: Type,
-    /// It is part of the record's key.
+    /// Whether the column is part of the record key.
     pub key: bool,
 }
 
+/// A parsed continuous query.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Query {
     pub items: Vec<Item>,
@@ -131,19 +133,19 @@ pub struct Query {
     pub window: Option<Windowed>,
     pub having: Option<Expr>,
     pub emit: Option<Emit>,
-    /// The reader wants so many rows.
+    /// The maximum number of rows.
     pub limit: Option<u64>,
     pub places: Places,
 }
 
-/// Where something stands in a text; lines and columns count from 1, and 0 is not known.
+/// A position in SQL text. Lines and columns start at 1, and 0 means unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Place {
     pub line: u64,
     pub column: u64,
 }
 impl Place {
-    /// The error with the place behind it, unless it names one already.
+    /// Appends this position to an error that has none.
     pub fn of(self, e: &Error) -> Error {
         let what = strip_node_prefix(e.message());
         if self.line == 0 || what.contains("(line ") || what.ends_with("(at the end)") {
@@ -152,8 +154,7 @@ impl Place {
         Error::new(e.code, format!("{what} (line {}, column {})", self.line, self.column))
     }
 }
-/// A message of the plan's checker without the number of the node, which means nothing to who wrote
-/// the text.
+/// Removes the node number from a plan validation error, since SQL users do not see nodes.
 fn strip_node_prefix(message: &str) -> &str {
     match message.split_once(" (node ") {
         Some((_, rest)) => rest.split_once("): ").map_or(message, |(_, what)| what),
@@ -161,10 +162,11 @@ fn strip_node_prefix(message: &str) -> &str {
     }
 }
 
-/// Where the parts of a query stand, for messages. No part of what it says: any two are equal.
+/// The positions of a query's parts, for errors. All values compare equal, so they do not affect
+/// query equality.
 #[derive(Clone, Debug, Default)]
 pub struct Places {
-    /// Of streams and of columns, as they are named in the query.
+    /// Stream and column names, as written in the query.
     names: Vec<(String, Place)>,
     items: Vec<Place>,
     groups: Vec<Place>,
@@ -184,37 +186,41 @@ impl Places {
     }
 }
 
+/// An item of the select list.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Item {
     /// `*`, or `a.*`.
     All(Option<String>),
-    /// Aggregates are calls of their names: `count()`, `sum(x)`.
+    /// An expression with an optional alias. Aggregates are calls: `count()`, `sum(x)`.
     Expr { expr: Expr, name: Option<String> },
 }
 
+/// A stream or table in FROM or JOIN.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct From {
     pub name: String,
     pub alias: Option<String>,
 }
 impl From {
-    /// What stands before the dot in the columns of it.
+    /// The name that qualifies its columns: the alias, or else its own name.
     pub fn shown(&self) -> &str {
         self.alias.as_deref().unwrap_or(&self.name)
     }
 }
 
+/// A JOIN clause.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Join {
     pub how: How,
     pub with: From,
-    /// How much earlier and how much later than the left row the right one may be, in milliseconds.
+    /// How many milliseconds the right row may precede and follow the left row.
     pub within: Option<(i64, i64)>,
     pub grace_ms: Option<i64>,
     /// The equalities of ON. Where qualified names show it, the right side comes second.
     pub on: Vec<(Expr, Expr)>,
 }
 
+/// The window of a GROUP BY.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Windowed {
     pub window: Window,

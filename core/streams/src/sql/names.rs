@@ -1,7 +1,7 @@
 //! The rules for names and ordinals that both engines share.
 //!
 //! A name matches exactly, or else ignoring case. So names keep the case of their topics and JSON
-//! members, and a query need not repeat it.
+//! fields, and a query need not repeat it.
 
 use wellhead_base::{Error, Result};
 
@@ -29,7 +29,7 @@ pub fn ordinal<T>(position: i64, items: &[T]) -> Result<&T> {
     })
 }
 
-/// Names for a message: all of a few, the first of many.
+/// Lists names for an error message, abbreviating a long list.
 pub fn listed<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
     const MANY: usize = 12;
     let more = names.len().saturating_sub(MANY);

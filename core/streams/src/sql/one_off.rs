@@ -13,28 +13,27 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
 
-/// The windows that rows are grouped by, as they are called in a question's tree: the time (left
-/// out: the record's own), then their lengths in milliseconds.
+/// The window functions in a one-off query's AST. Their arguments are an optional time column (by
+/// default the record timestamp) and lengths in milliseconds.
 pub const WINDOWS: [&str; 4] = ["TUMBLE", "HOP", "SESSION", "SLIDE"];
 
-/// How deep a question may be nested; those who plan it walk it recursively, with a stack that is
-/// made for this.
+/// The maximum nesting depth. The planners recurse, on a stack that is sized for this.
 const DEPTH_MAX: usize = 200;
 
-/// A question as it was written and as a tree.
+/// A parsed one-off query (a pull query in ksqlDB), with its source text.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Question {
     pub text: String,
     pub tree: Box<ast::Statement>,
-    /// Of joins that have it: where the right side's name stands, and how much earlier and later
-    /// than the left row the right one may be, in milliseconds.
+    /// For each join with WITHIN: the position of the right side's name, and how many milliseconds
+    /// the right row may precede and follow the left row.
     pub within: Vec<(Place, (i64, i64))>,
     pub place: Place,
-    /// It asks for the columns alone: `DESCRIBE 'orders.csv'`, `DESCRIBE SELECT ...`.
+    /// Whether only the columns are requested: `DESCRIBE 'orders.csv'`, `DESCRIBE SELECT ...`.
     pub describes: bool,
     /// COPY writes text so that a spreadsheet does not evaluate it.
     pub escape_formulas: bool,
-    /// Every word of it.
+    /// All identifiers and keywords in the query.
     words: Vec<String>,
     keywords: Keywords,
 }
@@ -44,7 +43,7 @@ impl Question {
     pub fn refuse(&self, refusal: &Refusal) -> Error {
         self.place.of(&self.keywords.locate(refusal))
     }
-    /// The topics that it may read: those whose streams and tables have a name that is in it.
+    /// The topics that the query may read: those of the streams and tables that it mentions.
     pub fn topics(&self, catalog: &Catalog) -> BTreeSet<String> {
         let named = |e: &&Entry| self.words.iter().any(|w| w.eq_ignore_ascii_case(&e.name));
         catalog
@@ -53,36 +52,35 @@ impl Question {
             .filter_map(|e| e.source.as_ref().map(|s| s.topic.clone()))
             .collect()
     }
-    /// It asks what would run.
+    /// Whether the statement is an EXPLAIN.
     pub fn explains(&self) -> bool {
         matches!(*self.tree, ast::Statement::Explain { .. })
     }
 }
 
-/// Whether an aggregate is in an expression.
+/// Whether an expression contains an aggregate.
 pub fn aggregates(e: &Expr) -> bool {
     aggregate_in(e).is_some()
 }
 
-/// The type of streams that a type of SQL is; an error where they have none.
+/// Converts a SQL data type to a column type. Fails if there is no equivalent.
 pub fn type_of(t: &ast::DataType) -> Result<Type> {
     text::type_of(t)
 }
 
-/// The pattern of `LIKE pattern ESCAPE by` with the escape that engines have without one.
+/// Rewrites the pattern of `LIKE pattern ESCAPE by` to use the default escape, a backslash.
 pub fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String> {
     text::like_pattern(pattern, by)
 }
 
-/// Whether a question may begin with this.
+/// Whether a one-off query can start with this token.
 pub(super) fn may_start_query(first: &TokenWithSpan) -> bool {
     const WORDS: [&str; 8] =
         ["SELECT", "WITH", "VALUES", "FROM", "COPY", "EXPLAIN", "DESCRIBE", "DESC"];
     first.token == Token::LParen || WORDS.iter().any(|w| is_word(&first.token, w))
 }
 
-/// Whether a statement that begins with these tokens (no white space among them) is a question: it
-/// reads and ends.
+/// Whether a statement's tokens, without whitespace, are a query without EMIT.
 pub(super) fn is_one_off(tokens: &[TokenWithSpan]) -> bool {
     let word = |i: usize| {
         tokens.get(i).and_then(|t| {
@@ -137,7 +135,7 @@ pub(super) fn parse_query(t: &mut TokenCursor<'_>, tokens: &[TokenWithSpan]) -> 
     })
 }
 
-/// The byte at which a place of the text stands.
+/// Converts a line and column to a byte offset.
 fn offset(text: &str, at: Location) -> usize {
     let line = text
         .split_inclusive('\n')
@@ -236,7 +234,7 @@ mod tests {
         for (text, part) in [
             ("SHOW TOPICS;\nSELECT n FORM later", "line 2, column 15"),
             ("SELECT 1 FROM s GROUP BY HOP('5s')", "two lengths"),
-            ("SELECT 1 FROM s GROUP BY TUMBLE(at)", "length of time"),
+            ("SELECT 1 FROM s GROUP BY TUMBLE(at)", "takes a duration"),
             ("SELECT 1 FROM s GROUP BY TUMBLE('5 parsecs')", "not a unit"),
             ("SELECT 1 FROM s GROUP BY TUMBLE('0s')", "not zero"),
         ] {

@@ -1,13 +1,8 @@
-//! `WITH (name = value, ...)`: options that are each read once, and what a source or a sink is by
+//! Reads the `WITH (name = value, ...)` options of sources and sinks. `docs/reference/sql.md` lists
 //! them.
 //!
-//! Owns: the names of the options and of the formats. Formats with a schema take it from an option:
-//! `schema` is the text of an Avro schema and `schema_file` a file with it; `descriptors` is a
-//! serialised FileDescriptorSet in base64 and `descriptors_file` a file with its bytes
-//! (`protoc --include_imports --descriptor_set_out=file`), of which `message` names one. `writers`
-//! is another schema that Avro's records were written under, or several by their ids:
-//! `{"7": {...}}`. The key's are `key_schema` and so on. Without a schema of their own they have it
-//! from a registry, which the option `registry` names, or who runs the statements.
+//! A format's schema is given inline or in a file. Otherwise it comes from the option `registry`,
+//! or from the catalog's default registry.
 
 use super::Options;
 use crate::expr::{Scalar, parse_duration};
@@ -34,10 +29,10 @@ const FORMATS: [&str; 14] = [
     "registry",
 ];
 
-/// What ksqlDB calls an option that is here, and its name here.
+/// Pairs of a ksqlDB option name and ours.
 const KSQLDB_ALIASES: [(&str, &str); 2] = [("kafka_topic", "topic"), ("value_format", "format")];
 
-/// What the options of a format are called.
+/// The names of the format options, for either the key or the value.
 struct OptionNames {
     format: &'static str,
     schema: &'static str,
@@ -84,11 +79,11 @@ const KEY_OPTIONS: OptionNames = OptionNames {
     subject: "key_subject",
 };
 
-/// Options, each read once; what is left over is a mistake.
+/// Tracks which options were read, so that `finish` can reject the others.
 pub(super) struct OptionReader<'a> {
     with: &'a Options,
     known: Vec<&'static str>,
-    /// Where schemas are looked up, unless the option `registry` says it.
+    /// The default for the option `registry`.
     registry: Option<&'a str>,
 }
 impl<'a> OptionReader<'a> {
@@ -102,13 +97,13 @@ impl<'a> OptionReader<'a> {
         self.with.iter().find(|(n, _)| n == name || Some(n.as_str()) == other).map(|(_, v)| v)
     }
     fn type_error<T>(name: &str, want: &str, got: &Scalar) -> Result<T> {
-        Err(Error::invalid_arg(format!("the option {name} is {want}, not {got}")))
+        Err(Error::invalid_arg(format!("the option {name} must be {want}, not {got}")))
     }
     pub fn text(&mut self, name: &'static str) -> Result<Option<String>> {
         match self.get(name) {
             None => Ok(None),
             Some(Scalar::String(s)) => Ok(Some(s.clone())),
-            Some(other) => Self::type_error(name, "a text", other),
+            Some(other) => Self::type_error(name, "a string", other),
         }
     }
     pub fn int(&mut self, name: &'static str) -> Result<Option<i64>> {
@@ -129,7 +124,7 @@ impl<'a> OptionReader<'a> {
         match self.get(name) {
             None => Ok(None),
             Some(Scalar::String(s)) => parse_duration(s).map(Some),
-            Some(other) => Self::type_error(name, "a length of time as '10 seconds'", other),
+            Some(other) => Self::type_error(name, "a duration such as '10 seconds'", other),
         }
     }
     /// The format of a topic's values.
@@ -139,8 +134,7 @@ impl<'a> OptionReader<'a> {
     pub fn key_format(&mut self, topic: &str) -> Result<Option<Format>> {
         self.format(&format!("{topic}-key"), &KEY_OPTIONS)
     }
-    /// A format, and the options that some formats need: they are read only with a format that has
-    /// them, so that others are left over.
+    /// Reads a format and only the options that apply to it.
     fn format(&mut self, default_subject: &str, names: &OptionNames) -> Result<Option<Format>> {
         let OptionNames { format, schema_id, framed, delimiter, .. } = *names;
         let Some(text) = self.text(format)? else { return Ok(None) };
@@ -171,7 +165,7 @@ impl<'a> OptionReader<'a> {
                         Some((Some(c), 1)) => c,
                         Some(_) => {
                             return Err(Error::invalid_arg(format!(
-                                "the option {delimiter} is one character"
+                                "the option {delimiter} must be one character"
                             )));
                         }
                     };
@@ -191,7 +185,7 @@ impl<'a> OptionReader<'a> {
                     .map(|n| format!("; did you mean '{n}'?"))
                     .unwrap_or_default();
                 return Err(Error::invalid_arg(format!(
-                    "'{text}' is no format of SQL's: {}{near}",
+                    "unknown format '{text}': use one of {}{near}",
                     FORMATS.join(", ")
                 )));
             }
@@ -216,7 +210,7 @@ impl<'a> OptionReader<'a> {
         let head = match (is_framed, single) {
             (true, true) => {
                 return Err(Error::invalid_arg(format!(
-                    "{framed} and {single_object} are two heads, and a record has one"
+                    "{framed} and {single_object} are mutually exclusive"
                 )));
             }
             (true, _) => AvroHead::Confluent,
@@ -237,7 +231,7 @@ impl<'a> OptionReader<'a> {
             Some(OptionContent::File(_, bytes)) => bytes,
             None => {
                 let own = format!(
-                    "what protoc writes in {descriptors_file} = 'bid.desc' or {descriptors} = \
+                    "protoc's output as {descriptors_file} = 'bid.desc' or {descriptors} = \
                      '...' in base64"
                 );
                 return self.registered(default_subject, Some(SchemaKind::Protobuf), names, &own);
@@ -253,7 +247,8 @@ impl<'a> OptionReader<'a> {
             _ => Format::Protobuf { descriptors, message },
         })
     }
-    /// What a registry knows; `own` is how the schema can be given without one.
+    /// A format with schemas from a registry. `own` describes the alternatives, for the error
+    /// message.
     fn registered(
         &mut self,
         default_subject: &str,
@@ -265,8 +260,7 @@ impl<'a> OptionReader<'a> {
         let Some(registry) = registry else {
             let either = if own.is_empty() { String::new() } else { format!("{own}, or ") };
             return Err(Error::invalid_arg(format!(
-                "the format needs its schema: {either}registry = 'http://localhost:8081', which \
-                 has it"
+                "the format needs its schema: set {either}registry = 'http://localhost:8081'"
             )));
         };
         let subject = self.text(names.subject)?.unwrap_or_else(|| default_subject.to_owned());
@@ -274,7 +268,7 @@ impl<'a> OptionReader<'a> {
             if kind == Some(SchemaKind::Protobuf) { self.text(names.message)? } else { None };
         Ok(Format::Registered(Registered { registry, subject, kind, message, schemas: Vec::new() }))
     }
-    /// Whether records have the head of Confluent's serializers, and their schema's id in it.
+    /// Whether records use Confluent's wire format, and their schema id.
     fn frame(
         &mut self,
         framed: &'static str,
@@ -288,7 +282,7 @@ impl<'a> OptionReader<'a> {
         };
         Ok((self.bool(framed)?.unwrap_or(id.is_some()), id))
     }
-    /// Other schemas of Avro's records: one, or an object that has them by their ids in a registry.
+    /// Avro writer schemas: a single schema, or an object of schemas by registry id.
     fn writers(&mut self, inline: &'static str, file: &'static str) -> Result<Vec<WriterSchema>> {
         let (what, text) = match self.inline_or_file(inline, file)? {
             None => return Ok(Vec::new()),
@@ -325,9 +319,7 @@ impl<'a> OptionReader<'a> {
         let text = self.text(inline)?;
         let Some(path) = self.text(file)? else { return Ok(text.map(OptionContent::Inline)) };
         if text.is_some() {
-            return Err(Error::invalid_arg(format!(
-                "{inline} and {file} are both given: one is enough"
-            )));
+            return Err(Error::invalid_arg(format!("{inline} and {file} are mutually exclusive")));
         }
         let bytes = std::fs::read(&path).map_err(|e| {
             Error::new(Code::FS, format!("the option {file}: {path} cannot be read: {e}"))
@@ -347,7 +339,7 @@ impl<'a> OptionReader<'a> {
                 let near =
                     nearest(n, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
                 Err(Error::invalid_arg(format!(
-                    "there is no option {n} here: {}{near}",
+                    "there is no option {n} here: use {}{near}",
                     known.join(", ")
                 )))
             }

@@ -1,4 +1,4 @@
-//! Statements over topics whose schemas a registry has.
+//! Tests of SQL over topics with schemas in a registry.
 
 use super::Session;
 use crate::TestDriver;
@@ -40,7 +40,7 @@ fn where_nobody_knows_a_schema() {
             format!("format = 'avro', registry = '{}', subject = 'other'", mock.url()),
             "no subject other",
         ),
-        ("format = 'avro', registry = 'ftp://x'".to_owned(), "no address"),
+        ("format = 'avro', registry = 'ftp://x'".to_owned(), "not a valid schema registry URL"),
     ] {
         let e =
             Session::new().run(&format!("CREATE STREAM orders WITH ({with})")).expect_err(&with);

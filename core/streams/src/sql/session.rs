@@ -1,11 +1,11 @@
-//! Statements of a text over one plan: all that a program has, whoever made it.
+//! A SQL session, which compiles statements into one plan, and its JSON interface for the bindings.
 
 use super::{Answer, Catalog, Entry, Kind, Place, Statement, parse_placed};
 use crate::plan::{self, NodeId, Plan};
 use serde::{Deserialize, Serialize};
 use wellhead_base::{Code, Error, Result};
 
-/// The streams and tables of a program and the plan that is made of its statements.
+/// A catalog together with the plan that its statements build.
 #[derive(Clone, Default)]
 pub struct Session {
     plan: Plan,
@@ -16,7 +16,7 @@ impl Session {
     pub fn new() -> Session {
         Session::default()
     }
-    /// Goes on with a plan that is there, whose streams and tables have these names.
+    /// Continues an existing plan, with names for some of its nodes.
     pub fn on(
         plan: Plan,
         names: impl IntoIterator<Item = (impl Into<String>, NodeId)>,
@@ -38,15 +38,14 @@ impl Session {
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
     }
-    /// Runs all statements of a text; the first mistake ends it, and leaves what was before the
-    /// statement with it.
+    /// Executes a script and stops at the first error. Earlier statements stay in effect.
     pub fn run(&mut self, text: &str) -> Result<Vec<Answer>> {
         run(&mut self.catalog, &mut self.plan, text)
     }
     pub fn execute(&mut self, s: &Statement) -> Result<Answer> {
         self.catalog.execute(&mut self.plan, s)
     }
-    /// The plan's node of a stream or table, made if need be, and what it is.
+    /// The plan node and kind of a stream or table. The node is created if necessary.
     pub fn node(&mut self, name: &str) -> Result<(NodeId, Kind)> {
         self.catalog.node(&mut self.plan, name)
     }
@@ -80,7 +79,7 @@ struct RunOutput<'a> {
     catalog: Vec<SavedEntry>,
     answers: Vec<ResultWithKind<'a>>,
 }
-/// An answer, and for one that is rows whether they are a table's.
+/// A statement's result and, if it has a node, whether that is a stream or a table.
 #[derive(Serialize)]
 struct ResultWithKind<'a> {
     #[serde(flatten)]
@@ -89,9 +88,10 @@ struct ResultWithKind<'a> {
     kind: Option<&'static str>,
 }
 
-/// The same for fronts that keep plan and catalog as JSON: `catalog` is a list of entries, of which
-/// `{"name":"orders","node":3}` is the shortest, or an object with that list as `entries` and the
-/// address of a schema registry as `registry`. Gives
+/// Like [`Session::run`], for bindings that keep the plan and the catalog as JSON.
+///
+/// `catalog` is a list of entries such as `{"name":"orders","node":3}`, or an object with that list
+/// as `entries` and a schema registry URL as `registry`. Returns
 /// `{"plan":...,"catalog":[...],"answers":[...]}`.
 pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     let mut plan = Plan::from_json(plan)?;
@@ -131,5 +131,5 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         answers: answers.collect(),
     };
     serde_json::to_string(&output)
-        .map_err(|e| Error::new(Code::FAIL, format!("an answer as JSON: {e}")))
+        .map_err(|e| Error::new(Code::FAIL, format!("cannot serialize the result as JSON: {e}")))
 }

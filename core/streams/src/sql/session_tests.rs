@@ -1,4 +1,4 @@
-//! Statements that run: through the test driver, and what is refused.
+//! Runs SQL statements in the test driver, and tests planning errors.
 
 use super::{Answer, Session, Statement, parse_one, rows_of, run_json};
 use crate::build::{Builder, Rows, Source, To};
@@ -139,7 +139,7 @@ fn what_there_is() {
         ])
     );
     assert_eq!(got[2], rows(&[("user", "string KEY"), ("n", "int")]));
-    assert_eq!(got[3], Answer::Done("views is gone".to_owned()));
+    assert_eq!(got[3], Answer::Done("dropped views".to_owned()));
 }
 
 /// SQL over streams and tables that a builder made, and a builder over what SQL made.
@@ -286,7 +286,7 @@ fn avro_and_protobuf_by_their_options() {
     for (with, part) in [
         ("format = 'avro'", "schema_file"),
         ("format = 'avro', schema = '{'", "schema"),
-        ("format = 'avro', schema = 'x', schema_file = 'y'", "both given"),
+        ("format = 'avro', schema = 'x', schema_file = 'y'", "mutually exclusive"),
         ("format = 'avro', schema_file = '/nowhere/at/all'", "/nowhere/at/all cannot be read"),
         ("format = 'protobuf'", "descriptors_file"),
         ("format = 'protobuf', descriptors = '???', message = 'x'", "not base64"),
@@ -385,7 +385,7 @@ fn values_become_records() {
     for (text, part) in [
         ("INSERT INTO users VALUES ('x')", "3 columns"),
         ("INSERT INTO users (idd) VALUES ('x')", "did you mean \"id\"?"),
-        ("INSERT INTO users (id, n) VALUES ('x', 'many')", "no value of the column n"),
+        ("INSERT INTO users (id, n) VALUES ('x', 'many')", "not a valid value for the column n"),
     ] {
         let e = write("users", text).unwrap_err();
         assert!(e.message().contains(part), "{}", e.message());
@@ -432,12 +432,12 @@ fn what_is_inserted_can_be_read_again() {
         (
             "CREATE STREAM s (n string) WITH (format = 'text')",
             "s VALUES ('a'), (NULL)",
-            "row 2 could not be read again from s",
+            "row 2 could not be read back from s",
         ),
         (
             "CREATE STREAM s (n int) WITH (format = 'int64')",
             "s VALUES (NULL)",
-            "row 1 could not be read again from s",
+            "row 1 could not be read back from s",
         ),
         ("CREATE STREAM s (x float)", "s VALUES (CAST('NaN' AS float))", "column x"),
         (
@@ -501,7 +501,7 @@ fn replaced() {
         s.run("CREATE OR REPLACE STREAM views (a int)")
             .unwrap_err()
             .message()
-            .contains("part of the program")
+            .contains("is in use")
     );
 }
 
@@ -527,25 +527,22 @@ fn wrong_ones_leave_nothing_behind() {
             "SELECT name FROM clicks c JOIN users u ON c.user = u.id WHERE n > 1",
             "more than one stream has a column \"n\"",
         ),
-        ("SELECT n FROM clicks c JOIN views v ON c.user = v.user", "WITHIN a time"),
+        ("SELECT n FROM clicks c JOIN views v ON c.user = v.user", "needs WITHIN"),
         (
             "SELECT n FROM clicks c JOIN users u ON c.user = u.name",
             "joined by its whole key: id is missing",
         ),
         ("SELECT n FROM clicks c FULL JOIN users u ON c.user = u.id", "JOIN or LEFT JOIN"),
         ("SELECT * FROM pages", "is a global table"),
-        ("SELECT page FROM views v JOIN users u ON v.user = v.page", "one side has to be of u"),
+        ("SELECT page FROM views v JOIN users u ON v.user = v.page", "one side must refer to u"),
         ("CREATE TABLE t AS SELECT * FROM clicks", "t would be a stream"),
-        ("CREATE STREAM clicks (a int)", "there is a stream or table clicks already"),
+        ("CREATE STREAM clicks (a int)", "a stream or table named clicks already exists"),
         ("CREATE STREAM s (a int) WITH (topc = 'x')", "did you mean topic?"),
         ("CREATE STREAM s (a int) WITH (format = 'jsn')", "did you mean 'json'?"),
         ("CREATE STREAM s (a int) WITH (timestamp = 'b')", "\"b\""),
         ("CREATE STREAM s (a int) WITH (partitions = 'many')", "a whole number"),
         ("INSERT INTO views SELECT user FROM clicks", "\"page\""),
-        (
-            "INSERT INTO users SELECT user AS id, user AS name FROM clicks",
-            "rows are inserted into streams",
-        ),
+        ("INSERT INTO users SELECT user AS id, user AS name FROM clicks", "only writes to streams"),
         ("DESCRIBE clics", "did you mean clicks?"),
         ("DROP TABLE clicks", "clicks is a stream"),
     ];

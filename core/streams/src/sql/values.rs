@@ -1,7 +1,7 @@
-//! `INSERT INTO ... VALUES`: constants as the bytes of records.
+//! Encodes the rows of `INSERT INTO ... VALUES` as records.
 //!
-//! Invariant: a row that is written comes back as it was given, to whoever reads the stream or
-//! table by its own definition. A row that would not is refused with the reason.
+//! Each row must read back unchanged under the stream's or table's own definition. Otherwise the
+//! statement fails.
 
 use super::{Entry, names};
 use crate::chunk::{Chunk, kernel};
@@ -17,7 +17,7 @@ use arrow_array::{
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// A record to write: key, value and event time, where the row has one.
+/// An encoded record with its optional event time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written {
     pub key: Option<Vec<u8>>,
@@ -25,7 +25,7 @@ pub struct Written {
     pub timestamp: Option<i64>,
 }
 
-/// Rows for a stream or table; columns that are not named are null.
+/// Encodes literal rows for a stream or table. Omitted columns are null.
 pub fn rows_of(
     entry: &Entry,
     schema: &Arc<Schema>,
@@ -51,7 +51,7 @@ pub fn rows_of(
     let cells = cells(schema, &at, rows)?;
     let (key, value) = plan::sink_columns(sink, schema)?;
     let key: Vec<usize> = if sink.key.is_none() { (0..schema.key_len()).collect() } else { key };
-    // The key's columns are written again in the value only where a query's sink does so.
+    // Key columns are repeated in the value only if a query's sink does the same.
     let value: Vec<usize> =
         if entry.source.is_some() { (schema.key_len()..schema.len()).collect() } else { value };
     let fields =
@@ -85,12 +85,12 @@ pub fn rows_of(
     let mut keys = keys.into_iter();
     let time =
         entry.source.as_ref().and_then(|s| s.time.as_ref()).map(|t| schema.find(t)).transpose()?;
-    // Formats of one column have no payload for null.
+    // Single-column formats encode null as a null payload.
     let no_payload = sink.format.encoder(&fields(&value))?.null_is_none();
     let written =
         encode(&sink.format, &value)?.into_iter().enumerate().map(|(row, bytes)| Written {
             key: keys.next().filter(|_| !null(&key, row)),
-            // A row of a table that has a key alone deletes it; one of a stream is a row.
+            // A table row with only a key is a tombstone. A stream row is kept.
             value: if (table || no_payload) && null(&value, row) { None } else { Some(bytes) },
             timestamp: time.map(|t| &cells[t]).filter(|c| c.is_valid(row)).map(|c| {
                 match c.data_type() {
@@ -123,7 +123,8 @@ fn cells(schema: &Arc<Schema>, at: &[usize], rows: &[Vec<Expr>]) -> Result<Vec<A
             && crate::Decimal::from_exact_float(*x).is_none()
         {
             return Err(Error::invalid_arg(format!(
-                "{x} has lost digits on its way to {}, which is {}: write it as a text, '...'",
+                "{x} has too many digits for a numeric literal in column {}, which is {}: \
+                 write it as a string, '...'",
                 f.name, f.ty
             )));
         }
@@ -134,7 +135,7 @@ fn cells(schema: &Arc<Schema>, at: &[usize], rows: &[Vec<Expr>]) -> Result<Vec<A
         let value = bound.eval(&one)?;
         if value.is_null(0) {
             return Err(Error::invalid_arg(format!(
-                "{e} is no value of the column {}, which is {}",
+                "{e} is not a valid value for the column {}, which is {}",
                 f.name, f.ty
             )));
         }
@@ -154,7 +155,7 @@ fn cells(schema: &Arc<Schema>, at: &[usize], rows: &[Vec<Expr>]) -> Result<Vec<A
     schema.fields().iter().enumerate().map(column).collect()
 }
 
-/// Reads the records as the stream or table itself would, and refuses what comes back otherwise.
+/// Decodes the records as the source would, and fails if a value changed.
 fn check_round_trip(
     entry: &Entry,
     schema: &Arc<Schema>,
@@ -180,7 +181,7 @@ fn check_round_trip(
     )?;
     let refused = |row: i64, why: String| {
         Err(Error::invalid_arg(format!(
-            "row {row} could not be read again from {}: {why}",
+            "row {row} could not be read back from {}: {why}",
             entry.name
         )))
     };
@@ -199,7 +200,7 @@ fn check_round_trip(
         );
     }
     for ((f, given), back) in schema.fields().iter().zip(cells).zip(&read.rows.columns) {
-        // JSON may be written in another way, and lists have items of their own.
+        // JSON may be reformatted, and nested values may contain JSON.
         let exact = f.ty != Type::Json && !f.ty.is_nested();
         for row in (0..written.len()).filter(|row| written[*row].value.is_some()) {
             let same = given.is_null(row) == back.is_null(row)

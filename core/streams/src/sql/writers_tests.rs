@@ -1,4 +1,4 @@
-//! Avro by WITH whose records were written under other schemas than the one that is read.
+//! Tests of the `writers` option, for Avro records with other writer schemas.
 
 use super::Session;
 use crate::driver::TestDriver;
@@ -43,8 +43,8 @@ fn mistakes_name_their_option() {
     for (with, part) in [
         ("writers = '{'".to_owned(), "the option writers is not JSON"),
         ("writers = '{}'".to_owned(), "the option writers has no schema"),
-        ("framed = true, single_object = true".to_owned(), "a record has one"),
-        (format!("writers = '{OLD}', writers_file = 'x'"), "both given"),
+        ("framed = true, single_object = true".to_owned(), "mutually exclusive"),
+        (format!("writers = '{OLD}', writers_file = 'x'"), "mutually exclusive"),
     ] {
         let e = Session::new()
             .run(&format!("CREATE STREAM r WITH (format = 'avro', schema = '{NEW}', {with})"))

@@ -33,7 +33,7 @@ pub(super) fn entries(key: &Type, value: &Type) -> FieldRef {
     Arc::new(ArrowField::new("entries", DataType::Struct(entry(key, value)), false))
 }
 
-/// The type of an element or member, given its Arrow field.
+/// The type of an element or field, given its Arrow field.
 pub fn type_of(field: &ArrowField) -> Option<Type> {
     match Type::of_arrow(field.data_type())? {
         Type::String if field.metadata().get(JSON_MARKER).is_some() => Some(Type::Json),
@@ -91,7 +91,7 @@ pub fn map_array(
     Arc::new(MapArray::new(entries(key, value), offsets, pairs, Some(valid.into()), false))
 }
 
-/// A member's column, which is null wherever the struct is.
+/// A field's column, which is null wherever the struct is.
 pub fn member(of: &StructArray, index: usize) -> ArrayRef {
     let has_bitmap = !of.column(index).data_type().is_null();
     let Some(nulls) = of.nulls().filter(|_| has_bitmap) else { return of.column(index).clone() };

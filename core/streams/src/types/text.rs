@@ -23,7 +23,9 @@ pub(super) fn parse(text: &str, depth: usize) -> Result<Type> {
         ("struct" | "row", [_, ..]) => {
             let member = |text: &&str| {
                 let (name, ty) = split_member(text.trim()).ok_or_else(|| {
-                    Error::invalid_arg(format!("\"{text}\" is not a member: write name: type"))
+                    Error::invalid_arg(format!(
+                        "\"{text}\" is not a struct field: write name: type"
+                    ))
                 })?;
                 Ok(Field::new(name, inner(ty.trim_start().trim_start_matches(':'))?))
             };
@@ -51,7 +53,7 @@ fn split(text: &str) -> Vec<&str> {
     text.split(separates).collect()
 }
 
-/// A member's name and the text after it. A quote in a quoted name is doubled.
+/// A field's name and the text after it. A quote in a quoted name is doubled.
 fn split_member(text: &str) -> Option<(String, &str)> {
     let mut quoted = false;
     let end = text.find(|c: char| {
@@ -99,8 +101,8 @@ mod tests {
     #[test]
     fn invalid_types_name_the_cause() {
         for (text, cause) in [
-            ("struct<>", "not a member"),
-            ("struct<a int, a int>", "two members"),
+            ("struct<>", "not a struct field"),
+            ("struct<a int, a int>", "two fields"),
             ("map<float, int>", "map keys"),
             ("map<int>", "not a type"),
             (&format!("int{}", "[]".repeat(10_000)), "nested more than"),

@@ -1,4 +1,4 @@
-//! Casts of lists, structs and maps. Each element or member is cast by itself, and struct members
+//! Casts of lists, structs and maps. Each element or field is cast by itself, and struct fields
 //! are matched by name. In the text of a struct or map, bytes are base64.
 
 use super::write_value;

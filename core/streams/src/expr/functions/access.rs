@@ -1,4 +1,4 @@
-//! Typed access to struct members, list elements and map values: `order.items[0].price`.
+//! Typed access to struct fields, list elements and map values: `order.items[0].price`.
 //!
 //! The parser does not know types and writes every path as `json_get`. Binding resolves it here.
 
@@ -58,7 +58,7 @@ fn member(value: TypedNode, members: &[Field], name: &str) -> Result<TypedNode> 
             nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
         let names = names.join(", ");
         return Err(Error::invalid_arg(format!(
-            "there is no member \"{name}\" among {names}{hint}"
+            "there is no field \"{name}\" among {names}{hint}"
         )));
     };
     let kernel: Kernel =

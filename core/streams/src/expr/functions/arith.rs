@@ -1,6 +1,6 @@
-//! Arithmetic. What has no result (an int that overflows, a division by zero, the root of a
-//! negative number) is null: one row must not fail its chunk. `/` of ints gives a float; `div` and
-//! `%` of ints give ints. Decimals have rules of their own: `exact`.
+//! Arithmetic operators and rounding. Overflow and division by zero give null, so that one row
+//! cannot fail its chunk. For ints, `/` gives a float, and `div` and `%` give ints. `decimal_arith`
+//! handles decimals.
 
 use super::{Args, BoundCall, Function, decimal_arith, row};
 use crate::expr::eval::{Kernel, NumberArg, Value, int_column, strict};
@@ -16,24 +16,24 @@ pub(super) const TABLE: &[Function] = &[
         "+",
         &["add"],
         (2, 2),
-        "a + b; a timestamp plus milliseconds is a timestamp; null where an int overflows",
+        "a + b: the sum, or a timestamp plus milliseconds; null on integer overflow",
         |a| bind_add_sub(a, i64::overflowing_add, |a, b| a + b),
     ),
     row(
         "-",
         &["sub", "subtract"],
         (2, 2),
-        "a - b; between two timestamps the milliseconds; null where an int overflows",
+        "a - b: the difference, in milliseconds for two timestamps; null on integer overflow",
         |a| bind_add_sub(a, i64::overflowing_sub, |a, b| a - b),
     ),
-    row("*", &["mul", "multiply"], (2, 2), "a * b; null where an int overflows", |a| {
+    row("*", &["mul", "multiply"], (2, 2), "a * b: the product; null on integer overflow", |a| {
         bind_binary(a, |a, b| null_on_overflow(a.overflowing_mul(b)), |a, b| (a * b, true))
     }),
     row(
         "/",
         &["divide"],
         (2, 2),
-        "a / b as a float, of a decimal as a decimal; null where b is zero",
+        "a / b: the quotient as a float, or as a decimal for decimals; null if b is zero",
         |a| {
             if let Some(exact) = decimal_arith::binary(a)? {
                 return Ok(exact);
@@ -49,7 +49,7 @@ pub(super) const TABLE: &[Function] = &[
         "div",
         &["//"],
         (2, 2),
-        "div(a, b): the int of a / b, cut toward zero; null where b is zero",
+        "div(a, b): integer division, truncated toward zero; null if b is zero",
         |a| {
             for i in 0..2 {
                 a.coerce(i, &Type::Int)?;
@@ -64,7 +64,7 @@ pub(super) const TABLE: &[Function] = &[
         "%",
         &["mod", "rem"],
         (2, 2),
-        "a % b: what remains, with the sign of a; null where b is zero",
+        "a % b: the remainder, with the sign of a; null if b is zero",
         |a| {
             bind_binary(
                 a,
@@ -73,10 +73,10 @@ pub(super) const TABLE: &[Function] = &[
             )
         },
     ),
-    row("neg", &["negate"], (1, 1), "-a", |a| {
+    row("neg", &["negate"], (1, 1), "-a: negation", |a| {
         bind_unary(a, |a| null_on_overflow(a.overflowing_neg()), |a| (-a, true))
     }),
-    row("abs", &[], (1, 1), "abs(a): without its sign", |a| {
+    row("abs", &[], (1, 1), "abs(a): the absolute value", |a| {
         bind_unary(a, |a| null_on_overflow(a.overflowing_abs()), |a| (a.abs(), true))
     }),
     row("sign", &["signum"], (1, 1), "sign(a): -1, 0 or 1", |a| {
@@ -92,25 +92,25 @@ pub(super) const TABLE: &[Function] = &[
             ),
         })
     }),
-    row("floor", &[], (1, 1), "floor(a): the largest whole number not above it", |a| {
+    row("floor", &[], (1, 1), "floor(a): rounds down to a whole number", |a| {
         bind_unary(a, |a| (a, true), |a| (a.floor(), true))
     }),
-    row("ceil", &["ceiling"], (1, 1), "ceil(a): the smallest whole number not below it", |a| {
+    row("ceil", &["ceiling"], (1, 1), "ceil(a): rounds up to a whole number", |a| {
         bind_unary(a, |a| (a, true), |a| (a.ceil(), true))
     }),
     row(
         "trunc",
         &[],
         (1, 2),
-        "trunc(a), trunc(a, digits): without what is behind the point, or behind so many digits",
+        "trunc(a[, digits]): truncates toward zero, keeping that many decimal places (default 0)",
         |a| bind_rounding(a, |a, unit| a / unit * unit, f64::trunc),
     ),
     row(
         "round",
         &[],
         (1, 2),
-        "round(a), round(a, digits): halves go away from zero; negative digits are before the \
-         point",
+        "round(a[, digits]): rounds half away from zero; negative digits round to tens, \
+         hundreds and so on",
         |a| bind_rounding(a, |a, unit| (a.abs() + unit / 2) / unit * unit * a.signum(), f64::round),
     ),
 ];
@@ -119,7 +119,7 @@ fn null_on_overflow((value, overflowed): (i64, bool)) -> (i64, bool) {
     (value, !overflowed)
 }
 
-/// Addition and subtraction, which know times too.
+/// Binds addition or subtraction of numbers and timestamps.
 fn bind_add_sub(
     args: &mut Args<'_>,
     int: fn(i64, i64) -> (i64, bool),
@@ -128,8 +128,7 @@ fn bind_add_sub(
     let minus = args.function == "-";
     let is = |args: &Args<'_>, i: usize| args.ty(i) == Some(&Type::Timestamp);
     if is(args, 0) || is(args, 1) {
-        // '2024-01-01' beside a minus is a time when the other is: there is nothing else it could
-        // be.
+        // A string literal in a subtraction with a timestamp can only be a timestamp.
         let text = |args: &Args<'_>, i: usize| {
             args.ty(i) == Some(&Type::String) && args.constant_text(i).is_some()
         };
@@ -150,7 +149,7 @@ fn bind_add_sub(
             }
             _ => {
                 return Err(args.error(format!(
-                    "it does not go with {} and {}",
+                    "cannot be applied to {} and {}",
                     args.describe(0),
                     args.describe(1)
                 )));
@@ -164,8 +163,7 @@ fn bind_add_sub(
     bind_binary(args, move |a, b| null_on_overflow(int(a, b)), move |a, b| (float(a, b), true))
 }
 
-/// A function of two ints that gives an int, and of two floats that gives a float; false beside the
-/// result makes it null.
+/// Binds a binary function with int and float variants. Each returns a value and its validity.
 fn bind_binary(
     args: &mut Args<'_>,
     int: impl Fn(i64, i64) -> (i64, bool) + Send + Sync + 'static,
@@ -204,8 +202,8 @@ pub(super) fn float(
     Ok(BoundCall::Kernel(Type::Float, floats1(f)))
 }
 
-/// round and trunc: to the point, or to a number of digits behind it (before it, where that is
-/// negative). `int` cuts to a unit of ten, a hundred and so on, `float` to the point.
+/// Binds `round` or `trunc`. `int` rounds to a multiple of a power of ten, and `float` to a whole
+/// number.
 fn bind_rounding(
     args: &mut Args<'_>,
     int: fn(i128, i128) -> i128,
@@ -253,8 +251,8 @@ fn bind_rounding(
     ))
 }
 
-/// Applies a function by row. The second part of its result says whether there is one; the check
-/// for that costs a second pass only in chunks where a row had none.
+/// Applies `f`, which returns a value and its validity, to each row. Only a chunk with an invalid
+/// result needs a second pass for the null buffer.
 fn map_binary<N: ArrowNativeType, O>(
     a: NumberArg<'_, N>,
     b: NumberArg<'_, N>,

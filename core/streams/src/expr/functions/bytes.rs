@@ -1,13 +1,15 @@
-//! Hashes and encodings.
+//! Hash and encoding functions.
 //!
-//! `hash(a, b, ...)` is the same in every version and on every machine: XXH64 chained. The seed of
-//! the first argument is 0, the seed of each next one is the hash so far, and the result is the
-//! last hash as a signed int. An argument's bytes are: a text's UTF-8 (JSON as it is written);
-//! bytes as they are; an int or a timestamp, eight bytes, little-endian; a float, the eight bytes
-//! of its bits, little-endian, with -0.0 as 0.0 and each NaN as 0x7ff8000000000000; a decimal, its
-//! text; a bool, the byte 1 or 0. A null is no bytes under a seed XORed with 0x9e3779b97f4a7c15, so
-//! that it differs from an empty text. So `hash('abc')` is the XXH64 that other tools print for
-//! those bytes.
+//! `hash(a, b, ...)` is chained XXH64, and is stable across versions and machines. The first seed
+//! is 0, each hash seeds the next argument, and the result is the last hash as a signed int. So
+//! `hash('abc')` matches other XXH64 tools. The hashed bytes are:
+//!
+//! - string, JSON and bytes: the content, unchanged;
+//! - int and timestamp: eight bytes, little-endian;
+//! - float: its bits, little-endian, with -0.0 as 0.0 and every NaN as 0x7ff8000000000000;
+//! - decimal: its text;
+//! - bool: the byte 1 or 0;
+//! - null: none, with the seed XORed with 0x9e3779b97f4a7c15 to differ from an empty string.
 
 use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::decimal;
@@ -29,15 +31,16 @@ pub(super) const TABLE: &[Function] = &[
         "hash",
         &["xxh64"],
         (1, VARIADIC),
-        "hash(a, b, ...): 64 bits that are the same everywhere (XXH64), never null",
+        "hash(a, b, ...): a 64-bit hash (XXH64) that is stable across versions; never null",
         |a| {
             for i in 0..a.len() {
                 match a.ty(i) {
                     None => a.coerce(i, &Type::String)?,
                     Some(Type::List(_)) => {
-                        return Err(
-                            a.error(format!("{} is a list; hash what is in it", a.describe(i)))
-                        );
+                        return Err(a.error(format!(
+                            "{} is a list; hash its elements instead",
+                            a.describe(i)
+                        )));
                     }
                     Some(Type::Struct(_) | Type::Map(..)) => a.cast(i, &Type::Json)?,
                     Some(_) => {}
@@ -61,8 +64,7 @@ pub(super) const TABLE: &[Function] = &[
         "murmur2",
         &[],
         (1, 1),
-        "murmur2(text or bytes): the hash by which Kafka's clients choose the partition of a key, \
-         as they print it (signed, 32 bits)",
+        "murmur2(text or bytes): the signed 32-bit hash of Kafka's default partitioner",
         |a| {
             text_or_bytes(a, 0)?;
             Ok(on_bytes_to_int(|b, _| {
@@ -74,8 +76,8 @@ pub(super) const TABLE: &[Function] = &[
         "kafka_partition",
         &[],
         (2, 2),
-        "kafka_partition(key, n): where Kafka's clients put the key (text or bytes) among n \
-         partitions",
+        "kafka_partition(key, n): the partition out of n that Kafka's default partitioner \
+         assigns to a text or bytes key",
         |a| {
             text_or_bytes(a, 0)?;
             a.coerce(1, &Type::Int)?;
@@ -85,31 +87,19 @@ pub(super) const TABLE: &[Function] = &[
             }))
         },
     ),
-    row(
-        "hex",
-        &["to_hex"],
-        (1, 1),
-        "hex(text or bytes): its bytes as hexadecimal digits in lower case",
-        |a| {
-            text_or_bytes(a, 0)?;
-            Ok(encode(write_hex))
-        },
-    ),
-    row(
-        "md5",
-        &[],
-        (1, 1),
-        "md5(text or bytes): the hash of RFC 1321 as 32 hexadecimal digits",
-        |a| {
-            text_or_bytes(a, 0)?;
-            Ok(encode(|b, out| write_hex(&<md5::Md5 as md5::Digest>::digest(b), out)))
-        },
-    ),
+    row("hex", &["to_hex"], (1, 1), "hex(text or bytes): encodes as lowercase hexadecimal", |a| {
+        text_or_bytes(a, 0)?;
+        Ok(encode(write_hex))
+    }),
+    row("md5", &[], (1, 1), "md5(text or bytes): the MD5 hash as 32 hexadecimal digits", |a| {
+        text_or_bytes(a, 0)?;
+        Ok(encode(|b, out| write_hex(&<md5::Md5 as md5::Digest>::digest(b), out)))
+    }),
     row(
         "unhex",
         &["from_hex"],
         (1, 1),
-        "unhex(text): the bytes that hexadecimal digits say; null where they are none",
+        "unhex(text): decodes hexadecimal to bytes; null for invalid input",
         |a| {
             a.coerce(0, &Type::String)?;
             Ok(decode(|s, out| {
@@ -120,21 +110,16 @@ pub(super) const TABLE: &[Function] = &[
             }))
         },
     ),
-    row(
-        "base64",
-        &["to_base64"],
-        (1, 1),
-        "base64(text or bytes): its bytes in base 64, padded",
-        |a| {
-            text_or_bytes(a, 0)?;
-            Ok(encode(|b, out| STANDARD.encode_string(b, out)))
-        },
-    ),
+    row("base64", &["to_base64"], (1, 1), "base64(text or bytes): encodes as padded base64", |a| {
+        text_or_bytes(a, 0)?;
+        Ok(encode(|b, out| STANDARD.encode_string(b, out)))
+    }),
     row(
         "unbase64",
         &["from_base64"],
         (1, 1),
-        "unbase64(text): the bytes that base 64 says, padded or not; null where it is none",
+        "unbase64(text): decodes standard or URL-safe base64, padded or not; null for invalid \
+         input",
         |a| {
             a.coerce(0, &Type::String)?;
             Ok(decode(|s, out| {
@@ -146,13 +131,13 @@ pub(super) const TABLE: &[Function] = &[
     ),
 ];
 
-/// With padding or without, as writers differ.
+/// Padding is optional.
 const LENIENT: GeneralPurposeConfig =
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
 const STANDARD_LENIENT: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, LENIENT);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT);
 
-/// Makes an argument text or bytes: a number is its text.
+/// Casts an argument to string, unless it is bytes.
 fn text_or_bytes(args: &mut Args<'_>, i: usize) -> Result<()> {
     match args.ty(i) {
         Some(Type::Bytes) => Ok(()),

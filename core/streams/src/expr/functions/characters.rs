@@ -1,5 +1,4 @@
-//! Single letters, and what joins many texts: the small functions that PostgreSQL, DuckDB and
-//! DataFusion share.
+//! Character-level string functions and `concat_ws`, as in PostgreSQL, DuckDB and DataFusion.
 
 use super::strings::{coerce_strings, write_text};
 use super::{BoundCall, Function, VARIADIC, row};
@@ -12,7 +11,7 @@ pub(super) const TABLE: &[Function] = &[
         "concat_ws",
         &[],
         (2, VARIADIC),
-        "concat_ws(between, a, b, ...): joined with a text between them; nulls are passed over",
+        "concat_ws(separator, a, b, ...): concatenates with a separator, ignoring nulls",
         |a| {
             a.coerce(0, &Type::String)?;
             for i in 1..a.len() {
@@ -40,7 +39,7 @@ pub(super) const TABLE: &[Function] = &[
         "ascii",
         &[],
         (1, 1),
-        "ascii(text): the number of its first character; 0 of an empty text",
+        "ascii(text): the code point of the first character; 0 for an empty string",
         |a| {
             coerce_strings(a, 1)?;
             Ok(count(|b| {
@@ -51,22 +50,29 @@ pub(super) const TABLE: &[Function] = &[
             }))
         },
     ),
-    row("chr", &[], (1, 1), "chr(n): the character of a number; null where there is none", |a| {
-        a.coerce(0, &Type::Int)?;
-        Ok(BoundCall::Kernel(
-            Type::String,
-            write_text(|args, row, out| {
-                let n = u32::try_from(NumberArg::ints(&args[0]).get(row)).ok().filter(|n| *n > 0);
-                n.and_then(char::from_u32).map(|c| out.push(c)).is_some()
-            }),
-        ))
-    }),
+    row(
+        "chr",
+        &[],
+        (1, 1),
+        "chr(n): the character with code point n; null if there is none",
+        |a| {
+            a.coerce(0, &Type::Int)?;
+            Ok(BoundCall::Kernel(
+                Type::String,
+                write_text(|args, row, out| {
+                    let n =
+                        u32::try_from(NumberArg::ints(&args[0]).get(row)).ok().filter(|n| *n > 0);
+                    n.and_then(char::from_u32).map(|c| out.push(c)).is_some()
+                }),
+            ))
+        },
+    ),
     row(
         "translate",
         &[],
         (3, 3),
-        "translate(text, letters, others): each letter by the one in its place; without one it \
-         goes",
+        "translate(text, from, to): maps each character of from to the one at the same \
+         position in to, or removes it if to is shorter",
         |a| {
             coerce_strings(a, 3)?;
             Ok(BoundCall::Kernel(
@@ -89,8 +95,8 @@ pub(super) const TABLE: &[Function] = &[
         "splice",
         &[],
         (3, 4),
-        "splice(text, other, start, count), OVERLAY(text PLACING other FROM start FOR count): \
-         another part",
+        "splice(text, other, start[, count]): replaces count characters with other; also \
+         written OVERLAY(text PLACING other FROM start FOR count)",
         |a| {
             coerce_strings(a, 2)?;
             (2..a.len()).try_for_each(|i| a.coerce(i, &Type::Int))?;
@@ -100,7 +106,7 @@ pub(super) const TABLE: &[Function] = &[
                     let (s, other) =
                         (StringArg::of(&args[0]).at(row), StringArg::of(&args[1]).at(row));
                     let start = NumberArg::ints(&args[2]).get(row);
-                    // As long as what takes its place, where nothing is said.
+                    // The default count is the length of the replacement.
                     let count = args.get(3).map_or_else(
                         || other.chars().count() as i64,
                         |n| NumberArg::ints(n).get(row),
@@ -115,7 +121,7 @@ pub(super) const TABLE: &[Function] = &[
             ))
         },
     ),
-    row("initcap", &[], (1, 1), "initcap(text): each word with a capital letter", |a| {
+    row("initcap", &[], (1, 1), "initcap(text): capitalizes each word", |a| {
         coerce_strings(a, 1)?;
         Ok(BoundCall::Kernel(
             Type::String,
@@ -133,13 +139,13 @@ pub(super) const TABLE: &[Function] = &[
             }),
         ))
     }),
-    row("octet_length", &[], (1, 1), "octet_length(text or bytes): its bytes in UTF-8", |a| {
+    row("octet_length", &[], (1, 1), "octet_length(text or bytes): the length in bytes", |a| {
         if a.ty(0) != Some(&Type::Bytes) {
             coerce_strings(a, 1)?;
         }
         Ok(count(|b| b.len() as i64))
     }),
-    row("bit_length", &[], (1, 1), "bit_length(text or bytes): eight for each byte", |a| {
+    row("bit_length", &[], (1, 1), "bit_length(text or bytes): the length in bits", |a| {
         if a.ty(0) != Some(&Type::Bytes) {
             coerce_strings(a, 1)?;
         }

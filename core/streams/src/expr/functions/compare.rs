@@ -1,5 +1,5 @@
-//! Comparisons. Null beside anything is null, but for is_null, is_not_null and is_distinct. Floats
-//! compare as SQL has it: zero equals minus zero, NaN equals NaN and is the largest.
+//! Comparison operators. A null operand gives null, except in `is_null`, `is_not_null` and
+//! `is_distinct`. Floats follow SQL: 0.0 equals -0.0, and NaN equals itself and sorts last.
 
 use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::chunk::kernel as arrow_error;
@@ -17,27 +17,29 @@ use wellhead_base::Result;
 pub(super) const TABLE: &[Function] = &[
     row("=", &["==", "eq"], (2, 2), "a = b: equal", |a| binary(a, CompareOp::Eq)),
     row("!=", &["<>", "ne"], (2, 2), "a != b: not equal", |a| binary(a, CompareOp::Ne)),
-    row("<", &["lt"], (2, 2), "a < b", |a| binary(a, CompareOp::Lt)),
-    row("<=", &["le"], (2, 2), "a <= b", |a| binary(a, CompareOp::Le)),
-    row(">", &["gt"], (2, 2), "a > b", |a| binary(a, CompareOp::Gt)),
-    row(">=", &["ge"], (2, 2), "a >= b", |a| binary(a, CompareOp::Ge)),
+    row("<", &["lt"], (2, 2), "a < b: less than", |a| binary(a, CompareOp::Lt)),
+    row("<=", &["le"], (2, 2), "a <= b: less than or equal", |a| binary(a, CompareOp::Le)),
+    row(">", &["gt"], (2, 2), "a > b: greater than", |a| binary(a, CompareOp::Gt)),
+    row(">=", &["ge"], (2, 2), "a >= b: greater than or equal", |a| binary(a, CompareOp::Ge)),
     row(
         "is_distinct",
         &["is_distinct_from"],
         (2, 2),
-        "a IS DISTINCT FROM b: not equal, where null equals null and nothing else",
+        "a IS DISTINCT FROM b: not equal, treating null as an ordinary value",
         distinct,
     ),
-    row("is_null", &["isnull"], (1, 1), "a IS NULL", |_| Ok(null_test(true))),
-    row("is_not_null", &["notnull"], (1, 1), "a IS NOT NULL", |_| Ok(null_test(false))),
+    row("is_null", &["isnull"], (1, 1), "a IS NULL: whether a is null", |_| Ok(null_test(true))),
+    row("is_not_null", &["notnull"], (1, 1), "a IS NOT NULL: whether a has a value", |_| {
+        Ok(null_test(false))
+    }),
     row(
         "in",
         &["is_in"],
         (1, VARIADIC),
-        "a IN (b, ...): equal to one of them; null where none is and one of them is null",
+        "a IN (b, ...): whether a equals an item; null if none matches and one is null",
         is_in,
     ),
-    row("between", &[], (3, 3), "a BETWEEN low AND high: both ends belong to it", between),
+    row("between", &[], (3, 3), "a BETWEEN low AND high: an inclusive range test", between),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -159,7 +161,7 @@ fn null_test(wanted: bool) -> BoundCall {
     )
 }
 
-/// How many constants are compared one by one; more of them are looked up.
+/// Longer IN lists of constants use a hash set.
 const LINEAR_SEARCH_MAX: usize = 4;
 
 fn is_in(args: &mut Args<'_>) -> Result<BoundCall> {
@@ -205,7 +207,7 @@ fn is_in(args: &mut Args<'_>) -> Result<BoundCall> {
 fn lookup(list: &[Value], ty: &Type, has_null: bool) -> Kernel {
     let finish = move |bits: BooleanBuffer, args: &[Value]| -> Result<ArrayRef> {
         let found = nulls(args);
-        // What is not found among values of which one is unknown is itself unknown.
+        // If the list contains a null, a miss is null instead of false.
         let known = if has_null {
             arrow_buffer::NullBuffer::union(found.as_ref(), Some(&bits.clone().into()))
         } else {

@@ -1,4 +1,4 @@
-//! Functions that choose among their arguments.
+//! Conditional functions: `coalesce`, `nullif`, `if`, `greatest` and `least`.
 
 use super::compare::{self, CompareOp};
 use super::{Args, BoundCall, Function, VARIADIC, row};
@@ -17,15 +17,15 @@ pub(super) const TABLE: &[Function] = &[
         "coalesce",
         &["ifnull", "nvl"],
         (1, VARIADIC),
-        "coalesce(a, b, ...): the first that is not null",
+        "coalesce(a, b, ...): the first argument that is not null",
         coalesce,
     ),
-    row("nullif", &[], (2, 2), "nullif(a, b): null where a = b, else a", nullif),
+    row("nullif", &[], (2, 2), "nullif(a, b): null if a = b, otherwise a", nullif),
     row(
         "if",
         &["iif"],
         (3, 3),
-        "if(condition, a, b): a where the condition is true, else b",
+        "if(condition, a, b): a if the condition is true, otherwise b",
         |args| {
             args.coerce(0, &Type::Bool)?;
             let condition = args.list.remove(0);
@@ -37,14 +37,14 @@ pub(super) const TABLE: &[Function] = &[
         "greatest",
         &[],
         (1, VARIADIC),
-        "greatest(a, b, ...): the largest; nulls are passed over",
+        "greatest(a, b, ...): the largest argument, ignoring nulls",
         |a| extreme(a, CompareOp::Gt),
     ),
     row(
         "least",
         &[],
         (1, VARIADIC),
-        "least(a, b, ...): the smallest; nulls are passed over",
+        "least(a, b, ...): the smallest argument, ignoring nulls",
         |a| extreme(a, CompareOp::Lt),
     ),
 ];
@@ -52,7 +52,7 @@ pub(super) const TABLE: &[Function] = &[
 fn coalesce(args: &mut Args<'_>) -> Result<BoundCall> {
     let all: Vec<usize> = (0..args.len()).collect();
     let ty = args.unify(&all)?;
-    // What comes after a constant is never reached, and nulls never count.
+    // Drop null constants, and the unreachable arguments after any other constant.
     args.list.retain(|a| !a.constant().is_some_and(|c| c.is_null(0)));
     if let Some(i) = args.list.iter().position(|a| a.constant().is_some()) {
         args.list.truncate(i + 1);

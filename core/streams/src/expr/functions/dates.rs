@@ -1,5 +1,4 @@
-//! Times, continued: their parts by name, how many days or months lie between two, and their text
-//! by a pattern.
+//! Date part functions, `date_diff` and `strftime`.
 
 use super::strings::write_text;
 use super::time::{part, timestamp_kernel};
@@ -11,27 +10,25 @@ use std::fmt::Write;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row(
-        "year",
-        &[],
-        (1, 1),
-        "year(time), and so are month, day, hour ...: as date_part('year', time)",
-        |a| bind_part(a, "year"),
-    ),
+    row("year", &[], (1, 1), "year(time): the year", |a| bind_part(a, "year")),
     row("quarter", &[], (1, 1), "quarter(time): 1 to 4", |a| bind_part(a, "quarter")),
     row("month", &[], (1, 1), "month(time): 1 to 12", |a| bind_part(a, "month")),
-    row("week", &["weekofyear"], (1, 1), "week(time): of ISO 8601", |a| bind_part(a, "week")),
-    row("day", &["dayofmonth"], (1, 1), "day(time): of its month", |a| bind_part(a, "day")),
-    row("dayofweek", &["weekday"], (1, 1), "dayofweek(time): 0 is Sunday", |a| bind_part(a, "dow")),
-    row("dayofyear", &[], (1, 1), "dayofyear(time)", |a| bind_part(a, "doy")),
-    row("hour", &[], (1, 1), "hour(time)", |a| bind_part(a, "hour")),
-    row("minute", &[], (1, 1), "minute(time)", |a| bind_part(a, "minute")),
-    row("second", &[], (1, 1), "second(time): whole ones", |a| bind_part(a, "second")),
+    row("week", &["weekofyear"], (1, 1), "week(time): the ISO 8601 week number", |a| {
+        bind_part(a, "week")
+    }),
+    row("day", &["dayofmonth"], (1, 1), "day(time): the day of the month", |a| bind_part(a, "day")),
+    row("dayofweek", &["weekday"], (1, 1), "dayofweek(time): 0 (Sunday) to 6", |a| {
+        bind_part(a, "dow")
+    }),
+    row("dayofyear", &[], (1, 1), "dayofyear(time): 1 to 366", |a| bind_part(a, "doy")),
+    row("hour", &[], (1, 1), "hour(time): 0 to 23", |a| bind_part(a, "hour")),
+    row("minute", &[], (1, 1), "minute(time): 0 to 59", |a| bind_part(a, "minute")),
+    row("second", &[], (1, 1), "second(time): the second, 0 to 59", |a| bind_part(a, "second")),
     row(
         "date_diff",
         &["datediff"],
         (3, 3),
-        "date_diff(unit, from, to): how often a new day, month ... begins between two times",
+        "date_diff(unit, from, to): the number of unit boundaries between two timestamps",
         |a| {
             let unit = a.constant_word(0, "a unit of time", &UNITS)?;
             a.coerce(1, &Type::Timestamp)?;
@@ -57,10 +54,9 @@ pub(super) const TABLE: &[Function] = &[
         "strftime",
         &[],
         (2, 2),
-        "strftime(time, '%Y-%m-%d %H:%M'): its text; %B is the month's name, %-d a day without a \
-         zero before it",
+        "strftime(time, pattern): formats a timestamp with a pattern such as '%Y-%m-%d %H:%M'",
         |a| {
-            // DuckDB takes both orders.
+            // DuckDB accepts both argument orders.
             if a.constant_text(0).is_some() && a.constant_text(1).is_none() {
                 a.list.swap(0, 1);
             }
@@ -70,7 +66,7 @@ pub(super) const TABLE: &[Function] = &[
                 && !write_strftime(0, pattern, &mut String::new())
             {
                 return Err(a.error(format!(
-                    "'{pattern}' has a letter behind % that is not known: there are {SPECIFIERS}"
+                    "'{pattern}' has an unknown format specifier: use {SPECIFIERS}"
                 )));
             }
             Ok(BoundCall::Kernel(
@@ -95,7 +91,7 @@ fn bind_part(a: &mut Args<'_>, unit: &str) -> Result<BoundCall> {
     Ok(timestamp_kernel(Type::Int, part(unit)))
 }
 
-/// The number of a time's day, month ... since some beginning.
+/// Maps a timestamp to the index of its day, month or other unit, from an arbitrary origin.
 fn unit_index(unit: &str) -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
     let months = |of: i64| -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
         Box::new(move |t| {
@@ -134,7 +130,7 @@ const MONTHS: [&str; 12] = [
     "December",
 ];
 
-/// Appends a time by a pattern; false where the pattern has a letter that is not known.
+/// Appends a formatted timestamp. Returns false for an unknown specifier.
 fn write_strftime(t: i64, pattern: &str, out: &mut String) -> bool {
     let of = |unit: &str| part(unit)(t);
     let mut rest = pattern.chars();

@@ -1,7 +1,6 @@
-//! Arithmetic of decimals, exact where it can be. Owns the types of results, which are those of
-//! Arrow's kernels and so of DataFusion: a sum has a digit more, a product the places of both, a
-//! quotient four places more than what is divided, cut and not rounded. What needs more than 38
-//! digits is null.
+//! Decimal arithmetic. Result types match Arrow's kernels, and therefore DataFusion: a sum gains
+//! one digit, a product adds the scales, and a quotient is truncated at the dividend's scale plus
+//! four. A result with more than 38 digits is null.
 
 use super::{Args, BoundCall};
 use crate::decimal::{self, DIGITS_MAX, pow10};
@@ -10,9 +9,8 @@ use crate::types::Type;
 use arrow_array::types::Decimal128Type;
 use wellhead_base::Result;
 
-/// An operator over two numbers of which one is a decimal and the other a decimal, an int or a
-/// constant. None where it is not so: an int or a float is the result then, a float also of a
-/// decimal beside a column of floats.
+/// Binds an operator over a decimal and a decimal, int or literal. Returns `None` for other
+/// operands, including a decimal and a float column, whose result is a float.
 pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
     let decimal = |args: &Args<'_>, i: usize| matches!(args.ty(i), Some(Type::Decimal { .. }));
     if !decimal(args, 0) && !decimal(args, 1) {
@@ -46,8 +44,8 @@ pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
         }),
         "*" if s1 + s2 > DIGITS_MAX => {
             return Err(args.error(format!(
-                "{} and {} give {} digits behind the point, and {DIGITS_MAX} are the most: cast \
-                 one of them to fewer, or to float",
+                "{} and {} give {} decimal places, and the maximum is {DIGITS_MAX}: cast one \
+                 of them to a smaller scale, or to float",
                 args.describe(0),
                 args.describe(1),
                 s1 + s2
@@ -67,11 +65,11 @@ pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
     }))
 }
 
-/// A function of one decimal. None where it is of another type.
+/// Binds a function of one decimal. Returns `None` for another argument type.
 pub(super) fn unary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
     let Some(Type::Decimal { precision, scale }) = args.ty(0).cloned() else { return Ok(None) };
     let unit = pow10(scale);
-    // Without places there is a digit more: 9.5 becomes 10.
+    // Rounding can carry into a new digit: 9.5 becomes 10.
     let up = if scale == 0 { precision } else { precision - scale + 1 };
     Ok(Some(match args.function {
         "neg" => unary_kernel(precision, scale, |x| Some(-x)),
@@ -96,7 +94,7 @@ pub(super) fn unary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
                     .map(|d| NumberArg::ints(&super::super::Value::Scalar(d.clone())).get(0))
             });
             match constant {
-                // A number of digits that is the same for all rows is that of the result, too.
+                // A constant digit count becomes the result's scale.
                 None | Some(Some(_)) => {
                     let digits = constant.flatten().unwrap_or(0);
                     let left = u8::try_from(digits.max(0)).map_or(scale, |d| d.min(scale));
@@ -124,7 +122,7 @@ pub(super) fn unary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
     }))
 }
 
-/// At so many places behind the point, or before it; the scale stays.
+/// Rounds to `digits` decimal places, which may be negative, without changing the scale.
 fn round(x: i128, scale: u8, digits: i64) -> Option<i128> {
     let off = i64::from(scale).saturating_sub(digits);
     if off <= 0 {

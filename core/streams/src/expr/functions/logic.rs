@@ -1,5 +1,4 @@
-//! and, or, not with three values: null is unknown, so `null AND false` is false and `null OR true`
-//! is true.
+//! Three-valued (Kleene) logic: `null AND false` is false, and `null OR true` is true.
 
 use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::chunk::kernel as arrow_error;
@@ -16,17 +15,17 @@ pub(super) const TABLE: &[Function] = &[
         "and",
         &[],
         (1, VARIADIC),
-        "a AND b ...: true where all are; false where one is false, whatever the others",
+        "a AND b: true if all operands are true; false if any is false, even if another is null",
         |a| fold(a, false),
     ),
     row(
         "or",
         &[],
         (1, VARIADIC),
-        "a OR b ...: true where one is, whatever the others; false where all are false",
+        "a OR b: true if any operand is true, even if another is null; false if all are false",
         |a| fold(a, true),
     ),
-    row("not", &[], (1, 1), "NOT a", |a| {
+    row("not", &[], (1, 1), "NOT a: logical negation", |a| {
         a.coerce(0, &Type::Bool)?;
         Ok(BoundCall::Kernel(
             Type::Bool,
@@ -37,12 +36,12 @@ pub(super) const TABLE: &[Function] = &[
     }),
 ];
 
-/// `decides` is the value of one argument that settles the result.
+/// `absorbing` is the operand value that determines the result by itself.
 fn fold(args: &mut Args<'_>, absorbing: bool) -> Result<BoundCall> {
     for i in 0..args.len() {
         args.coerce(i, &Type::Bool)?;
     }
-    // Constants either settle it or say nothing.
+    // A non-null constant either determines the result or can be dropped.
     let value = |a: &BooleanArray| a.is_valid(0).then(|| a.value(0));
     let known =
         |a: &super::super::typed::TypedNode| a.constant().and_then(|c| value(c.as_boolean()));

@@ -1,5 +1,5 @@
-//! Roots, logarithms, angles and whole numbers' divisors, by the names that PostgreSQL, DuckDB and
-//! DataFusion share. What has no result is null.
+//! Mathematical functions, named as in PostgreSQL, DuckDB and DataFusion. An argument outside a
+//! function's domain gives null.
 
 use super::arith::{float, floats2};
 use super::{Args, BoundCall, Function, row};
@@ -8,19 +8,19 @@ use crate::types::Type;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("sqrt", &[], (1, 1), "sqrt(a); null for a negative number", |a| {
+    row("sqrt", &[], (1, 1), "sqrt(a): the square root; null if a is negative", |a| {
         float(a, |x| (x.sqrt(), x >= 0.0 || x.is_nan()))
     }),
     row("cbrt", &[], (1, 1), "cbrt(a): the cube root", |a| float(a, |x| (x.cbrt(), true))),
     row("exp", &[], (1, 1), "exp(a): e to the power of a", |a| float(a, |x| (x.exp(), true))),
-    row("ln", &[], (1, 1), "ln(a): the natural logarithm; null where a is not above zero", |a| {
+    row("ln", &[], (1, 1), "ln(a): the natural logarithm; null unless a is positive", |a| {
         float(a, |x| (x.ln(), positive(x)))
     }),
     row(
         "log",
         &[],
         (1, 2),
-        "log(a): to the base 10; log(base, a); null where one is not above zero",
+        "log([base, ]a): the logarithm, by default to base 10; null unless both are positive",
         |a| {
             if a.len() == 1 {
                 return float(a, |x| (x.log10(), positive(x)));
@@ -30,63 +30,63 @@ pub(super) const TABLE: &[Function] = &[
             })
         },
     ),
-    row("log10", &[], (1, 1), "log10(a); null where a is not above zero", |a| {
+    row("log10", &[], (1, 1), "log10(a): the base-10 logarithm; null unless a is positive", |a| {
         float(a, |x| (x.log10(), positive(x)))
     }),
-    row("log2", &[], (1, 1), "log2(a); null where a is not above zero", |a| {
+    row("log2", &[], (1, 1), "log2(a): the base-2 logarithm; null unless a is positive", |a| {
         float(a, |x| (x.log2(), positive(x)))
     }),
-    row("pow", &["power"], (2, 2), "pow(a, b): a to the power of b, a float", |a| {
+    row("pow", &["power"], (2, 2), "pow(a, b): a to the power of b, as a float", |a| {
         bind_float_pair(a, |a, b| (a.powf(b), true))
     }),
-    row("pi", &[], (0, 0), "pi()", |_| {
+    row("pi", &[], (0, 0), "pi(): the constant pi", |_| {
         Ok(BoundCall::Done(crate::expr::typed::constant(&crate::expr::Scalar::Float(
             std::f64::consts::PI,
         ))))
     }),
-    row("degrees", &[], (1, 1), "degrees(a): of an angle in radians", |a| {
+    row("degrees", &[], (1, 1), "degrees(a): converts radians to degrees", |a| {
         float(a, |x| (x.to_degrees(), true))
     }),
-    row("radians", &[], (1, 1), "radians(a): of an angle in degrees", |a| {
+    row("radians", &[], (1, 1), "radians(a): converts degrees to radians", |a| {
         float(a, |x| (x.to_radians(), true))
     }),
-    row("sin", &[], (1, 1), "sin(a), in radians", |a| float(a, |x| finite(x, x.sin()))),
-    row("cos", &[], (1, 1), "cos(a), in radians", |a| float(a, |x| finite(x, x.cos()))),
-    row("tan", &[], (1, 1), "tan(a), in radians", |a| float(a, |x| finite(x, x.tan()))),
-    row("cot", &[], (1, 1), "cot(a), in radians; null for zero", |a| {
+    row("sin", &[], (1, 1), "sin(a): the sine of a radians", |a| float(a, |x| finite(x, x.sin()))),
+    row("cos", &[], (1, 1), "cos(a): the cosine of a radians", |a| {
+        float(a, |x| finite(x, x.cos()))
+    }),
+    row("tan", &[], (1, 1), "tan(a): the tangent of a radians", |a| {
+        float(a, |x| finite(x, x.tan()))
+    }),
+    row("cot", &[], (1, 1), "cot(a): the cotangent of a radians; null for zero", |a| {
         float(a, |x| (x.tan().recip(), x != 0.0 && !x.is_infinite()))
     }),
-    row("asin", &[], (1, 1), "asin(a), in radians; null where a is no sine", |a| {
+    row("asin", &[], (1, 1), "asin(a): the arcsine in radians; null outside -1 to 1", |a| {
         float(a, |x| (x.asin(), x.is_nan() || x.abs() <= 1.0))
     }),
-    row("acos", &[], (1, 1), "acos(a), in radians; null where a is no cosine", |a| {
+    row("acos", &[], (1, 1), "acos(a): the arccosine in radians; null outside -1 to 1", |a| {
         float(a, |x| (x.acos(), x.is_nan() || x.abs() <= 1.0))
     }),
-    row("atan", &[], (1, 1), "atan(a), in radians", |a| float(a, |x| (x.atan(), true))),
-    row("atan2", &[], (2, 2), "atan2(y, x): the angle of a point, in radians", |a| {
+    row("atan", &[], (1, 1), "atan(a): the arctangent in radians", |a| {
+        float(a, |x| (x.atan(), true))
+    }),
+    row("atan2", &[], (2, 2), "atan2(y, x): the angle of the point (x, y) in radians", |a| {
         bind_float_pair(a, |y, x| (y.atan2(x), true))
     }),
-    row("sinh", &[], (1, 1), "sinh(a)", |a| float(a, |x| (x.sinh(), true))),
-    row("cosh", &[], (1, 1), "cosh(a)", |a| float(a, |x| (x.cosh(), true))),
-    row("tanh", &[], (1, 1), "tanh(a)", |a| float(a, |x| (x.tanh(), true))),
-    row("gcd", &[], (2, 2), "gcd(a, b): the greatest int that divides both", |a| {
+    row("sinh", &[], (1, 1), "sinh(a): the hyperbolic sine", |a| float(a, |x| (x.sinh(), true))),
+    row("cosh", &[], (1, 1), "cosh(a): the hyperbolic cosine", |a| float(a, |x| (x.cosh(), true))),
+    row("tanh", &[], (1, 1), "tanh(a): the hyperbolic tangent", |a| float(a, |x| (x.tanh(), true))),
+    row("gcd", &[], (2, 2), "gcd(a, b): the greatest common divisor", |a| {
         bind_int_pair(a, |a, b| i64::try_from(gcd(a, b)).ok())
     }),
-    row(
-        "lcm",
-        &[],
-        (2, 2),
-        "lcm(a, b): the least int that both divide; null where it overflows",
-        |a| {
-            bind_int_pair(a, |a, b| {
-                let by = gcd(a, b);
-                a.unsigned_abs().checked_div(by).map_or(Some(0), |x| {
-                    x.checked_mul(b.unsigned_abs()).and_then(|x| x.try_into().ok())
-                })
+    row("lcm", &[], (2, 2), "lcm(a, b): the least common multiple; null on overflow", |a| {
+        bind_int_pair(a, |a, b| {
+            let by = gcd(a, b);
+            a.unsigned_abs().checked_div(by).map_or(Some(0), |x| {
+                x.checked_mul(b.unsigned_abs()).and_then(|x| x.try_into().ok())
             })
-        },
-    ),
-    row("factorial", &[], (1, 1), "factorial(a); null for a negative number and above 20", |a| {
+        })
+    }),
+    row("factorial", &[], (1, 1), "factorial(a): the factorial; null outside 0 to 20", |a| {
         a.coerce(0, &Type::Int)?;
         Ok(BoundCall::Kernel(
             Type::Int,
@@ -95,7 +95,7 @@ pub(super) const TABLE: &[Function] = &[
     }),
 ];
 
-/// NaN is passed on.
+/// Accepts NaN, so that it propagates.
 fn positive(x: f64) -> bool {
     x > 0.0 || x.is_nan()
 }

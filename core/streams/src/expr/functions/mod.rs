@@ -1,6 +1,7 @@
-//! The table of functions and operators. A row says how a function is called and how it is bound:
-//! binding makes the arguments the types it wants and gives the type and the kernel of the result.
-//! What each does is in the file of its kind.
+//! The table of scalar functions and operators, with one module per category.
+//!
+//! Each entry has a name, an arity and a binder, which coerces the arguments and returns the result
+//! type and kernel. `docs/reference/functions.md` is generated from the table.
 
 mod access;
 mod arith;
@@ -21,15 +22,15 @@ use super::typed::{Args, BoundCall};
 use crate::types::nearest;
 use wellhead_base::{Error, Result};
 
-/// A row of the table.
+/// A scalar function or operator.
 pub struct Function {
     pub name: &'static str,
     pub aliases: &'static [&'static str],
-    /// The least and the largest number of arguments.
+    /// The minimum and maximum number of arguments.
     pub args: (usize, usize),
-    /// One line: what goes in, what comes out, what it does.
+    /// One line of the form `signature: description`.
     pub doc: &'static str,
-    /// The same arguments give the same result. All of today's do.
+    /// Whether equal arguments always give equal results, which allows constant folding.
     pub deterministic: bool,
     pub(crate) bind: fn(&mut Args<'_>) -> Result<BoundCall>,
 }
@@ -61,17 +62,17 @@ const TABLES: [&[Function]; 12] = [
     bytes::TABLE,
 ];
 
-/// All of them, by kind.
+/// All functions, grouped by category.
 pub fn all() -> impl Iterator<Item = &'static Function> {
     TABLES.iter().flat_map(|t| t.iter())
 }
-/// The function of that name or alias, in any case.
+/// Finds a function by name or alias, ignoring case.
 pub fn lookup(name: &str) -> Option<&'static Function> {
     all().find(|f| {
         f.name.eq_ignore_ascii_case(name) || f.aliases.iter().any(|a| a.eq_ignore_ascii_case(name))
     })
 }
-/// The same, or an error that names what may have been meant.
+/// Like [`lookup`], but an unknown name is an error that suggests the nearest one.
 pub fn find(name: &str) -> Result<&'static Function> {
     lookup(name).ok_or_else(|| {
         let known: Vec<&str> =
@@ -81,19 +82,18 @@ pub fn find(name: &str) -> Result<&'static Function> {
         Error::invalid_arg(format!("there is no function {name}{near}"))
     })
 }
-/// What a program does instead, where a function gives something else each time it is called, as
-/// `now()` does.
+/// For a non-deterministic function such as `now()`: what a continuous query can use instead.
 pub fn of_questions(name: &str) -> Option<&'static str> {
     Some(match name.to_ascii_lowercase().as_str() {
         "now" | "current_timestamp" | "localtimestamp" | "current_date" | "today"
-        | "current_time" | "localtime" => "its time is _timestamp",
+        | "current_time" | "localtime" => "use _timestamp for the row's event time",
         "random" | "rand" | "uuid" | "gen_random_uuid" => {
-            "hash() of its columns spreads rows evenly"
+            "use hash() of the columns to spread rows evenly"
         }
         _ => return None,
     })
 }
-/// The name that an alias stands for; an unknown name stays.
+/// Resolves an alias. An unknown name is returned unchanged.
 pub fn canonical(name: &str) -> &str {
     lookup(name).map_or(name, |f| f.name)
 }

@@ -1,4 +1,4 @@
-//! What looks into JSON and lists. Paths are `$.a.b[0]`; places begin at 0 there, and negative ones
+//! JSON, list and map functions. Paths look like `$.a.b[0]`. Indexes start at 0, and negative ones
 //! count from the end.
 
 use super::compare::{self, CompareOp};
@@ -21,17 +21,17 @@ pub(super) const TABLE: &[Function] = &[
         "json_get",
         &["json_extract"],
         (2, 2),
-        "json_get(json, path): the JSON that is there",
+        "json_get(json, path): the JSON value at a path",
         |a| at_path(a, false),
     ),
     row(
         "json_value",
         &["json_extract_string", "json_scalar"],
         (2, 2),
-        "json_value(json, path): the text that is there, a string without its quotes",
+        "json_value(json, path): the value at a path as a string, without quotes",
         |a| at_path(a, true),
     ),
-    row("json_valid", &[], (1, 1), "json_valid(text): whether it is JSON", |a| {
+    row("json_valid", &[], (1, 1), "json_valid(text): whether text is valid JSON", |a| {
         text_or_json(a)?;
         let valid = |s: &str| serde_json::from_str::<serde::de::IgnoredAny>(s).is_ok();
         Ok(BoundCall::Kernel(
@@ -47,7 +47,7 @@ pub(super) const TABLE: &[Function] = &[
         "json_length",
         &["json_array_length"],
         (1, 1),
-        "json_length(json): how many items an array has; null for what is none",
+        "json_length(json): the length of an array; null for other values",
         |a| {
             text_or_json(a)?;
             Ok(BoundCall::Kernel(
@@ -77,14 +77,15 @@ pub(super) const TABLE: &[Function] = &[
         "list_get",
         &["list_element", "element_at"],
         (2, 2),
-        "list_get(list, n), list[n]: the item at n, the first is 0; of JSON and maps too",
+        "list_get(list, n): the element at index n of a list or JSON array, or a map's value \
+         for the key n; also written list[n]",
         list_get,
     ),
     row(
         "list_contains",
         &["list_has", "array_contains"],
         (2, 2),
-        "list_contains(list, value): whether an item equals it",
+        "list_contains(list, value): whether any element equals value",
         list_contains,
     ),
 ];
@@ -165,7 +166,7 @@ pub(super) fn list_get(args: &mut Args<'_>) -> Result<BoundCall> {
         ));
     }
     let Some(Type::List(of)) = args.ty(0).cloned() else {
-        return Err(args.error(format!("{} is no list", args.describe(0))));
+        return Err(args.error(format!("{} is not a list", args.describe(0))));
     };
     Ok(BoundCall::Kernel(
         (*of).clone(),
@@ -195,7 +196,7 @@ fn lists(v: &Value) -> (&ListArray, usize) {
 
 fn list_contains(args: &mut Args<'_>) -> Result<BoundCall> {
     let Some(Type::List(of)) = args.ty(0).cloned() else {
-        return Err(args.error(format!("{} is no list", args.describe(0))));
+        return Err(args.error(format!("{} is not a list", args.describe(0))));
     };
     if of.is_nested() {
         return Err(args.error("lists of lists, structs or maps cannot be compared"));
@@ -214,7 +215,7 @@ fn list_contains(args: &mut Args<'_>) -> Result<BoundCall> {
             let (list, step) = lists(&args[0]);
             let offsets = list.value_offsets();
             let items = list.values().len();
-            // Each item beside the value of its row: one comparison of columns for the whole chunk.
+            // Align each element with its row's value, so that one comparison covers the chunk.
             let same = if args[1].is_scalar() {
                 eq(&[Value::Array(list.values().clone()), args[1].clone()], items)?
             } else {

@@ -1,4 +1,4 @@
-//! Texts. Places count characters and begin at 1, as SQL has it.
+//! Basic string functions: case conversion, length, concatenation and LIKE.
 
 use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::chunk::kernel as arrow_error;
@@ -13,55 +13,61 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
-    row("lower", &["lcase"], (1, 1), "lower(text)", |a| {
+    row("lower", &["lcase"], (1, 1), "lower(text): converts to lowercase", |a| {
         recase(a, |b| b.to_ascii_lowercase(), |s| s.to_lowercase())
     }),
-    row("upper", &["ucase"], (1, 1), "upper(text)", |a| {
+    row("upper", &["ucase"], (1, 1), "upper(text): converts to uppercase", |a| {
         recase(a, |b| b.to_ascii_uppercase(), |s| s.to_uppercase())
     }),
     row(
         "length",
         &["len", "char_length", "character_length"],
         (1, 1),
-        "length(text): characters; of bytes the bytes, of a list the items",
+        "length(value): the number of characters, bytes, list elements or map entries",
         length,
     ),
-    row("||", &[], (2, VARIADIC), "a || b: joined; null where one is null", |a| join(a, true)),
-    row("concat", &[], (1, VARIADIC), "concat(a, b, ...): joined; nulls are passed over", |a| {
+    row("||", &[], (2, VARIADIC), "a || b: concatenates; null if any operand is null", |a| {
+        join(a, true)
+    }),
+    row("concat", &[], (1, VARIADIC), "concat(a, b, ...): concatenates, ignoring nulls", |a| {
         join(a, false)
     }),
-    row("contains", &[], (2, 2), "contains(text, part)", |a| {
+    row("contains", &[], (2, 2), "contains(text, part): whether part occurs in text", |a| {
         predicate(a, arrow_string::like::contains)
     }),
-    row("starts_with", &["prefix"], (2, 2), "starts_with(text, part)", |a| {
-        predicate(a, arrow_string::like::starts_with)
-    }),
-    row("ends_with", &["suffix"], (2, 2), "ends_with(text, part)", |a| {
+    row(
+        "starts_with",
+        &["prefix"],
+        (2, 2),
+        "starts_with(text, part): whether part is a prefix",
+        |a| predicate(a, arrow_string::like::starts_with),
+    ),
+    row("ends_with", &["suffix"], (2, 2), "ends_with(text, part): whether part is a suffix", |a| {
         predicate(a, arrow_string::like::ends_with)
     }),
     row(
         "like",
         &[],
         (2, 2),
-        "text LIKE pattern: % is any text, _ any character, \\ takes the next as it is",
+        "text LIKE pattern: % matches any string, _ matches one character, and \\ escapes the next",
         |a| predicate(a, arrow_string::like::like),
     ),
-    row("ilike", &[], (2, 2), "text ILIKE pattern: like, whatever the case", |a| {
+    row("ilike", &[], (2, 2), "text ILIKE pattern: case-insensitive LIKE", |a| {
         predicate(a, arrow_string::like::ilike)
     }),
 ];
 
-/// Makes the first `n` arguments texts.
+/// Coerces the first `n` arguments to string.
 pub(super) fn coerce_strings(args: &mut Args<'_>, n: usize) -> Result<()> {
     (0..n.min(args.len())).try_for_each(|i| args.coerce(i, &Type::String))
 }
-/// A kernel that writes a text per row where no argument is null; false makes it null.
+/// A strict kernel that writes one string per row. `f` returns false for a null result.
 pub(super) fn write_text(
     f: impl Fn(&[Value], usize, &mut String) -> bool + Send + Sync + 'static,
 ) -> Kernel {
     write_text_with::<()>(move |(), args, row, out| f(args, row, out))
 }
-/// The same with something that is kept from row to row.
+/// Like [`write_text`], with state that persists across the rows of a chunk.
 pub(super) fn write_text_with<S: Default>(
     f: impl Fn(&mut S, &[Value], usize, &mut String) -> bool + Send + Sync + 'static,
 ) -> Kernel {
@@ -93,7 +99,7 @@ fn predicate(
     ))
 }
 
-/// A whole column of ASCII is changed at once: lengths stay what they are.
+/// An all-ASCII column is converted in one pass, since its offsets do not change.
 fn recase(
     args: &mut Args<'_>,
     ascii: fn(&[u8]) -> Vec<u8>,
@@ -181,7 +187,7 @@ fn join(args: &mut Args<'_>, propagate_null: bool) -> Result<BoundCall> {
         }),
     ))
 }
-/// A column of texts that lie one behind the other.
+/// Builds a string column from concatenated values and their lengths.
 fn string_column(
     data: Vec<u8>,
     lengths: Vec<usize>,

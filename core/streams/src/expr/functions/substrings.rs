@@ -1,5 +1,5 @@
-//! Texts, continued: cutting, padding, searching by pattern. Places count characters and begin at
-//! 1; negative ones count from the end.
+//! Substrings, trimming, padding and regular expressions. Positions count characters from 1, and
+//! negative ones count from the end.
 
 use super::strings::{coerce_strings, write_text, write_text_with};
 use super::{Args, BoundCall, Function, row};
@@ -17,59 +17,65 @@ pub(super) const TABLE: &[Function] = &[
         "trim",
         &["btrim"],
         (1, 2),
-        "trim(text), trim(text, letters): without the blanks, or those letters, at both ends",
+        "trim(text[, characters]): removes spaces, or the given characters, from both ends",
         |a| trim(a, true, true),
     ),
-    row("strip", &[], (1, 1), "strip(text): without white space of any kind at both ends", |a| {
+    row("strip", &[], (1, 1), "strip(text): removes all kinds of whitespace from both ends", |a| {
         coerce_strings(a, 1)?;
         Ok(text(|args, row, out| {
             out.push_str(StringArg::of(&args[0]).at(row).trim());
             true
         }))
     }),
-    row("ltrim", &[], (1, 2), "ltrim(text), ltrim(text, letters): the same at the left end", |a| {
+    row("ltrim", &[], (1, 2), "ltrim(text[, characters]): trims the start", |a| {
         trim(a, true, false)
     }),
-    row(
-        "rtrim",
-        &[],
-        (1, 2),
-        "rtrim(text), rtrim(text, letters): the same at the right end",
-        |a| trim(a, false, true),
-    ),
+    row("rtrim", &[], (1, 2), "rtrim(text[, characters]): trims the end", |a| trim(a, false, true)),
     row(
         "substr",
         &["substring"],
         (2, 3),
-        "substr(text, start), substr(text, start, count)",
+        "substr(text, start[, count]): a substring; a negative start counts from the end",
         substr,
     ),
-    row("left", &[], (2, 2), "left(text, n): the first n characters; all but the last -n", |a| {
-        coerce_strings(a, 1)?;
-        a.coerce(1, &Type::Int)?;
-        Ok(text(|args, row, out| {
-            let (s, n) = (StringArg::of(&args[0]).at(row), NumberArg::ints(&args[1]).get(row));
-            let n = if n < 0 { char_count(s).saturating_add(n) } else { n };
-            out.push_str(char_range(s, 0, n));
-            true
-        }))
-    }),
-    row("right", &[], (2, 2), "right(text, n): the last n characters; all but the first -n", |a| {
-        coerce_strings(a, 1)?;
-        a.coerce(1, &Type::Int)?;
-        Ok(text(|args, row, out| {
-            let (s, n) = (StringArg::of(&args[0]).at(row), NumberArg::ints(&args[1]).get(row));
-            let from =
-                if n < 0 { n.saturating_neg() } else { char_count(s).saturating_sub(n).max(0) };
-            out.push_str(char_range(s, from, i64::MAX));
-            true
-        }))
-    }),
+    row(
+        "left",
+        &[],
+        (2, 2),
+        "left(text, n): the first n characters; a negative n drops the last -n",
+        |a| {
+            coerce_strings(a, 1)?;
+            a.coerce(1, &Type::Int)?;
+            Ok(text(|args, row, out| {
+                let (s, n) = (StringArg::of(&args[0]).at(row), NumberArg::ints(&args[1]).get(row));
+                let n = if n < 0 { char_count(s).saturating_add(n) } else { n };
+                out.push_str(char_range(s, 0, n));
+                true
+            }))
+        },
+    ),
+    row(
+        "right",
+        &[],
+        (2, 2),
+        "right(text, n): the last n characters; a negative n drops the first -n",
+        |a| {
+            coerce_strings(a, 1)?;
+            a.coerce(1, &Type::Int)?;
+            Ok(text(|args, row, out| {
+                let (s, n) = (StringArg::of(&args[0]).at(row), NumberArg::ints(&args[1]).get(row));
+                let from =
+                    if n < 0 { n.saturating_neg() } else { char_count(s).saturating_sub(n).max(0) };
+                out.push_str(char_range(s, from, i64::MAX));
+                true
+            }))
+        },
+    ),
     row(
         "replace",
         &[],
         (3, 3),
-        "replace(text, part, by): each part by another; an empty part is found nowhere",
+        "replace(text, from, to): replaces every occurrence; an empty from never matches",
         |a| {
             coerce_strings(a, 3)?;
             Ok(text(|args, row, out| {
@@ -89,7 +95,7 @@ pub(super) const TABLE: &[Function] = &[
             }))
         },
     ),
-    row("reverse", &[], (1, 1), "reverse(text): its characters from the last to the first", |a| {
+    row("reverse", &[], (1, 1), "reverse(text): reverses the characters", |a| {
         coerce_strings(a, 1)?;
         Ok(text(|args, row, out| {
             out.extend(StringArg::of(&args[0]).at(row).chars().rev());
@@ -100,7 +106,7 @@ pub(super) const TABLE: &[Function] = &[
         "repeat",
         &[],
         (2, 2),
-        "repeat(text, n): n times; null where that is more than 1 MB",
+        "repeat(text, n): repeats text n times; null if the result exceeds 1 MiB",
         |a| {
             coerce_strings(a, 1)?;
             a.coerce(1, &Type::Int)?;
@@ -110,7 +116,7 @@ pub(super) const TABLE: &[Function] = &[
                 if n.checked_mul(s.len() as i64).is_none_or(|bytes| bytes > BYTES_MAX) {
                     return false;
                 }
-                // Of an empty text there is nothing to repeat, however often.
+                // An empty string passes the size check for any n, so skip the loop.
                 (0..if s.is_empty() { 0 } else { n }).for_each(|_| out.push_str(s));
                 true
             }))
@@ -120,7 +126,7 @@ pub(super) const TABLE: &[Function] = &[
         "strpos",
         &["instr", "position"],
         (2, 2),
-        "strpos(text, part): where the part is first; 0 where it is not",
+        "strpos(text, part): the position of the first occurrence, or 0",
         |a| {
             coerce_strings(a, 2)?;
             Ok(BoundCall::Kernel(
@@ -138,18 +144,19 @@ pub(super) const TABLE: &[Function] = &[
         "lpad",
         &[],
         (2, 3),
-        "lpad(text, n), lpad(text, n, fill): n characters, filled or cut at the left; null where n \
-         is above a million",
+        "lpad(text, n[, fill]): pads on the left, or truncates, to n characters; null if n \
+         exceeds a million",
         |a| pad(a, true),
     ),
-    row("rpad", &[], (2, 3), "rpad(text, n), rpad(text, n, fill): the same at the right", |a| {
+    row("rpad", &[], (2, 3), "rpad(text, n[, fill]): like lpad, but pads on the right", |a| {
         pad(a, false)
     }),
     row(
         "split_part",
         &[],
         (3, 3),
-        "split_part(text, separator, n): the n-th part; empty where there are fewer",
+        "split_part(text, separator, n): the nth part, or an empty string; a negative n \
+         counts from the end",
         |a| {
             coerce_strings(a, 2)?;
             a.coerce(2, &Type::Int)?;
@@ -176,14 +183,14 @@ pub(super) const TABLE: &[Function] = &[
         "split",
         &["string_split", "str_split", "string_to_array"],
         (2, 2),
-        "split(text, separator): the parts as a list; the characters for an empty separator",
+        "split(text, separator): splits into a list; an empty separator splits into characters",
         split,
     ),
     row(
         "regexp_matches",
         &["regexp_like"],
         (2, 3),
-        "regexp_matches(text, pattern), and with 'i' whatever the case: whether it is found in it",
+        "regexp_matches(text, pattern[, flags]): whether the pattern matches anywhere in text",
         |a| {
             let (flags, _) = flags(a, 2, "isx")?;
             let fixed = pattern(a, &flags)?;
@@ -222,8 +229,8 @@ pub(super) const TABLE: &[Function] = &[
         "regexp_extract",
         &[],
         (2, 3),
-        "regexp_extract(text, pattern), regexp_extract(text, pattern, group): what matched; empty \
-         where nothing did",
+        "regexp_extract(text, pattern[, group]): the first match or its capture group, or an \
+         empty string",
         |a| {
             let fixed = pattern(a, "")?;
             if a.len() == 3 {
@@ -253,8 +260,8 @@ pub(super) const TABLE: &[Function] = &[
         "regexp_replace",
         &[],
         (3, 4),
-        "regexp_replace(text, pattern, by), and with 'g' all of them, with 'i' whatever the case: \
-         \\1 in by is the first group",
+        "regexp_replace(text, pattern, replacement[, flags]): replaces the first match, or \
+         all with the flag 'g'; \\1 inserts the first capture group",
         |a| {
             let (flags, all) = flags(a, 3, "gisx")?;
             let fixed = pattern(a, &flags)?;
@@ -280,8 +287,7 @@ pub(super) const TABLE: &[Function] = &[
     ),
 ];
 
-/// A text that a function makes is no longer than that: a number in a record must not take the
-/// memory of the process.
+/// Bounds a generated string, so that a number in a record cannot exhaust memory.
 const BYTES_MAX: i64 = 1 << 20;
 
 fn text(f: impl Fn(&[Value], usize, &mut String) -> bool + Send + Sync + 'static) -> BoundCall {
@@ -290,7 +296,7 @@ fn text(f: impl Fn(&[Value], usize, &mut String) -> bool + Send + Sync + 'static
 fn char_count(s: &str) -> i64 {
     if s.is_ascii() { s.len() as i64 } else { s.chars().count() as i64 }
 }
-/// The characters from `from` (0 is the first) up to and without `to`.
+/// The characters in the zero-based range `from..to`.
 fn char_range(s: &str, from: i64, to: i64) -> &str {
     let (from, to) = (from.max(0), to.max(0));
     if from >= to {
@@ -390,29 +396,29 @@ fn split(args: &mut Args<'_>) -> Result<BoundCall> {
     ))
 }
 
-/// The pattern, where it is a constant; it must be one that can be read.
+/// Compiles the pattern at bind time if it is constant.
 fn pattern(args: &mut Args<'_>, flags: &str) -> Result<Option<Regex>> {
     coerce_strings(args, 2)?;
     let Some(p) = args.constant_text(1) else { return Ok(None) };
     let compiled = compile(flags, p).map_err(|e| {
         args.error(format!(
-            "'{p}' is no regular expression: {}",
+            "'{p}' is not a valid regular expression: {}",
             e.to_string().lines().last().unwrap_or_default()
         ))
     })?;
     Ok(Some(compiled))
 }
-/// The options of a regular expression, which are a constant of these letters: as the pattern
-/// begins with them, and whether 'g' is there.
+/// Parses the constant flags argument into an inline `(?flags)` prefix and whether it has `g`.
 fn flags(args: &Args<'_>, i: usize, known: &str) -> Result<(String, bool)> {
     if args.len() <= i {
         return Ok((String::new(), false));
     }
     let letters = args.constant_text(i).filter(|t| t.chars().all(|c| known.contains(c)));
     let Some(letters) = letters else {
-        return Err(
-            args.error(format!("{} must be a constant of the letters {known}", args.describe(i)))
-        );
+        return Err(args.error(format!(
+            "{} must be a constant string of the flags {known}",
+            args.describe(i)
+        )));
     };
     let inline: String = letters.chars().filter(|c| *c != 'g').collect();
     Ok((if inline.is_empty() { inline } else { format!("(?{inline})") }, letters.contains('g')))
@@ -420,8 +426,7 @@ fn flags(args: &Args<'_>, i: usize, known: &str) -> Result<(String, bool)> {
 fn compile(flags: &str, p: &str) -> Result<Regex, regex::Error> {
     regex::RegexBuilder::new(&format!("{flags}{p}")).size_limit(1 << 20).build()
 }
-/// Compiles a pattern of a column once per run of the same pattern; one that cannot be read matches
-/// nothing and gives null.
+/// Caches the last pattern of a pattern column. An invalid pattern gives null.
 #[derive(Default)]
 struct RegexCache {
     last: Option<(String, Option<Regex>)>,

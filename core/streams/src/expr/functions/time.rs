@@ -1,5 +1,5 @@
-//! Times: milliseconds since the epoch in UTC. A length of time is an int of milliseconds, which
-//! `INTERVAL '10' SECOND` is too.
+//! Timestamp functions. A timestamp is epoch milliseconds in UTC. A duration, including `INTERVAL
+//! '10' SECOND`, is an int of milliseconds.
 
 use super::{Args, BoundCall, Function, row};
 use crate::calendar::days_in;
@@ -16,7 +16,7 @@ pub(super) const TABLE: &[Function] = &[
         "date_trunc",
         &["trunc_time"],
         (2, 2),
-        "date_trunc(unit, time): the begin of its second ... year; a week begins on Monday",
+        "date_trunc(unit, time): truncates to the start of a unit; weeks start on Monday",
         |a| {
             let unit = a.constant_word(0, "a unit of time", &TRUNC)?;
             let f = truncation(&unit);
@@ -27,10 +27,10 @@ pub(super) const TABLE: &[Function] = &[
         "date_part",
         &["datepart"],
         (2, 2),
-        "date_part(unit, time), EXTRACT(unit FROM time): year, month, day, hour, dow (0 is Sunday) \
-         ... as an int",
+        "date_part(part, time): a part such as 'year' or 'dow' (0 is Sunday) as an int; also \
+         written EXTRACT(part FROM time)",
         |a| {
-            let unit = a.constant_word(0, "a part of a time", &PARTS)?;
+            let unit = a.constant_word(0, "a date part", &PARTS)?;
             let f = part(&unit);
             bind_unit_function(a, Type::Int, f)
         },
@@ -39,8 +39,7 @@ pub(super) const TABLE: &[Function] = &[
         "time_bucket",
         &["date_bin"],
         (2, 2),
-        "time_bucket(length, time): the begin of the stretch of that length, counted from the \
-         epoch",
+        "time_bucket(duration, time): the start of the epoch-aligned bucket that contains time",
         |a| {
             match a.constant_text(0) {
                 Some(text) => {
@@ -67,21 +66,27 @@ pub(super) const TABLE: &[Function] = &[
         "to_timestamp",
         &["timestamp"],
         (1, 1),
-        "to_timestamp(text or milliseconds): null where the text is not ISO 8601",
+        "to_timestamp(text or milliseconds): converts to a timestamp; null if text is not ISO 8601",
         |a| {
             a.cast(0, &Type::Timestamp)?;
             Ok(BoundCall::Done(a.list.swap_remove(0)))
         },
     ),
-    row("to_timestamp_millis", &[], (1, 1), "to_timestamp_millis(text or milliseconds)", |a| {
-        a.cast(0, &Type::Timestamp)?;
-        Ok(BoundCall::Done(a.list.swap_remove(0)))
-    }),
+    row(
+        "to_timestamp_millis",
+        &[],
+        (1, 1),
+        "to_timestamp_millis(text or milliseconds): the same as to_timestamp",
+        |a| {
+            a.cast(0, &Type::Timestamp)?;
+            Ok(BoundCall::Done(a.list.swap_remove(0)))
+        },
+    ),
     row(
         "to_timestamp_seconds",
         &["from_unixtime"],
         (1, 1),
-        "to_timestamp_seconds(text or seconds): a number may have a fraction",
+        "to_timestamp_seconds(text or seconds): converts to a timestamp; seconds may be fractional",
         |a| {
             if matches!(a.ty(0), None | Some(Type::String | Type::Timestamp)) {
                 a.cast(0, &Type::Timestamp)?;
@@ -104,7 +109,8 @@ pub(super) const TABLE: &[Function] = &[
         "make_timestamp",
         &[],
         (6, 6),
-        "make_timestamp(year, month, day, hour, minute, seconds): null where there is no such time",
+        "make_timestamp(year, month, day, hour, minute, seconds): builds a timestamp; null if \
+         a part is out of range",
         |a| {
             (0..5).try_for_each(|i| a.coerce(i, &Type::Int))?;
             a.coerce_number(5)?;
@@ -138,7 +144,7 @@ pub(super) const TABLE: &[Function] = &[
         "make_date",
         &[],
         (3, 3),
-        "make_date(year, month, day): its midnight; null where there is no such day",
+        "make_date(year, month, day): midnight of a date; null if the date does not exist",
         |a| {
             (0..3).try_for_each(|i| a.coerce(i, &Type::Int))?;
             Ok(BoundCall::Kernel(
@@ -157,8 +163,8 @@ pub(super) const TABLE: &[Function] = &[
         "add_months",
         &[],
         (2, 2),
-        "add_months(time, n), time + INTERVAL '1 month': the same day n months on, or that month's \
-         last",
+        "add_months(time, n): adds n months, clamping to the end of the month; also written \
+         time + INTERVAL '1 month'",
         |a| {
             a.coerce(0, &Type::Timestamp)?;
             a.coerce(1, &Type::Int)?;
@@ -202,7 +208,7 @@ fn times(values: Vec<Option<i64>>, nulls: Option<NullBuffer>) -> ArrayRef {
     int_column(values.into_iter().map(Option::unwrap_or_default).collect(), nulls, &Type::Timestamp)
 }
 
-/// A function of the second argument, a time; the first is a constant that made the function.
+/// Binds a function of a unit and a timestamp. `f` already incorporates the constant unit.
 fn bind_unit_function(
     args: &mut Args<'_>,
     result: Type,
@@ -212,7 +218,7 @@ fn bind_unit_function(
     args.list.remove(0);
     Ok(timestamp_kernel(result, f))
 }
-/// A function of the only argument, a time.
+/// A kernel that maps its only argument, a timestamp.
 pub(super) fn timestamp_kernel(
     result: Type,
     f: Box<dyn Fn(i64) -> i64 + Send + Sync>,
@@ -271,7 +277,7 @@ fn truncation(unit: &str) -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
         })
     };
     match unit {
-        // The epoch was a Thursday: three days lie between its Monday and it.
+        // The epoch was a Thursday, three days after the start of its week.
         "week" => Box::new(|t| {
             let day = t.div_euclid(DAY_MS);
             (day - (day + 3).rem_euclid(7)).saturating_mul(DAY_MS)
@@ -308,18 +314,18 @@ pub(super) fn part(unit: &str) -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
         "hour" => clock(3_600_000, DAY_MS),
         "minute" => clock(60_000, 3_600_000),
         "second" => clock(1000, 60_000),
-        // As DuckDB has it: of the minute, not of the second.
+        // As in DuckDB, this counts from the start of the minute.
         "millisecond" => clock(1, 60_000),
         "microsecond" => Box::new(|t| t.rem_euclid(60_000) * 1000),
         "isoyear" => date(|y, m, d| date_of(thursday(days_of(y, m, d))).0),
         _ => Box::new(|t| t.div_euclid(1000)),
     }
 }
-/// Of the day's week.
+/// The Thursday in the week of `day`.
 fn thursday(day: i64) -> i64 {
     day - (day + 3).rem_euclid(7) + 3
 }
-/// The week of ISO 8601: the first is the one with the year's first Thursday.
+/// The ISO 8601 week number. Week 1 contains the year's first Thursday.
 fn iso_week(y: i64, m: i64, d: i64) -> i64 {
     let thursday = thursday(days_of(y, m, d));
     let (year, _, _) = date_of(thursday);

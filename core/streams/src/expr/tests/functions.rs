@@ -1,4 +1,4 @@
-//! The table of functions, a line each: the text, the type, the four rows.
+//! Table-driven tests of every function: expression, result type and four expected rows.
 
 use super::super::functions::all;
 use super::*;
@@ -458,10 +458,10 @@ fn places_of_records() {
 #[test]
 fn wrong_types_are_named() {
     let wrong: &[(&str, &[&str])] = &[
-        ("lower(a)", &["lower", "a is int", "string is wanted", "CAST(a AS string)"]),
+        ("lower(a)", &["lower", "a is int", "string is required", "CAST(a AS string)"]),
         ("a + p", &["argument 2 (p: bool) is not a number"]),
         ("ts * 2", &["argument 1 (ts: timestamp) is not a number"]),
-        ("ts + ts", &["+", "does not go with"]),
+        ("ts + ts", &["+", "cannot be applied to"]),
         ("l = l", &["lists"]),
         ("a AND p", &["and", "a is int"]),
         ("date_trunc('fortnight', ts)", &["'fortnight'", "second, minute"]),
@@ -474,7 +474,7 @@ fn wrong_types_are_named() {
         ("CASE WHEN a THEN 1 END", &["condition a of a CASE is int"]),
         ("CASE WHEN p THEN 1 ELSE s END", &["CASE", "no type in common"]),
         ("a IN (1, 'x')", &["'x' is not a int"]),
-        ("list_contains(a, 1)", &["is no list"]),
+        ("list_contains(a, 1)", &["is not a list"]),
         ("hash(l)", &["is a list"]),
         ("time_bucket('3 months', ts)", &["no fixed length"]),
     ];
@@ -489,7 +489,7 @@ fn wrong_types_are_named() {
     );
     assert!(Bound::condition(&Expr::Lit(Scalar::Null), &chunk().schema).is_ok());
     let b = Bound::new(&col("a"), &chunk().schema).unwrap();
-    assert!(b.filter(&chunk()).unwrap_err().message().contains("no condition"));
+    assert!(b.filter(&chunk()).unwrap_err().message().contains("not a condition"));
 }
 
 /// Whatever a row of the table promises, calling it with any types must give a result or an error,

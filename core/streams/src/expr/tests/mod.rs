@@ -1,5 +1,5 @@
-//! Expressions over a chunk of every type with a null in each column, over a slice of it and over
-//! no rows.
+//! Test fixtures: evaluates expressions over a chunk with every type and nulls, over a slice of it,
+//! and over an empty chunk.
 
 use super::*;
 use crate::chunk::{Chunk, Origin};
@@ -163,7 +163,7 @@ fn wrong_ones_say_what_is_meant() {
     for _ in 0..=DEPTH_MAX {
         deep = -deep;
     }
-    fails(deep, &["nested 64 deep"]);
+    fails(deep, &["nested more than 64 deep"]);
 }
 
 #[test]

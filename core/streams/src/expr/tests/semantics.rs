@@ -1,5 +1,5 @@
-//! What expressions mean, by vectors/meaning.tsv: the same file is asked of the engine that answers
-//! questions which end, and of DuckDB.
+//! Checks expression semantics against `vectors/meaning.tsv`. The one-off query engine and DuckDB
+//! are checked against the same file.
 
 use super::*;
 use crate::format::Format;

@@ -1,4 +1,4 @@
-//! From text to expression and back.
+//! Tests of expression parsing and canonical text.
 
 use super::super::functions::all;
 use super::*;
@@ -76,24 +76,24 @@ fn wrong_texts_say_where() {
     let rows: &[(&str, &[&str])] = &[
         ("", &["an expression", "at the end"]),
         ("a +", &["an expression", "at the end"]),
-        ("a b", &["the expression ends before this", "column 3", "\"b\""]),
+        ("a b", &["expected the end of the expression", "column 3", "\"b\""]),
         (
             "a > 1 AND\n  lowr(s) = 'x'",
             &["there is no function lowr; did you mean lower?", "line 2, column 3"],
         ),
         ("(a", &["Expected: )", "at the end"]),
         ("'open", &["Unterminated"]),
-        ("sum(a) OVER (ORDER BY b)", &["nothing else"]),
+        ("sum(a) OVER (ORDER BY b)", &["does not support OVER"]),
         ("count(*)", &["count"]),
-        ("a & b", &["operator & is not known"]),
-        ("a IN (SELECT b FROM c)", &["join with it"]),
+        ("a & b", &["operator & is not supported"]),
+        ("a IN (SELECT b FROM c)", &["use a join"]),
         ("TIMESTAMP 'noon'", &["'noon' is not a timestamp"]),
         ("INTERVAL '1 month'", &["a month has no fixed length"]),
         ("INTERVAL '1 secnd'", &["did you mean second?"]),
         ("CAST(a AS money)", &["money"]),
         ("X'abc'", &["even number"]),
         ("s LIKE 'a!' ESCAPE '!'", &["ends with its escape"]),
-        ("lower(DISTINCT s)", &["lower takes expressions"]),
+        ("lower(DISTINCT s)", &["lower accepts only expressions"]),
         ("lower", &["read as lower"]),
     ];
     let mut wrong = Vec::new();
@@ -129,14 +129,14 @@ fn depth_is_bounded() {
         Expr::parse(&format!("a{}", " + a".repeat(40_000)))
             .unwrap_err()
             .message()
-            .contains("at most 4000 words")
+            .contains("at most 4000 tokens")
     );
     // A long list of conditions is wide and not deep.
     let many = Expr::parse(&format!("a = 0{}", " OR a = 1".repeat(900))).unwrap();
     check(many, "bool", "true | false | null | false");
 }
 
-/// As in a JSON column that is read whole: of members with one name the last counts, at every step
+/// As in a JSON column that is read whole: of fields with one name the last counts, at every step
 /// of a path.
 #[test]
 fn of_members_with_one_name_the_last_counts() {

@@ -1,4 +1,4 @@
-//! The parser's tree of an expression into ours. Says no to what has no meaning here.
+//! Converts sqlparser's AST to [`Expr`], and rejects unsupported syntax.
 
 use super::{NameResolver, SourceText};
 use crate::expr::{DEPTH_MAX, Expr, Scalar, call, datetime, functions, json};
@@ -7,18 +7,18 @@ use sqlparser::ast;
 use sqlparser::tokenizer::Location;
 use wellhead_base::{Error, Result};
 
-/// What the parser made of an expression, and where that begins.
+/// An expression's AST and its start position.
 pub(crate) struct ParsedExpr {
     pub e: ast::Expr,
     pub at: Location,
 }
 
-/// Makes our tree of the parser's.
+/// Converts the expressions of one SQL text.
 #[derive(Clone, Copy)]
 pub(crate) struct ExprConverter<'a> {
     source: SourceText<'a>,
     names: &'a dyn NameResolver,
-    /// Where the tree begins that is read: the place of what has none of its own.
+    /// The start of the whole expression, for errors in nodes without a position.
     from: Location,
 }
 
@@ -29,7 +29,7 @@ impl<'a> ExprConverter<'a> {
     pub fn expr(&self, t: &ParsedExpr) -> Result<Expr> {
         ExprConverter { from: t.at, ..*self }.subexpr(&t.e)
     }
-    /// A part of the tree that is read.
+    /// Converts a subexpression.
     pub fn subexpr(&self, e: &ast::Expr) -> Result<Expr> {
         self.convert(e, 0)
     }
@@ -39,7 +39,7 @@ impl<'a> ExprConverter<'a> {
     fn error_at(&self, e: &ast::Expr, what: impl std::fmt::Display) -> Error {
         self.source.error(self.start(e), what)
     }
-    /// The error with the place of an expression, unless it names one already.
+    /// Adds the position of `e` to an error that has none.
     fn locate(&self, e: &ast::Expr, x: Error) -> Error {
         if x.message().contains("(line ") { x } else { self.error_at(e, x.message()) }
     }
@@ -79,7 +79,7 @@ impl<'a> ExprConverter<'a> {
                 (ast::UnaryOperator::Minus, inner) => call("neg", [sub(inner)?]),
                 (ast::UnaryOperator::Plus, inner) => sub(inner)?,
                 (ast::UnaryOperator::Not, inner) => sub(inner)?.not(),
-                _ => return Err(self.error_at(e, format!("the operator {op} is not known here"))),
+                _ => return Err(self.error_at(e, format!("the operator {op} is not supported"))),
             },
             ast::Expr::BinaryOp { left, op, right } => self.binary(e, left, op, right, depth)?,
             ast::Expr::Function(f) => self.function(e, f, depth)?,
@@ -87,9 +87,8 @@ impl<'a> ExprConverter<'a> {
         })
     }
 
-    /// The forms that an expression is seldom made of, first those that ask something of a value.
-    /// They are apart since what is nested takes the room of `at` on the stack, again for each
-    /// level.
+    /// Converts predicates. Less common forms have their own functions to keep the recursive stack
+    /// frame of `convert` small.
     fn condition(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
         let sub = |e: &ast::Expr| self.convert(e, depth + 1);
         let negate = |negated: bool, e: Expr| if negated { e.not() } else { e };
@@ -133,7 +132,7 @@ impl<'a> ExprConverter<'a> {
         })
     }
 
-    /// CASE, casts, and constants with their type before them.
+    /// Converts CASE, casts and typed literals.
     fn special_form(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
         let sub = |e: &ast::Expr| self.convert(e, depth + 1);
         Ok(match e {
@@ -152,7 +151,7 @@ impl<'a> ExprConverter<'a> {
                     otherwise: else_result.as_deref().map(sub).transpose()?.map(Box::new),
                 }
             }
-            // A day is its midnight.
+            // A date is a timestamp at midnight.
             ast::Expr::Cast { expr, data_type: ast::DataType::Date, format: None, .. } => {
                 call("date_trunc", ["day".into(), cast(sub(expr)?, Type::Timestamp)])
             }
@@ -166,7 +165,7 @@ impl<'a> ExprConverter<'a> {
     fn typed_text(&self, e: &ast::Expr, t: &ast::TypedString) -> Result<Expr> {
         let ty = self.data_type(e, &t.data_type)?;
         let Some(text) = string(&t.value.value) else {
-            return Err(self.error_at(e, "a text is wanted here"));
+            return Err(self.error_at(e, "expected a string"));
         };
         if let Type::Decimal { .. } = ty {
             let d = crate::Decimal::parse(text).ok_or_else(|| {
@@ -182,7 +181,7 @@ impl<'a> ExprConverter<'a> {
         Ok(Expr::Lit(Scalar::Timestamp(ms)))
     }
 
-    /// Functions that SQL writes with words between their arguments.
+    /// Converts calls with keyword syntax, such as `EXTRACT(day FROM at)`.
     fn keyword_call(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
         let sub = |e: &ast::Expr| self.convert(e, depth + 1);
         Ok(match e {
@@ -199,9 +198,10 @@ impl<'a> ExprConverter<'a> {
                     field,
                     ast::CeilFloorKind::DateTimeField(ast::DateTimeField::NoDateTime)
                 ) {
-                    return Err(
-                        self.error_at(e, format!("{name} takes 1 argument; date_trunc cuts times"))
-                    );
+                    return Err(self.error_at(
+                        e,
+                        format!("{name} takes 1 argument; use date_trunc for timestamps"),
+                    ));
                 }
                 call(name, [sub(expr)?])
             }
@@ -281,7 +281,7 @@ impl<'a> ExprConverter<'a> {
                     Expr::Lit(Scalar::String(s)) => vec![json::PathStep::Key(s)],
                     _ => {
                         return Err(
-                            self.error_at(right, "after -> and ->> stands a text or a number")
+                            self.error_at(right, "expected a string or a number after -> or ->>")
                         );
                     }
                 };
@@ -292,9 +292,9 @@ impl<'a> ExprConverter<'a> {
                     found
                 });
             }
-            _ => return Err(self.error_at(e, format!("the operator {op} is not known here"))),
+            _ => return Err(self.error_at(e, format!("the operator {op} is not supported"))),
         };
-        // A month is no number of milliseconds: it is counted by the calendar.
+        // Months have no fixed length, so they need calendar arithmetic.
         if let (B::Plus | B::Minus, ast::Expr::Interval(i)) = (op, right) {
             let (months, ms) = self.interval_parts(right, i, true)?;
             if months != 0 {
@@ -305,7 +305,7 @@ impl<'a> ExprConverter<'a> {
                 return Ok(if ms == 0 { time } else { call(name, [time, ms.into()]) });
             }
         }
-        // These take any number of arguments, so that a long chain of them is not a deep tree.
+        // These operators are variadic, so that a long chain stays flat.
         if !matches!(op, B::And | B::Or | B::StringConcat) {
             return Ok(call(name, [sub(left)?, sub(right)?]));
         }
@@ -322,7 +322,7 @@ impl<'a> ExprConverter<'a> {
         Ok(call(name, parts.into_iter().rev().map(sub).collect::<Result<Vec<_>>>()?))
     }
 
-    /// `a.b.c[0]`: a column and where to look in it.
+    /// Converts `a.b.c[0]`: a column followed by a path.
     fn path(
         &self,
         e: &ast::Expr,
@@ -360,7 +360,8 @@ impl<'a> ExprConverter<'a> {
                     .convert(index, depth + 1)?
                 {
                     Expr::Lit(Scalar::String(s)) => json::PathStep::Key(s),
-                    // Beside other steps it is JSON; alone it may be a list as well.
+                    // An index inside a longer path is a path step. By itself it may also index a
+                    // list.
                     Expr::Lit(Scalar::Int(n)) if chain.len() > 1 || json_of(&base).is_some() => {
                         json::PathStep::Index(n)
                     }
@@ -370,12 +371,12 @@ impl<'a> ExprConverter<'a> {
                     }
                 },
                 ast::AccessExpr::Dot(e) => {
-                    return Err(self.error_at(e, "after a dot stands a name"));
+                    return Err(self.error_at(e, "expected a name after the dot"));
                 }
                 ast::AccessExpr::Subscript(s) => {
                     return Err(self.error_at(
                         e,
-                        format!("[{s}] is not known here: one item is taken, as in [0]"),
+                        format!("the slice [{s}] is not supported: use a single index, as in [0]"),
                     ));
                 }
             };
@@ -397,7 +398,9 @@ impl<'a> ExprConverter<'a> {
             }
             other => match string(other) {
                 Some(s) => s.into(),
-                None => return Err(self.error_at(e, format!("{other} is not understood here"))),
+                None => {
+                    return Err(self.error_at(e, format!("the literal {other} is not supported")));
+                }
             },
         })
     }
@@ -408,13 +411,13 @@ impl<'a> ExprConverter<'a> {
         }
         match text.parse::<f64>() {
             Ok(x) if x.is_finite() => Ok(x.into()),
-            _ => Err(self.error_at(e, format!("{text} is not a number that fits"))),
+            _ => Err(self.error_at(e, format!("the number {text} is out of range"))),
         }
     }
     fn interval(&self, e: &ast::Expr, i: &ast::Interval) -> Result<Expr> {
         Ok(self.interval_parts(e, i, false)?.1.into())
     }
-    /// The months, where they may be, and the milliseconds.
+    /// Returns months (only if `calendar` is set) and milliseconds.
     fn interval_parts(
         &self,
         e: &ast::Expr,
@@ -423,17 +426,17 @@ impl<'a> ExprConverter<'a> {
     ) -> Result<(i64, i64)> {
         if i.last_field.is_some() {
             return Err(
-                self.error_at(e, "an interval has one unit here, as in INTERVAL '90' MINUTE")
+                self.error_at(e, "an interval must have one unit, as in INTERVAL '90' MINUTE")
             );
         }
         let text = match &*i.value {
             ast::Expr::Value(v) => match &v.value {
                 ast::Value::Number(n, _) => n.clone(),
                 other => string(other)
-                    .ok_or_else(|| self.error_at(e, "after INTERVAL stands a text"))?
+                    .ok_or_else(|| self.error_at(e, "expected a string after INTERVAL"))?
                     .to_owned(),
             },
-            _ => return Err(self.error_at(e, "after INTERVAL stands a text")),
+            _ => return Err(self.error_at(e, "expected a string after INTERVAL")),
         };
         let text = i.leading_field.as_ref().map_or(text.clone(), |f| format!("{text} {f}"));
         datetime::parse_interval(&text, calendar).map_err(|x| self.error_at(e, x.message()))
@@ -453,8 +456,8 @@ impl<'a> ExprConverter<'a> {
             return Err(self.error_at(
                 e,
                 format!(
-                    "{} is there in questions that end: a row would become another one each time \
-                     it is read; {instead}",
+                    "{} is only supported in one-off queries, because reprocessing a row \
+                     would give a different result; {instead}",
                     f.name
                 ),
             ));
@@ -466,7 +469,9 @@ impl<'a> ExprConverter<'a> {
         {
             return Err(self.error_at(
                 e,
-                format!("{name} is called with its arguments and nothing else here"),
+                format!(
+                    "{name} does not support OVER, FILTER, WITHIN GROUP or null treatment here"
+                ),
             ));
         }
         let args = self.args(e, f)?;
@@ -474,7 +479,7 @@ impl<'a> ExprConverter<'a> {
             args.into_iter().map(|a| self.convert(a, depth + 1)).collect::<Result<Vec<_>>>()?;
         self.scalar_call(e, &name.value, args)
     }
-    /// The arguments of a function, which are expressions.
+    /// A call's arguments, which must be plain expressions.
     fn args<'e>(&self, e: &ast::Expr, f: &'e ast::Function) -> Result<Vec<&'e ast::Expr>> {
         let list = match &f.args {
             ast::FunctionArguments::None => {
@@ -488,13 +493,13 @@ impl<'a> ExprConverter<'a> {
             }
             _ => {
                 return Err(
-                    self.error_at(e, format!("{} takes expressions and nothing else", f.name))
+                    self.error_at(e, format!("{} accepts only expressions as arguments", f.name))
                 );
             }
         };
         let one = |a: &'e ast::FunctionArg| match a {
             ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(x)) => Ok(x),
-            _ => Err(self.error_at(e, format!("{a} is no argument of {}", f.name))),
+            _ => Err(self.error_at(e, format!("{a} is not a valid argument of {}", f.name))),
         };
         list.iter().map(one).collect()
     }
@@ -504,44 +509,43 @@ impl<'a> ExprConverter<'a> {
     }
 }
 
-/// What is said of a form that has no meaning here.
+/// The error message for an unsupported kind of expression.
 fn unsupported_reason(e: &ast::Expr) -> &'static str {
     match e {
         ast::Expr::Wildcard(_) | ast::Expr::QualifiedWildcard(..) => {
-            "* stands for columns only after SELECT and in count(*)"
+            "* is only allowed after SELECT and in count(*)"
         }
         ast::Expr::Subquery(_)
         | ast::Expr::Exists { .. }
         | ast::Expr::InSubquery { .. }
         | ast::Expr::InUnnest { .. } => {
-            "a query inside an expression has no meaning over a stream; join with it instead"
+            "a subquery inside an expression is not supported over a stream; use a join instead"
         }
         ast::Expr::AtTimeZone { .. } => {
-            "AT TIME ZONE is not known here: times are UTC, and INTERVAL moves them"
+            "AT TIME ZONE is not supported: timestamps are UTC; add an INTERVAL to shift them"
         }
         ast::Expr::SimilarTo { .. } => {
-            "SIMILAR TO is not known here: write regexp_matches(text, 'pattern')"
+            "SIMILAR TO is not supported: write regexp_matches(text, 'pattern')"
         }
-        ast::Expr::Array(_) => "a list cannot be written out here",
-        _ => "this expression is not known here",
+        ast::Expr::Array(_) => "list literals are not supported here",
+        _ => "this expression is not supported here",
     }
 }
 
-/// The pattern of `LIKE pattern ESCAPE by`, with the escape that every pattern has here: a
-/// backslash.
+/// Rewrites the pattern of `LIKE pattern ESCAPE by` to use the default escape, a backslash.
 pub(crate) fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String> {
     let constant = |e: &ast::Expr| {
         if let ast::Expr::Value(v) = e { string(&v.value).map(str::to_owned) } else { None }
     };
     let (Some(pattern), Some(by)) = (constant(pattern), constant(by)) else {
         return Err(Error::invalid_arg(
-            "beside ESCAPE the pattern of LIKE is a constant text, and so is the escape",
+            "LIKE with ESCAPE needs a constant string as its pattern and as its escape",
         ));
     };
     let mut letters = by.chars();
     let (escape, None) = (letters.next(), letters.next()) else {
         return Err(Error::invalid_arg(format!(
-            "'{by}' is no escape of LIKE: that is one character, or none"
+            "'{by}' is not a valid LIKE escape: use one character, or none"
         )));
     };
     let mut out = String::with_capacity(pattern.len() + 4);
@@ -550,8 +554,7 @@ pub(crate) fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String
         if Some(c) == escape {
             let Some(next) = rest.next() else {
                 return Err(Error::invalid_arg(format!(
-                    "the pattern '{pattern}' of LIKE ends with its escape, behind which a \
-                     character is wanted"
+                    "the LIKE pattern '{pattern}' ends with its escape character"
                 )));
             };
             out.extend(['\\', next]);
@@ -564,7 +567,7 @@ pub(crate) fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String
     Ok(out)
 }
 
-/// The type that a text names.
+/// Converts a SQL data type to a column type.
 pub(crate) fn type_of(t: &ast::DataType) -> Result<Type> {
     if let ast::DataType::Array(
         ast::ArrayElemTypeDef::AngleBracket(of) | ast::ArrayElemTypeDef::SquareBracket(of, None),
@@ -597,7 +600,7 @@ fn string(v: &ast::Value) -> Option<&str> {
     }
 }
 
-/// The path of what is a look into JSON already.
+/// Splits a `json_get` call with a constant path into its base and steps.
 fn json_of(e: &Expr) -> Option<(&Expr, Vec<json::PathStep>)> {
     match e {
         Expr::Call { name, args } if name == "json_get" => match args.as_slice() {
@@ -614,7 +617,7 @@ fn into_json(base: Expr, steps: Vec<json::PathStep>) -> Expr {
     call("json_get", [of, json::path_text(&path).into()])
 }
 
-/// Constants that have no other text than a cast become constants again.
+/// Builds a cast, or restores a literal whose canonical text is a cast.
 fn cast(e: Expr, to: Type) -> Expr {
     match (&e, &to) {
         (Expr::Lit(Scalar::String(s)), Type::Float)

@@ -1,6 +1,8 @@
-//! Expressions from SQL text. `sqlparser` gives its tree, `read` makes ours of it and says no, with
-//! the place from `source`, to what has no meaning here. In the `dialect`, quotes are for
-//! names, apostrophes for texts without backslashes, `a.b` and `a['b']` look into JSON.
+//! Parses SQL expressions. sqlparser builds an AST, `convert` turns it into an [`Expr`], and
+//! `source` adds positions to errors.
+//!
+//! Double quotes delimit identifiers, and single quotes delimit strings, without backslash escapes.
+//! `a.b` and `a['b']` access nested values.
 
 mod convert;
 mod dialect;
@@ -19,9 +21,9 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 use wellhead_base::{Error, Result};
 
-/// The longest expression, in words. The parser's tree of `a + b + c` is as deep as it is long, and
-/// is dropped recursively. What stands between commas counts for itself, so that lists and the rows
-/// of an INSERT have any length.
+/// The maximum length of an expression. The AST of `a + b + c` is as deep as it is long, and is
+/// dropped recursively. Comma-separated items count separately, so lists and INSERT rows are
+/// unlimited.
 pub(crate) const TOKENS_MAX: usize = 4000;
 /// Set operations nest like operators, and the commas of their select lists do not end the chain.
 const SET_OPERATORS_MAX: usize = 2000;
@@ -35,8 +37,9 @@ pub(crate) fn parser<'a>(text: &'a str, dialect: &'a Sql) -> Result<Parser<'a>> 
     let tokens = tokens.map_err(|e| source.parser(e.into(), Location { line: 1, column: 1 }))?;
     if let Some(at) = too_deep(&tokens) {
         let advice = shortening_advice(&tokens[at.saturating_sub(TOKENS_MAX)..at]);
-        let why =
-            format!("an expression or a chain of queries has at most {TOKENS_MAX} words: {advice}");
+        let why = format!(
+            "an expression or a chain of queries has at most {TOKENS_MAX} tokens: {advice}"
+        );
         return Err(source.error(tokens[at].span.start, why));
     }
     for statement in tokens.split(|t| t.token == Token::SemiColon) {
@@ -77,14 +80,14 @@ fn shortening_advice(tokens: &[TokenWithSpan]) -> &'static str {
 
 /// The index of the token at which a tree might become deeper than `WORDS_MAX`.
 fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
-    /// What is between two brackets.
+    /// The counts for one level of brackets.
     #[derive(Default)]
     struct Level {
         /// Since the last comma.
         tokens: usize,
         /// The deepest bracket since the last comma.
         within: usize,
-        /// The deepest part before it.
+        /// The deepest item before the last comma.
         before: usize,
     }
     impl Level {
@@ -121,7 +124,7 @@ fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
 }
 
 impl Expr {
-    /// Reads one expression: `price * 1.1 > 100 AND lower(side) = 'buy'`.
+    /// Parses a SQL expression such as `price * 1.1 > 100 AND lower(side) = 'buy'`.
     pub fn parse(text: &str) -> Result<Expr> {
         let source = SourceText(text);
         let mut p = parser(text, &Sql)?;
@@ -129,7 +132,7 @@ impl Expr {
         let tree = p.parse_expr().map_err(|e| source.parser(e, p.peek_token_ref().span.start))?;
         let rest = p.peek_token();
         if rest.token != Token::EOF {
-            return Err(source.error(rest.span.start, "the expression ends before this"));
+            return Err(source.error(rest.span.start, "expected the end of the expression"));
         }
         ExprConverter::new(source, &DefaultResolver).expr(&ParsedExpr { e: tree, at })
     }
@@ -141,12 +144,12 @@ impl std::str::FromStr for Expr {
     }
 }
 
-/// What names mean where the text stands: in a query `a.b` may be a column of a stream, and `sum` a
-/// function.
+/// Resolves context-dependent names. In a query, `a.b` may be a qualified column and `sum` an
+/// aggregate.
 pub(crate) trait NameResolver {
-    /// How many of the parts of `a.b.c` name a column, and the column.
+    /// Returns how many leading parts of `a.b.c` name a column, and that column.
     fn column(&self, parts: &[&str], at: Location) -> Result<(usize, Expr)>;
-    /// A function that is no function of a row. None: look for it in the table.
+    /// Converts an aggregate call. Returns `None` for a scalar function.
     fn function(
         &self,
         reader: &ExprConverter<'_>,

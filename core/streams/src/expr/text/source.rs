@@ -1,6 +1,5 @@
-//! The text that is read, for messages: what is wrong with it, and at which line and column.
-//!
-//! Owns: where an expression begins. Every expression has a place, also one that is not understood.
+//! Adds the line, the column and an excerpt of the SQL text to errors, and finds the start position
+//! of any expression.
 
 use super::{DEPTH_MAX, Sql};
 use sqlparser::ast::{self, Expr as E};
@@ -12,7 +11,7 @@ use wellhead_base::Error;
 pub(crate) struct SourceText<'a>(pub &'a str);
 
 impl SourceText<'_> {
-    /// An error at a place of the text.
+    /// An error at a position in the text.
     pub fn error(&self, at: Location, what: impl std::fmt::Display) -> Error {
         if at.line == 0 {
             return Error::invalid_arg(format!("{what} in: {}", excerpt(self.0)));
@@ -26,13 +25,13 @@ impl SourceText<'_> {
         };
         Error::invalid_arg(format!("{what} (line {}, column {}, {near})", at.line, at.column))
     }
-    /// The parser's own error; it names the place itself, or it is where the parser stopped.
+    /// Converts a sqlparser error. `stopped` is used if it has no position.
     pub fn parser(&self, e: ParserError, stopped: Location) -> Error {
         match e {
             ParserError::TokenizerError(m) | ParserError::ParserError(m) => {
                 match split_location(&m) {
                     Some((what, at)) => self.error(at, what),
-                    // The parser knows no place for what is missing at the end.
+                    // sqlparser reports no position at the end of the input.
                     None if m.ends_with("found: EOF") => {
                         Error::invalid_arg(format!("{m} (at the end)"))
                     }
@@ -45,10 +44,11 @@ impl SourceText<'_> {
         }
     }
 
-    /// Where an expression begins. The parser keeps the places of names and constants, so the way
-    /// leads down to the first of them and back over the words before it. Its own answer is that of
-    /// the first name as well, and walks the whole tree recursively, which may be thousands deep.
-    /// None: there is nothing in it that has a place.
+    /// The start of an expression, or `None` if no part of it has a position.
+    ///
+    /// sqlparser only records the positions of names and literals. This descends to the first one,
+    /// then steps back over the keywords before it. sqlparser's own span omits those keywords, and
+    /// recurses over a tree that may be thousands of levels deep.
     pub fn start(&self, e: &ast::Expr) -> Option<Location> {
         let mut before = Vec::new();
         let first = first(e, &mut before)?;
@@ -85,13 +85,12 @@ fn split_location(message: &str) -> Option<(&str, Location)> {
     Some((what, Location { line: line.parse().ok()?, column: column.trim().parse().ok()? }))
 }
 
-/// One of these words stands before a part, at the beginning of what it is a part of. None:
-/// whatever the one token before it is.
+/// The alternative keywords that open an enclosing expression. Empty means any single token.
 type LeadingKeywords = &'static [&'static str];
 const TOKEN: LeadingKeywords = &[];
 
-/// The place of the first name or constant, and what stands before it, outermost first. Every kind
-/// of expression is here, so that a new version of the parser cannot bring one without a place.
+/// The position of the first name or literal. `before` collects the keywords that precede it,
+/// outermost first. The match is exhaustive, so a new sqlparser variant fails to compile.
 fn first(mut e: &ast::Expr, before: &mut Vec<LeadingKeywords>) -> Option<Location> {
     loop {
         let (words, part): (Option<LeadingKeywords>, &ast::Expr) = match e {
@@ -220,7 +219,7 @@ fn query_location(mut q: &ast::Query, before: &mut Vec<LeadingKeywords>) -> Opti
         }
     }
 }
-/// What a constant with a type before it begins with: `DATE '2024-01-31'`.
+/// The keyword that starts a typed literal such as `DATE '2024-01-31'`.
 fn type_words(t: &ast::DataType) -> LeadingKeywords {
     match t {
         ast::DataType::Date => &["DATE"],

@@ -1,6 +1,6 @@
-//! The two forms that all of Avro's binary encoding is written in: a number, and bytes behind one.
+//! The primitives of Avro's binary encoding: varints and length-prefixed bytes.
 
-/// Zigzag, then seven bits in a byte.
+/// Appends a zigzag varint.
 pub(super) fn long(x: i64, out: &mut Vec<u8>) {
     let mut z = ((x << 1) ^ (x >> 63)) as u64;
     while z >= 0x80 {
@@ -10,7 +10,7 @@ pub(super) fn long(x: i64, out: &mut Vec<u8>) {
     out.push(z as u8);
 }
 
-/// Bytes behind their length.
+/// Appends length-prefixed bytes.
 pub(super) fn prefixed(bytes: &[u8], out: &mut Vec<u8>) {
     long(bytes.len() as i64, out);
     out.extend_from_slice(bytes);

@@ -1,5 +1,4 @@
-//! Records that lie one behind the other, as in a block of an Avro container file: nothing but the
-//! schema says where one ends.
+//! Decodes the blocks of an Avro container file, whose records are concatenated without delimiters.
 
 use super::AvroOptions;
 use super::read::AvroDecoder;
@@ -8,17 +7,18 @@ use crate::types::Field;
 use arrow_array::ArrayRef;
 use wellhead_base::Result;
 
+/// A decoder for the blocks of an Avro container file.
 pub struct Blocks {
     reader: AvroDecoder,
     fields: Vec<Field>,
 }
 
-/// What a block had. A record that cannot be read takes those behind it along.
+/// A decoded block. An unreadable record makes the rest of its block unreadable too.
 pub struct Block {
-    /// Records that were read.
+    /// The number of decoded records.
     pub rows: usize,
     pub columns: Vec<ArrayRef>,
-    /// The number of the first record that could not be read, from 0, and the reason.
+    /// The index of the first unreadable record, and the reason.
     pub bad: Option<(usize, String)>,
 }
 
@@ -38,13 +38,12 @@ impl Blocks {
         Ok(schema.typed_fields(None).unwrap_or_else(single))
     }
 
-    /// The timestamps among the columns whose writer has more digits than milliseconds.
+    /// The timestamp columns that lose sub-millisecond digits.
     pub fn shortened(&self) -> Vec<&str> {
         self.reader.truncated_timestamps()
     }
 
-    /// Reads `count` records, which are a claim and pay for nothing: memory grows with what is
-    /// read.
+    /// Decodes `count` records. The count is untrusted, so memory is bounded by the data instead.
     pub fn decode(&mut self, mut block: &[u8], count: usize) -> Block {
         let mut rows = RowBuilder::new(&self.fields, count.min(block.len()));
         let mut n = 0;
@@ -54,7 +53,7 @@ impl Blocks {
                     .then(|| format!("{} bytes follow the last record of a block", block.len()));
             }
             if block.is_empty() {
-                break Some("the block ends before it".to_owned());
+                break Some("the block ends before this record".to_owned());
             }
             match self.reader.read_first(block, &mut rows) {
                 Ok(used) => block = &block[used..],

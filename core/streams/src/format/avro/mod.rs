@@ -1,37 +1,35 @@
-//! Avro's binary encoding of one record, straight to columns and back.
+//! A columnar decoder and encoder for Avro's binary encoding.
 //!
-//! **Columns.** A field of the schema is the column of its name; a record within the record is
-//! reached by a dotted name ("address.city"). `null`-or-T is T. Avro's types are columns thus, and
-//! a column may be declared as one of the types in brackets too:
+//! **Columns.** Each field is the column of the same name, and nested records use dotted names
+//! (`address.city`). A union of null and T is T. Parentheses list other types that may be declared:
 //!
 //! | Avro | column |
 //! |---|---|
 //! | boolean | bool |
 //! | int, long | int (float, timestamp: milliseconds) |
-//! | timestamp-millis, -micros, -nanos, also local-; date | timestamp, what is finer dropped (int: milliseconds, string: all digits) |
+//! | timestamp-*, local-timestamp-*, date | timestamp (int: milliseconds, string: all digits) |
 //! | float, double | float |
-//! | bytes, fixed (and decimals in them) | bytes (string, where it is UTF-8) |
-//! | string, enum | string (bytes; json for a string that holds JSON) |
+//! | decimal | decimal (float, string, bytes) |
+//! | bytes, fixed | bytes (string, if UTF-8) |
+//! | string, enum | string (bytes; json for a string that contains JSON) |
 //! | array of T | list of T's column |
-//! | record, map, any other union, an array of those | json, with bytes in base64 (struct, map) |
+//! | record, map, other unions | json, with bytes in base64 (struct, map) |
 //!
-//! What is no record (`"string"`, `"long"`: keys of Java's producers) is one column of any name,
-//! and a null there no payload.
+//! A schema that is not a record, such as a `"string"` key, maps to one column of any name. A null
+//! in that column is a null payload.
 //!
-//! **Schemas.** Records are read under the schema that they were written under. Where that is
-//! another than the one given, as topics have it whose schema went on, `writers` has those, and
-//! `resolve` makes one of the other by the specification: fields by name or alias, defaults, wider
-//! numbers, symbols. In `AvroHead::Confluent` (framed) a record names its schema by a registry's
-//! id; in `AvroHead::SingleObject`, Avro's own, by a fingerprint. Of a topic whose schemas a
-//! registry has, `avro_text::union` makes the schema that is read.
+//! **Schema evolution.** `writers` lists the other schemas that records may have been written with,
+//! and `resolve` applies Avro's schema resolution. A record identifies its schema by a registry id
+//! (`AvroHeader::Confluent`) or a fingerprint (`AvroHeader::SingleObject`). With a registry,
+//! `avro_schema::union` builds the reader schema.
 //!
-//! **Limits.** A length is checked against what remains; an array or map may not claim more
-//! elements than the payload has bytes; recursion ends at `DEPTH_MAX`. Bytes after the record make
-//! the row bad: they say that another schema wrote it.
+//! **Limits.** Lengths are checked against the remaining input. Arrays and maps may not declare
+//! more elements than the payload has bytes, and nesting ends at `DEPTH_MAX`. Trailing bytes make a
+//! record unreadable, since they indicate another writer schema.
 //!
-//! **Framed.** Confluent's wire format: a zero byte, the schema's id in four bytes, the record.
-//! When `schema_id` is given, another id is a bad row; without it, any id is read and nothing can
-//! be written. Nothing but `"bytes"` stands there without its length.
+//! **Confluent's wire format.** If `schema_id` is set, a record with another id is unreadable.
+//! Without it, any id is accepted and encoding is not possible. A plain `"bytes"` schema has no
+//! length prefix.
 
 mod binary;
 mod blocks;
@@ -54,7 +52,7 @@ use crate::types::Field;
 use serde::{Deserialize, Serialize};
 use wellhead_base::Error;
 
-/// What stands before each record.
+/// The header that precedes each Avro record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum AvroHead {
     #[default]
@@ -64,35 +62,35 @@ pub enum AvroHead {
     SingleObject,
 }
 
-/// A schema under which records were written.
+/// A schema that records were written with.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct WriterSchema {
-    /// Its id in a registry, by which framed records name it.
+    /// The registry id by which framed records refer to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u32>,
     pub schema: String,
 }
 
-/// All that can be said of Avro's records.
+/// The full configuration of the Avro format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct AvroOptions {
-    /// Records are read as this, and written under it.
+    /// The reader schema, which is also used for encoding.
     pub schema: String,
     pub head: AvroHead,
-    /// The schema's own id in a registry.
+    /// The registry id of `schema`.
     pub schema_id: Option<u32>,
-    /// Other schemas that records were written under.
+    /// Other schemas that records were written with.
     pub writers: Vec<WriterSchema>,
 }
 
 fn single_value_error(fields: &[Field]) -> Error {
     let names: Vec<&str> = fields.iter().map(|f| f.name.as_str()).collect();
     Error::invalid_arg(format!(
-        "the Avro schema is no record but one value, for one column and not {}: {}",
+        "the Avro schema is not a record, so it maps to one column, not {}: {}",
         fields.len(),
         names.join(", ")
     ))
 }
 
-/// Values within each other, beyond which a row is bad: schemas may be recursive.
+/// The maximum nesting depth of a value. Schemas may be recursive.
 const DEPTH_MAX: u32 = 64;

@@ -1,4 +1,5 @@
-//! Avro to columns: one pass over the payload by a plan made from the schema and the fields.
+//! Decodes Avro into columns in one pass, following a plan built from the schema and the requested
+//! fields.
 
 mod typed;
 
@@ -11,17 +12,17 @@ use crate::types::{Field, Type};
 use crate::{calendar, decimal};
 use wellhead_base::{Error, Result};
 
-/// What is done with a value.
+/// How to decode one value.
 enum ReadPlan {
     Skip(Id),
     Column(usize, Id),
-    /// The fields of a record in the writer's order; where the record is null they all are.
+    /// A record's fields in the writer's order. If the record is null, all of them are.
     Record(Vec<ReadPlan>),
-    /// A column of the whole, and columns in it.
+    /// A record that is requested both as a column and by its fields.
     Both(Box<ReadPlan>, Box<ReadPlan>),
 }
 
-/// A schema that records may be written under, and how they become columns.
+/// A resolved writer schema and its read plan.
 struct WriterPlan {
     id: Option<u32>,
     schema: Schema,
@@ -49,8 +50,8 @@ impl AvroDecoder {
         if !alone && options.head == AvroHead::None {
             if sources.len() > 1 {
                 return Err(Error::invalid_arg(format!(
-                    "Avro without a frame does not say which of {} schemas wrote a record: give \
-                     one, or framed or single_object",
+                    "unframed Avro does not identify which of {} schemas wrote a record: give \
+                     one writer schema, or set framed or single_object",
                     sources.len()
                 )));
             }
@@ -63,7 +64,7 @@ impl AvroDecoder {
             (options.head, alone, sources.iter().position(|s| s.id.is_none()))
         {
             return Err(Error::invalid_arg(format!(
-                "schema {w} of the writers has no id, and framed records name theirs by it"
+                "writer schema {w} has no id, which framed records need to refer to it"
             )));
         }
         Ok(AvroDecoder { sources, fields: fields.to_vec(), head: options.head })
@@ -73,7 +74,7 @@ impl AvroDecoder {
         self.sources.iter_mut().for_each(|s| s.schema.logical_json = true);
         self
     }
-    /// The timestamps among the columns of a record that lose digits.
+    /// The top-level timestamp columns that lose sub-millisecond digits.
     pub(super) fn truncated_timestamps(&self) -> Vec<&str> {
         let Some(WriterPlan { schema, plan: ReadPlan::Record(plan), .. }) = self.sources.first()
         else {
@@ -105,8 +106,7 @@ impl AvroDecoder {
         }
         Ok(())
     }
-    /// Reads the first of several records that lie one behind the other, without a head; where it
-    /// ends.
+    /// Decodes the first of several concatenated, unframed records, and returns its length.
     pub(super) fn read_first(
         &self,
         records: &[u8],
@@ -133,21 +133,19 @@ impl AvroDecoder {
         };
         found
             .map(|s| (s, record))
-            .ok_or_else(|| format!("written under schema {id} where {} is read", known()))
+            .ok_or_else(|| format!("written with schema {id}, expected {}", known()))
     }
     fn single<'a>(&self, payload: &'a [u8]) -> Result<(&WriterPlan, &'a [u8]), String> {
         let Some((head, record)) = payload
             .split_first_chunk::<10>()
             .filter(|(head, _)| head.starts_with(&single_object::MAGIC))
         else {
-            return Err(
-                "it does not begin as an object of Avro's single-object encoding".to_owned()
-            );
+            return Err("the record lacks the header of Avro's single-object encoding".to_owned());
         };
         let of = u64::from_le_bytes(*head.last_chunk().expect("8 of 10 bytes"));
         let found = self.sources.iter().find(|s| s.schema.fingerprint == of);
         found.map(|s| (s, record)).ok_or_else(|| {
-            format!("written under a schema with the fingerprint {of:016x}, which was not given")
+            format!("written with an unknown schema, whose fingerprint is {of:016x}")
         })
     }
 }
@@ -156,11 +154,7 @@ fn record(c: &mut Cursor, plan: &[ReadPlan], id: Id, columns: &mut [Column]) -> 
     let names = c.schema.record(id).unwrap_or_default();
     for (p, (name, id)) in plan.iter().zip(names) {
         let what = || {
-            if name.is_empty() {
-                "a field that is passed over".to_owned()
-            } else {
-                format!("field \"{name}\"")
-            }
+            if name.is_empty() { "a skipped field".to_owned() } else { format!("field \"{name}\"") }
         };
         field(c, p, *id, columns).map_err(|e| format!("{}: {e}", what()))?;
     }
@@ -193,8 +187,7 @@ fn field(c: &mut Cursor, plan: &ReadPlan, id: Id, columns: &mut [Column]) -> Res
     }
 }
 
-/// The plan of a whole schema. `own`: it is the one whose columns the fields are, so their types
-/// are checked.
+/// Plans a whole schema. `own` marks the reader schema, against which column types are checked.
 fn root(schema: &Schema, fields: &[Field], own: bool) -> Result<ReadPlan> {
     if schema.record(schema.root).is_some() {
         let mut found = vec![false; fields.len()];
@@ -267,8 +260,8 @@ struct Cursor<'a> {
     schema: &'a Schema,
     bytes: &'a [u8],
     at: usize,
-    /// Elements of arrays and maps so far: those of no bytes would make a short payload a long
-    /// loop.
+    /// The array and map elements so far. Without a bound, zero-byte elements would let a short
+    /// payload loop for a long time.
     elements: u64,
 }
 
@@ -280,7 +273,7 @@ impl<'a> Cursor<'a> {
         let rest = &self.bytes[self.at..];
         let Some(part) = rest.get(..n) else {
             return Err(format!(
-                "ends too early: {n} bytes are due at byte {}, and {} are left",
+                "ends too early: expected {n} bytes at byte {}, but {} remain",
                 self.at,
                 rest.len()
             ));
@@ -291,7 +284,7 @@ impl<'a> Cursor<'a> {
     fn array<const N: usize>(&mut self) -> Result<[u8; N], String> {
         Ok(self.take(N)?.try_into().expect("as many bytes as were taken"))
     }
-    /// A number of seven bits a byte, the sign in the lowest bit.
+    /// Reads a zigzag varint.
     fn long(&mut self) -> Result<i64, String> {
         let mut x: u64 = 0;
         for shift in (0..64).step_by(7) {
@@ -310,14 +303,15 @@ impl<'a> Cursor<'a> {
         let x = self.long()?;
         i32::try_from(x)
             .map(i64::from)
-            .map_err(|_| format!("{x} where the schema says an int of 32 bits"))
+            .map_err(|_| format!("{x} does not fit the schema's int of 32 bits"))
     }
     fn prefixed(&mut self) -> Result<&'a [u8], String> {
         let n = self.long()?;
-        let n = usize::try_from(n).map_err(|_| format!("a length of {n} at byte {}", self.at))?;
+        let n =
+            usize::try_from(n).map_err(|_| format!("invalid length {n} at byte {}", self.at))?;
         self.take(n)
     }
-    /// What a node of bytes holds.
+    /// Reads the content of a bytes-like node.
     fn content(&mut self, node: &Node) -> Result<&'a [u8], String> {
         match node {
             Node::Fixed(n) | Node::Decimal { size: Some(n), .. } => self.take(*n),
@@ -328,7 +322,7 @@ impl<'a> Cursor<'a> {
     fn bool(&mut self) -> Result<bool, String> {
         match self.take(1)?[0] {
             b @ (0 | 1) => Ok(b == 1),
-            b => Err(format!("{b} where a boolean is 0 or 1")),
+            b => Err(format!("invalid boolean {b}: expected 0 or 1")),
         }
     }
     fn text(&mut self) -> Result<&'a str, String> {
@@ -337,7 +331,9 @@ impl<'a> Cursor<'a> {
     fn symbol(&mut self, symbols: &'a [String]) -> Result<&'a str, String> {
         let i = self.int()?;
         let symbol = usize::try_from(i).ok().and_then(|i| symbols.get(i));
-        symbol.map(String::as_str).ok_or_else(|| format!("symbol {i} of {}", symbols.len()))
+        symbol
+            .map(String::as_str)
+            .ok_or_else(|| format!("enum symbol {i} of {} is out of range", symbols.len()))
     }
     fn resolved_symbol(
         &mut self,
@@ -347,7 +343,7 @@ impl<'a> Cursor<'a> {
         let symbol = usize::try_from(i)
             .ok()
             .and_then(|i| symbols.get(i))
-            .ok_or_else(|| format!("symbol {i} of {}", symbols.len()))?;
+            .ok_or_else(|| format!("enum symbol {i} of {} is out of range", symbols.len()))?;
         symbol.as_deref().map_err(Clone::clone)
     }
     fn rest(&mut self) -> &'a [u8] {
@@ -355,16 +351,16 @@ impl<'a> Cursor<'a> {
         self.at = self.bytes.len();
         rest
     }
-    /// The branch of a union that follows, by number and by node.
+    /// Reads a union's branch index, and returns it with the branch's node.
     fn branch(&mut self, id: Id) -> Result<(usize, Id), String> {
         let Node::Union(branches) = self.schema.node(id) else {
             unreachable!("the caller saw a union")
         };
         let i = self.long()?;
         let branch = usize::try_from(i).ok().and_then(|i| Some((i, *branches.get(i)?)));
-        branch.ok_or_else(|| format!("branch {i} of {}", branches.len()))
+        branch.ok_or_else(|| format!("union branch {i} of {} is out of range", branches.len()))
     }
-    /// How many elements the next block has; none ends the array. A negative count comes with the
+    /// Reads a block's element count; zero ends the array. A negative count is followed by the
     /// block's size in bytes.
     fn block(&mut self) -> Result<u64, String> {
         let n = self.long()?;
@@ -373,7 +369,11 @@ impl<'a> Cursor<'a> {
         }
         self.elements = self.elements.saturating_add(n.unsigned_abs());
         if self.elements > self.bytes.len() as u64 {
-            return Err(format!("{} elements in {} bytes", self.elements, self.bytes.len()));
+            return Err(format!(
+                "the record declares {} elements in {} bytes",
+                self.elements,
+                self.bytes.len()
+            ));
         }
         Ok(n.unsigned_abs())
     }
@@ -384,7 +384,7 @@ impl<'a> Cursor<'a> {
             _ => unreachable!("the caller saw a time"),
         })
     }
-    /// A time as text, with all its digits.
+    /// Appends a timestamp as text, at full precision.
     fn write_timestamp(&mut self, node: &Node, to: &mut Vec<u8>) -> Result<(), String> {
         let Node::Time(per_ms) = node else {
             calendar::write(self.millis(node)?, to);
@@ -399,10 +399,11 @@ impl<'a> Cursor<'a> {
         }
         Ok(())
     }
-    /// The units of a decimal: a big-endian number in as many bytes as its writer took.
+    /// Reads a big-endian two's complement integer of any width.
     fn unscaled_decimal(&mut self, size: Option<usize>) -> Result<i128, String> {
         let bytes = if let Some(n) = size { self.take(n)? } else { self.prefixed()? };
-        let sign = if bytes.first().ok_or("a decimal of no bytes")? & 0x80 == 0 { 0 } else { 0xff };
+        let sign =
+            if bytes.first().ok_or("a decimal has no bytes")? & 0x80 == 0 { 0 } else { 0xff };
         let (lead, last) = bytes.split_at(bytes.len().saturating_sub(16));
         let mut all = [sign; 16];
         all[16 - last.len()..].copy_from_slice(last);
@@ -418,7 +419,7 @@ impl<'a> Cursor<'a> {
         if depth < DEPTH_MAX {
             Ok(depth + 1)
         } else {
-            Err(format!("more than {DEPTH_MAX} values within each other"))
+            Err(format!("values are nested more than {DEPTH_MAX} deep"))
         }
     }
 
@@ -469,7 +470,7 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    /// Appends a value; `Schema::reads` has said that the column takes it.
+    /// Appends a value to a column whose type `Schema::can_read` has accepted.
     fn read(&mut self, id: Id, column: &mut Column, depth: u32) -> Result<(), String> {
         let depth = Self::deeper(depth)?;
         let schema = self.schema;
@@ -557,8 +558,7 @@ impl<'a> Cursor<'a> {
     /// Appends a value as JSON.
     fn json(&mut self, id: Id, to: &mut Vec<u8>, depth: u32) -> Result<(), String> {
         fn put<T: serde::Serialize + ?Sized>(x: &T, to: &mut Vec<u8>) {
-            serde_json::to_writer(to, x)
-                .expect("a vector takes what is written, and these values have a form in JSON");
+            serde_json::to_writer(to, x).expect("writing to memory cannot fail");
         }
         let depth = Self::deeper(depth)?;
         let schema = self.schema;

@@ -1,12 +1,10 @@
-//! A writer's schema read as another one: Avro's schema resolution.
+//! Avro schema resolution: matches fields, promotes types and supplies defaults.
 //!
-//! Owns: which field of the writer is which of the reader's, what numbers and texts may become, and
-//! defaults. What comes out is a schema over the writer's bytes that gives the reader's values, so
-//! that records are read in one pass as without it. As Java's reader does, records are compared by
-//! their fields and not by their names, but where a union has several.
+//! The result is a schema that reads the writer's bytes and yields the reader's values, so decoding
+//! still takes one pass. As in Java's reader, record names only matter for choosing a union branch.
 //!
-//! The table of nodes has the writer's (as they are, to be passed over), the reader's behind them
-//! (for defaults), and then those made here.
+//! Its node table holds the writer's nodes (for skipping), the reader's nodes (for defaults), and
+//! then the resolved nodes.
 
 use super::DEPTH_MAX;
 use super::binary::{long, prefixed};
@@ -17,7 +15,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::mem::discriminant;
 use wellhead_base::{Error, Result};
 
-/// `writer` as `reader`.
+/// Resolves a writer schema against a reader schema.
 pub(super) fn resolve(writer: &Schema, reader: &Schema) -> Result<Schema> {
     let mut nodes = writer.nodes.clone();
     let shift = nodes.len();
@@ -26,7 +24,7 @@ pub(super) fn resolve(writer: &Schema, reader: &Schema) -> Result<Schema> {
     let root = r.node(writer.root, reader.root);
     let root = root.map_err(|e| {
         Error::invalid_arg(format!(
-            "what was written under one Avro schema cannot be read as the other: {e}"
+            "the Avro writer schema is incompatible with the reader schema: {e}"
         ))
     })?;
     let mut logical: BTreeMap<_, _> =
@@ -66,13 +64,13 @@ fn shifted(node: &Node, by: usize) -> Node {
 struct Resolver<'a> {
     writer: &'a Schema,
     reader: &'a Schema,
-    /// Where the reader's nodes begin.
+    /// The index of the reader's first node.
     shift: usize,
     nodes: Vec<Node>,
     resolved: HashMap<(Id, Id), Id>,
 }
 
-/// What may be read as what, apart from unions.
+/// How well a writer type matches a reader type that is not a union.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum Match {
     No,
@@ -85,12 +83,14 @@ impl Resolver<'_> {
         if let (false, Node::Union(branches)) =
             (matches!(self.writer.node(w), Node::Union(_)), self.reader.node(r))
         {
-            // The first branch of the very type, else the first that it may become.
+            // Prefer the first exact match, then the first promotion.
             let of = |least: Match| branches.iter().copied().find(|b| self.matches(w, *b) >= least);
             let branch = of(Match::Same).or_else(|| of(Match::Promotable));
             return self.node(
                 w,
-                branch.ok_or_else(|| format!("{} is no branch of the union", self.describe(w)))?,
+                branch.ok_or_else(|| {
+                    format!("{} matches no branch of the union", self.describe(w))
+                })?,
             );
         }
         if let Some(id) = self.resolved.get(&(w, r)) {
@@ -100,7 +100,7 @@ impl Resolver<'_> {
                 Ok(*id)
             };
         }
-        // It is known before it is made: a record may contain itself.
+        // Reserve the id first, since a record may be recursive.
         let id = self.add(Node::Null);
         self.resolved.insert((w, r), id);
         let node = self.resolve_node(w, r);
@@ -132,8 +132,7 @@ impl Resolver<'_> {
         };
         format!("{kind}{name}")
     }
-    /// Whether two types have one name, without their namespaces, or the reader's has the writer's
-    /// as an alias.
+    /// Whether the unqualified names match, or the reader has the writer's name as an alias.
     fn same_name(&self, w: Id, r: Id) -> bool {
         let short = |name: &str| name.rsplit('.').next().unwrap_or_default().to_owned();
         match (self.writer.named.get(&w), self.reader.named.get(&r)) {
@@ -158,7 +157,7 @@ impl Resolver<'_> {
             | (Array(_), Array(_))
             | (Map(_), Map(_)) => Match::Same,
             (Fixed(a), Fixed(b)) if a == b && self.same_name(w, r) => Match::Same,
-            // A decimal's units are worth what its scale says, so another scale is another number.
+            // The same unscaled value is a different number at another scale.
             (Decimal { scale: a, size: s, .. }, Decimal { scale: b, size: t, .. })
                 if a == b && s == t && self.same_name(w, r) =>
             {
@@ -209,19 +208,19 @@ impl Resolver<'_> {
                 let one = |s: &String| match &default {
                     _ if reader_items.contains(s) => Ok(s.clone()),
                     Some(d) => Ok(d.clone()),
-                    None => Err(format!("the symbol \"{s}\", which the reader's schema has not")),
+                    None => Err(format!("the symbol \"{s}\" is not in the reader's schema")),
                 };
                 Node::Symbols(writer_items.iter().map(one).collect())
             }
-            // An integer is written alike whatever its width is, and so are texts and bytes: what
-            // it means is for the reader's schema to say.
+            // Int and long share an encoding, and so do string and bytes. The reader's type
+            // interprets it.
             (Node::Int | Node::Date, Node::Float | Node::Double) => Node::Int,
             (Node::Long | Node::Time(_), Node::Float | Node::Double) => Node::Long,
             (Node::Float, Node::Double) => Node::Float,
             (_, node) if self.matches(w, r) > Match::No => node.clone(),
             _ => {
                 return Err(format!(
-                    "{} where the reader's schema has another type",
+                    "{} does not match the type in the reader's schema",
                     self.describe(w)
                 ));
             }
@@ -248,7 +247,7 @@ impl Resolver<'_> {
                 .or_else(by_alias)
                 .filter(|i| !found[*i])
             else {
-                // A field without a name is passed over.
+                // An empty name marks a field to skip.
                 fields.push((String::new(), *w));
                 continue;
             };
@@ -272,8 +271,7 @@ impl Resolver<'_> {
     }
 }
 
-/// Appends a default as a writer would: it is JSON in which bytes are a text of the letters U+0000
-/// to U+00FF.
+/// Encodes a JSON default value. In defaults, bytes are strings of U+0000 to U+00FF.
 fn encode_default(
     schema: &Schema,
     id: Id,
@@ -282,10 +280,10 @@ fn encode_default(
     depth: u32,
 ) -> Result<(), String> {
     if depth > DEPTH_MAX {
-        return Err("it is too deep".to_owned());
+        return Err("it is nested too deep".to_owned());
     }
     let depth = depth + 1;
-    let wrong = || format!("{v} is none of its type");
+    let wrong = || format!("{v} does not match the field's type");
     match (schema.node(id), v) {
         (Node::Null, Value::Null) => {}
         (Node::Bool, Value::Bool(b)) => out.push(u8::from(*b)),

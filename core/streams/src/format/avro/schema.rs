@@ -1,4 +1,4 @@
-//! An Avro schema as a table of nodes, and the columns that it has.
+//! An Avro schema as a flat node table, and its mapping to columns.
 
 use super::{AvroHead, binary, single_object};
 use crate::format::logical::LogicalType;
@@ -29,63 +29,60 @@ pub(super) enum Node {
     Record(Vec<(String, Id)>),
     /// An int that counts days.
     Date,
-    /// A long that counts so many to the millisecond.
+    /// A timestamp with this many ticks per millisecond.
     Time(i64),
-    /// Units of ten to the power of minus `scale`, as a big-endian number: in bytes, or in a fixed
-    /// of that size.
+    /// A big-endian unscaled value, in `bytes` or in a `fixed` of `size`.
     Decimal {
         precision: u8,
         scale: u8,
         size: Option<usize>,
     },
-    /// Bytes to the payload's end: Confluent's serializers write a schema of nothing but bytes
-    /// without their length.
+    /// The rest of the payload. Confluent's serializers omit the length for a plain `bytes` schema.
     Rest,
-    // These are in a resolved schema only.
-    /// The writer's symbols as the reader has them, or why it has none.
+    // The remaining variants only occur in resolved schemas.
+    /// For each writer symbol, the reader's symbol or an error.
     Symbols(Vec<Result<String, String>>),
-    /// What the writer does not have: a value of another node, and its bytes.
+    /// A field that the writer lacks: the encoded default and its node.
     Default(Vec<u8>, Id),
-    /// What the reader has no place for, and why.
+    /// A writer type that the reader cannot represent, with the error message.
     Never(String),
 }
 
-/// What a record, an enum or a fixed is called, and the symbol that stands for those an enum does
-/// not know.
+/// The name and aliases of a record, enum or fixed, and an enum's default symbol.
 #[derive(Clone, Default)]
 pub(super) struct NamedType {
     pub name: String,
     pub aliases: Vec<String>,
     pub default: Option<String>,
 }
-/// What a field says beside its type.
+/// A record field's aliases and default.
 #[derive(Clone, Default)]
 pub(super) struct FieldAttributes {
     pub aliases: Vec<String>,
     pub default: Option<Value>,
 }
 
-/// Invariant: ids point into the table (a record may contain itself).
+/// A parsed schema. All ids index into `nodes`, and may form cycles.
 #[derive(Clone)]
 pub(crate) struct Schema {
     pub(super) nodes: Vec<Node>,
     pub(super) root: Id,
     pub(super) named: HashMap<Id, NamedType>,
-    /// By record and place.
+    /// By record id and field index.
     pub(super) field_attributes: HashMap<(Id, usize), FieldAttributes>,
     /// Logical types that have no node of their own.
     pub(super) logical: BTreeMap<Id, LogicalType>,
     /// Whether json columns show those as text instead of their raw values. Set for files.
     pub(super) logical_json: bool,
-    /// Of its canonical form.
+    /// The fingerprint of the Parsing Canonical Form.
     pub(super) fingerprint: u64,
 }
 
-/// A schema with more columns than this does not describe a table.
+/// The maximum number of inferred columns.
 pub(super) const COLUMNS_MAX: usize = 4096;
 
 impl Schema {
-    /// Whether a time in it has digits that a timestamp column has not.
+    /// Whether any timestamp is more precise than milliseconds.
     pub fn has_sub_millisecond_times(&self) -> bool {
         self.nodes.iter().any(|n| matches!(n, Node::Time(per_ms) if *per_ms > 1))
     }
@@ -106,7 +103,7 @@ impl Schema {
         let root = builder.node(&parsed.root)?;
         Ok(Schema { root, ..builder.schema })
     }
-    /// What Confluent's serializers do with a schema of nothing but bytes.
+    /// In Confluent's wire format, a plain `bytes` schema has no length prefix.
     pub(super) fn apply_framing(&mut self, head: AvroHead) {
         if head == AvroHead::Confluent && self.nodes[self.root] == Node::Bytes {
             self.nodes[self.root] = Node::Rest;
@@ -119,8 +116,8 @@ impl Schema {
     pub(super) fn node(&self, id: Id) -> &Node {
         &self.nodes[id]
     }
-    /// What a union of null and one other type is besides null, with null's branch. Anything else
-    /// is itself.
+    /// Unwraps a union of null and one type into that type and null's branch index. Other nodes are
+    /// returned unchanged.
     pub(super) fn nullable(&self, id: Id) -> (Id, Option<usize>) {
         if let Node::Union(branches) = self.node(id) {
             let null = branches.iter().position(|b| *self.node(*b) == Node::Null);
@@ -132,7 +129,7 @@ impl Schema {
         }
         (id, None)
     }
-    /// The bytes of null, where it may be: the branch of a union, or nothing.
+    /// The encoding of null, if the node allows it.
     pub(super) fn null(&self, id: Id) -> Option<Vec<u8>> {
         match self.node(id) {
             Node::Null => Some(Vec::new()),
@@ -145,14 +142,14 @@ impl Schema {
             _ => None,
         }
     }
-    /// The one branch of a union that has values; a node that is no union is itself.
+    /// A union's only non-null branch, or the node itself if it is not a union.
     fn non_null_branch(&self, id: Id) -> Option<Id> {
         let Node::Union(branches) = self.node(id) else { return Some(id) };
         let mut some =
             branches.iter().filter(|b| !matches!(self.node(**b), Node::Null | Node::Never(_)));
         some.next().copied().filter(|_| some.next().is_none())
     }
-    /// A union that is one type or null.
+    /// Whether the node has exactly one non-null type.
     pub(super) fn optional(&self, id: Id) -> bool {
         self.non_null_branch(id).is_some()
     }
@@ -188,7 +185,7 @@ impl Schema {
             | Node::Never(_) => Type::Json,
         }
     }
-    /// Whether a column of that type can hold what the node says.
+    /// Whether a column of type `ty` can hold the node's values.
     pub(super) fn fits(&self, id: Id, ty: &Type) -> bool {
         if self.column(id) == *ty {
             return true;
@@ -200,19 +197,19 @@ impl Schema {
             (Node::Int | Node::Long, Type::Float | Type::Timestamp) => true,
             (Node::Date | Node::Time(_), Type::Int | Type::String) => true,
             (Node::Bytes | Node::Fixed(_) | Node::Rest, Type::String) => true,
-            // Its bytes as they are, which was all there was before decimals had a type.
+            // Released programs read decimals as raw bytes.
             (Node::Decimal { .. }, Type::Bytes | Type::String | Type::Float) => true,
             (Node::Decimal { .. }, _) => self.column(id).fits(ty),
             (Node::String | Node::Enum(_), Type::Bytes) => true,
             _ => false,
         }
     }
-    /// Whether it is a time with digits that no timestamp of streams has.
+    /// Whether the node is a timestamp more precise than milliseconds.
     pub(super) fn is_sub_millisecond(&self, id: Id) -> bool {
         matches!(self.node(self.nullable(id).0), Node::Time(per_ms) if *per_ms > 1)
     }
-    /// The columns, records within the record as dotted names. A record that contains itself is a
-    /// json column there. What is no record is one column, of that name.
+    /// Infers the columns. Nested records get dotted names, and a recursive record is json. A
+    /// schema that is not a record gives one column called `name`.
     pub fn fields(&self, name: &str) -> Result<Vec<Field>> {
         if self.record(self.root).is_none() {
             return Ok(vec![Field::new(name, self.column(self.root))]);
@@ -221,7 +218,6 @@ impl Schema {
         self.flatten(self.root, "", &mut vec![self.root], &mut out)?;
         Ok(out)
     }
-    /// The error for a column that the schema has not.
     pub(super) fn unknown_field(&self, name: &str) -> Result<Error> {
         let known = self.fields("value")?;
         let names: Vec<&str> = known.iter().map(|f| f.name.as_str()).collect();
@@ -232,11 +228,10 @@ impl Schema {
             names.join(", ")
         )))
     }
-    /// The error for a column whose type is not that of its field.
     pub(super) fn type_mismatch(&self, id: Id, f: &Field) -> Error {
         let is = if f.ty.is_nested() { self.typed_column(id) } else { self.column(id) };
         Error::invalid_arg(format!(
-            "column \"{}\" is {} where the Avro schema's field is {is}",
+            "column \"{}\" is {}, but the Avro schema's field is {is}",
             f.name, f.ty
         ))
     }
@@ -261,7 +256,8 @@ impl Schema {
             }
             if out.len() > COLUMNS_MAX {
                 return Err(Error::invalid_arg(format!(
-                    "the Avro schema has more than {COLUMNS_MAX} columns; name those that are used"
+                    "the Avro schema has more than {COLUMNS_MAX} columns; declare the ones \
+                     you need"
                 )));
             }
         }
@@ -272,13 +268,13 @@ impl Schema {
 /// Builds the table from a parsed schema.
 struct Builder<'a> {
     parsed: &'a Avro,
-    /// Of named types, by full name.
+    /// The ids of named types, by full name.
     ids: HashMap<&'a str, Id>,
     schema: Schema,
 }
 
 fn invalid_schema(what: impl std::fmt::Display) -> Error {
-    Error::invalid_arg(format!("the Avro schema is wrong: {what}"))
+    Error::invalid_arg(format!("invalid Avro schema: {what}"))
 }
 
 impl<'a> Builder<'a> {
@@ -293,7 +289,7 @@ impl<'a> Builder<'a> {
             avro::Node::Array(items, _) => Node::Array(self.node(items)?),
             avro::Node::Map(values, _) => Node::Map(self.node(values)?),
             avro::Node::Union(branches) if branches.is_empty() => {
-                return Err(invalid_schema("a union of no types"));
+                return Err(invalid_schema("a union has no types"));
             }
             avro::Node::Union(branches) => {
                 Node::Union(branches.iter().map(|b| self.node(b)).collect::<Result<_>>()?)
@@ -402,7 +398,7 @@ fn annotation(node: &Node, v: &Value, aliases: &[String]) -> Option<LogicalType>
 
 /// A decimal that a decimal column can hold. Wider ones are bytes with an `annotation`.
 fn decimal(v: &Value, size: Option<usize>) -> Option<Node> {
-    // 16 bytes hold all that a column does.
+    // A column value needs at most 16 bytes.
     if v["logicalType"] != "decimal" || size.is_some_and(|n| n > 64) {
         return None;
     }

@@ -1,11 +1,11 @@
-//! The fingerprint of a schema, by which Avro's single-object encoding names it: CRC-64-AVRO of its
-//! parsing canonical form.
+//! Avro's single-object encoding identifies a schema by its fingerprint: the CRC-64-AVRO of its
+//! Parsing Canonical Form.
 
 use serde_json::Value;
 use std::collections::HashSet;
 use wellhead_registry::avro::{Avro, Node, Shape};
 
-/// What an object begins with, before the fingerprint in 8 bytes, little-endian.
+/// The marker before the 8-byte little-endian fingerprint.
 pub(super) const MAGIC: [u8; 2] = [0xc3, 0x01];
 
 const EMPTY: u64 = 0xc15d_213a_a4d7_a795;
@@ -21,7 +21,7 @@ pub(super) fn fingerprint(schema: &Avro) -> u64 {
     })
 }
 
-/// Only what reading depends on, in a fixed order, with whole names and without spaces.
+/// The Parsing Canonical Form: essential attributes in a fixed order, full names, no whitespace.
 fn canonical<'a>(schema: &'a Avro, node: &'a Node, defined: &mut HashSet<&'a str>) -> String {
     let quoted = |s: &str| Value::from(s).to_string();
     let is_definition = matches!(node, Node::Name(name) if defined.insert(name));

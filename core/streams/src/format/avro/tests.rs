@@ -1,4 +1,4 @@
-//! Against what fastavro wrote (vectors/make.py), and against bytes that nothing sane wrote.
+//! Tests against fastavro's output (`vectors/make.py`) and malformed input.
 
 use crate::format::tests::cell;
 use crate::format::{Decoded, Format};
@@ -105,25 +105,28 @@ fn bad_rows_say_why() {
     for (bytes, why) in [
         (
             &b"\x80\x80\x80\x80\x20"[..],
-            "field \"i\": 4294967296 where the schema says an int of 32 bits",
+            "field \"i\": 4294967296 does not fit the schema's int of 32 bits",
         ),
         (
             b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x7f",
             "field \"i\": a number of more than 64 bits before byte 10",
         ),
-        (b"\x00\x01", "field \"s\": a length of -1 at byte 2"),
+        (b"\x00\x01", "field \"s\": invalid length -1 at byte 2"),
         (
             b"\x00\xfe\xff\xff\xff\x0f",
-            "field \"s\": ends too early: 2147483647 bytes are due at byte 6, and 0 are left",
+            "field \"s\": ends too early: expected 2147483647 bytes at byte 6, but 0 remain",
         ),
-        (b"\x00\x02\xff", "field \"s\": not UTF-8 from byte 0 on"),
-        (b"\x00\x00\x02", "field \"e\": symbol 1 of 1"),
-        (b"\x00\x00\x00\x04", "field \"u\": branch 2 of 2"),
-        (b"\x00\x00\x00\x02\x05", "field \"u\": 5 where a boolean is 0 or 1"),
-        (b"\x00\x00\x00\x00\xfe\xff\xff\xff\x0f", "field \"l\": 2147483647 elements in 9 bytes"),
+        (b"\x00\x02\xff", "field \"s\": not UTF-8 at byte 0"),
+        (b"\x00\x00\x02", "field \"e\": enum symbol 1 of 1 is out of range"),
+        (b"\x00\x00\x00\x04", "field \"u\": union branch 2 of 2 is out of range"),
+        (b"\x00\x00\x00\x02\x05", "field \"u\": invalid boolean 5: expected 0 or 1"),
+        (
+            b"\x00\x00\x00\x00\xfe\xff\xff\xff\x0f",
+            "field \"l\": the record declares 2147483647 elements in 9 bytes",
+        ),
         (
             b"\x00\x00\x00\x00\x02\x02",
-            "field \"l\": ends too early: 1 bytes are due at byte 6, and 0 are left",
+            "field \"l\": ends too early: expected 1 bytes at byte 6, but 0 remain",
         ),
     ] {
         let d = decode(&f, &fields, &[bytes]);
@@ -178,8 +181,8 @@ fn short_payloads_stay_cheap() {
     let endless = record(json!([{"name": "r", "type": "R"}]));
     for (f, bytes, why) in [
         (&nulls, &long[..], "elements in 9 bytes"),
-        (&rings, &deep, "more than 64 values within each other"),
-        (&endless, b"", "more than 64 values within each other"),
+        (&rings, &deep, "values are nested more than 64 deep"),
+        (&endless, b"", "values are nested more than 64 deep"),
     ] {
         let fields = f.fields("").expect("a schema").expect("fields");
         for fields in [&fields[..], &[]] {
@@ -211,15 +214,12 @@ fn framed() {
             .collect::<Vec<_>>()
     };
     let others = [
-        "2: the first byte is 1 and not the 0 of Confluent's wire format",
-        "3: 3 bytes where the schema's id alone takes 5",
-        "4: field \"i\": ends too early: 1 bytes are due at byte 0, and 0 are left",
+        "2: the first byte is 1, but Confluent's wire format starts with 0",
+        "3: the record has 3 bytes, but the header of Confluent's wire format needs 5",
+        "4: field \"i\": ends too early: expected 1 bytes at byte 0, but 0 remain",
     ];
     assert_eq!(reasons(&any), others);
-    assert_eq!(
-        reasons(&one),
-        [&["1: written under schema 7 where 258 is read"][..], &others].concat()
-    );
+    assert_eq!(reasons(&one), [&["1: written with schema 7, expected 258"][..], &others].concat());
     let column: arrow_array::ArrayRef = std::sync::Arc::new(arrow_array::Int64Array::from(vec![1]));
     let mut out = Vec::new();
     one.encoder(&fields)
@@ -229,7 +229,7 @@ fn framed() {
     assert_eq!(out, rows[0]);
     assert_eq!(
         any.encoder(&fields).err().expect("no id").message(),
-        "framed Avro is written with the schema's id: give schema_id"
+        "writing framed Avro requires schema_id"
     );
 }
 
@@ -239,22 +239,22 @@ fn schemas_and_columns_that_do_not_fit() {
     for (schema, why) in [
         (
             "{".to_owned(),
-            "the Avro schema is wrong: not JSON: EOF while parsing an object at line 1 column 1",
+            "invalid Avro schema: not JSON: EOF while parsing an object at line 1 column 1",
         ),
         (
             r(json!([{"name": "a", "type": "Person"}])),
-            "the Avro schema is wrong: Undefined schema: Person",
+            "invalid Avro schema: Undefined schema: Person",
         ),
-        (r(json!([{"name": "a"}])), "the Avro schema is wrong: No field type: {\"name\":\"a\"}"),
+        (r(json!([{"name": "a"}])), "invalid Avro schema: No field type: {\"name\":\"a\"}"),
         (
             r(json!([{"name": "a", "type": "int"}, {"name": "a", "type": "int"}])),
-            "the Avro schema is wrong: Duplicate field a in record R",
+            "invalid Avro schema: Duplicate field a in record R",
         ),
         (
             r(json!([{"name": "a", "type": {"type": "fixed", "name": "F"}}])),
-            "the Avro schema is wrong: Invalid or no size: {\"name\":\"F\",\"type\":\"fixed\"}",
+            "invalid Avro schema: Invalid or no size: {\"name\":\"F\",\"type\":\"fixed\"}",
         ),
-        (r(json!([{"name": "a", "type": []}])), "the Avro schema is wrong: a union of no types"),
+        (r(json!([{"name": "a", "type": []}])), "invalid Avro schema: a union has no types"),
     ] {
         assert_eq!(avro(schema.as_str()).fields("").expect_err(&schema).message(), why);
     }
@@ -268,7 +268,7 @@ fn schemas_and_columns_that_do_not_fit() {
     );
     assert_eq!(
         read("amount", Type::Bool),
-        "column \"amount\" is bool where the Avro schema's field is float"
+        "column \"amount\" is bool, but the Avro schema's field is float"
     );
     let write = |fields: &[Field]| message(f.encoder(fields).err());
     assert_eq!(
@@ -283,7 +283,7 @@ fn schemas_and_columns_that_do_not_fit() {
         .encoder(&[Field::new("amount", Type::Int), Field::new("who", Type::String)])
         .expect("an int is a double too");
     let e = { e }.encode(&columns, &mut Vec::new(), &mut Vec::new());
-    assert_eq!(message(e.err()), "column \"who\", row 0: null, which the schema does not allow");
+    assert_eq!(message(e.err()), "column \"who\", row 0: the schema does not allow null");
 }
 
 proptest! {
@@ -369,14 +369,14 @@ fn decimals() {
         d.bad,
         [
             (1, "field \"x\": a decimal of 17 bytes, which is more than 38 digits".to_owned()),
-            (2, "field \"x\": a decimal of no bytes".to_owned())
+            (2, "field \"x\": a decimal has no bytes".to_owned())
         ]
     );
     // What would be rounded is refused before the first record.
     let refused = bytes.encoder(&[Field::new("x", Type::Float)]).err().expect("an error");
     assert_eq!(
         refused.message(),
-        "column \"x\" is float where the Avro schema's field is decimal(10,2)"
+        "column \"x\" is float, but the Avro schema's field is decimal(10,2)"
     );
     let json_column: arrow_array::ArrayRef =
         std::sync::Arc::new(arrow_array::StringArray::from(vec!["12.5", "\"-0.01\""]));

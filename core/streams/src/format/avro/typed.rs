@@ -33,7 +33,7 @@ impl Schema {
         fields.iter().any(|(n, id)| n == name && self.can_read(*id, ty))
     }
 
-    /// The columns with nested and logical types: those of the root record, or of its member
+    /// The columns with nested and logical types: those of the root record, or of its field
     /// `within`. None if that is not a record.
     pub fn typed_fields(&self, within: Option<&str>) -> Option<Vec<Field>> {
         let mut fields = self.record(self.root)?;

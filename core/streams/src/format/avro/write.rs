@@ -1,9 +1,8 @@
-//! Columns to Avro: a record for each row, in the schema's order.
+//! Encodes each row as an Avro record.
 //!
-//! Every field of the schema needs a column or must allow null. A record within the record is
-//! written from the columns of its dotted names, or from a json column; one that may be null is
-//! null where all those columns are. A null where the schema has no null, a number beyond an int,
-//! an unknown symbol and the like are errors that name the column.
+//! Every field must have a column or be nullable. A nested record is written from its dotted
+//! columns or from a json column; a nullable one is null if all its columns are. Values that
+//! violate the schema (a null, an int overflow, an unknown symbol) are errors that name the column.
 
 use super::binary::{long, prefixed};
 use super::schema::{Id, Node, Schema};
@@ -19,11 +18,11 @@ use serde_json::Value;
 use wellhead_base::{Error, Result};
 
 enum WritePlan {
-    /// Null, as these bytes.
+    /// A pre-encoded null.
     Null(Vec<u8>),
     Column(usize, Id),
-    /// A record from the columns of its names. Where it may be null: the branches of null and of
-    /// the record, and the columns in it.
+    /// A record built from dotted columns. If nullable: the branch indexes of null and of the
+    /// record, and its columns.
     Record(Option<(usize, usize, Vec<usize>)>, Vec<WritePlan>),
 }
 
@@ -32,7 +31,7 @@ pub(crate) struct AvroEncoder {
     plan: Vec<WritePlan>,
     fields: Vec<Field>,
     header: Vec<u8>,
-    /// It is no record but one value, of which a null is no payload.
+    /// The schema is not a record, so a null value is a null payload.
     single_value: bool,
 }
 
@@ -47,9 +46,7 @@ impl AvroEncoder {
             }
             (AvroHead::Confluent, Some(id)) => frame::header(id),
             (AvroHead::Confluent, None) => {
-                return Err(Error::invalid_arg(
-                    "framed Avro is written with the schema's id: give schema_id",
-                ));
+                return Err(Error::invalid_arg("writing framed Avro requires schema_id"));
             }
         };
         if schema.record(schema.root).is_none() {
@@ -109,7 +106,7 @@ impl AvroEncoder {
         }
         Ok(())
     }
-    /// Appends a column's value. `Schema::fits` has said that the node takes the type.
+    /// Appends a value whose type `can_write` has accepted.
     fn value(
         &self,
         id: Id,
@@ -131,11 +128,11 @@ impl AvroEncoder {
         }
         let node = schema.node(inner);
         if column.is_null(row) && *ty != Type::Json && *node != Node::Null {
-            return Err("null, which the schema does not allow".into());
+            return Err("the schema does not allow null".into());
         }
         match (node, ty) {
             (Node::Null, _) if column.is_null(row) => {}
-            (Node::Null, _) => return Err("a value where the schema allows null only".into()),
+            (Node::Null, _) => return Err("the schema allows only null".into()),
             (Node::String, Type::Json) if column.is_valid(row) => {
                 prefixed(column.as_string::<i32>().value(row).as_bytes(), out);
             }
@@ -179,7 +176,7 @@ impl AvroEncoder {
                 if *from > *scale
                     && target.and_then(|u| decimal::rescale(u, *scale, *from)) != Some(units)
                 {
-                    return Err(format!("a number with more than {scale} digits behind the point"));
+                    return Err(format!("the number has more than {scale} decimal places"));
                 }
                 write_decimal(target, *precision, *size, out)?;
             }
@@ -228,13 +225,13 @@ impl AvroEncoder {
                     match members.iter().position(|m| m.name == *name) {
                         Some(i) => self
                             .value(*id, &members[i].ty, column.as_struct().column(i), row, out)
-                            .map_err(|e| format!("member \"{name}\": {e}"))?,
-                        None => out.extend(self.schema.null(*id).expect("`takes` checked it")),
+                            .map_err(|e| format!("field \"{name}\": {e}"))?,
+                        None => out.extend(self.schema.null(*id).expect("`can_write` checked it")),
                     }
                 }
                 return Ok(());
             }
-            _ => unreachable!("`takes` refuses {ty} for {node:?}"),
+            _ => unreachable!("`can_write` rejects {ty} for {node:?}"),
         };
         let (entries, mut name) = (nested::range(offsets, row), Vec::new());
         if !entries.is_empty() {
@@ -251,8 +248,7 @@ impl AvroEncoder {
         out.push(0);
         Ok(())
     }
-    /// Appends a JSON value, by what the schema wants there. A union takes the first branch that
-    /// the value fits.
+    /// Encodes a JSON value. A union uses the first branch that fits.
     fn json(&self, id: Id, v: &Value, out: &mut Vec<u8>) -> Result<(), String> {
         let node = self.schema.node(id);
         match (node, v) {
@@ -271,16 +267,15 @@ impl AvroEncoder {
             }
             (Node::Decimal { precision, scale, size }, Value::String(_) | Value::Number(_)) => {
                 let text = v.as_str().map_or_else(|| v.to_string(), str::to_owned);
-                // What was read as a number went by way of a double, which is sure of 15 digits and
-                // no more.
+                // A JSON number was parsed as a double, which only preserves 15 digits.
                 if v.is_f64() && text.bytes().filter(u8::is_ascii_digit).count() > 15 {
                     return Err(format!(
-                        "{text} has too many digits for a number in JSON: write it as a text"
+                        "{text} has too many digits for a JSON number: write it as a string"
                     ));
                 }
                 match decimal::read(text.trim().as_bytes(), *scale) {
                     Ok((units, true)) => write_decimal(Some(units), *precision, *size, out)?,
-                    _ => return Err(format!("{text} is no decimal({precision},{scale})")),
+                    _ => return Err(format!("{text} is not a valid decimal({precision},{scale})")),
                 }
             }
             (Node::String | Node::Enum(_), Value::String(s)) => bytes(node, s.as_bytes(), out)?,
@@ -327,13 +322,13 @@ impl AvroEncoder {
                 }
                 return Err(format!("{v} fits no branch of the union"));
             }
-            _ => return Err(format!("{v} does not fit the schema there")),
+            _ => return Err(format!("{v} does not fit the schema")),
         }
         Ok(())
     }
 }
 
-/// A decimal's units: in as few bytes as hold them, or in as many as the schema has.
+/// Appends an unscaled value in the fewest bytes, or in the schema's fixed size.
 fn write_decimal(
     units: Option<i128>,
     precision: u8,
@@ -341,11 +336,13 @@ fn write_decimal(
     out: &mut Vec<u8>,
 ) -> Result<(), String> {
     let Some(units) = units.filter(|u| decimal::fits(*u, precision)) else {
-        return Err(format!("a number of more digits than the {precision} that the schema allows"));
+        return Err(format!(
+            "the number has more digits than the schema's precision of {precision}"
+        ));
     };
     let all = units.to_be_bytes();
     let sign = if units < 0 { 0xff } else { 0 };
-    // A byte goes where the next one has the sign too.
+    // Drop redundant sign-extension bytes.
     let short = (0..15).find(|i| all[*i] != sign || (all[*i + 1] ^ sign) & 0x80 != 0).unwrap_or(15);
     match size {
         None => prefixed(&all[short..], out),
@@ -354,21 +351,21 @@ fn write_decimal(
             out.extend_from_slice(&all[16usize.saturating_sub(n)..]);
         }
         Some(n) => {
-            return Err(format!("a number that does not fit the {n} bytes that the schema has"));
+            return Err(format!("the number does not fit the schema's {n} bytes"));
         }
     }
     Ok(())
 }
 fn integer(node: &Node, x: i64, out: &mut Vec<u8>) -> Result<(), String> {
     let int = |x: i64| {
-        i32::try_from(x).map(i64::from).map_err(|_| format!("{x} does not fit the int of 32 bits"))
+        i32::try_from(x).map(i64::from).map_err(|_| format!("{x} does not fit an int of 32 bits"))
     };
     let x = match node {
         Node::Int => int(x)?,
         Node::Date => int(x.div_euclid(86_400_000))?,
         Node::Time(per_ms) => x
             .checked_mul(*per_ms)
-            .ok_or_else(|| format!("{x} ms is beyond the schema's timestamps"))?,
+            .ok_or_else(|| format!("{x} ms is out of range for the schema's timestamp type"))?,
         _ => x,
     };
     long(x, out);
@@ -386,13 +383,13 @@ fn bytes(node: &Node, x: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
             out.extend_from_slice(x);
         }
         Node::Fixed(n) | Node::Decimal { size: Some(n), .. } => {
-            return Err(format!("{} bytes where the schema has {n}", x.len()));
+            return Err(format!("found {} bytes, but the schema requires {n}", x.len()));
         }
         Node::Enum(symbols) => {
             let i = symbols.iter().position(|s| s.as_bytes() == x);
             long(
                 i.ok_or_else(|| {
-                    format!("{:?} is none of {}", String::from_utf8_lossy(x), symbols.join(", "))
+                    format!("{:?} is not one of {}", String::from_utf8_lossy(x), symbols.join(", "))
                 })? as i64,
                 out,
             );
@@ -413,7 +410,7 @@ fn time_node(schema: &Schema, id: Id) -> Option<Node> {
     }
 }
 
-/// Whether a column of that type can be written; an int is a double and a decimal too.
+/// Whether a column of type `ty` can be encoded. An int may also become a double or a decimal.
 fn can_write(schema: &Schema, id: Id, ty: &Type) -> bool {
     let inner = schema.nullable(id).0;
     match (schema.node(inner), ty) {
@@ -436,9 +433,9 @@ fn can_write(schema: &Schema, id: Id, ty: &Type) -> bool {
     }
     match (ty, &schema.column(id)) {
         (Type::Int, Type::Float | Type::Decimal { .. }) => true,
-        // A float would have to be rounded, and a longer decimal too: a cast says that it may be.
+        // Rounding a float or a wider decimal requires an explicit cast.
         (Type::Float | Type::Decimal { .. }, target @ Type::Decimal { .. }) => ty.fits(target),
-        // Texts that are read of times have digits that are not written.
+        // A timestamp that was read as a string may have digits that encoding would lose.
         (Type::String, Type::Timestamp) => false,
         _ => schema.fits(id, ty),
     }

@@ -137,15 +137,15 @@ impl ConnectDecoder {
             append(node, texts.value(row).as_bytes(), column).map_err(|e| {
                 let needs_scale = schema.is_none() && matches!(column.ty(), Type::Decimal { .. });
                 let hint = if needs_scale { NO_SCALE } else { "" };
-                format!("member \"{}\": {e}{hint}", self.fields[i].name)
+                format!("field \"{}\": {e}{hint}", self.fields[i].name)
             })?;
         }
         Ok(())
     }
 }
 
-const NO_SCHEMA: &str = "it has no \"schema\" and \"payload\", as Kafka Connect's converter writes \
-                         with schemas.enable=true";
+const NO_SCHEMA: &str = "it has no \"schema\" and \"payload\", which Kafka Connect's JsonConverter writes with \
+     schemas.enable=true";
 const NO_SCALE: &str = " (a decimal needs schemas.enable=true or decimal.handling.mode=string)";
 
 impl Decoder for ConnectDecoder {
@@ -226,7 +226,9 @@ fn append(node: Option<&Node>, value: &[u8], column: &mut Column) -> Result<(), 
                     Ok(())
                 })?;
             }
-            let [key, value] = pair[..] else { return Err("not a key and a value".to_owned()) };
+            let [key, value] = pair[..] else {
+                return Err("a map entry is not a pair of key and value".to_owned());
+            };
             column.entry(|keys, values| {
                 append(child("keys"), key, keys)?;
                 append(child("values"), value, values)

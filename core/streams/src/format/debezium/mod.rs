@@ -1,6 +1,6 @@
 //! Debezium's change events: `{before, after, source, op, ts_ms}` in any other format.
 //!
-//! A column is the member of `after` with its name. Columns that start with `__` are metadata,
+//! A column is the field of `after` with its name. Columns that start with `__` are metadata,
 //! named as by Debezium's ExtractNewRecordState transformation: `__op`, `__ts_ms`,
 //! `__source_table`.
 
@@ -30,7 +30,7 @@ pub(super) enum Mode {
     Changelog,
     /// Every event is a row. That of a delete has the values of `before`.
     Events,
-    /// As `Changelog`, for a table that names the envelope's members itself (`"after.id"`). Other
+    /// As `Changelog`, for a table that names the envelope's fields itself (`"after.id"`). Other
     /// records than change events are rows.
     Envelope,
 }

@@ -1,33 +1,28 @@
-//! JSON objects to columns and back.
+//! A columnar decoder and encoder for JSON objects.
 //!
-//! **Reading.** A field is the member of its name. A name with dots reaches into nested objects:
-//! "a.b" is the member "b" of the object "a", unless there is a member that is literally named
-//! "a.b", which goes first wherever it stands. A missing member and `null` are null. Of members of
-//! one name the last counts, as with most parsers. Members that no field names are skipped, but
-//! their syntax is validated like that of all others (`scan` says how). A byte-order mark before
-//! the object is passed over.
+//! Each column reads the field of the same name. `a.b` reads `b` inside the object `a`, unless a
+//! field is literally named `a.b`. A missing field is null, and the last duplicate wins. Undeclared
+//! fields are validated and skipped, and a byte-order mark is ignored.
 //!
-//! What a field's type takes, where anything else makes the row bad, with a reason that names the
-//! member:
+//! Any value that this table does not allow makes the record unreadable:
 //!
 //! | type | JSON |
 //! |---|---|
 //! | bool | `true`, `false` |
-//! | int | a number without a fraction that fits 64 bits; `42.0` and `4.2e1` too |
-//! | float | a number; the nearest double, and bad beyond the largest |
-//! | decimal | a number or a text of one, digit by digit; bad where it has more digits than the type |
-//! | string | a text |
-//! | bytes | a text in base64 (standard alphabet; the padding may be left out) |
-//! | timestamp | a whole number of milliseconds, or a text in ISO 8601 |
-//! | json | any value, as its text stands |
-//! | list | an array of what the element's type takes, or of nulls |
-//! | struct | an object; missing members are null and undeclared ones are skipped |
+//! | int | a whole number that fits 64 bits, including `42.0` and `4.2e1` |
+//! | float | a number within a double's range, rounded to the nearest double |
+//! | decimal | a number or numeric string that fits the type exactly |
+//! | string | a string |
+//! | bytes | a base64 string (standard alphabet, optional padding) |
+//! | timestamp | a whole number of milliseconds, or an ISO 8601 string |
+//! | json | any value, kept verbatim |
+//! | list | an array of the element type, or of nulls |
+//! | struct | an object; missing fields are null and undeclared ones are skipped |
 //! | map | an object whose names are the keys |
 //!
-//! **How.** Two steps for each chunk. The first finds where the used values lie in each record:
-//! `shape` verifies that a record repeats the shape of one before, else `scan` goes through it
-//! member by member. The second turns the values of one column at a time into that column. Both
-//! steps are held to serde_json by property tests.
+//! Decoding has two passes per chunk. The first locates the requested values, by a cached `shape`
+//! or else by a full scan. The second converts them, one column at a time. Property tests compare
+//! both with serde_json.
 
 mod nested;
 mod read;
@@ -46,11 +41,10 @@ use scan::{Scanner, SyntaxError};
 use shape::{Leaf, ShapeCache};
 pub(crate) use write::{JsonEncoder, write_text, write_value};
 
-/// Where a value lies in its record, and whether it is a text with escapes. A value never begins at
-/// 0, where the record's brace is, so that says there is none.
+/// A value's byte range in its record. Offset 0 is the opening brace, so it means "absent".
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Span {
-    /// The top bit says that there are escapes.
+    /// The top bit marks a string with escapes.
     start: u32,
     end: u32,
 }
@@ -75,7 +69,7 @@ impl Span {
     }
 }
 
-/// The names that are looked for.
+/// The names of the requested fields.
 struct FieldNames {
     names: Vec<Box<[u8]>>,
     /// Some name has a dot, so nested objects matter.
@@ -86,23 +80,22 @@ pub(crate) struct JsonDecoder {
     fields: Vec<Field>,
     names: FieldNames,
     shapes: ShapeCache,
-    /// One for each field of each row, row after row.
+    /// One per row and field, in row-major order.
     spans: Vec<Span>,
     work: ScanState,
 }
 
-/// What the scan of one record writes down, kept from record to record.
+/// Scratch state for scanning a record, reused between records.
 #[derive(Default)]
 struct ScanState {
-    /// The depth at which each field was found: the shallowest goes first. Kept only if names have
-    /// dots.
+    /// The depth at which each field was found; the shallowest match wins. Only used with dotted
+    /// names.
     depth: Vec<u32>,
-    /// The names of the objects that the scan is in, with a dot after each.
+    /// The dotted path of the enclosing objects, with a trailing dot.
     prefix: Vec<u8>,
-    /// The values passed, in order; for learning the shape.
+    /// The scanned values in order, from which the shape is learned.
     leaves: Vec<Leaf>,
-    /// The leaves do not tell the record's shape: a field is an object that another field reaches
-    /// into.
+    /// A column lies inside another column's object, so the leaves do not determine a shape.
     overlap: bool,
     name: Vec<u8>,
 }
@@ -120,7 +113,7 @@ impl JsonDecoder {
             work,
         }
     }
-    /// Without prediction, so that the two ways can be held to each other.
+    /// A decoder without shape prediction, for differential tests.
     #[cfg(test)]
     pub fn unpredicted(fields: &[Field]) -> JsonDecoder {
         let mut r = JsonDecoder::new(fields);
@@ -158,7 +151,7 @@ impl Decoder for JsonDecoder {
                 for c in &mut columns {
                     c.void(*row);
                 }
-                // The columns that come see nothing in that row.
+                // The remaining columns see this row as absent.
                 self.spans[row * width..][..width].fill(Span::NONE);
             }
             columns.push(column);
@@ -191,8 +184,7 @@ fn scan_record(
     scan.end()
 }
 
-/// Through the object that begins here, whose names are looked up behind `work.prefix`. Calls
-/// itself only along the dots of the names.
+/// Scans an object whose path is `work.prefix`. Recurses only along requested dotted names.
 fn scan_object(
     scan: &mut Scanner,
     names: &FieldNames,
@@ -201,7 +193,7 @@ fn scan_object(
     depth: u32,
 ) -> Result<(), SyntaxError> {
     if depth >= scan::DEPTH_MAX {
-        return scan.error("more than 128 arrays and objects within each other");
+        return scan.error("arrays and objects are nested more than 128 deep");
     }
     scan.at += 1;
     scan.skip_whitespace();
@@ -209,8 +201,7 @@ fn scan_object(
         scan.at += 1;
         return Ok(());
     }
-    // Members mostly come in the order of the fields, so the search for the next begins after the
-    // last one found.
+    // Fields usually arrive in column order, so each search starts after the previous match.
     let mut hint = 0;
     loop {
         let (raw, escaped) = scan.name()?;
@@ -221,7 +212,7 @@ fn scan_object(
                 if read::unescape(raw, &mut work.name).is_ok() {
                     work.prefix.extend_from_slice(&work.name);
                 } else {
-                    // Half a surrogate pair is in no field's name, and this byte is in no UTF-8.
+                    // An unpaired surrogate matches no column, and 0xff never occurs in UTF-8.
                     work.prefix.push(0xff);
                 }
             } else {
@@ -260,8 +251,7 @@ fn scan_object(
     }
 }
 
-/// A member's value, where names with dots may reach into it. `work.prefix` is the member's whole
-/// name.
+/// Scans a value that dotted names may refer into. `work.prefix` is its full path.
 fn scan_nested_field(
     scan: &mut Scanner,
     names: &FieldNames,
@@ -279,8 +269,7 @@ fn scan_nested_field(
                 && n.starts_with(&work.prefix)
             {
                 reached = true;
-                // This member takes the place of one of the same name before it, with what was
-                // found in there.
+                // A duplicate field replaces the earlier one, including values found inside it.
                 if work.depth[i] > depth {
                     out[i] = Span::NONE;
                 }
@@ -308,7 +297,7 @@ fn scan_nested_field(
     Ok(())
 }
 
-/// Whether these bytes are one JSON value of any kind.
+/// Checks that `bytes` is exactly one JSON value.
 pub(super) fn check(bytes: &[u8]) -> Result<(), String> {
     let mut scan = Scanner::new(bytes);
     scan.skip_whitespace();

@@ -11,7 +11,7 @@ pub(crate) fn append(json: &[u8], column: &mut Column) -> Result<(), String> {
     value(json, json[0] == b'"' && json.contains(&b'\\'), column)
 }
 
-/// Visits the members of an object with their names, or the elements of an array with empty names.
+/// Visits the fields of an object with their names, or the elements of an array with empty names.
 pub(crate) fn children<'a>(
     json: &'a [u8],
     mut visit: impl FnMut(&str, &'a [u8]) -> Result<(), String>,
@@ -36,7 +36,7 @@ pub(crate) fn children<'a>(
         scan.value(0).map_err(|f| f.to_string())?;
         visit(name, &json[start..scan.at]).map_err(|e| {
             if json[0] == b'{' {
-                format!("member \"{name}\": {e}")
+                format!("field \"{name}\": {e}")
             } else {
                 format!("an element: {e}")
             }

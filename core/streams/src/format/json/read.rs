@@ -1,4 +1,4 @@
-//! Values to columns: what each type takes of the JSON that `scan` found well-formed.
+//! Converts the located JSON values to columns, with SWAR fast paths for short numbers and strings.
 
 use super::scan::{load, non_digit_mask};
 use super::{Field, Span, Type, nested};
@@ -6,8 +6,7 @@ use crate::calendar;
 use crate::format::base64_text;
 use crate::format::column::Column;
 
-/// The column of one field. A value that its type does not take is null here, and its row is added
-/// to `bad`.
+/// Builds one column. A value of the wrong type becomes null, and its row is added to `bad`.
 pub(super) fn column(
     field: &Field,
     payloads: &[Option<&[u8]>],
@@ -17,8 +16,7 @@ pub(super) fn column(
     bad: &mut Vec<(usize, String)>,
 ) -> Column {
     let cells = Cells { field, payloads, spans, index, width };
-    // The common values have short ways, told apart outside of the loop; what they do not take goes
-    // the general way.
+    // Choose the fast path outside the loop. Values that it declines take the general path.
     match field.ty {
         Type::Int | Type::Timestamp => {
             cells.column(bad, |bytes, from, to, _, c| fast_int(bytes, from, to).map(|x| c.int(x)))
@@ -60,33 +58,33 @@ impl Cells<'_> {
             }
             if let Err(why) = value(&bytes[from..to], span.escaped(), &mut column) {
                 column.null();
-                bad.push((row, format!("member \"{}\": {why}", self.field.name)));
+                bad.push((row, format!("field \"{}\": {why}", self.field.name)));
             }
         }
         column
     }
 }
 
-/// The number of eight digits, the first in the lowest byte: pairs, then fours, then all.
+/// Parses eight ASCII digits, the first in the lowest byte, by combining pairs and then quads.
 #[inline]
 fn parse_eight_digits(digits: u64) -> u64 {
     let x = (digits & 0x0f0f_0f0f_0f0f_0f0f).wrapping_mul(2561) >> 8;
     let x = (x & 0x00ff_00ff_00ff_00ff).wrapping_mul(6_553_601) >> 16;
     (x & 0x0000_ffff_0000_ffff).wrapping_mul(42_949_672_960_001) >> 32
 }
-/// The number of the first `n` digits of a word, 1 to 8 of them.
+/// Parses the first `n` (1 to 8) digits of a word.
 #[inline]
 fn parse_leading_digits(digits: u64, n: usize) -> u64 {
-    // What is not among them moves out at the top, and zeros come in as leading digits.
+    // The shift discards the other bytes and adds leading zeros.
     parse_eight_digits((digits & 0x0f0f_0f0f_0f0f_0f0f) << (8 * (8 - n)))
 }
-/// The lowest `n` bytes, 1 to 8 of them.
+/// A mask of the lowest `n` (1 to 8) bytes.
 #[inline]
 fn low_bytes_mask(n: usize) -> u64 {
     u64::MAX >> (8 * (8 - n))
 }
 
-/// A value of up to 16 digits and nothing else.
+/// Parses an unsigned integer of up to 16 digits.
 #[inline]
 fn fast_int(bytes: &[u8], from: usize, to: usize) -> Option<i64> {
     let n = to.wrapping_sub(from);
@@ -111,8 +109,8 @@ fn fast_int(bytes: &[u8], from: usize, to: usize) -> Option<i64> {
 const POWERS: [f64; 16] =
     [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15];
 
-/// A value of up to 8 bytes, digits with or without a point among them. Its digits are exact in a
-/// double, and so is the power of ten: one division rounds once, to the nearest.
+/// Parses up to 8 bytes of digits with an optional point. The mantissa and the power of ten are
+/// exact doubles, so one division rounds correctly.
 #[inline]
 fn fast_float(bytes: &[u8], from: usize, to: usize) -> Option<f64> {
     let n = to.wrapping_sub(from);
@@ -125,7 +123,8 @@ fn fast_float(bytes: &[u8], from: usize, to: usize) -> Option<f64> {
         return Some(parse_leading_digits(w, n) as f64);
     }
     let point = (others.trailing_zeros() / 8) as usize;
-    // One other byte, which is a point after a digit: the value is well-formed, so a digit follows.
+    // The only non-digit must be a point after a digit. The value is well-formed, so a digit
+    // follows.
     if others & (others - 1) != 0 || point == 0 || (w >> (8 * point)) as u8 != b'.' {
         return None;
     }
@@ -153,7 +152,7 @@ pub(super) fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(
         }
         Type::Timestamp if first == b'"' => {
             let ms = unquote(text, escaped).and_then(|t| {
-                calendar::parse(&t).ok_or_else(|| mismatch(text, "a time in ISO 8601"))
+                calendar::parse(&t).ok_or_else(|| mismatch(text, "an ISO 8601 timestamp"))
             })?;
             column.int(ms);
         }
@@ -161,7 +160,7 @@ pub(super) fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(
             column.float(float(text).ok_or_else(|| mismatch(text, "within a double's range"))?);
         }
         Type::Decimal { .. } if number => column.decimal_text(text)?,
-        // Programs that care for their digits write them as text.
+        // Producers often write decimals as strings to preserve their digits.
         Type::Decimal { .. } if first == b'"' => {
             column.decimal_text(unquote(text, escaped)?.as_bytes())?;
         }
@@ -177,7 +176,7 @@ pub(super) fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(
 
 fn kind(first: u8) -> &'static str {
     match first {
-        b'"' => "a text",
+        b'"' => "a string",
         b'{' => "an object",
         b'[' => "an array",
         b't' | b'f' => "a boolean",
@@ -187,7 +186,7 @@ fn kind(first: u8) -> &'static str {
 fn with_article(ty: &Type) -> String {
     if *ty == Type::Int { format!("an {ty}") } else { format!("a {ty}") }
 }
-/// The value as it stands, shortened; a text brings its quotes.
+/// A type error that quotes the start of the value.
 fn mismatch(text: &[u8], what: &str) -> String {
     let text = String::from_utf8_lossy(text);
     let head: String = text.chars().take(40).collect();
@@ -204,7 +203,7 @@ fn string(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), String>
     Ok(())
 }
 
-/// A text of which the caller makes something else.
+/// The unescaped content of a JSON string.
 fn unquote(text: &[u8], escaped: bool) -> Result<String, String> {
     let inner = &text[1..text.len() - 1];
     let mut bytes = Vec::with_capacity(inner.len());
@@ -216,8 +215,8 @@ fn unquote(text: &[u8], escaped: bool) -> Result<String, String> {
     String::from_utf8(bytes).map_err(|_| "not UTF-8".to_owned())
 }
 
-/// Appends a text's content. The escapes are well-formed; only a half of a surrogate pair is
-/// refused.
+/// Appends a string's unescaped content. Escapes must be well-formed; an unpaired surrogate is an
+/// error.
 pub(super) fn unescape(inner: &[u8], to: &mut Vec<u8>) -> Result<(), &'static str> {
     let mut rest = inner;
     while let Some(at) = rest.iter().position(|b| *b == b'\\') {
@@ -231,7 +230,7 @@ pub(super) fn unescape(inner: &[u8], to: &mut Vec<u8>) -> Result<(), &'static st
             b'r' => b'\r',
             b't' => b'\t',
             b'u' => {
-                const HALF: &str = "half a surrogate pair in a text";
+                const HALF: &str = "an unpaired surrogate in a string";
                 let mut unit = hex(rest);
                 rest = &rest[4..];
                 if (0xd800..0xdc00).contains(&unit) {
@@ -259,7 +258,7 @@ fn hex(digits: &[u8]) -> u32 {
     digits[..4].iter().fold(0, |x, d| x << 4 | char::from(*d).to_digit(16).unwrap_or(0))
 }
 
-/// A number that is whole and fits, however it is written.
+/// Parses a whole number in any JSON notation. Returns `None` if it is fractional or overflows.
 fn int(text: &[u8]) -> Option<i64> {
     let (negative, digits) = text.strip_prefix(b"-").map_or((false, text), |d| (true, d));
     let mut x: u64 = 0;
@@ -275,7 +274,7 @@ fn int(text: &[u8]) -> Option<i64> {
     slow_int(negative, digits)
 }
 
-/// The slow way of `int`: fractions and exponents, by the digits and so without a double's loss.
+/// Handles fractions and exponents exactly, without converting to a double.
 fn slow_int(negative: bool, text: &[u8]) -> Option<i64> {
     let (mantissa, exponent) = match text.iter().position(|b| matches!(b, b'e' | b'E')) {
         Some(e) => (&text[..e], &text[e + 1..]),
@@ -286,7 +285,7 @@ fn slow_int(negative: bool, text: &[u8]) -> Option<i64> {
     let mut counting = digits().enumerate().filter(|(_, d)| **d != b'0').map(|(i, _)| i);
     let Some(first) = counting.next() else { return Some(0) };
     let last = counting.last().unwrap_or(first);
-    // An exponent too large to be read is as good as infinite: the digits are not all zeros.
+    // The mantissa is not zero, so an exponent that overflows can be treated as infinite.
     let exponent: i64 = std::str::from_utf8(exponent)
         .ok()?
         .parse()
@@ -304,7 +303,7 @@ fn slow_int(negative: bool, text: &[u8]) -> Option<i64> {
     i64::try_from(if negative { -x } else { x }).ok()
 }
 
-/// The nearest double; None beyond the largest.
+/// Parses the nearest double. Returns `None` on overflow.
 fn float(text: &[u8]) -> Option<f64> {
     let (negative, digits) = text.strip_prefix(b"-").map_or((false, text), |d| (true, d));
     // Up to 15 digits are exact in a double and so is a power of ten up to 22: one division rounds
@@ -331,7 +330,7 @@ fn slow_float(text: &[u8]) -> Option<f64> {
     f.is_finite().then_some(f)
 }
 
-/// Both ways of a number, which must agree where the short one speaks.
+/// Parses a number, and asserts that the fast path agrees if it applies.
 #[cfg(test)]
 pub(super) fn int_of(text: &str) -> Option<i64> {
     let x = int(text.as_bytes());

@@ -1,15 +1,13 @@
-//! The grammar of JSON (RFC 8259): where values end. Owns every syntactic verdict; makes nothing of
-//! the values.
+//! A validating JSON scanner (RFC 8259) that finds value boundaries without converting values.
 //!
-//! What is skipped is validated as strictly as what is used: every text's escapes and control
-//! characters, every number's form, brackets and commas, and that the record is UTF-8. Only a lone
-//! half of a surrogate pair (`"\ud800"`) passes where it is skipped, and is refused where the text
-//! is used. Nesting is held in the bits of one integer, so depth costs no stack.
+//! Skipped values are validated as strictly as used ones, including UTF-8. The one exception is an
+//! unpaired surrogate (`"\ud800"`), which is only rejected when the string is unescaped. Nesting is
+//! tracked in the bits of an integer, so the scanner does not recurse.
 
-/// Arrays and objects within each other, the record's own included.
+/// The maximum nesting depth of arrays and objects, including the outermost.
 pub(crate) const DEPTH_MAX: u32 = 128;
 
-/// Where a record is not JSON, and what is wrong there.
+/// A syntax error and its byte offset.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SyntaxError {
     pub at: usize,
@@ -24,14 +22,14 @@ impl std::fmt::Display for SyntaxError {
 pub(crate) struct Scanner<'a> {
     pub bytes: &'a [u8],
     pub at: usize,
-    /// A byte outside ASCII was passed: the record is to be checked for UTF-8 at its end.
+    /// Whether the input needs UTF-8 validation at the end.
     pub saw_non_ascii: bool,
 }
 
 const ONES: u64 = 0x0101_0101_0101_0101;
 const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
 
-/// Eight bytes from `at` on, the first in the lowest bits; zeros beyond the end.
+/// Loads eight bytes little-endian, padded with zeros past the end.
 #[inline]
 pub(crate) fn load(bytes: &[u8], at: usize) -> u64 {
     if let Some(b) = bytes.get(at..).and_then(|b| b.first_chunk::<8>()) {
@@ -41,8 +39,7 @@ pub(crate) fn load(bytes: &[u8], at: usize) -> u64 {
 }
 #[inline]
 fn tail(bytes: &[u8], at: usize) -> u64 {
-    // The last eight bytes, moved down: cheaper than one by one, and nearly every record has that
-    // many.
+    // Shifting the last eight bytes is faster than a byte loop, and most records are long enough.
     if at >= bytes.len() {
         return 0;
     }
@@ -52,24 +49,23 @@ fn tail(bytes: &[u8], at: usize) -> u64 {
     bytes[at..].iter().rev().fold(0, |w, b| w << 8 | u64::from(*b))
 }
 
-/// The top bit of each byte that equals `c`. Exact up to the lowest bit set: a borrow runs upward
-/// only.
+/// Sets the high bit of each byte that equals `c`. Borrows propagate upward, so only the lowest set
+/// bit is reliable.
 #[inline]
 fn equal(w: u64, c: u8) -> u64 {
     let x = w ^ (ONES * c as u64);
     x.wrapping_sub(ONES) & !x & HIGH_BITS
 }
-/// The top bit of each byte at which a text stops being plain: a quote, a backslash or a control
-/// character. Exact up to the lowest.
+/// Sets the high bit of each quote, backslash or control character. Only the lowest set bit is
+/// reliable.
 #[inline]
 fn special(w: u64) -> u64 {
     (w.wrapping_sub(ONES * 0x20) & !w & HIGH_BITS) | equal(w, b'"') | equal(w, b'\\')
 }
-/// The top bit of each byte that is no digit. Exact everywhere.
+/// Sets the high bit of exactly the bytes that are not digits.
 #[inline]
 pub(crate) fn non_digit_mask(w: u64) -> u64 {
-    // A digit's high half is 3 and stays 3 when 6 is added; the sums are of halves without the top
-    // bit, so that none carries.
+    // Clear the high bits first, so that the additions cannot carry between bytes.
     let low = w & !HIGH_BITS;
     let over = (low + ONES * (0x80 - 0x3a)) & HIGH_BITS;
     let under = !(low + ONES * (0x80 - 0x30)) & HIGH_BITS;
@@ -88,7 +84,7 @@ impl<'a> Scanner<'a> {
     }
     #[inline]
     pub fn peek(&self) -> u8 {
-        // Zero is no part of JSON, so it stands for the end too.
+        // NUL is invalid in JSON, so it can represent the end of input.
         self.bytes.get(self.at).copied().unwrap_or(0)
     }
     #[inline]
@@ -97,7 +93,7 @@ impl<'a> Scanner<'a> {
             self.at += 1;
         }
     }
-    /// Past a text whose opening quote was passed. True if there are escapes in it.
+    /// Skips a string after its opening quote. Returns whether it has escapes.
     #[inline]
     pub fn string(&mut self) -> Result<bool, SyntaxError> {
         let mut escaped = false;
@@ -121,7 +117,7 @@ impl<'a> Scanner<'a> {
                     escaped = true;
                     self.escape()?;
                 }
-                _ => return self.error("a control character within a text"),
+                _ => return self.error("a control character in a string"),
             }
         }
     }
@@ -135,7 +131,7 @@ impl<'a> Scanner<'a> {
                 }
                 self.at += 6;
             }
-            _ => return self.error("an escape that JSON has not"),
+            _ => return self.error("an invalid escape"),
         }
         Ok(())
     }
@@ -151,7 +147,7 @@ impl<'a> Scanner<'a> {
             self.at += 8;
         }
     }
-    /// Past a number that begins here.
+    /// Skips a number.
     #[inline]
     pub fn number(&mut self) -> Result<(), SyntaxError> {
         if self.peek() == b'-' {
@@ -191,7 +187,7 @@ impl<'a> Scanner<'a> {
         }
         self.error("a value was expected")
     }
-    /// Past a value that is neither an object nor an array. True if it is a text with escapes.
+    /// Skips a scalar. Returns whether it is a string with escapes.
     #[inline]
     pub fn scalar(&mut self) -> Result<bool, SyntaxError> {
         let first = self.peek();
@@ -208,11 +204,10 @@ impl<'a> Scanner<'a> {
         }
         Ok(false)
     }
-    /// Past a member's name, the colon and the space around them. The name's bytes between the
-    /// quotes, and whether it has escapes.
+    /// Consumes a field name and its colon. Returns the raw name and whether it has escapes.
     pub fn name(&mut self) -> Result<(&'a [u8], bool), SyntaxError> {
         if self.peek() != b'"' {
-            return self.error("a member's name was expected");
+            return self.error("a field name was expected");
         }
         self.at += 1;
         let from = self.at;
@@ -226,11 +221,11 @@ impl<'a> Scanner<'a> {
         self.skip_whitespace();
         Ok((name, escaped))
     }
-    /// As `value`, without a call for what most values are: plain texts of up to 14 bytes, and
-    /// integers of up to 15 digits.
+    /// Like [`Self::value`], with inline paths for plain strings of up to 14 bytes and numbers of
+    /// up to 15 digits.
     #[expect(
         clippy::inline_always,
-        reason = "a call for each value costs a fifth of the reading, and the compiler makes one"
+        reason = "the compiler does not inline this, and the call costs a fifth of decoding time"
     )]
     #[inline(always)]
     pub fn value_fast(&mut self, depth: u32) -> Result<bool, SyntaxError> {
@@ -238,8 +233,8 @@ impl<'a> Scanner<'a> {
         let byte = |w: u64, bit: u32| (w >> (bit & !7)) as u8;
         match w as u8 {
             b'"' => {
-                // Zero comes in at the top, and stops the search there as a control character. What
-                // is not ASCII stops it too: the long way remembers it.
+                // The shifted-in zero ends the search like a control character. Non-ASCII bytes end
+                // it too, since the slow path must record them.
                 let text = w >> 8;
                 let stop = (special(text) | text & HIGH_BITS).trailing_zeros();
                 if byte(text, stop) == b'"' {
@@ -274,8 +269,7 @@ impl<'a> Scanner<'a> {
         }
         self.value(depth)
     }
-    /// Past a value that begins here, at `depth` arrays and objects. True if it is a text with
-    /// escapes.
+    /// Skips a value at nesting level `depth`. Returns whether it is a string with escapes.
     #[inline]
     pub fn value(&mut self, depth: u32) -> Result<bool, SyntaxError> {
         if !matches!(self.peek(), b'{' | b'[') {
@@ -284,7 +278,7 @@ impl<'a> Scanner<'a> {
         self.nested(depth)?;
         Ok(false)
     }
-    /// An array or an object. The open brackets are the bits of `objects`, the innermost lowest.
+    /// Skips an array or object. `objects` is a bit stack of open brackets, innermost lowest.
     fn nested(&mut self, depth: u32) -> Result<(), SyntaxError> {
         let mut objects: u128 = 0;
         let mut open = 0;
@@ -293,7 +287,7 @@ impl<'a> Scanner<'a> {
             let bracket = self.peek();
             if matches!(bracket, b'{' | b'[') {
                 if depth + open >= DEPTH_MAX {
-                    return self.error("more than 128 arrays and objects within each other");
+                    return self.error("arrays and objects are nested more than 128 deep");
                 }
                 self.at += 1;
                 self.skip_whitespace();
@@ -338,11 +332,11 @@ impl<'a> Scanner<'a> {
             }
         }
     }
-    /// Nothing but space follows, and everything was UTF-8.
+    /// Checks that only whitespace remains and that the input is UTF-8.
     pub fn end(&mut self) -> Result<(), SyntaxError> {
         self.skip_whitespace();
         if self.at < self.bytes.len() {
-            return self.error("something follows the value's end");
+            return self.error("trailing characters after the value");
         }
         self.utf8()
     }

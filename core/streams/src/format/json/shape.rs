@@ -1,62 +1,60 @@
-//! Prediction of a record's shape: records of a topic mostly differ in their values only.
+//! Speculative JSON parsing: the records of a topic usually differ only in their values.
 //!
-//! A shape is what a scanned record had between its values, byte for byte, and which of the values
-//! are used. A record that has the same bytes there, with a well-formed value in each place, is
-//! well-formed itself and has its members in the same places: nothing is trusted that was not
-//! compared. Any difference sends the record to the scan, so a shape changes the speed and never
-//! the outcome.
+//! A shape holds the exact bytes between a scanned record's values, and which values are requested.
+//! A record with the same bytes and well-formed values between them is itself well-formed and has
+//! the same fields. Any mismatch falls back to a full scan, so shapes affect speed but never
+//! results.
 
 use super::scan::{Scanner, load};
 use super::{ScanState, Span};
 
-/// A value that the scan passed.
+/// A scanned value.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Leaf {
     pub start: usize,
     pub end: usize,
-    /// The field that looks for it.
+    /// The column that reads it.
     pub field: Option<usize>,
-    /// Names reach into it should it be an object.
+    /// Whether a dotted name would refer into it if it were an object.
     pub reached: bool,
-    /// The objects that it lies in.
+    /// The number of enclosing objects.
     pub depth: u32,
 }
 
-/// How many shapes are remembered: records with optional members take turns.
+/// Several shapes are cached, because optional fields make them alternate.
 const SHAPES_MAX: usize = 4;
-/// A larger record is scanned; its shape would cost more than it spares.
+/// For larger records a shape costs more than it saves.
 const LEAVES_MAX: usize = 128;
 const LITERAL_MAX: usize = 4096;
-/// When shapes never come again, only one in this many records is learnt from.
+/// If shapes never repeat, only one in this many records is learned.
 const BACKOFF_MAX: u32 = 64;
 
 const SKIPPED: u32 = u32::MAX;
 
 struct Shape {
-    /// The bytes before each value and after the last, eight to a word, with a mask of those that
-    /// count.
+    /// The literal bytes around the values, as 8-byte words with a mask of the significant bytes.
     words: Vec<(u64, u64)>,
     steps: Vec<Step>,
-    /// Words and length of what follows the last value.
+    /// The word count and byte length of the literal after the last value.
     tail: (u32, u32),
     used: bool,
 }
 struct Step {
     words: u32,
     len: u32,
-    /// Where its value goes, or SKIPPED.
+    /// The column index, or `SKIPPED`.
     field: u32,
-    /// Not an object, which a name would reach into.
+    /// The value must not be an object, since a dotted name would refer into it.
     scalar: bool,
     depth: u32,
 }
 
 #[derive(Default)]
 pub(super) struct ShapeCache {
-    /// The one that fitted last is first.
+    /// The most recently matched shape is first.
     shapes: Vec<Shape>,
     disabled: bool,
-    /// Records to let pass before the next is learnt from, and how many were last time.
+    /// The number of records to skip before learning another shape.
     wait: u32,
     backoff: u32,
 }
@@ -66,8 +64,8 @@ impl ShapeCache {
     pub fn disable(&mut self) {
         self.disabled = true;
     }
-    /// Finds the values of a record that repeats a shape. False, with anything in `out`, if it
-    /// repeats none.
+    /// Locates a record's values by a cached shape. If none matches, returns false and leaves `out`
+    /// unspecified.
     #[inline]
     pub fn predict(&mut self, bytes: &[u8], out: &mut [Span]) -> bool {
         for i in 0..self.shapes.len() {
@@ -82,7 +80,7 @@ impl ShapeCache {
         }
         false
     }
-    /// Remembers the shape of a record that the scan found good.
+    /// Caches the shape of a successfully scanned record.
     pub fn learn(&mut self, bytes: &[u8], work: &ScanState, out: &[Span]) {
         if self.disabled
             || work.overlap
@@ -116,7 +114,7 @@ impl Shape {
         let mut at = 0;
         for leaf in &work.leaves {
             let words = shape.literal(&bytes[at..leaf.start]);
-            // A member that another of its name took the place of is skipped.
+            // Skip a field that a later duplicate replaced.
             let field =
                 leaf.field.filter(|f| out[*f].start() == leaf.start).map_or(SKIPPED, |f| f as u32);
             shape.steps.push(Step {
@@ -150,7 +148,7 @@ impl Shape {
             for (i, (word, mask)) in these.iter().enumerate() {
                 differ |= (load(bytes, at + i * 8) ^ word) & mask;
             }
-            // Zeros stand for what is beyond the end, and a literal has none.
+            // Loads are zero-padded past the end, and literals contain no zeros.
             differ == 0 && at + len as usize <= bytes.len()
         };
         for step in &self.steps {

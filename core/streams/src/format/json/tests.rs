@@ -1,5 +1,5 @@
-//! The reader against a table, against serde_json, and with prediction against without; the writer
-//! against the reader and serde_json.
+//! Example and differential tests of the JSON decoder and encoder, against serde_json and with
+//! shape prediction on and off.
 
 use super::*;
 use crate::format::Format;
@@ -107,45 +107,49 @@ fn each_type_takes() {
 #[test]
 fn bad_rows_say_why() {
     for (f, text, why) in [
-        ("x int", r#"{"x":"42"}"#, "member \"x\": a text where an int was declared"),
-        ("x int", r#"{"x":4.5}"#, "member \"x\": 4.5 is not an integer of 64 bits"),
+        ("x int", r#"{"x":"42"}"#, "field \"x\": a string where an int was declared"),
+        ("x int", r#"{"x":4.5}"#, "field \"x\": 4.5 is not an integer of 64 bits"),
         (
             "x int",
             r#"{"x":9223372036854775808}"#,
-            "member \"x\": 9223372036854775808 is not an integer of 64 bits",
+            "field \"x\": 9223372036854775808 is not an integer of 64 bits",
         ),
         (
             "x int",
             r#"{"x":1e999999999999999999999}"#,
-            "member \"x\": 1e999999999999999999999 is not an integer of 64 bits",
+            "field \"x\": 1e999999999999999999999 is not an integer of 64 bits",
         ),
-        ("x int", r#"{"x":[1]}"#, "member \"x\": an array where an int was declared"),
-        ("x float", r#"{"x":1e999}"#, "member \"x\": 1e999 is not within a double's range"),
-        ("x float", r#"{"x":true}"#, "member \"x\": a boolean where a float was declared"),
-        ("x bool", r#"{"x":0}"#, "member \"x\": a number where a bool was declared"),
-        ("x string", r#"{"x":{}}"#, "member \"x\": an object where a string was declared"),
-        ("x string", r#"{"x":"\ud800"}"#, "member \"x\": half a surrogate pair in a text"),
-        ("x string", r#"{"x":"\ud800\u0041"}"#, "member \"x\": half a surrogate pair in a text"),
-        ("x string", r#"{"x":"\udc00"}"#, "member \"x\": half a surrogate pair in a text"),
-        ("x bytes", r#"{"x":"?"}"#, "member \"x\": not base64: Invalid symbol 63, offset 0."),
-        ("x timestamp", r#"{"x":1.5}"#, "member \"x\": 1.5 is not a whole number of milliseconds"),
+        ("x int", r#"{"x":[1]}"#, "field \"x\": an array where an int was declared"),
+        ("x float", r#"{"x":1e999}"#, "field \"x\": 1e999 is not within a double's range"),
+        ("x float", r#"{"x":true}"#, "field \"x\": a boolean where a float was declared"),
+        ("x bool", r#"{"x":0}"#, "field \"x\": a number where a bool was declared"),
+        ("x string", r#"{"x":{}}"#, "field \"x\": an object where a string was declared"),
+        ("x string", r#"{"x":"\ud800"}"#, "field \"x\": an unpaired surrogate in a string"),
+        ("x string", r#"{"x":"\ud800\u0041"}"#, "field \"x\": an unpaired surrogate in a string"),
+        ("x string", r#"{"x":"\udc00"}"#, "field \"x\": an unpaired surrogate in a string"),
+        ("x bytes", r#"{"x":"?"}"#, "field \"x\": not base64: Invalid symbol 63, offset 0."),
+        ("x timestamp", r#"{"x":1.5}"#, "field \"x\": 1.5 is not a whole number of milliseconds"),
         (
             "x timestamp",
             r#"{"x":"yesterday"}"#,
-            "member \"x\": \"yesterday\" is not a time in ISO 8601",
+            "field \"x\": \"yesterday\" is not an ISO 8601 timestamp",
         ),
         (
             "x list<int>",
             r#"{"x":[1,"2"]}"#,
-            "member \"x\": an element: a text where an int was declared",
+            "field \"x\": an element: a string where an int was declared",
         ),
-        ("a.b int", r#"{"a":{"b":""}}"#, "member \"a.b\": a text where an int was declared"),
+        ("a.b int", r#"{"a":{"b":""}}"#, "field \"a.b\": a string where an int was declared"),
         ("x int", "", "not a JSON object: ends too early at byte 0"),
         ("x int", "[1]", "not a JSON object: a { was expected at byte 0"),
         ("x int", "null", "not a JSON object: a { was expected at byte 0"),
         ("x int", r#"{"x":1"#, "not a JSON object: ends too early at byte 6"),
-        ("x int", r#"{"x":1}{"#, "not a JSON object: something follows the value's end at byte 7"),
-        ("x int", r#"{"x":1,}"#, "not a JSON object: a member's name was expected at byte 7"),
+        (
+            "x int",
+            r#"{"x":1}{"#,
+            "not a JSON object: trailing characters after the value at byte 7",
+        ),
+        ("x int", r#"{"x":1,}"#, "not a JSON object: a field name was expected at byte 7"),
         ("x int", r#"{"x" 1}"#, "not a JSON object: a colon was expected at byte 5"),
         ("x int", r#"{"x":01}"#, "not a JSON object: a number that begins with a zero at byte 5"),
         ("x int", r#"{"x":-}"#, "not a JSON object: a number without digits at byte 6"),
@@ -160,11 +164,7 @@ fn bad_rows_say_why() {
             "not a JSON object: a number without digits in its exponent at byte 8",
         ),
         ("x int", r#"{"y":NaN,"x":1}"#, "not a JSON object: a value was expected at byte 5"),
-        (
-            "x int",
-            r#"{"y":"\x","x":1}"#,
-            "not a JSON object: an escape that JSON has not at byte 6",
-        ),
+        ("x int", r#"{"y":"\x","x":1}"#, "not a JSON object: an invalid escape at byte 6"),
         (
             "x int",
             r#"{"y":"\u00g0","x":1}"#,
@@ -173,7 +173,7 @@ fn bad_rows_say_why() {
         (
             "x int",
             "{\"y\":\"a\nb\",\"x\":1}",
-            "not a JSON object: a control character within a text at byte 7",
+            "not a JSON object: a control character in a string at byte 7",
         ),
         ("x int", r#"{"y":[1,2},"x":1}"#, "not a JSON object: a comma or ] was expected at byte 9"),
         (
@@ -195,7 +195,7 @@ fn bad_rows_say_why() {
 }
 
 /// A record nested as deep as a stack would not bear is a verdict, not a crash; the limit is the
-/// same whether the member is used, skipped or predicted.
+/// same whether the field is used, skipped or predicted.
 #[test]
 fn depth() {
     let nest = |n: usize| format!("{{\"x\":{}1{},\"y\":1}}", "[".repeat(n), "]".repeat(n));

@@ -1,10 +1,9 @@
-//! Columns to JSON objects: a member for each column, in their order.
+//! Encodes each row as a JSON object with the fields in column order.
 //!
-//! A null is written as `null`, so that every record has every member (and the reader's prediction
-//! holds). Timestamps are numbers of milliseconds, bytes are base64 with padding, floats the
-//! shortest digits that read back the same; NaN and the infinities, which JSON has not, are `null`.
-//! Decimals are numbers with all their digits. A json column is written as it stands, on one line.
-//! Dots in names are part of the name: objects are not nested.
+//! Nulls are written explicitly, so all records have the same shape. Timestamps are milliseconds,
+//! bytes are padded base64, and decimals are numbers with all their digits. Floats use the shortest
+//! text that round-trips; NaN and infinities become `null`. A json column is copied onto one line.
+//! Dotted names do not create nested objects.
 
 use super::{Field, Type};
 use crate::decimal;
@@ -16,7 +15,7 @@ use wellhead_base::Result;
 
 pub(crate) struct JsonEncoder {
     fields: Vec<Field>,
-    /// What stands before each value: a brace or a comma, the name and the colon.
+    /// The bytes before each value: a brace or comma, the name and a colon.
     prefixes: Vec<Vec<u8>>,
 }
 
@@ -100,8 +99,7 @@ fn write_map(key: &Type, value: &Type, column: &ArrayRef, row: usize, out: &mut 
     out.push(b'}');
 }
 
-/// Appends a value as it stands, but for the line breaks around its parts and the space behind
-/// them: a record is one line, whoever wrote the value over several.
+/// Appends JSON verbatim or, if it spans several lines, without insignificant whitespace.
 fn one_line(value: &[u8], out: &mut Vec<u8>) {
     let breaks = |b: &u8| matches!(b, b'\n' | b'\r');
     if !value.iter().any(breaks) {
@@ -109,7 +107,7 @@ fn one_line(value: &[u8], out: &mut Vec<u8>) {
     }
     let (mut text, mut escaped) = (false, false);
     for b in value {
-        // Line breaks within texts are escapes, so that what stands here is between parts.
+        // Line breaks inside strings are escaped, so any raw one is between tokens.
         if !text && matches!(b, b' ' | b'\t' | b'\n' | b'\r') {
             continue;
         }
@@ -119,15 +117,14 @@ fn one_line(value: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// Appends a text with its quotes.
+/// Appends a JSON string literal.
 pub(crate) fn write_text(text: &str, out: &mut Vec<u8>) {
     json(text, out);
 }
 
-/// serde_json's digits and escapes, straight into the payload.
+/// Serializes directly into the payload.
 fn json<T: serde::Serialize + ?Sized>(x: &T, out: &mut Vec<u8>) {
-    serde_json::to_writer(out, x)
-        .expect("a vector takes what is written, and these values have a form in JSON");
+    serde_json::to_writer(out, x).expect("writing to memory cannot fail");
 }
 
 impl Encoder for JsonEncoder {

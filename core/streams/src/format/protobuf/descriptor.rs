@@ -1,4 +1,4 @@
-//! A FileDescriptorSet as tables of messages and enums, and the columns of a message.
+//! Parses a `FileDescriptorSet` into message and enum tables, and maps a message to columns.
 
 use super::wire::{Fields, Value};
 use crate::types::{Field, Type, nearest};
@@ -18,7 +18,7 @@ pub(super) enum Kind {
     Zigzag {
         wide: bool,
     },
-    /// fixed32, fixed64 and their signed ones.
+    /// fixed32, fixed64, sfixed32 and sfixed64.
     Fixed {
         signed: bool,
         wide: bool,
@@ -55,9 +55,9 @@ pub(super) struct FieldDef {
     pub kind: Kind,
     pub repeated: bool,
     pub required: bool,
-    /// Absent is something else than zero.
+    /// Explicit presence: an absent field differs from zero.
     pub presence: bool,
-    /// Numbers of a list stand in one field.
+    /// The repeated field uses packed encoding.
     pub packed: bool,
     pub oneof: Option<u32>,
 }
@@ -65,10 +65,10 @@ pub(super) struct FieldDef {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Message {
     pub name: String,
-    /// By number.
+    /// Sorted by field number.
     pub fields: Vec<FieldDef>,
     pub map_entry: bool,
-    /// Its place among the messages of its file, then of the message around it, and so on.
+    /// Confluent's message indexes: the path from the file to this message's declaration.
     pub indexes: Vec<u32>,
 }
 impl Message {
@@ -77,7 +77,7 @@ impl Message {
     }
 }
 
-/// Invariant: the indices in `Kind` point into the tables.
+/// The messages and enums of a schema. The indices in `Kind` refer to these tables.
 #[derive(Clone)]
 pub(crate) struct DescriptorSet {
     pub(super) messages: Vec<Message>,
@@ -90,10 +90,10 @@ const COLUMNS_MAX: usize = 4096;
 const NESTED_MAX: usize = 64;
 
 fn invalid_descriptors(what: impl std::fmt::Display) -> Error {
-    Error::invalid_arg(format!("the Protobuf descriptors are wrong: {what}"))
+    Error::invalid_arg(format!("invalid Protobuf descriptors: {what}"))
 }
 
-/// A message of the descriptors, whose parts are read by number.
+/// A descriptor message, with its fields accessed by number.
 struct RawMessage<'a>(Vec<(u32, Value<'a>)>);
 impl<'a> RawMessage<'a> {
     fn of(bytes: &'a [u8]) -> Result<RawMessage<'a>> {
@@ -127,11 +127,10 @@ struct Builder<'a> {
     enums: Vec<Vec<(i32, String)>>,
     names: HashMap<String, (bool, usize)>,
 }
-/// What a file, a message or a field says of how fields are written. What it does not say it has
-/// from what is around it.
+/// The encoding features of a file, message or field. Unset features are inherited.
 #[derive(Clone, Copy)]
 struct Features {
-    /// An absent field is its zero.
+    /// Implicit presence: an absent field reads as zero.
     implicit: bool,
     required: bool,
     packed: bool,
@@ -139,16 +138,16 @@ struct Features {
     delimited: bool,
 }
 impl Features {
-    /// Of a file by its syntax. Editions begin with proto3's fields, but for the presence, which is
-    /// tracked.
+    /// A file's defaults. Editions are like proto3, but with explicit presence.
     fn of_file(file: &RawMessage) -> Result<Features> {
         let proto3 = file.text(12)? == "proto3";
         let packed = proto3 || file.text(12)? == "editions";
         Features { implicit: proto3, required: false, packed, delimited: false }.with(file, 8, 50)
     }
-    /// `features` is the field's number in the options, which are field `options` of a declaration.
+    /// Applies a declaration's overrides. `options` and `features` are the field numbers that lead
+    /// to them.
     fn with(mut self, declared: &RawMessage, options: u32, features: u32) -> Result<Features> {
-        // Each may come in several pieces, of which the last one counts.
+        // Options may occur several times, and the last value wins.
         for o in declared.all(options) {
             for f in RawMessage::of(o)?.all(features) {
                 let f = RawMessage::of(f)?;
@@ -168,7 +167,7 @@ impl Features {
 }
 
 impl DescriptorSet {
-    /// All messages, and where those of the last file begin.
+    /// Parses all messages. Also returns the index of the last file's first message.
     pub(super) fn tables(descriptors: &[u8]) -> Result<(DescriptorSet, usize)> {
         let mut b = Builder { messages: Vec::new(), enums: Vec::new(), names: HashMap::new() };
         let mut last = 0;
@@ -181,8 +180,7 @@ impl DescriptorSet {
         let messages = (0..b.messages.len()).map(|i| b.message(i)).collect::<Result<Vec<_>>>()?;
         Ok((DescriptorSet { messages, enums: b.enums, root: 0 }, last))
     }
-    /// The message's name is the full one ("shop.v1.Order"), or its last part where only one
-    /// message has it.
+    /// `message` is a full name (`shop.v1.Order`) or an unambiguous simple name.
     pub fn parse(descriptors: &[u8], message: &str) -> Result<DescriptorSet> {
         let DescriptorSet { messages, enums, .. } = DescriptorSet::tables(descriptors)?.0;
         let wanted = message.trim_start_matches('.');
@@ -209,8 +207,8 @@ impl DescriptorSet {
     pub(super) fn is_timestamp(&self, kind: Kind) -> bool {
         kind.message().is_some_and(|m| self.messages[m].name == "google.protobuf.Timestamp")
     }
-    /// The value of google.protobuf.StringValue and its like, by which proto3 had null before it
-    /// had `optional`, and of google.type.Decimal.
+    /// The value field of a wrapper type such as `google.protobuf.StringValue`, or of
+    /// `google.type.Decimal`.
     pub(super) fn wrapped(&self, kind: Kind) -> Option<&FieldDef> {
         let m = &self.messages[kind.message()?];
         if m.name == "google.type.Decimal" {
@@ -225,7 +223,7 @@ impl DescriptorSet {
     pub(super) fn is_map(&self, f: &FieldDef) -> bool {
         f.repeated && f.kind.message().is_some_and(|m| self.messages[m].map_entry)
     }
-    /// The message whose fields dotted names reach: not a repeated one.
+    /// The singular message that dotted names can refer into.
     pub(super) fn nested_message(&self, f: &FieldDef) -> Option<usize> {
         f.kind.message().filter(|_| !f.repeated && !self.is_timestamp(f.kind))
     }
@@ -300,8 +298,7 @@ impl DescriptorSet {
             _ => false,
         }
     }
-    /// The columns, messages within the message as dotted names. A message that contains itself is
-    /// a json column there.
+    /// Infers the columns. Nested messages get dotted names, and a recursive message is json.
     pub fn fields(&self) -> Result<Vec<Field>> {
         let mut out = Vec::new();
         self.flatten(self.root, "", &mut vec![self.root], &mut out)?;
@@ -326,14 +323,13 @@ impl DescriptorSet {
             }
             if out.len() > COLUMNS_MAX {
                 return Err(Error::invalid_arg(format!(
-                    "the Protobuf message has more than {COLUMNS_MAX} columns; name those that are \
-                     used"
+                    "the Protobuf message has more than {COLUMNS_MAX} columns; declare the \
+                     ones you need"
                 )));
             }
         }
         Ok(())
     }
-    /// The error for a column that the message has not.
     pub(super) fn unknown_field(&self, name: &str) -> Result<Error> {
         let known = self.fields()?;
         let names: Vec<&str> = known.iter().map(|f| f.name.as_str()).collect();
@@ -348,8 +344,8 @@ impl DescriptorSet {
 }
 
 impl<'a> Builder<'a> {
-    /// The messages and enums that a file or a message declares, under the numbers that they have
-    /// there.
+    /// Collects the declarations of a file or message. `messages` and `enums` are their field
+    /// numbers.
     fn scope(
         &mut self,
         parts: &RawMessage<'a>,
@@ -359,7 +355,7 @@ impl<'a> Builder<'a> {
         indexes: &[u32],
     ) -> Result<()> {
         if indexes.len() > NESTED_MAX {
-            return Err(invalid_descriptors("messages are declared too deep within each other"));
+            return Err(invalid_descriptors("message declarations are nested too deep"));
         }
         let full = |name: String| if within.is_empty() { name } else { format!("{within}.{name}") };
         for e in parts.all(enums) {
@@ -380,7 +376,7 @@ impl<'a> Builder<'a> {
             let features = features.with(&m, 7, 12)?;
             self.scope(&m, &name, (3, 4), features, &indexes)?;
             if self.names.insert(name.clone(), (true, self.messages.len())).is_some() {
-                return Err(invalid_descriptors(format!("\"{name}\" is there twice")));
+                return Err(invalid_descriptors(format!("\"{name}\" is defined twice")));
             }
             let map_entry = options.number(7) == Some(1);
             self.messages.push((
@@ -391,7 +387,7 @@ impl<'a> Builder<'a> {
         }
         Ok(())
     }
-    /// The message at a place of the table, now that every name is known.
+    /// Resolves a message's fields, after all type names have been collected.
     fn message(&self, i: usize) -> Result<Message> {
         let (m, parts, features) = &self.messages[i];
         let mut fields = Vec::new();
@@ -404,14 +400,17 @@ impl<'a> Builder<'a> {
         fields.sort_by_key(|f| f.number);
         if fields.windows(2).any(|w| w[0].number == w[1].number) {
             return Err(invalid_descriptors(format!(
-                "\"{}\" has two fields of one number",
+                "\"{}\" has two fields with the same number",
                 m.name
             )));
         }
         let names: std::collections::HashSet<&str> =
             fields.iter().map(|f| f.name.as_str()).collect();
         if names.len() < fields.len() {
-            return Err(invalid_descriptors(format!("\"{}\" has two fields of one name", m.name)));
+            return Err(invalid_descriptors(format!(
+                "\"{}\" has two fields with the same name",
+                m.name
+            )));
         }
         Ok(Message {
             name: m.name.clone(),
@@ -432,7 +431,7 @@ impl<'a> Builder<'a> {
                 .map(|(_, i)| *i);
             found.ok_or_else(|| {
                 Error::invalid_arg(format!(
-                    "field \"{name}\": there is no \"{ty}\" (protoc has --include_imports)"
+                    "field \"{name}\": there is no \"{ty}\" (run protoc with --include_imports)"
                 ))
             })
         };
@@ -451,7 +450,7 @@ impl<'a> Builder<'a> {
             Some(10) => Kind::Group(of(true)?),
             Some(11) => {
                 let m = of(true)?;
-                // The entries of a map and what is in them are always written with their lengths.
+                // Map entries and their values are always length-prefixed.
                 if features.delimited && !of_map && !self.messages[m].0.map_entry {
                     Kind::Group(m)
                 } else {
@@ -466,14 +465,16 @@ impl<'a> Builder<'a> {
             Some(17) => Kind::Zigzag { wide: false },
             Some(18) => Kind::Zigzag { wide: true },
             other => {
-                return Err(Error::invalid_arg(format!("field \"{name}\" is of type {other:?}")));
+                return Err(Error::invalid_arg(format!(
+                    "field \"{name}\" has the unknown type {other:?}"
+                )));
             }
         };
         let repeated = f.number(4) == Some(3);
         let number = number
-            .ok_or_else(|| Error::invalid_arg(format!("field \"{name}\" without a number")))?;
+            .ok_or_else(|| Error::invalid_arg(format!("field \"{name}\" has no valid number")))?;
         let packed = RawMessage::of(f.all(8).last().unwrap_or_default())?.number(2);
-        // proto3's `optional` is a oneof of its own.
+        // proto3's `optional` is a synthetic oneof.
         let oneof = f.number(9).and_then(|n| u32::try_from(n).ok());
         let presence =
             !repeated && (!features.implicit || oneof.is_some() || kind.message().is_some());

@@ -1,9 +1,9 @@
-//! Messages out of JSON, for columns that hold a message, a list of them or a map: what the reader
-//! makes of a message is written as that message again.
+//! Encodes json columns as messages, repeated messages or maps. This is the inverse of the
+//! decoder's JSON output.
 //!
-//! Members are fields by their names; a null member, or none, is an absent field. Enums are names
-//! or numbers, bytes base64, timestamps milliseconds or ISO 8601, a map is an object. What fits no
-//! field is an error.
+//! Fields match by name, and a null or missing one is absent. Enums are names or numbers, bytes are
+//! base64, timestamps are milliseconds or ISO 8601, and maps are objects. Unknown fields are
+//! errors.
 
 use super::descriptor::{DescriptorSet, FieldDef, Kind};
 use super::wire::{put_tag, put_varint};
@@ -22,7 +22,7 @@ impl DescriptorSet {
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
         match v {
-            Value::Null if f.required => Err("null, and the field is required".to_owned()),
+            Value::Null if f.required => Err("a required field is null".to_owned()),
             Value::Null => Ok(()),
             Value::Object(entries) if self.is_map(f) => {
                 let entry = &self.messages[f.kind.message().expect("a map's kind is its entry")];
@@ -31,11 +31,9 @@ impl DescriptorSet {
                 };
                 for (name, v) in entries {
                     if v.is_null() {
-                        return Err(format!(
-                            "a null in a map, at \"{name}\", which Protobuf has not"
-                        ));
+                        return Err(format!("a Protobuf map cannot hold a null (key \"{name}\")"));
                     }
-                    // A name is a text also where the key is a number.
+                    // JSON names are strings, even for numeric keys.
                     let k = if key.kind == Kind::String {
                         Value::from(name.as_str())
                     } else {
@@ -53,7 +51,7 @@ impl DescriptorSet {
             }
             Value::Array(items) if f.repeated && !self.is_map(f) => {
                 if items.iter().any(Value::is_null) {
-                    return Err("a null in a list, which Protobuf has not".to_owned());
+                    return Err("a repeated Protobuf field cannot hold a null".to_owned());
                 }
                 if !f.packed {
                     for v in items {
@@ -69,7 +67,7 @@ impl DescriptorSet {
                 Ok(())
             }
             _ if f.repeated => Err(format!(
-                "{v}, where there is {}",
+                "found {v}, expected {}",
                 if self.is_map(f) { "a map" } else { "a list" }
             )),
             v => {
@@ -85,7 +83,7 @@ impl DescriptorSet {
         }
     }
 
-    /// Appends a value whose tag is there; of a group its end too.
+    /// Appends a value after its tag, including the end tag of a group.
     pub(super) fn value_from_json(
         &self,
         f: &FieldDef,
@@ -154,7 +152,7 @@ impl DescriptorSet {
         }
         Ok(())
     }
-    /// A message behind its length, or before the end of its group.
+    /// Writes a message with its length prefix, or a group with its end tag.
     pub(super) fn delimited(
         f: &FieldDef,
         out: &mut Vec<u8>,

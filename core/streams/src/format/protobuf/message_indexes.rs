@@ -1,12 +1,13 @@
-//! Which message of its schema a framed record is: the message's place in the file, then in the
-//! message around it, and so on. How many numbers there are and then each of them, as zigzag
-//! varints; the first message of a file, which most are, is one zero byte.
+//! The message indexes of Confluent's wire format, which identify a record's message type by its
+//! declaration path in the file.
+//!
+//! They are zigzag varints: a count, then each index. The common path `[0]` is a single zero byte.
 
 use super::descriptor::DescriptorSet;
 use super::wire::{Fields, put_varint, unzigzag, zigzag};
 
 impl DescriptorSet {
-    /// The place of the message that is read and written.
+    /// The encoded indexes of the root message.
     pub fn encode_indexes(&self) -> Vec<u8> {
         let indexes = &self.messages[self.root].indexes;
         if indexes[..] == [0] {
@@ -17,7 +18,7 @@ impl DescriptorSet {
         indexes.iter().for_each(|i| put_varint(zigzag(i64::from(*i)), &mut out));
         out
     }
-    /// Past the place that a record has, which must be this message's.
+    /// Skips a record's indexes, which must identify the root message.
     pub fn skip_indexes<'a>(&self, bytes: &'a [u8]) -> Result<&'a [u8], String> {
         let mut fields = Fields::new(bytes);
         let mut next = || fields.varint().map(unzigzag);
@@ -32,7 +33,7 @@ impl DescriptorSet {
         let root = &self.messages[self.root];
         if count < 0 || !actual.iter().copied().eq(root.indexes.iter().map(|i| i64::from(*i))) {
             return Err(format!(
-                "message {actual:?} of its schema, where {} is {:?} of its file",
+                "the record is message {actual:?} of its schema, but {} is message {:?}",
                 root.name, root.indexes
             ));
         }

@@ -1,44 +1,39 @@
-//! Protobuf messages to columns and back, by the descriptors that
-//! `protoc --descriptor_set_out --include_imports` writes.
+//! A columnar Protobuf decoder and encoder, driven by the output of `protoc --descriptor_set_out
+//! --include_imports`.
 //!
-//! **Columns.** A field of the message is the column of its name (as in the .proto file); a message
-//! within it is reached by dotted names ("buyer.address.city"). In brackets what a column may be
-//! declared as too:
+//! **Columns.** Each field is the column with its `.proto` name, and nested messages use dotted
+//! names (`buyer.address.city`). Parentheses list other types that may be declared:
 //!
 //! | Protobuf | column |
 //! |---|---|
-//! | all integers | int (float, timestamp: milliseconds); a uint64 or fixed64 beyond 63 bits makes the row bad |
+//! | all integers | int (float, timestamp: milliseconds); above 2^63 - 1 the record is unreadable |
 //! | float, double | float |
 //! | bool | bool |
-//! | string | string (bytes; json for a text that holds JSON; decimal) |
+//! | string | string (bytes; json for a string that contains JSON; decimal) |
 //! | bytes | bytes |
-//! | enum | string, the value's name; the number of a value that has none (int) |
+//! | enum | string: the value's name, or its number if unknown (int) |
 //! | google.protobuf.Timestamp | timestamp |
-//! | google.protobuf.StringValue and its like, google.type.Decimal | `name.value` (as `name` its value's column) |
-//! | message that contains itself | json |
+//! | wrapper types, google.type.Decimal | `name.value` (`name` with the value's type) |
+//! | recursive message | json |
 //! | repeated T | list of T's column |
 //! | repeated message, map | list of json, json (list of struct, map) |
 //! | message | dotted names (struct, json) |
 //!
-//! **What is not there.** A field that tracks presence (`optional`, `oneof`, messages, proto2) is
-//! null; another (proto3's plain fields) is its zero, unless the message around it is absent: then
-//! it is null. Defaults that proto2 declares are not filled in and required fields are not asked
-//! for. A repeated field is an empty list.
+//! **Absent fields.** A field with explicit presence (`optional`, `oneof`, messages, proto2) is
+//! null. A plain proto3 field is zero and a repeated field is empty, unless the enclosing message
+//! is absent. Decoding ignores proto2 defaults and `required`.
 //!
-//! **Reading** is Protobuf's: fields in any order, the last value counts, messages that come twice
-//! are merged, packed or not, a member of a `oneof` ends the others, unknown fields are skipped. A
-//! known field in another wire type makes the row bad. JSON of a message has its fields by name,
-//! 64-bit integers as numbers and bytes as base64.
+//! **Decoding** follows the specification: any field order, last value wins, repeated messages
+//! merge, packed or unpacked lists, a `oneof` field clears its siblings, and unknown fields are
+//! skipped. A wrong wire type makes the record unreadable. In JSON output, 64-bit integers are
+//! numbers and bytes are base64. Presence, packing and group encoding follow proto2, proto3 or the
+//! editions features of the file, message and field.
 //!
-//! What a file says of presence, packed numbers and groups is read for proto2, proto3 and editions,
-//! with the features of file, message and field.
+//! **Encoding** omits nulls, and zeros of fields with implicit presence, where a null therefore
+//! reads back as zero. A required field cannot be null. A message whose columns are all null is
+//! omitted. `from_json` encodes json columns.
 //!
-//! **Framed** as Confluent's serializers write: `frame`'s head, then which message of the schema's
-//! file it is (`place`).
-//!
-//! **Writing** leaves nulls out (a required field cannot be null) and zeros where presence is not
-//! tracked, so a null there comes back as zero. A message all of whose columns are null is left
-//! out. Of json columns messages, lists of them and maps are written (`from_json`).
+//! **Confluent's wire format** adds `message_indexes` after the header of `frame`.
 
 mod descriptor;
 mod from_json;
@@ -56,5 +51,5 @@ pub(super) use read::ProtobufDecoder;
 pub(super) use versions::wrapped;
 pub(super) use write::ProtobufEncoder;
 
-/// Messages within each other, beyond which a row is bad.
+/// The maximum nesting depth of messages.
 const DEPTH_MAX: u32 = 64;

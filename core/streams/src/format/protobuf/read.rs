@@ -1,5 +1,5 @@
-//! Messages to columns. Fields come in any order and more than once, so a row's values are noted as
-//! they pass and become columns at the message's end; elements of lists are appended at once.
+//! Decodes Protobuf into columns. Fields may repeat and come in any order, so singular values are
+//! buffered until the end of the message. List elements are appended immediately.
 
 mod nested;
 
@@ -12,22 +12,22 @@ use crate::types::{Field, Type};
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
 
-/// What is done with the fields of a message.
+/// How to decode the fields of a message.
 struct ReadPlan {
-    /// By number.
+    /// Sorted by field number.
     actions: Vec<Action>,
 }
 struct Action {
     number: u32,
     field: FieldDef,
     column: Option<usize>,
-    /// A message whose fields are columns, and its place among the nodes.
+    /// For a nested message with requested fields: its node index and plan.
     within: Option<(usize, ReadPlan)>,
-    /// What the other members of its oneof left is no longer so: columns and nodes.
+    /// The columns and nodes of this field's `oneof` siblings, which it clears.
     clears: (Vec<usize>, Vec<usize>),
 }
 
-/// A column: its field, and the node (message) that it lies in.
+/// A column's field, and the node of its enclosing message.
 struct Target {
     field: FieldDef,
     node: usize,
@@ -41,7 +41,7 @@ pub(crate) struct ProtobufDecoder {
     nodes: usize,
 }
 
-/// A value noted for a column.
+/// A column's buffered value.
 #[derive(Clone)]
 enum PendingValue<'a> {
     Nothing,
@@ -52,7 +52,7 @@ enum PendingValue<'a> {
 
 struct Row<'a> {
     pending: Vec<PendingValue<'a>>,
-    /// The messages that were there; the outermost is the first.
+    /// Whether each message node occurred. The root is first.
     present: Vec<bool>,
 }
 
@@ -102,14 +102,14 @@ impl ProtobufDecoder {
             && matches!(value, Value::Bytes(_));
         if value.wire_type() != f.kind.wire_type() && !packed {
             return Err(format!(
-                "wire type {} where it has {}",
+                "found wire type {}, expected {}",
                 value.wire_type(),
                 f.kind.wire_type()
             ));
         }
         for c in &action.clears.0 {
             row.pending[*c] = PendingValue::Nothing;
-            // Elements that a list has got this row go too.
+            // Also discard this row's list elements.
             let column = &mut rows.columns[*c];
             column.truncate(column.len());
         }
@@ -138,7 +138,7 @@ impl ProtobufDecoder {
         }
         Ok(())
     }
-    /// The columns get what was noted.
+    /// Appends the buffered values to the columns.
     fn finish(&self, row: &mut Row, rows: &mut RowBuilder) -> Result<(), String> {
         for ((target, pending), column) in
             self.targets.iter().zip(&row.pending).zip(&mut rows.columns)
@@ -174,7 +174,7 @@ impl ProtobufDecoder {
                     let bytes = if let [one] = parts[..] {
                         one
                     } else {
-                        // Messages one after the other are their merger.
+                        // Concatenating encoded messages merges them.
                         whole = parts.concat();
                         &whole
                     };
@@ -185,8 +185,7 @@ impl ProtobufDecoder {
         }
         Ok(())
     }
-    /// Appends a value whose wire type is the kind's; `Set::fits` has said that the column takes
-    /// it.
+    /// Appends a value with a valid wire type to a column that `DescriptorSet::fits` has accepted.
     fn append(&self, kind: Kind, value: Value, column: &mut Column) -> Result<(), String> {
         match (kind, value) {
             (Kind::Double, Value::Fixed64(x)) => column.float(f64::from_bits(x)),
@@ -225,7 +224,7 @@ impl ProtobufDecoder {
                 column.int(timestamp(b)?);
             }
             (Kind::Message(_), Value::Bytes(b)) if *column.ty() != Type::Json => {
-                let inner = self.set.wrapped(kind).ok_or("a message where there is one value")?;
+                let inner = self.set.wrapped(kind).ok_or("found a message, expected a scalar")?;
                 let (mut value, mut fields) = (zero(inner.kind), Fields::new(b));
                 while let Some((number, v)) = fields.next()? {
                     if number == 1 {
@@ -256,7 +255,7 @@ impl ProtobufDecoder {
         depth: u32,
     ) -> Result<(), String> {
         if depth >= DEPTH_MAX {
-            return Err(format!("more than {DEPTH_MAX} messages within each other"));
+            return Err(format!("messages are nested more than {DEPTH_MAX} deep"));
         }
         let m = &self.set.messages[message];
         let seen = occurrences(m, bytes)?;
@@ -293,7 +292,7 @@ impl ProtobufDecoder {
             .iter()
             .find(|v| v.wire_type() != wire_type && !(f.repeated && v.wire_type() == 2))
         {
-            return Err(format!("wire type {} where it has {wire_type}", v.wire_type()));
+            return Err(format!("found wire type {}, expected {wire_type}", v.wire_type()));
         }
         if self.set.is_map(f) {
             let parts: Vec<Vec<u8>> = values.iter().map(bytes).collect();
@@ -307,8 +306,7 @@ impl ProtobufDecoder {
             }
             return self.value(f.kind, values.last().copied().unwrap_or(zero(f.kind)), to, depth);
         }
-        // A list by way of a column reads packed numbers too, but text is what is wanted here: one
-        // value after the other.
+        // `elements` also unpacks numbers, but it writes to a column instead of JSON text.
         to.push(b'[');
         let mut first = true;
         let mut each = |v: Value, to: &mut Vec<u8>| {
@@ -326,7 +324,7 @@ impl ProtobufDecoder {
                             0 => Value::Varint(numbers.varint()?),
                             1 => Value::Fixed64(u64::from_le_bytes(numbers.fixed()?)),
                             5 => Value::Fixed32(u32::from_le_bytes(numbers.fixed()?)),
-                            _ => return Err("bytes where it has groups".to_owned()),
+                            _ => return Err("found bytes, expected a group".to_owned()),
                         };
                         each(v, to)?;
                     }
@@ -337,7 +335,7 @@ impl ProtobufDecoder {
         to.push(b']');
         Ok(())
     }
-    /// A map's entries as a JSON object; of one key the last counts.
+    /// Writes a map as a JSON object. The last duplicate key wins.
     fn map(
         &self,
         f: &FieldDef,
@@ -356,14 +354,16 @@ impl ProtobufDecoder {
             while let Some((number, x)) = fields.next()? {
                 match number {
                     1 if x.wire_type() == key.kind.wire_type() => k = x,
-                    1 => return Err(format!("a key of wire type {}", x.wire_type())),
+                    1 => {
+                        return Err(format!("a map key has the wrong wire type {}", x.wire_type()));
+                    }
                     2 => v.push(x),
                     _ => {}
                 }
             }
             let mut text = Vec::new();
             self.value(key.kind, k, &mut text, depth)?;
-            // A member's name is a text, also that of a number.
+            // JSON names are strings, even for numeric keys.
             if text.first() != Some(&b'"') {
                 text.insert(0, b'"');
                 text.push(b'"');
@@ -431,11 +431,10 @@ fn occurrences<'a>(m: &Message, bytes: &'a [u8]) -> Result<BTreeMap<u32, Vec<Val
 }
 
 fn put<T: serde::Serialize + ?Sized>(x: &T, to: &mut Vec<u8>) {
-    serde_json::to_writer(to, x)
-        .expect("a vector takes what is written, and these values have a form in JSON");
+    serde_json::to_writer(to, x).expect("writing to memory cannot fail");
 }
 
-/// What a field holds that is not there and does not track that.
+/// The default of a field with implicit presence.
 fn zero(kind: Kind) -> Value<'static> {
     match kind.wire_type() {
         0 => Value::Varint(0),
@@ -465,7 +464,7 @@ fn integer(kind: Kind, value: Value) -> Result<i64, String> {
         (Kind::Fixed { signed: false, .. }, Value::Fixed32(x)) => u64::from(x),
         _ => {
             return Err(format!(
-                "wire type {} where it has {}",
+                "found wire type {}, expected {}",
                 value.wire_type(),
                 kind.wire_type()
             ));
@@ -485,7 +484,7 @@ fn timestamp(bytes: &[u8]) -> Result<i64, String> {
         }
     }
     let ms = seconds.checked_mul(1000).and_then(|ms| ms.checked_add(nanos.div_euclid(1_000_000)));
-    ms.ok_or_else(|| format!("{seconds} seconds are beyond a timestamp"))
+    ms.ok_or_else(|| format!("{seconds} seconds is out of range for a timestamp"))
 }
 
 fn plan(
@@ -505,7 +504,7 @@ fn plan(
             if !set.fits(f, &fields[i].ty) {
                 let is = set.describe(f, &fields[i].ty);
                 return Err(Error::invalid_arg(format!(
-                    "column \"{name}\" is {} where the Protobuf field is {is}",
+                    "column \"{name}\" is {}, but the Protobuf field is {is}",
                     fields[i].ty
                 )));
             }

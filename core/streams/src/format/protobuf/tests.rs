@@ -1,5 +1,4 @@
-//! Against what Google's protobuf wrote (vectors/make.py), and against bytes that nothing sane
-//! wrote.
+//! Tests against the output of Google's protobuf (`vectors/make.py`) and malformed input.
 
 use super::*;
 use crate::format::tests::cell;
@@ -182,34 +181,34 @@ fn bad_rows_say_why() {
     let v = &vectors()[0];
     let mut fields = v.format.fields("").expect("descriptors").expect("fields");
     for (bytes, why) in [
-        (&b"\x08"[..], "ends too early: 1 bytes are due at byte 1, and 0 are left"),
+        (&b"\x08"[..], "ends too early: expected 1 bytes at byte 1, but 0 remain"),
         (
             b"\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
-            "a number of more than ten bytes before byte 11",
+            "a varint of more than ten bytes before byte 11",
         ),
-        (b"\x0d1234", "field \"i64\": wire type 5 where it has 0"),
+        (b"\x0d1234", "field \"i64\": found wire type 5, expected 0"),
         (
             b"\x18\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
             "field \"u64\": 18446744073709551615 does not fit a signed integer of 64 bits",
         ),
         (
             b"\x72\xff\xff\xff\xff\x0f",
-            "ends too early: 4294967295 bytes are due at byte 6, and 0 are left",
+            "ends too early: expected 4294967295 bytes at byte 6, but 0 remain",
         ),
-        (b"\x72\x01\xff", "field \"s\": not UTF-8 from byte 0 on"),
+        (b"\x72\x01\xff", "field \"s\": not UTF-8 at byte 0"),
         (
             b"\xa2\x01\x02\x0a\x05",
-            "field \"buyer\": ends too early: 5 bytes are due at byte 2, and 0 are left",
+            "field \"buyer\": ends too early: expected 5 bytes at byte 2, but 0 remain",
         ),
         (
             b"\xb2\x01\x02\x01\x80",
-            "field \"packed\": ends too early: 1 bytes are due at byte 2, and 0 are left",
+            "field \"packed\": ends too early: expected 1 bytes at byte 2, but 0 remain",
         ),
-        (b"\x00", "a field of number 0 at byte 0"),
-        (b"\x0c", "a group ends that did not begin, before byte 1"),
-        (b"\x0f", "a wire type of 7, which there is not, before byte 1"),
+        (b"\x00", "invalid field number 0 at byte 0"),
+        (b"\x0c", "unmatched end-group tag before byte 1"),
+        (b"\x0f", "invalid wire type 7 before byte 1"),
         (b"\xc3\x3e\x08\x01", "ends within a group"),
-        (b"\xc3\x3e\xcc\x3e", "a group ends that did not begin, before byte 4"),
+        (b"\xc3\x3e\xcc\x3e", "unmatched end-group tag before byte 4"),
     ] {
         let d = decode(&v.format, &fields, &[bytes]);
         assert_eq!(d.bad, [(0, why.to_owned())], "{bytes:x?}");
@@ -228,8 +227,8 @@ fn bad_rows_say_why() {
     order.extend(deep);
     fields.retain(|f| f.name == "buyer.friend");
     let d = decode(&v.format, &fields, &[&order, &[0xc3, 0x3e].repeat(50_000)]);
-    assert!(d.bad[0].1.ends_with("more than 64 messages within each other"), "{}", d.bad[0].1);
-    assert_eq!(d.bad[1].1, "more than 64 groups within each other");
+    assert!(d.bad[0].1.ends_with("messages are nested more than 64 deep"), "{}", d.bad[0].1);
+    assert_eq!(d.bad[1].1, "groups are nested more than 64 deep");
 }
 
 #[test]
@@ -272,11 +271,11 @@ fn descriptors_and_columns_that_do_not_fit() {
     }
     let read = |name: &str, ty| message(v.format.decoder(&[Field::new(name, ty)]).err());
     assert!(read("buyer.nam", Type::String).ends_with("did you mean \"buyer.name\"?"));
-    assert_eq!(read("b", Type::Int), "column \"b\" is int where the Protobuf field is bool");
+    assert_eq!(read("b", Type::Int), "column \"b\" is int, but the Protobuf field is bool");
     for (column, text, why) in [
         ("labels", r#"{"x": "a"}"#, "\"x\": \"a\" does not fit the field"),
-        ("labels", r#"{"x": null}"#, "a null in a map, at \"x\", which Protobuf has not"),
-        ("labels", "[]", "[], where there is a map"),
+        ("labels", r#"{"x": null}"#, "a Protobuf map cannot hold a null (key \"x\")"),
+        ("labels", "[]", "found [], expected a map"),
         ("buyer", r#"{"nam": "x"}"#, "shop.v1.Person has no field \"nam\""),
         ("buyer", r#"{"address": {"city": 5}}"#, "\"address\": \"city\": 5 does not fit the field"),
         ("buyer", "5", "5 does not fit the field"),

@@ -1,8 +1,7 @@
-//! Several versions of a message as one, and a message within another: what is read where a
-//! registry has the schemas.
+//! Selects and merges the message types of registry schemas.
 //!
-//! Protobuf's records name their fields by numbers, so that one table of all that ever were reads
-//! every version.
+//! Protobuf identifies fields by number, so one table with the fields of all versions decodes every
+//! version.
 
 use super::descriptor::{DescriptorSet, FieldDef, Kind, Message};
 use super::wire::put_varint;
@@ -13,8 +12,8 @@ impl DescriptorSet {
     pub fn name(&self) -> &str {
         &self.messages[self.root].name
     }
-    /// A message of the last file: the one of that name, else the one that no other has in it, else
-    /// the first.
+    /// Selects `message`, or else the last file's only message that no other contains, or else its
+    /// first message.
     pub fn from_file(descriptors: &[u8], message: Option<&str>) -> Result<DescriptorSet> {
         if let Some(message) = message {
             return DescriptorSet::parse(descriptors, message);
@@ -43,7 +42,7 @@ impl DescriptorSet {
             .map(|root| DescriptorSet { root, ..set.clone() })
             .collect())
     }
-    /// With the fields that the messages had in an older version.
+    /// Adds the fields that only an older version has.
     pub fn merge_older(mut self, older: DescriptorSet) -> DescriptorSet {
         let mut at = Vec::with_capacity(older.messages.len());
         for m in &older.messages {
@@ -67,14 +66,14 @@ impl DescriptorSet {
                     Kind::Group(m) => Kind::Group(at[m]),
                     plain => plain,
                 };
-                // What it excluded once are other fields now.
+                // The old oneof index may refer to another oneof in this version.
                 fields.push(FieldDef { kind, oneof: None, ..f });
             }
             fields.sort_by_key(|f| f.number);
         }
         self
     }
-    /// A message that has this one as its only field, `value`.
+    /// Wraps the root in a message with the single field `value`.
     pub fn into_wrapper(mut self) -> DescriptorSet {
         let field = FieldDef {
             name: "value".to_owned(),
@@ -92,7 +91,7 @@ impl DescriptorSet {
     }
 }
 
-/// A message as `Set::around` reads it.
+/// Wraps a payload to match `DescriptorSet::into_wrapper`.
 pub fn wrapped(message: &[u8]) -> Vec<u8> {
     let mut out = vec![1 << 3 | 2];
     put_varint(message.len() as u64, &mut out);

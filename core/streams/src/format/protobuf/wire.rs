@@ -1,4 +1,4 @@
-//! Protobuf's wire format: numbered fields, each with a wire type. Knows no schema.
+//! The schema-independent Protobuf wire format: tags, varints and groups.
 
 use super::DEPTH_MAX;
 
@@ -7,9 +7,9 @@ pub(super) enum Value<'a> {
     Varint(u64),
     Fixed64(u64),
     Fixed32(u32),
-    /// A text, bytes, a message or packed numbers.
+    /// A string, bytes, a message or packed numbers.
     Bytes(&'a [u8]),
-    /// What is between the tags of a group.
+    /// The bytes between a group's tags.
     Group(&'a [u8]),
 }
 impl Value<'_> {
@@ -37,7 +37,7 @@ impl<'a> Fields<'a> {
     pub fn is_empty(&self) -> bool {
         self.at == self.bytes.len()
     }
-    /// Bytes that are yet to come.
+    /// The number of unread bytes.
     #[cfg(test)]
     pub fn left(&self) -> usize {
         self.rest().len()
@@ -50,7 +50,7 @@ impl<'a> Fields<'a> {
         let part = usize::try_from(n).ok().and_then(|n| rest.get(..n));
         let part = part.ok_or_else(|| {
             format!(
-                "ends too early: {n} bytes are due at byte {}, and {} are left",
+                "ends too early: expected {n} bytes at byte {}, but {} remain",
                 self.at,
                 rest.len()
             )
@@ -70,7 +70,7 @@ impl<'a> Fields<'a> {
                 return Ok(x);
             }
         }
-        Err(format!("a number of more than ten bytes before byte {}", self.at))
+        Err(format!("a varint of more than ten bytes before byte {}", self.at))
     }
     /// The next field; None at the end.
     pub fn next(&mut self) -> Result<Option<(u32, Value<'a>)>, String> {
@@ -92,7 +92,7 @@ impl<'a> Fields<'a> {
         let tag = self.varint()?;
         let number = u32::try_from(tag >> 3).ok().filter(|n| (1..1 << 29).contains(n));
         Ok((
-            number.ok_or_else(|| format!("a field of number {} at byte {at}", tag >> 3))?,
+            number.ok_or_else(|| format!("invalid field number {} at byte {at}", tag >> 3))?,
             (tag & 7) as u8,
         ))
     }
@@ -105,16 +105,13 @@ impl<'a> Fields<'a> {
                 Value::Bytes(self.take(n)?)
             }
             5 => Value::Fixed32(u32::from_le_bytes(self.fixed()?)),
-            4 => return Err(format!("a group ends that did not begin, before byte {}", self.at)),
+            4 => return Err(format!("unmatched end-group tag before byte {}", self.at)),
             t => {
-                return Err(format!(
-                    "a wire type of {t}, which there is not, before byte {}",
-                    self.at
-                ));
+                return Err(format!("invalid wire type {t} before byte {}", self.at));
             }
         })
     }
-    /// Past a group's end; where its end tag begins.
+    /// Skips a group, and returns the offset of its end tag.
     fn group(&mut self, number: u32) -> Result<usize, String> {
         let mut open = vec![number];
         loop {
@@ -124,13 +121,10 @@ impl<'a> Fields<'a> {
             }
             match self.tag()? {
                 (n, 3) if open.len() < DEPTH_MAX as usize => open.push(n),
-                (_, 3) => return Err(format!("more than {DEPTH_MAX} groups within each other")),
+                (_, 3) => return Err(format!("groups are nested more than {DEPTH_MAX} deep")),
                 (n, 4) => {
                     if open.pop() != Some(n) {
-                        return Err(format!(
-                            "a group ends that did not begin, before byte {}",
-                            self.at
-                        ));
+                        return Err(format!("unmatched end-group tag before byte {}", self.at));
                     }
                     if open.is_empty() {
                         return Ok(at);

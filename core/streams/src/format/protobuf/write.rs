@@ -1,4 +1,4 @@
-//! Columns to messages, fields in the order of their numbers.
+//! Encodes each row as a Protobuf message, in field number order.
 
 use super::descriptor::{DescriptorSet, FieldDef, Kind};
 use super::wire::{put_tag, put_varint, zigzag};
@@ -9,7 +9,7 @@ use wellhead_base::{Error, Result};
 
 enum WritePlan {
     Column(usize, FieldDef),
-    /// A message, and the columns in it: it is left out where all are null.
+    /// A nested message and its columns. It is omitted if they are all null.
     Message(FieldDef, Vec<usize>, Vec<WritePlan>),
 }
 
@@ -77,13 +77,9 @@ impl ProtobufEncoder {
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
         if column.is_null(row) {
-            return if f.required {
-                Err("null, and the field is required".to_owned())
-            } else {
-                Ok(())
-            };
+            return if f.required { Err("a required field is null".to_owned()) } else { Ok(()) };
         }
-        // A message that has a column as a whole, or a map.
+        // A whole message or map in one json column.
         if *ty == Type::Json && f.kind.message().is_some() {
             let text = column.as_string::<i32>().value(row);
             return self.set.field_from_json(
@@ -102,8 +98,7 @@ impl ProtobufEncoder {
             put_tag(f.number, f.kind.wire_type(), out);
             let value = out.len();
             self.value(f.kind, ty, column, row, out)?;
-            // Zero is what an absent field is; only its value's bytes tell (a length of none is a
-            // zero too).
+            // Omit the default value. Its encoding is all zeros, also for an empty string.
             if !f.presence && out[value..].iter().all(|b| *b == 0) {
                 out.truncate(start);
             }
@@ -117,7 +112,7 @@ impl ProtobufEncoder {
         }
         let items = list.values();
         if (from..to).any(|i| items.is_null(i)) {
-            return Err("a null in a list, which Protobuf has not".to_owned());
+            return Err("a repeated Protobuf field cannot hold a null".to_owned());
         }
         if let Type::Struct(members) = &**of {
             return (from..to).try_for_each(|i| self.structure(f, members, items, i, out));
@@ -158,7 +153,7 @@ impl ProtobufEncoder {
                 match members.iter().position(|m| m.name == f.name) {
                     Some(i) => self
                         .column(f, &members[i].ty, column.as_struct().column(i), row, out)
-                        .map_err(|e| format!("member \"{}\": {e}", f.name)),
+                        .map_err(|e| format!("field \"{}\": {e}", f.name)),
                     None if f.required => {
                         Err(format!("the required field \"{}\" is missing", f.name))
                     }
@@ -240,13 +235,14 @@ impl ProtobufEncoder {
                 let names =
                     || values.iter().map(|(_, n)| n.as_str()).collect::<Vec<_>>().join(", ");
                 put_varint(
-                    i64::from(number.ok_or_else(|| format!("\"{name}\" is none of {}", names()))?)
-                        as u64,
+                    i64::from(
+                        number.ok_or_else(|| format!("\"{name}\" is not one of {}", names()))?,
+                    ) as u64,
                     out,
                 );
             }
             Kind::Message(_) if !self.set.is_timestamp(kind) => {
-                let inner = self.set.wrapped(kind).ok_or("one value where there is a message")?;
+                let inner = self.set.wrapped(kind).ok_or("found a scalar, expected a message")?;
                 let start = out.len();
                 self.column(inner, ty, column, row, out)?;
                 insert_length(start, out);
@@ -283,7 +279,7 @@ pub(super) fn timestamp(ms: i64, out: &mut Vec<u8>) {
     }
 }
 
-/// None if the number is beyond what the kind holds.
+/// Appends an integer. Returns `None` if it is out of range for `kind`.
 pub(super) fn integer(kind: Kind, x: i64, out: &mut Vec<u8>) -> Option<()> {
     match kind {
         Kind::Int { signed: true, wide: true } => put_varint(x as u64, out),
@@ -311,7 +307,7 @@ pub(super) fn integer(kind: Kind, x: i64, out: &mut Vec<u8>) -> Option<()> {
     Some(())
 }
 
-/// Puts before what was written since `start` how long it is.
+/// Inserts a length prefix for the bytes written since `start`.
 pub(super) fn insert_length(start: usize, out: &mut Vec<u8>) {
     let mut length = Vec::with_capacity(5);
     put_varint((out.len() - start) as u64, &mut length);
@@ -338,7 +334,7 @@ fn plan(
             if !set.fits(f, ty) && !float {
                 let is = set.describe(f, ty);
                 return Err(Error::invalid_arg(format!(
-                    "column \"{name}\" is {ty} where the Protobuf field is {is}"
+                    "column \"{name}\" is {ty}, but the Protobuf field is {is}"
                 )));
             }
             used[i] = true;

@@ -1,5 +1,5 @@
-//! The schema of columns, which a sink registers. All of it may be null, so that columns may come
-//! and go as registries allow it by default.
+//! Generates the schema that a sink registers. All fields are nullable, so adding or removing a
+//! column passes the default compatibility check.
 
 use super::json_schema::TIMESTAMP;
 use crate::registry::SchemaKind;
@@ -7,7 +7,7 @@ use crate::types::{Field, Type};
 use serde_json::{Map, Value, json};
 use wellhead_base::{Error, Result};
 
-/// `alone`: the one column is the whole.
+/// With `single_value`, the only column is the whole payload instead of a record field.
 pub(super) fn schema(
     kind: SchemaKind,
     name: &str,
@@ -17,7 +17,7 @@ pub(super) fn schema(
     match kind {
         SchemaKind::Avro if single_value => Ok(avro("Key", &fields[0].ty)?.to_string()),
         SchemaKind::Avro => {
-            // A record's name is made of letters that one may have.
+            // Replace the characters that Avro names do not allow.
             let fits = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
             let mut record: String = name.chars().map(fits).collect();
             if !record.starts_with(|c: char| c.is_ascii_alphabetic()) {
@@ -37,13 +37,13 @@ pub(super) fn schema(
             Ok(schema.to_string())
         }
         SchemaKind::Protobuf => Err(Error::invalid_arg(format!(
-            "a sink makes schemas of Avro and JSON; Protobuf is written under one that the \
-             registry has, and there is none for {name}"
+            "sinks generate only Avro and JSON schemas; Protobuf needs a registered schema, \
+             and there is none for {name}"
         ))),
     }
 }
 
-/// Columns whose names have a dot are members of a record within, as they are when they are read.
+/// Dotted column names become nested records, mirroring the decoder.
 fn avro_record(name: &str, fields: &[(&str, &Type)]) -> Result<Value> {
     let mut members: Vec<Value> = Vec::new();
     let mut done: Vec<&str> = Vec::new();
@@ -58,8 +58,8 @@ fn avro_record(name: &str, fields: &[(&str, &Type)]) -> Result<Value> {
         };
         if first.is_empty() || !first.chars().enumerate().all(letter) {
             return Err(Error::invalid_arg(format!(
-                "the column \"{field}\" cannot be a field of Avro, whose names are letters, digits \
-                 and _: give it another name, or write json"
+                "the column \"{field}\" cannot be an Avro field, whose names consist of \
+                 letters, digits and _: give it another name, or write json"
             )));
         }
         let of = if inner {
@@ -75,7 +75,7 @@ fn avro_record(name: &str, fields: &[(&str, &Type)]) -> Result<Value> {
     Ok(json!({ "type": "record", "name": name, "fields": members }))
 }
 
-/// `name` is the full name for a record at this place.
+/// `name` is the full name to use if the type contains a record.
 fn avro(name: &str, ty: &Type) -> Result<Value> {
     Ok(match ty {
         Type::Bool => json!("boolean"),
@@ -98,7 +98,7 @@ fn avro(name: &str, ty: &Type) -> Result<Value> {
     })
 }
 
-/// As our JSON is written.
+/// The JSON Schema of the JSON encoder's output.
 fn json(ty: &Type) -> Value {
     match ty {
         Type::Bool => json!({ "type": "boolean" }),

@@ -1,5 +1,5 @@
-//! The columns of JSON Schemas: members by name, objects within as dotted names, what has no one
-//! type as JSON.
+//! Infers columns from JSON Schemas. Nested objects get dotted names, and a property without a
+//! single type is json.
 
 use super::common_type;
 use crate::registry::RegisteredSchema;
@@ -9,10 +9,10 @@ use wellhead_base::{Error, Result};
 
 const COLUMNS_MAX: usize = 4096;
 const DEPTH_MAX: usize = 16;
-/// What Kafka Connect calls an integer that is a time.
+/// The title with which Kafka Connect marks an integer as a timestamp.
 pub(super) const TIMESTAMP: &str = "org.apache.kafka.connect.data.Timestamp";
 
-/// Those of all versions, the newest one's first. None: it is no object whose members are known.
+/// The columns of all versions, newest first. Returns `None` if no schema declares properties.
 pub(super) fn columns(schemas: &[RegisteredSchema]) -> Result<Option<Vec<Field>>> {
     let mut out: Vec<Field> = Vec::new();
     for s in schemas.iter().rev() {
@@ -27,7 +27,7 @@ pub(super) fn columns(schemas: &[RegisteredSchema]) -> Result<Option<Vec<Field>>
             }
         }
     }
-    // A member that was an object in one version and something else in another is one column.
+    // A property that is an object in only some versions becomes one json column.
     let whole: Vec<String> = out.iter().map(|f| format!("{}.", f.name)).collect();
     for f in &mut out {
         let inner = format!("{}.", f.name);
@@ -40,7 +40,7 @@ pub(super) fn columns(schemas: &[RegisteredSchema]) -> Result<Option<Vec<Field>>
     Ok((!out.is_empty()).then_some(out))
 }
 
-/// What a schema stands for: past references within the text, and past null.
+/// Follows local `$ref`s and unwraps nullable `oneOf` and `anyOf`.
 fn resolve<'a>(root: &'a Value, mut v: &'a Value) -> &'a Value {
     for _ in 0..DEPTH_MAX {
         let inner = match v["$ref"].as_str() {
@@ -58,7 +58,7 @@ fn resolve<'a>(root: &'a Value, mut v: &'a Value) -> &'a Value {
     v
 }
 
-/// The one type that a schema says beside null.
+/// The schema's only non-null type, or an empty string.
 fn type_name(v: &Value) -> &str {
     match &v["type"] {
         Value::String(s) => s,
@@ -92,7 +92,7 @@ fn collect_properties(
         }
         if out.len() > COLUMNS_MAX {
             return Err(Error::invalid_arg(format!(
-                "the JSON schema has more than {COLUMNS_MAX} columns; name those that are used"
+                "the JSON schema has more than {COLUMNS_MAX} columns; declare the ones you need"
             )));
         }
     }

@@ -1,18 +1,16 @@
-//! Records behind the id of a schema that a registry has: nobody types the schema.
+//! Formats whose schemas come from a schema registry.
 //!
-//! **Reading.** The columns are those of all versions of the subject (the newest 100). A record is
-//! read under the schema that its id names, by the rules of its kind: Avro's resolution, Protobuf's
-//! numbers, JSON's members. What it does not have is its default, or null. An id that was
-//! registered since is looked up when a record comes with it; what it has that nobody knew before
-//! is no column of a plan that runs. While the registry does not answer nothing is left out: the
-//! reading waits, and after some seconds ends with an error.
+//! **Decoding.** The columns are those of the subject's newest 100 versions. Each record is decoded
+//! with the schema of its id, and a field that it lacks is its default or null. An unknown id is
+//! fetched on first use, but adds no columns to a running plan. If the registry is unavailable, no
+//! record is dropped: decoding retries for a few seconds and then fails.
 //!
-//! **Writing.** A sink makes its schema of the columns and registers it with its first record
-//! (`made`). Where the subject's schemas are known already, as when rows are put into a topic that
-//! is read, the newest is written.
+//! **Encoding.** A sink generates a schema from its columns and registers it with the first record.
+//! If the subject's schemas are already loaded, as for INSERT into a source topic, it uses the
+//! newest.
 //!
-//! **What cannot be read**: schemas that a header names, other messages of a Protobuf file than the
-//! one that is read, and records that clients encrypted; each is told with its reason.
+//! **Unsupported:** schema ids in record headers, several Protobuf message types in one topic, and
+//! client-side encryption. Such records are reported as unreadable.
 
 mod generate;
 mod json_schema;
@@ -34,27 +32,26 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// A topic's keys or values whose schemas a registry has.
+/// The registry subject that has the schemas of a topic's keys or values.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Registered {
-    /// Where the registry answers, as `http://localhost:8081`.
+    /// The registry's URL, such as `http://localhost:8081`.
     pub registry: String,
-    /// `TOPIC-value` or `TOPIC-key`, unless the producers name it otherwise.
+    /// `TOPIC-value` or `TOPIC-key`, unless producers use another subject name strategy.
     pub subject: String,
-    /// None: as the subject has it, and Avro where there is none.
+    /// Defaults to the subject's schema type, or Avro for a new subject.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<SchemaKind>,
-    /// Of Protobuf: which message. None: the one that no other has in it.
+    /// The Protobuf message type. Defaults to the one that no other message contains.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// What the registry had when it was asked, the newest last. Without any it is asked at the
-    /// first record.
+    /// The fetched schemas, oldest first. If empty, they are fetched at the first record.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schemas: Vec<RegisteredSchema>,
 }
 
 impl Registered {
-    /// The values of a topic.
+    /// Uses the subject `TOPIC-value`.
     pub fn value(registry: &str, topic: &str) -> Registered {
         Registered {
             registry: registry.to_owned(),
@@ -64,15 +61,15 @@ impl Registered {
             schemas: Vec::new(),
         }
     }
-    /// Its keys.
+    /// Uses the subject `TOPIC-key`.
     pub fn key(registry: &str, topic: &str) -> Registered {
         Registered { subject: format!("{topic}-key"), ..Registered::value(registry, topic) }
     }
-    /// With what the registry has now. It is an error where there is nothing of that subject.
+    /// Fetches the subject's current schemas. Fails if the subject does not exist.
     pub fn found(self) -> Result<Registered> {
         self.load_schemas(false)
     }
-    /// Where columns are declared, the first record may come before the first schema.
+    /// With declared columns, the subject need not exist yet.
     pub(super) fn load_schemas(mut self, declared: bool) -> Result<Registered> {
         let registry = Registry::at(&self.registry)?;
         let Some(all) = registry.of_subject(&self.subject)? else {
@@ -90,7 +87,7 @@ impl Registered {
         self.set_schemas(&all);
         if self.schemas.is_empty() {
             return Err(Error::invalid_arg(format!(
-                "{} has no schema of the kind {}",
+                "subject {} has no schema of type {}",
                 self.subject,
                 self.kind()
             )));
@@ -98,22 +95,22 @@ impl Registered {
         match registry.deleted_of(&self.subject) {
             Ok(deleted) => deleted.iter().rev().for_each(|s| self.add_deleted(s)),
             Err(e) => tracing::warn!(
-                "deleted versions of {} give no columns: {}",
+                "ignoring the columns of deleted versions of {}: {}",
                 self.subject,
                 e.message()
             ),
         }
         if !declared && self.has_sub_millisecond_times() {
             tracing::warn!(
-                "{} has times finer than a millisecond, and a timestamp column has no more than \
-                 that: declare such a column as string for all digits",
+                "{} has timestamps finer than a millisecond, which a timestamp column \
+                 truncates: declare the column as string to keep all digits",
                 self.subject
             );
         }
         Ok(self)
     }
-    /// A deleted version brings the columns that only it has. One that would change a column's
-    /// type was most likely deleted for that, and is left to the records that name it.
+    /// Adds a soft-deleted version if it contributes new columns. A version that would change a
+    /// column's type was probably deleted for that reason, and is only fetched if a record uses it.
     fn add_deleted(&mut self, deleted: &RegisteredSchema) {
         if deleted.kind != self.kind() || self.schemas.iter().any(|s| s.id == deleted.id) {
             return;
@@ -132,7 +129,7 @@ impl Registered {
         };
         self.kind() == SchemaKind::Avro && self.schemas.iter().any(finer)
     }
-    /// The schemas of a subject, of the kind that is read: the newest one's, unless it was said.
+    /// Keeps the schemas of the configured type, which defaults to that of the newest.
     fn set_schemas(&mut self, all: &[Arc<RegisteredSchema>]) {
         let kind = self.kind.or(all.last().map(|s| s.kind));
         self.kind = kind;
@@ -141,15 +138,15 @@ impl Registered {
     pub(super) fn kind(&self) -> SchemaKind {
         self.kind.or(self.schemas.last().map(|s| s.kind)).unwrap_or(SchemaKind::Avro)
     }
-    /// One column is one value and no record.
+    /// A key with one column is a bare value instead of a record.
     fn is_single_value(&self, fields: &[Field]) -> bool {
         fields.len() == 1 && self.subject.ends_with("-key")
     }
-    /// Avro's schema of all versions.
+    /// The Avro reader schema, merged from all versions.
     pub(super) fn union(&self) -> Result<String> {
         avro_schema::union(&self.schemas.iter().map(|s| s.schema.as_str()).collect::<Vec<_>>())
     }
-    /// Protobuf's message of all versions.
+    /// The Protobuf message, merged from all versions.
     fn descriptor_set(&self) -> Result<protobuf::DescriptorSet> {
         let mut all: Option<protobuf::DescriptorSet> = None;
         for s in self.schemas.iter().rev() {
@@ -165,7 +162,7 @@ impl Registered {
         }
         all.ok_or_else(|| Error::invalid_arg("no schema is known"))
     }
-    /// The columns, where a schema says them.
+    /// Infers the columns, if the schemas define any.
     pub(super) fn fields(&self, name: &str) -> Result<Option<Vec<Field>>> {
         if self.schemas.is_empty() {
             return Ok(None);
@@ -182,7 +179,7 @@ fn descriptors(s: &RegisteredSchema) -> Result<Vec<u8>> {
     from_base64(&s.schema).map_err(|e| Error::invalid_arg(format!("schema {}: {e}", s.id)))
 }
 
-/// What holds the values of both.
+/// The narrowest type that holds both.
 fn common_type(a: &Type, b: &Type) -> Type {
     match (a, b) {
         (a, b) if a == b => a.clone(),
@@ -192,9 +189,10 @@ fn common_type(a: &Type, b: &Type) -> Type {
     }
 }
 
-/// For fronts that keep plans as JSON: what a source's format is by its registry, with its columns:
-/// `{"format":...,"fields":[...]}`. `name` is what one column is called that has no name. `ids` are
-/// those of some records: where the registry has no such subject they say the schemas.
+/// Resolves a source format for the language bindings, and returns `{"format":...,"fields":[...]}`.
+///
+/// `name` names the column of a single-value schema. If the subject does not exist, the schemas are
+/// fetched by `ids`, which come from sampled records.
 pub fn read_json(format: &str, declared: bool, name: &str, ids: &[u32]) -> Result<String> {
     let mut format: super::Format = serde_json::from_str(format)
         .map_err(|e| Error::invalid_arg(format!("the format cannot be read: {e}")))?;

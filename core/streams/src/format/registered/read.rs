@@ -1,4 +1,4 @@
-//! Framed records to columns, each by the schema that its id names.
+//! Decodes framed records, fetching the schema of each new id from the registry.
 
 use super::{Registered, descriptors};
 use crate::format::avro::{AvroHead, AvroOptions, WriterSchema};
@@ -9,7 +9,7 @@ use crate::types::Field;
 use std::collections::HashMap;
 use wellhead_base::{Error, Result};
 
-/// Ids of which it is remembered that they cannot be read.
+/// Bounds the negative cache of schema ids.
 const REJECTED_IDS_MAX: usize = 10_000;
 
 pub(in crate::format) struct RegistryDecoder {
@@ -17,21 +17,21 @@ pub(in crate::format) struct RegistryDecoder {
     fields: Vec<Field>,
     /// None: no schema is known yet.
     inner: Option<Box<dyn Decoder>>,
-    /// What is known of an id: it is read, or why not.
+    /// For each id seen so far, its schema or the reason that it is unusable.
     ids: HashMap<u32, Result<KnownSchema, String>>,
     last: Option<u32>,
 }
 
-/// A schema that records are read by.
+/// A usable writer schema.
 struct KnownSchema {
-    /// Of Protobuf: by which it is known which message a record is.
+    /// For Protobuf: the descriptors against which message indexes are checked.
     set: Option<protobuf::DescriptorSet>,
 }
 
-/// Why a payload gives no row.
+/// The reason that a payload was not decoded.
 enum Rejection {
     BadRecord(String),
-    /// It may not be left out: nobody knows yet whether it can be read.
+    /// The registry failed. The record may be valid, so it must not be dropped.
     Fatal(Error),
 }
 
@@ -74,7 +74,7 @@ impl RegistryDecoder {
             SchemaKind::Json => Box::new(json::JsonDecoder::new(&self.fields)),
         })
     }
-    /// All schemas that there are can be read.
+    /// Adds all loaded schemas to `ids`.
     fn index_schemas(&mut self) {
         let protobuf = if self.format.kind() == SchemaKind::Protobuf {
             self.format.descriptor_set().ok()
@@ -88,13 +88,13 @@ impl RegistryDecoder {
                     let own =
                         descriptors(s).and_then(|d| protobuf::DescriptorSet::parse(&d, all.name()));
                     own.map(|set| KnownSchema { set: Some(set) })
-                        .map_err(|e| format!("written under schema {}: {}", s.id, e.message()))
+                        .map_err(|e| format!("written with schema {}: {}", s.id, e.message()))
                 }
             };
             self.ids.insert(s.id, known);
         }
     }
-    /// Asks for the schema of an id that was not seen before.
+    /// Fetches the schema of a new id and rebuilds the decoder.
     fn fetch_schema(&mut self, id: u32) -> Result<()> {
         let registry = Registry::at(&self.format.registry)?;
         if self.format.schemas.is_empty()
@@ -108,17 +108,17 @@ impl RegistryDecoder {
         } else {
             match registry.by_id(&self.format.subject, id)? {
                 None => Some(format!(
-                    "written under schema {id}, which the registry at {} has not",
+                    "written with schema {id}, which is not in the registry at {}",
                     registry.shown()
                 )),
                 Some(s) if self.format.kind.is_some_and(|kind| kind != s.kind) => Some(format!(
-                    "written under schema {id}, which is {} where {} is read",
+                    "written with schema {id}, which is {} instead of {}",
                     s.kind,
                     self.format.kind()
                 )),
                 Some(s) => {
                     self.format.kind = Some(s.kind);
-                    // An id below all others is an old one, which was deleted.
+                    // A lower id belongs to an old, deleted version.
                     let newest = self.format.schemas.last().is_none_or(|last| last.id < id);
                     let at = if newest { self.format.schemas.len() } else { 0 };
                     self.format.schemas.insert(at, (*s).clone());
@@ -133,7 +133,7 @@ impl RegistryDecoder {
             }
             Err(e) => {
                 self.format = before;
-                Some(format!("written under schema {id}: {}", e.message()))
+                Some(format!("written with schema {id}: {}", e.message()))
             }
         });
         match refused {
@@ -147,13 +147,13 @@ impl RegistryDecoder {
         }
         Ok(())
     }
-    /// What the inner decoder reads.
+    /// Returns the part of the payload that the inner decoder expects.
     fn open<'a>(&mut self, payload: &'a [u8]) -> Result<&'a [u8], Rejection> {
         let (id, rest) = frame::open(payload).map_err(Rejection::BadRecord)?;
         if self.last == Some(id) {
             return Ok(if self.format.kind() == SchemaKind::Json { rest } else { payload });
         }
-        // JSON says itself what it has.
+        // JSON is self-describing, so a new id needs no lookup.
         let known = self.format.kind() == SchemaKind::Json && self.inner.is_some();
         if !known && !self.ids.contains_key(&id) {
             self.fetch_schema(id).map_err(Rejection::Fatal)?;

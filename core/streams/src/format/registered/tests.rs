@@ -1,4 +1,4 @@
-//! Records under several versions of a schema, which a registry of this process has.
+//! Tests of schema evolution against an in-process registry.
 
 use super::*;
 use crate::format::tests::cell;

@@ -1,4 +1,4 @@
-//! Framed records as people read them: all of a record as JSON, whatever its schema is.
+//! Renders framed records of any registered schema as JSON, for display.
 
 use super::descriptors;
 use crate::format::{Decoded, Decoder, Format, frame, protobuf, to_base64};
@@ -9,21 +9,21 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// Makes JSON of records; it remembers how for each id.
+/// Converts records in Confluent's wire format to JSON, with a cached decoder per schema id.
 pub struct Whole {
     registry: Arc<Registry>,
     ids: HashMap<u32, Rendering>,
 }
 
 enum Rendering {
-    /// As one column.
+    /// Decoded as one json column.
     Column(Box<dyn Decoder>),
-    /// As a column of text, which is put in quotes.
+    /// Decoded as a string column, then quoted.
     Text(Box<dyn Decoder>),
-    /// As one column for each message of the schema.
+    /// One decoder per Protobuf message type.
     Messages(Vec<(protobuf::DescriptorSet, Box<dyn Decoder>)>),
     Verbatim,
-    /// A schema of nothing but bytes.
+    /// A plain `bytes` schema, shown as base64.
     Bytes,
     Unreadable(String),
 }
@@ -32,8 +32,8 @@ impl Whole {
     pub fn new(registry: &str) -> Result<Whole> {
         Ok(Whole { registry: Registry::at(registry)?, ids: HashMap::new() })
     }
-    /// None: it does not begin as a framed record does, so it is something else. An inner error is
-    /// what is wrong with the record; the outer one is the registry's.
+    /// Returns `None` if the payload is not in Confluent's wire format. The inner error is an
+    /// unreadable record, and the outer one a registry failure.
     pub fn json(
         &mut self,
         subject: &str,
@@ -74,7 +74,7 @@ impl Whole {
                 .iter_mut()
                 .find_map(|(set, decoder)| Some((set.skip_indexes(rest).ok()?, decoder)))
             {
-                None => Err("its message is none of its schema".to_owned()),
+                None => Err("its message type is not in its schema".to_owned()),
                 Some((message, decoder)) => {
                     one(decoder.decode(&[Some(&protobuf::wrapped(message))]))
                 }
@@ -91,14 +91,14 @@ fn rendering_for(s: &RegisteredSchema) -> Result<Rendering> {
             Rendering::Bytes
         }
         SchemaKind::Avro => {
-            // A record around it adds no byte, and makes one column of it.
+            // A wrapper record has the same encoding and yields a single column.
             let schema = format!(
                 "{{\"type\":\"record\",\"name\":\"_\",\
                  \"fields\":[{{\"name\":\"value\",\"type\":{}}}]}}",
                 s.schema
             );
             let format = Format::Avro { schema, framed: false, schema_id: None };
-            // As a column of JSON a string would have to hold JSON.
+            // A json column would require the string to contain JSON.
             let text = [Field::new("value", Type::String)];
             if format.fields("value").is_ok_and(|own| own.is_some_and(|own| own == text)) {
                 Rendering::Text(format.decoder(&text)?)

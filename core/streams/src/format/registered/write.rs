@@ -1,4 +1,4 @@
-//! Columns to framed records, under a schema that is registered with the first of them.
+//! Encodes framed records, and registers their schema with the first batch.
 
 use super::{Registered, descriptors, generate};
 use crate::format::{Encoder, Format};
@@ -10,9 +10,9 @@ use wellhead_base::Result;
 pub(in crate::format) struct RegistryEncoder {
     format: Registered,
     fields: Vec<Field>,
-    /// The same without the head of a record.
+    /// The encoder without the wire format header.
     unframed: Box<dyn Encoder>,
-    /// What is to be registered; None once it is.
+    /// The schema, until it has been registered.
     schema: Option<String>,
     framed: Option<Box<dyn Encoder>>,
 }

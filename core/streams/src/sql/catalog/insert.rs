@@ -17,12 +17,12 @@ impl Catalog {
         let o = self.objects[self.object(into)?].clone();
         let Some(sink) = o.entry.sink.clone() else {
             return Err(Error::invalid_arg(format!(
-                "{into} is no topic but made by the program: rows cannot be inserted into it"
+                "cannot insert into {into}: it is computed by the application and has no topic"
             )));
         };
         if o.kind != Kind::Stream {
             return Err(Error::invalid_arg(format!(
-                "{into} is {}; rows are inserted into streams",
+                "{into} is {}; INSERT ... SELECT only writes to streams",
                 article(o.kind)
             )));
         }
@@ -50,7 +50,7 @@ impl Catalog {
             let at = self.object(into)?;
             Arc::make_mut(&mut self.objects[at]).entry.grace_ms = o.entry.grace_ms.max(r.grace_ms);
         }
-        Ok(Answer::Done(format!("rows go into {into}")))
+        Ok(Answer::Done(format!("inserting into {into}")))
     }
 
     /// A node's inputs precede it, so an existing reader cannot be given another input.

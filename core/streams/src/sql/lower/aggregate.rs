@@ -1,4 +1,4 @@
-//! GROUP BY, its window and HAVING into nodes of a plan.
+//! Lowers GROUP BY, its window and HAVING to plan nodes.
 
 use super::scope::{Scope, rewrite, unique};
 use super::{Relation, output, select, upstream};
@@ -19,7 +19,7 @@ pub(super) fn aggregate(
     let groups = groups(q, scope, &items)?;
     let having = q.having.as_ref().map(|e| with_aliases(e, scope, &items)).transpose()?;
     let columns = aggregates(&items, having.as_ref())?;
-    // What comes behind sees groups, windows and results, and nothing else.
+    // After aggregation, only groups, window bounds and aggregate results are in scope.
     let after = |e: &Expr| {
         rewrite(e, &mut |part| {
             let result = columns
@@ -60,8 +60,8 @@ pub(super) fn aggregate(
         columns: aggs,
         emit: q.emit.unwrap_or_default(),
     };
-    // Which column a mistake is in shows where each is alone; what is left is the window's or the
-    // groups'.
+    // Check each aggregate alone to attribute errors to it. Any remaining error is in the window or
+    // the groups.
     for c in &op.columns {
         let (mut alone, node) = upstream(plan, node);
         alone.push(
@@ -109,7 +109,7 @@ fn check_window_time(q: &Query, from: &Relation) -> Result<()> {
             "a window uses the event time of {}, which is {}: omit the column, or declare the \
              stream WITH (timestamp = '{name}')",
             q.from.name,
-            from.time.as_ref().map_or("the record's own".to_owned(), |t| format!("\"{t}\""))
+            from.time.as_ref().map_or("the record timestamp".to_owned(), |t| format!("\"{t}\""))
         )
     };
     Err(q.places.window.of(&Error::invalid_arg(why)))
@@ -208,7 +208,7 @@ fn compute_groups(
     Ok((node, aggregates))
 }
 
-/// The aggregates of SELECT and HAVING, each once; one that is a column by itself has that name.
+/// The distinct aggregates of SELECT and HAVING. One that is a whole select item takes its name.
 fn aggregates(items: &[(String, Expr)], having: Option<&Expr>) -> Result<Vec<(String, Expr)>> {
     let mut columns: Vec<(String, Expr)> = Vec::new();
     for (name, e) in items {
@@ -231,7 +231,7 @@ fn aggregates(items: &[(String, Expr)], having: Option<&Expr>) -> Result<Vec<(St
     Ok(columns)
 }
 
-/// Where the column of SELECT stands that is called so.
+/// The source position of the select item with this name.
 fn item_position(q: &Query, items: &[(String, Expr)], name: &str) -> Place {
     let called = |i: &Item| matches!(i, Item::Expr { name: Some(n), .. } if n == name);
     let column = |i: &Item| match i {
@@ -247,7 +247,7 @@ fn item_position(q: &Query, items: &[(String, Expr)], name: &str) -> Place {
 
 fn agg_of(e: &Expr, q: &Query, from: &Relation) -> Result<Agg> {
     let Expr::Call { name, args } = e else {
-        return Err(Error::invalid_arg(format!("{e} is no aggregate")));
+        return Err(Error::invalid_arg(format!("{e} is not an aggregate")));
     };
     debug_assert!(agg::FUNCTIONS.contains(&name.as_str()));
     let param = match (agg::is_percentile(name), args.get(1)) {

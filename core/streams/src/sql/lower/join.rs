@@ -99,14 +99,16 @@ fn orient(
                 scope.find(c, &scope.all())?;
             }
             return Err(Error::invalid_arg(format!(
-                "ON {a} = {b}: one side has to be of {name}, and the other of the streams before it"
+                "ON {a} = {b}: one side must refer to {name}, and the other to the streams \
+                 before it"
             )));
         }
     };
     Ok((scope.resolve_among(l, &left.columns)?, scope.resolve_among(r, &right.columns)?))
 }
 
-/// A stream comes first, and WITHIN is said exactly where both are streams.
+/// Checks the combination of inputs: a stream comes first, and exactly stream-stream joins have
+/// WITHIN.
 fn check_sides(j: &sql::Join, left: &Relation, right: &Relation) -> Result<()> {
     let name = j.with.shown();
     if (left.table || right.table) && j.within.is_some() {
@@ -116,12 +118,12 @@ fn check_sides(j: &sql::Join, left: &Relation, right: &Relation) -> Result<()> {
     }
     if left.table && !right.table {
         return Err(Error::invalid_arg(format!(
-            "a table is not joined with the stream {name}: put the stream first"
+            "a table cannot be joined with the stream {name}: put the stream first"
         )));
     }
     if !right.table && j.within.is_none() {
         return Err(Error::invalid_arg(format!(
-            "two streams are joined WITHIN a time: JOIN {name} WITHIN '10 seconds' ON ..."
+            "a stream-stream join needs WITHIN: JOIN {name} WITHIN '10 seconds' ON ..."
         )));
     }
     if left.table && right.global {
@@ -131,7 +133,7 @@ fn check_sides(j: &sql::Join, left: &Relation, right: &Relation) -> Result<()> {
     }
     if j.how == How::Outer && right.table && !left.table {
         return Err(Error::invalid_arg(format!(
-            "a stream and a table are joined by JOIN or LEFT JOIN; {name} is a table"
+            "a stream-table join must be JOIN or LEFT JOIN; {name} is a table"
         )));
     }
     Ok(())
@@ -146,14 +148,14 @@ fn by_table_key(name: &str, table: &Schema, lefts: &[Expr], rights: &[Expr]) -> 
     let operand = |k: &Expr| {
         rights.iter().position(|r| r == k).map(|i| lefts[i].clone()).ok_or_else(|| {
             Error::invalid_arg(format!(
-                "{name} is a table and is joined by its whole key: {k} is missing in ON"
+                "{name} is a table and must be joined by its whole key: {k} is missing in ON"
             ))
         })
     };
     let lookup = key_of(table).iter().map(operand).collect::<Result<Vec<_>>>()?;
     if lefts.len() != lookup.len() {
         return Err(Error::invalid_arg(format!(
-            "{name} is a table and is joined by its key alone: {table}"
+            "{name} is a table and must be joined by its key alone: {table}"
         )));
     }
     Ok(lookup)

@@ -1,4 +1,4 @@
-//! A query into nodes of a plan: join, filter, aggregate, filter, select, in this order.
+//! Lowers a continuous query to plan nodes, in the order JOIN, WHERE, GROUP BY, HAVING, SELECT.
 
 mod aggregate;
 mod join;
@@ -18,8 +18,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// The nodes that a node's rows come from, as a plan of their own, and where the node is in it:
-/// what is asked of one query costs the same however many there are.
+/// Extracts a node and its ancestors as a separate plan, and returns the node's new id. This keeps
+/// the cost of checking one query independent of the others.
 fn upstream(plan: &Plan, node: NodeId) -> (Plan, NodeId) {
     let (mut wanted, mut open) = (BTreeSet::new(), vec![node]);
     while let Some(n) = open.pop() {
@@ -42,14 +42,14 @@ pub(super) fn output(plan: &Plan, node: NodeId) -> Result<(Arc<Schema>, bool)> {
     Ok((n.schema.clone(), n.shape != plan::Kind::Stream))
 }
 
-/// Something that rows come from.
+/// A stream or table that a query reads or produces.
 #[derive(Clone)]
 pub(super) struct Relation {
     pub node: NodeId,
     pub schema: Arc<Schema>,
     pub table: bool,
     pub global: bool,
-    /// The column that is its event time.
+    /// The event time column.
     pub time: Option<String>,
     pub grace_ms: i64,
 }
@@ -78,7 +78,7 @@ fn attempt(
     let mut at = sources.next().expect("a query reads something");
     if at.global {
         return Err(Error::invalid_arg(format!(
-            "{} is a global table: it can only be joined with",
+            "{} is a global table: it can only be the right side of a join",
             q.from.name
         )));
     }
@@ -113,7 +113,7 @@ fn attempt(
     Ok(Relation { node, schema, table, global: false, time: None, grace_ms: at.grace_ms })
 }
 
-/// The columns of SELECT by name, over the rows' own columns.
+/// Expands the select list into named expressions over the input's fields.
 fn expand(q: &Query, scope: &Scope<'_>, schema: &Schema) -> Result<Vec<(String, Expr)>> {
     let mut out: Vec<(String, Expr)> = Vec::new();
     for (position, item) in q.items.iter().enumerate() {
@@ -137,7 +137,7 @@ fn expand(q: &Query, scope: &Scope<'_>, schema: &Schema) -> Result<Vec<(String, 
                 };
                 if out.iter().any(|(n, _)| *n == name) {
                     return Err(at.of(&Error::invalid_arg(format!(
-                        "two columns of the query are called {name}: rename one by AS"
+                        "two columns of the query are called {name}: rename one with AS"
                     ))));
                 }
                 out.push((name, resolved));
@@ -210,7 +210,8 @@ fn free_key_names(plan: &mut Plan, at: &mut Relation, items: &mut [(String, Expr
     Ok(())
 }
 
-/// A column is called as it is; an aggregate after what it does; anything else by its place.
+/// The name of an item without an alias: the column's name, `function_column` for an aggregate, or
+/// else `colN`.
 fn default_name(e: &Expr, resolved: &Expr, position: usize) -> String {
     match (e, resolved) {
         (Expr::Col(_), Expr::Col(to)) => to.clone(),
@@ -225,7 +226,7 @@ fn default_name(e: &Expr, resolved: &Expr, position: usize) -> String {
     }
 }
 
-/// Value columns; those of the key are there without being asked for.
+/// Projects the value columns. Key columns are always kept.
 fn select(
     plan: &mut Plan,
     node: NodeId,
@@ -241,7 +242,7 @@ fn select(
         items.into_iter().filter(|(n, e)| !(key(n) && *e == col(n))).collect();
     if let Some((n, _)) = columns.iter().find(|(n, _)| key(n)) {
         return Err(Error::invalid_arg(format!(
-            "{n} is the name of a key column, and something else is called so here"
+            "{n} is the name of a key column: give the expression another alias"
         )));
     }
     Ok(plan.push(NodeOp::Select { columns, keep: false }, vec![node]))

@@ -180,7 +180,7 @@ impl Scope<'_> {
                 let (near, all) = (near.unwrap_or_default(), names::listed(all.into_iter()));
                 Err(match qualified {
                     Some((stream, _)) => {
-                        format!("{stream} has no column \"{name}\" but {all}{near}")
+                        format!("{stream} has no column \"{name}\" among {all}{near}")
                     }
                     None => format!("there is no column \"{name}\" among {all}{near}"),
                 })
@@ -217,7 +217,7 @@ pub(super) fn without_coalesce(e: &Expr) -> &Expr {
     }
 }
 
-/// A copy in which some parts are replaced; what is replaced is not looked into.
+/// Copies an expression with the replacements that `f` returns. Replacements are not visited.
 pub(super) fn rewrite(e: &Expr, f: &mut dyn FnMut(&Expr) -> Result<Option<Expr>>) -> Result<Expr> {
     if let Some(new) = f(e)? {
         return Ok(new);

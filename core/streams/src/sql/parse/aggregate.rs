@@ -10,13 +10,13 @@ use wellhead_base::{Error, Result};
 pub(super) fn aggregate(reader: &ExprConverter<'_>, name: &str, f: &ast::Function) -> Result<Expr> {
     let refuse = |why: &str| Err(Error::invalid_arg(format!("{f}: {why}")));
     if f.over.is_some() || f.filter.is_some() {
-        return refuse("OVER and FILTER are not supported here; a window stands in GROUP BY");
+        return refuse("OVER and FILTER are not supported here; put a window in GROUP BY");
     }
-    let ast::FunctionArguments::List(list) = &f.args else { return refuse("arguments are wanted") };
+    let ast::FunctionArguments::List(list) = &f.args else { return refuse("expected arguments") };
     let distinct = matches!(list.duplicate_treatment, Some(ast::DuplicateTreatment::Distinct));
     let name = if distinct && name == "count" { "count_distinct" } else { name };
     if distinct && !matches!(agg::family(name), "min" | "max" | "count_distinct") {
-        return refuse("DISTINCT goes with count only");
+        return refuse("DISTINCT is only supported with count, min and max");
     }
     let mut args = Vec::new();
     for a in &list.args {
@@ -24,7 +24,7 @@ pub(super) fn aggregate(reader: &ExprConverter<'_>, name: &str, f: &ast::Functio
             FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) => args.push(reader.subexpr(e)?),
             FunctionArg::Unnamed(FunctionArgExpr::Wildcard)
                 if name == "count" && list.args.len() == 1 => {}
-            _ => return Err(Error::invalid_arg(format!("{a} is no argument of {name}"))),
+            _ => return Err(Error::invalid_arg(format!("{a} is not a valid argument of {name}"))),
         }
     }
     let mut modifiers = modifiers(reader, name, f, &list.clauses)?;

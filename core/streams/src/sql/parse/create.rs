@@ -1,4 +1,4 @@
-//! CREATE: what a topic holds, its columns and its options.
+//! Parses CREATE STREAM and CREATE TABLE, with their columns and options.
 
 use super::super::{Column, Kind, Options, Statement};
 use super::cursor::TokenCursor;
@@ -8,28 +8,25 @@ use crate::types::Type;
 use sqlparser::tokenizer::Token;
 use wellhead_base::Result;
 
-/// What others have, and what it is here.
+/// Object types of other databases, each with a hint.
 const UNSUPPORTED_OBJECTS: [(&str, &str); 8] = [
-    ("VIEW", "CREATE STREAM or TABLE name AS SELECT ... is kept up to date, as a view is"),
-    (
-        "MATERIALIZED",
-        "CREATE TABLE name AS SELECT ... is kept up to date, as a materialized view is",
-    ),
-    ("DATABASE", "a cluster is the one database that there is: --bootstrap names it"),
-    ("SCHEMA", "names of topics may have dots in them, and there are no schemas beside them"),
-    ("INDEX", "a table is found by its KEY, and there are no other indexes"),
-    ("TEMP", "what is created here is gone with the session, and its topic stays: leave TEMP out"),
+    ("VIEW", "CREATE STREAM or TABLE name AS SELECT ... is kept up to date like a view"),
+    ("MATERIALIZED", "CREATE TABLE name AS SELECT ... is kept up to date like a materialized view"),
+    ("DATABASE", "the cluster is the only database: select it with --bootstrap"),
+    ("SCHEMA", "there are no schemas, but topic names may contain dots"),
+    ("INDEX", "a table is indexed by its KEY, and there are no other indexes"),
+    ("TEMP", "definitions always end with the session, and their topics remain: omit TEMP"),
     (
         "TEMPORARY",
-        "what is created here is gone with the session, and its topic stays: leave TEMPORARY out",
+        "definitions always end with the session, and their topics remain: omit TEMPORARY",
     ),
     (
         "TOPIC",
-        "CREATE STREAM name (column type, ...) WITH (partitions = 1) makes one, and `wellhead \
-         topic create`",
+        "use CREATE STREAM name (column type, ...) WITH (partitions = 1), or `wellhead topic \
+         create`",
     ),
 ];
-/// Constraints of other databases: a topic takes any record.
+/// Column constraints, which a topic cannot enforce.
 const CONSTRAINTS: [&str; 9] = [
     "NOT",
     "NULL",
@@ -59,10 +56,10 @@ impl TokenCursor<'_> {
             .find(|(w, _)| self.at_word(w))
             .map(|(_, hint)| format!("; {hint}"))
             .unwrap_or_default();
-        Err(self.unexpected(format!("after {after} stands STREAM or TABLE{other}")))
+        Err(self.unexpected(format!("expected STREAM or TABLE after {after}{other}")))
     }
 
-    /// Behind CREATE.
+    /// Parses the statement after the keyword CREATE.
     pub fn create(&mut self) -> Result<Statement> {
         if self.accept_all(&["OR", "REPLACE"]) {
             return Ok(Statement::Replace(Box::new(self.create_body()?)));
@@ -82,14 +79,13 @@ impl TokenCursor<'_> {
         if self.accept("AS") {
             if columns.is_some() {
                 return Err(self.unexpected(
-                    "the columns of CREATE ... AS SELECT are those of the query: leave the list \
-                     out",
+                    "CREATE ... AS SELECT takes its columns from the query: omit the column list",
                 ));
             }
             if kind == Kind::GlobalTable {
-                return Err(
-                    self.unexpected("a global table is read from a topic, not made by a query")
-                );
+                return Err(self.unexpected(
+                    "a global table is read from a topic and cannot be defined by a query",
+                ));
             }
             return Ok(Statement::CreateAs {
                 kind,
@@ -99,19 +95,19 @@ impl TokenCursor<'_> {
                 query: self.query()?,
             });
         }
-        // Avro and Protobuf say by their schema what the columns are.
+        // A format with a schema can supply the columns.
         let columns = match columns {
             Some(c) => c,
             None if with.iter().any(|(n, _)| n == "format") => Vec::new(),
             None => {
                 return Err(self.unexpected(format!(
-                    "the columns of {name} in parentheses, or AS SELECT, are wanted here"
+                    "expected the columns of {name} in parentheses, or AS SELECT"
                 )));
             }
         };
         if kind != Kind::Stream && !columns.iter().any(|c| c.key) {
             return Err(self.unexpected(format!(
-                "a table needs a key: write KEY behind the type of a column of {name}"
+                "a table needs a key: write KEY after the type of a column of {name}"
             )));
         }
         Ok(Statement::Create { kind, name, if_not_exists, columns, with })
@@ -134,14 +130,14 @@ impl TokenCursor<'_> {
                 let primary = self.accept("PRIMARY");
                 let key = self.accept("KEY");
                 if primary && !key {
-                    return Err(self.unexpected("KEY is wanted here"));
+                    return Err(self.unexpected("expected KEY"));
                 }
                 columns.push(Column { name, ty, key });
             }
             if let Some(word) = CONSTRAINTS.iter().find(|w| self.at_word(w)) {
                 return Err(self.unexpected(format!(
-                    "{word} is nothing that a topic keeps to: a column has a name, a type and \
-                     perhaps KEY"
+                    "the constraint {word} is not supported: a column has a name, a type and \
+                     optionally KEY"
                 )));
             }
             if !self.accept_token(&Token::Comma) {
@@ -150,7 +146,7 @@ impl TokenCursor<'_> {
             }
         }
     }
-    /// `PRIMARY KEY (a, b)` behind the columns.
+    /// Parses the list of `PRIMARY KEY (a, b)`, which follows the columns.
     fn primary_key(&mut self, columns: &mut [Column]) -> Result<()> {
         self.expect_token(&Token::LParen)?;
         loop {
@@ -161,7 +157,7 @@ impl TokenCursor<'_> {
                 None => {
                     return Err(self
                         .source
-                        .error(at, format!("there is no column {name} before this")));
+                        .error(at, format!("there is no column {name} before PRIMARY KEY")));
                 }
             }
             if !self.accept_token(&Token::Comma) {
@@ -202,10 +198,10 @@ impl TokenCursor<'_> {
             let Expr::Lit(value) = e else {
                 return Err(self
                     .source
-                    .error(at, format!("the option {name} is a constant, and {e} is none")));
+                    .error(at, format!("the option {name} must be a constant, not {e}")));
             };
             if found.iter().any(|(n, _)| *n == name) {
-                return Err(self.source.error(at, format!("the option {name} is there twice")));
+                return Err(self.source.error(at, format!("the option {name} is given twice")));
             }
             found.push((name, value));
         }

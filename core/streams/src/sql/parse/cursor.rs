@@ -1,4 +1,4 @@
-//! The words of a text, one after the other, and what is said where another one was wanted.
+//! A cursor over SQL tokens, with syntax errors that include the position.
 
 use super::super::Place;
 use crate::expr::parse_duration;
@@ -7,7 +7,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token};
 use wellhead_base::{Error, Result};
 
-/// Words that end a clause where an alias could stand.
+/// Keywords that start a clause and therefore cannot be unquoted names.
 const CLAUSES: [&str; 21] = [
     "FROM", "WHERE", "GROUP", "HAVING", "EMIT", "WITHIN", "GRACE", "ON", "JOIN", "LEFT", "RIGHT",
     "FULL", "INNER", "OUTER", "CROSS", "WINDOW", "ORDER", "LIMIT", "UNION", "AS", "VALUES",
@@ -54,7 +54,7 @@ impl<'a> TokenCursor<'a> {
         r.map_err(|e| self.source.parser(e, self.location()))
     }
 
-    /// The next token is this word, not in quotes.
+    /// Whether the next token is this unquoted word.
     pub fn at_word(&self, word: &str) -> bool {
         is_word(self.peek(), word)
     }
@@ -83,40 +83,32 @@ impl<'a> TokenCursor<'a> {
         found
     }
     pub fn expect(&mut self, word: &str) -> Result<()> {
-        if self.accept(word) {
-            Ok(())
-        } else {
-            Err(self.unexpected(format!("{word} is wanted here")))
-        }
+        if self.accept(word) { Ok(()) } else { Err(self.unexpected(format!("expected {word}"))) }
     }
     pub fn accept_token(&mut self, t: &Token) -> bool {
         self.p.consume_token(t)
     }
     pub fn expect_token(&mut self, t: &Token) -> Result<()> {
-        if self.accept_token(t) {
-            Ok(())
-        } else {
-            Err(self.unexpected(format!("{t} is wanted here")))
-        }
+        if self.accept_token(t) { Ok(()) } else { Err(self.unexpected(format!("expected {t}"))) }
     }
 
-    /// A name where a clause could begin as well: its words have to be in quotes there.
+    /// Parses an identifier where a clause could also start, so clause keywords need quotes.
     pub fn name(&mut self, of: &str) -> Result<String> {
         match self.peek() {
             Token::Word(w) if w.quote_style.is_none() && is_clause_keyword(&w.value) => {
-                Err(self.unexpected(format!("the name of {of} is wanted here")))
+                Err(self.unexpected(format!("expected the name of {of}")))
             }
             _ => self.word(of),
         }
     }
-    /// A name where nothing else can stand.
+    /// Parses an identifier, which may be any keyword.
     pub fn word(&mut self, of: &str) -> Result<String> {
         let Token::Word(w) = self.peek() else {
             let why = match self.peek() {
                 Token::SingleQuotedString(file) if file.contains(['.', '/']) => {
                     not_a_file(file, of)
                 }
-                _ => format!("the name of {of} is wanted here"),
+                _ => format!("expected the name of {of}"),
             };
             return Err(self.unexpected(why));
         };
@@ -139,7 +131,7 @@ impl<'a> TokenCursor<'a> {
         let at = self.location();
         let _ = BEFORE_DURATION.map(|w| self.accept(w));
         let wrong =
-            |t: &Self| t.source.error(at, format!("{of} takes a length of time, as '10 seconds'"));
+            |t: &Self| t.source.error(at, format!("{of} takes a duration such as '10 seconds'"));
         let mut text = match self.peek() {
             Token::SingleQuotedString(s) => s.clone(),
             Token::Number(n, _) => n.clone(),
@@ -153,7 +145,7 @@ impl<'a> TokenCursor<'a> {
         }
         let ms = parse_duration(&text).map_err(|e| self.source.error(at, e.message()))?;
         if ms < 0 {
-            Err(self.source.error(at, format!("{of} takes a length of time that is not negative")))
+            Err(self.source.error(at, format!("{of} takes a duration that is not negative")))
         } else {
             Ok(ms)
         }

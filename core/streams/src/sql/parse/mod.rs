@@ -19,15 +19,15 @@ use crate::types::nearest;
 use sqlparser::tokenizer::{Token, Tokenizer};
 use wellhead_base::{Error, Result};
 
-/// All statements of a text; `;` stands between them.
+/// Parses statements that are separated by semicolons.
 pub fn parse(text: &str) -> Result<Vec<Statement>> {
     Ok(parse_placed(text)?.into_iter().map(|(s, _)| s).collect())
 }
-/// The same with the place at which each statement begins.
+/// Like [`parse()`], and also returns each statement's start position.
 pub fn parse_placed(text: &str) -> Result<Vec<(Statement, Place)>> {
     statements(text, false)
 }
-/// For who has an engine of SQL beside programs: what reads and ends is a question to that one.
+/// Like [`parse_with_positions`], but parses a SELECT without EMIT as a one-off query.
 pub fn parse_script(text: &str) -> Result<Vec<(Statement, Place)>> {
     statements(text, true)
 }
@@ -44,31 +44,31 @@ fn statements(text: &str, allow_one_off: bool) -> Result<Vec<(Statement, Place)>
             found.push((Statement::Ask(q), at));
             continue;
         }
-        // What is wrong with a statement as a whole is told at its beginning.
+        // An error without a position is reported at the start of the statement.
         found.push((t.statement().map_err(|e| at.of(&e))?, at));
         if !matches!(t.peek(), Token::SemiColon | Token::EOF) {
-            return Err(t.unexpected("the statement ends before this"));
+            return Err(t.unexpected("expected the end of the statement"));
         }
     }
 }
-/// The only statement of a text.
+/// Parses exactly one statement.
 pub fn parse_one(text: &str) -> Result<Statement> {
     let mut all = parse(text)?;
     match all.len() {
         1 => Ok(all.remove(0)),
         0 => Err(Error::invalid_arg("there is no statement in the text")),
-        n => Err(Error::invalid_arg(format!("one statement is wanted, and the text has {n}"))),
+        n => Err(Error::invalid_arg(format!("expected one statement, found {n}"))),
     }
 }
 
-/// Whether a text ends where a statement does: behind a semicolon that stands in no name, text or
-/// comment. A prompt waits for more else.
+/// Whether the text ends with a semicolon outside quotes and comments. If not, a prompt should read
+/// more input.
 pub fn ended(text: &str) -> bool {
     match Tokenizer::new(&Sql, text).tokenize() {
         Ok(words) => {
             words.iter().rfind(|t| !matches!(t, Token::Whitespace(_))) == Some(&Token::SemiColon)
         }
-        // What is not closed goes on; what can never be read is told.
+        // An unterminated token needs more input. Any other error should be reported now.
         Err(e) => !e.message.contains("Unterminated") && !e.message.contains("EOF"),
     }
 }
@@ -76,49 +76,40 @@ pub fn ended(text: &str) -> bool {
 const STATEMENTS: [&str; 8] =
     ["CREATE", "SELECT", "INSERT", "SHOW", "DESCRIBE", "DROP", "EXPLAIN", "TERMINATE"];
 
-/// Statements that others have, and what does their work here.
+/// Statements of other databases, each with a hint.
 const UNSUPPORTED_STATEMENTS: [(&str, &str); 17] = [
-    ("UPDATE", "records do not change: INSERT a row with the same key into the table"),
-    (
-        "DELETE",
-        "records do not change: a row that has nothing but its key deletes it, INSERT INTO name \
-         (key) VALUES (...)",
-    ),
-    ("MERGE", "INSERT into a table replaces the row that has the key"),
+    ("UPDATE", "records are immutable; INSERT a row with the same key into the table"),
+    ("DELETE", "records are immutable; write a tombstone with INSERT INTO name (key) VALUES (...)"),
+    ("MERGE", "INSERT into a table replaces the row with the same key"),
     (
         "TRUNCATE",
-        "CREATE OR REPLACE ... AS SELECT begins anew, and `wellhead topic delete` removes a topic",
+        "CREATE OR REPLACE ... AS SELECT starts over, and `wellhead topic delete` removes a topic",
     ),
     (
         "ALTER",
-        "CREATE OR REPLACE says anew what a topic holds; `wellhead topic alter` changes the topic",
+        "CREATE OR REPLACE redefines a stream or table, and `wellhead topic alter` changes \
+         the topic",
     ),
-    ("BEGIN", "there are no transactions: a statement is done when the next one begins"),
-    ("START", "there are no transactions: a statement is done when the next one begins"),
-    ("COMMIT", "there are no transactions: a statement is done when the next one begins"),
-    ("ROLLBACK", "there are no transactions: a statement is done when the next one begins"),
-    ("USE", "there is one cluster, which --bootstrap names"),
-    ("ATTACH", "there is one cluster, which --bootstrap names"),
-    (
-        "SET",
-        "properties are given to the command, as -X name=value, and to a stream or table by WITH",
-    ),
-    (
-        "PRAGMA",
-        "properties are given to the command, as -X name=value, and to a stream or table by WITH",
-    ),
+    ("BEGIN", "there are no transactions; each statement completes before the next"),
+    ("START", "there are no transactions; each statement completes before the next"),
+    ("COMMIT", "there are no transactions; each statement completes before the next"),
+    ("ROLLBACK", "there are no transactions; each statement completes before the next"),
+    ("USE", "select the cluster with --bootstrap"),
+    ("ATTACH", "select the cluster with --bootstrap"),
+    ("SET", "pass client properties as -X name=value, and stream or table options in WITH"),
+    ("PRAGMA", "pass client properties as -X name=value, and stream or table options in WITH"),
     (
         "PRINT",
-        "SELECT * FROM name shows a topic's rows, and with EMIT CHANGES goes on; `wellhead \
-         consume` prints any topic",
+        "SELECT * FROM name shows a topic's rows, and EMIT CHANGES follows new ones; \
+         `wellhead consume` prints any topic",
     ),
-    ("PIVOT", "a column of its own for each value is count(*) FILTER (WHERE column = 'value')"),
-    ("SUMMARIZE", "SELECT min(column), max(column), count(column) FROM name says it of a column"),
-    ("LOAD", "`wellhead load FILE` brings files into topics"),
+    ("PIVOT", "select count(*) FILTER (WHERE column = 'value') for each value"),
+    ("SUMMARIZE", "use SELECT min(column), max(column), count(column) FROM name"),
+    ("LOAD", "`wellhead load FILE` loads files into topics"),
 ];
 
 impl TokenCursor<'_> {
-    /// All up to the next semicolon, where that is a question.
+    /// Parses the next statement if it is a one-off query.
     fn one_off_query(&mut self) -> Result<Option<one_off::Question>> {
         if !one_off::may_start_query(self.p.peek_token_ref()) {
             return Ok(None);
@@ -156,7 +147,7 @@ impl TokenCursor<'_> {
             return match all.into_iter().find(|(w, _)| self.accept(w)) {
                 Some((_, what)) => Ok(Statement::Show(what)),
                 None => {
-                    Err(self.unexpected("after SHOW stands STREAMS, TABLES, TOPICS or QUERIES"))
+                    Err(self.unexpected("expected STREAMS, TABLES, TOPICS or QUERIES after SHOW"))
                 }
             };
         }
@@ -185,7 +176,7 @@ impl TokenCursor<'_> {
             return Ok(Statement::Drop { kind, name, if_exists, delete_topic });
         }
         if let Some((word, hint)) = UNSUPPORTED_STATEMENTS.iter().find(|(w, _)| self.at_word(w)) {
-            return Err(self.unexpected(format!("there is no {word} here: {hint}")));
+            return Err(self.unexpected(format!("{word} is not supported: {hint}")));
         }
         let word = self.peek().to_string();
         let near =
@@ -195,7 +186,7 @@ impl TokenCursor<'_> {
              DROP{near}"
         )))
     }
-    /// One of these words, unless it is the name itself.
+    /// Skips one of these optional keywords, unless it is the name itself.
     fn accept_before_name(&mut self, words: &[&str]) {
         if matches!(self.peek_second(), Token::Word(_)) {
             let _ = words.iter().any(|w| self.accept(w));
@@ -216,8 +207,8 @@ impl TokenCursor<'_> {
             columns = Some(names);
             if self.at_word("SELECT") {
                 return Err(self.unexpected(
-                    "the columns of INSERT INTO ... SELECT are those of the query: name them there \
-                     by AS",
+                    "INSERT INTO ... SELECT takes its columns from the query: name them there \
+                     with AS",
                 ));
             }
         }
@@ -234,7 +225,8 @@ impl TokenCursor<'_> {
                     return Err(self.source.error(
                         tree.at,
                         format!(
-                            "a value is a constant, and {c} is a column: texts stand in apostrophes"
+                            "a value must be a constant, but {c} is a column: put strings in \
+                             single quotes"
                         ),
                     ));
                 }

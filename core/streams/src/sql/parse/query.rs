@@ -24,7 +24,7 @@ impl TokenCursor<'_> {
 
     pub fn query(&mut self) -> Result<Query> {
         if !self.at_query() {
-            return Err(self.unexpected("SELECT is wanted here"));
+            return Err(self.unexpected("expected SELECT"));
         }
         let start = self.location();
         let (tree, streaming) = self.query_tree(Vec::new(), DEPTH_MAX + STATEMENT_DEPTH)?;
@@ -94,7 +94,7 @@ fn sources(
     }
     if sources.is_empty() {
         return Err(Error::invalid_arg(
-            "FROM is wanted: a continuous query reads a stream or table",
+            "expected FROM: a continuous query reads a stream or table",
         ));
     }
     Ok(sources)

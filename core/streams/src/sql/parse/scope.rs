@@ -1,4 +1,4 @@
-//! What names mean in a query: columns of its streams, and aggregates.
+//! Recognizes qualified columns and aggregate calls while a query's expressions are converted.
 
 use super::super::clauses::Engine;
 use super::super::{From, Place};
@@ -15,7 +15,7 @@ use wellhead_base::{Error, Result};
 #[derive(Default)]
 pub struct Scope<'a> {
     pub sources: &'a [&'a From],
-    /// The columns that were read, and where.
+    /// The column references so far, with their positions.
     pub seen: RefCell<Vec<(String, Place)>>,
 }
 impl NameResolver for Scope<'_> {
@@ -42,7 +42,7 @@ impl NameResolver for Scope<'_> {
             return Some(super::aggregate::arg_extreme(reader, descending, f));
         }
         let name = agg::resolve_name(name)?;
-        // Of some names the table has a function too, of more arguments.
+        // A scalar function of the same name takes precedence.
         if functions::lookup(name).is_some() {
             return None;
         }

@@ -23,7 +23,7 @@ const EMIT_MODES: [(&str, Emit); 3] =
     [("FINAL", Emit::Final), ("CHANGES", Emit::Changes), ("EVERY", Emit::Every)];
 const NO_EMIT_MODE: &str = "EMIT must be followed by FINAL, CHANGES or EVERY";
 
-/// What a query says beyond its standard SQL tree.
+/// The clauses of a query that are not in its standard SQL tree.
 #[derive(Default)]
 pub struct StreamingClauses {
     pub emit: Option<Emit>,
@@ -114,9 +114,9 @@ impl TokenCursor<'_> {
             Err(rest.unexpected(if rest.at_word("EMIT") {
                 NO_EMIT_MODE
             } else if level.clause == Clause::Select {
-                "FROM is wanted here"
+                "expected FROM"
             } else {
-                "the statement ends before this"
+                "expected the end of the statement"
             }))
         };
         if !may_be_deep {
@@ -295,7 +295,7 @@ impl Pass<'_, '_> {
                 if t.at_word("ON") || t.at_word("USING") {
                     Ok(true)
                 } else {
-                    Err(t.unexpected("ON is wanted here"))
+                    Err(t.unexpected("expected ON"))
                 }
             }
             _ => Ok(false),
@@ -338,7 +338,7 @@ impl Pass<'_, '_> {
         match clause {
             Clause::Select => self.level.has_window = false,
             Clause::From if self.text.at_end() => {
-                return Err(self.text.unexpected("the name of a stream or table is wanted"));
+                return Err(self.text.unexpected("expected the name of a stream or table"));
             }
             Clause::Join(_) => {
                 let position = self.text.position();
@@ -362,7 +362,7 @@ impl Pass<'_, '_> {
     fn window(&mut self, name: &str) -> Result<Vec<TokenWithSpan>> {
         let t = &mut *self.text;
         if std::mem::replace(&mut self.level.has_window, true) {
-            return Err(t.unexpected("a query has one window"));
+            return Err(t.unexpected("a query can have only one window"));
         }
         let span = t.p.next_token().span;
         let mut call =
@@ -373,7 +373,7 @@ impl Pass<'_, '_> {
                 depth +=
                     i32::from(*t.peek() == Token::LParen) - i32::from(*t.peek() == Token::RParen);
                 if depth < 0 || t.at_end() {
-                    let why = format!("{name} takes a length of time, as {name}('10 seconds')");
+                    let why = format!("{name} takes a duration, as in {name}('10 seconds')");
                     return Err(t.source.error(span.start, why));
                 }
                 call.push(t.p.next_token());
@@ -464,7 +464,7 @@ fn length(t: &mut TokenCursor<'_>, name: &str, call: &mut Vec<TokenWithSpan>) ->
     let at = t.position();
     let ms = t.duration(name)?;
     if ms == 0 {
-        let why = format!("{name} takes a length of time that is not zero");
+        let why = format!("{name} takes a duration that is not zero");
         return Err(at.of(&Error::invalid_arg(why)));
     }
     call.push(TokenWithSpan::wrap(Token::Number(ms.to_string(), false)));

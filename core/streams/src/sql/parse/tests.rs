@@ -1,4 +1,4 @@
-//! A table of statements and their one text, and a table of mistakes and what is said of them.
+//! Table-driven tests of the canonical text of statements and of syntax errors.
 
 use super::super::*;
 use super::*;
@@ -147,23 +147,21 @@ fn several_statements() {
     );
     assert_eq!(parse("  -- nothing").unwrap(), []);
     assert!(parse_one("").unwrap_err().message().contains("no statement"));
-    assert!(
-        parse_one("SHOW TABLES; SHOW TABLES").unwrap_err().message().contains("the text has 2")
-    );
+    assert!(parse_one("SHOW TABLES; SHOW TABLES").unwrap_err().message().contains("found 2"));
 }
 
 #[test]
 fn wrong_statements_say_what_and_where() {
     let rows: &[(&str, &[&str])] = &[
         ("SELCT * FROM a", &["did you mean SELECT?", "line 1, column 1"]),
-        ("SELECT * FORM a", &["FROM is wanted", "column 10", "\"FORM a\""]),
-        ("SELECT * FROM", &["the name of a stream or table is wanted", "at the end"]),
+        ("SELECT * FORM a", &["expected FROM", "column 10", "\"FORM a\""]),
+        ("SELECT * FROM", &["expected the name of a stream or table", "at the end"]),
         (
             "CREATE STREAM s AS SELECT * FROM 'a.csv'",
             &["a file is read by a SELECT without EMIT", "`wellhead load a.csv`", "column 34"],
         ),
-        ("PRINT a", &["there is no PRINT here: SELECT * FROM name"]),
-        ("SELECT * FROM a b c", &["the statement ends before this", "\"c\""]),
+        ("PRINT a", &["PRINT is not supported: SELECT * FROM name"]),
+        ("SELECT * FROM a b c", &["expected the end of the statement", "\"c\""]),
         ("SELECT lowr(x) FROM a", &["did you mean lower?", "column 8"]),
         ("SELECT * FROM (SELECT 1)", &["FROM with a subquery is not supported"]),
         ("SELECT * FROM a, b", &["not by a comma"]),
@@ -174,35 +172,35 @@ fn wrong_statements_say_what_and_where() {
             &["LIMIT takes a whole number", "line 1, column 35"],
         ),
         ("INSERT INTO s (a, b) VALUES (1)", &["2 columns are named", "1 values"]),
-        ("INSERT INTO s VALUES (a)", &["a value is a constant"]),
-        ("INSERT INTO s (a) SELECT a FROM t", &["name them there by AS"]),
-        ("EXPLAIN DROP TABLE t", &["SELECT is wanted here"]),
+        ("INSERT INTO s VALUES (a)", &["a value must be a constant"]),
+        ("INSERT INTO s (a) SELECT a FROM t", &["name them there with AS"]),
+        ("EXPLAIN DROP TABLE t", &["expected SELECT"]),
         ("SELECT x FROM a WHERE count(*) > 1", &["count() is an aggregate", "HAVING"]),
         ("SELECT sum(max(x)) FROM a", &["max(x) is an aggregate inside"]),
         ("SELECT sum(x, y) FROM a", &["sum takes 1 argument(s), not 2"]),
-        ("SELECT sum(DISTINCT x) FROM a", &["DISTINCT goes with count only"]),
-        ("SELECT sum(*) FROM a", &["* is no argument of sum"]),
+        ("SELECT sum(DISTINCT x) FROM a", &["DISTINCT is only supported with count"]),
+        ("SELECT sum(*) FROM a", &["* is not a valid argument of sum"]),
         ("SELECT quantile(x, y) FROM a", &["constant from 0 to 1"]),
-        ("SELECT x FROM a GROUP BY x, TUMBLE('10')", &["length of time", "column 36"]),
+        ("SELECT x FROM a GROUP BY x, TUMBLE('10')", &["takes a duration", "column 36"]),
         ("SELECT x FROM a GROUP BY x, TUMBLE('10 fortnights')", &["\"fortnights\" is not a unit"]),
         ("SELECT x FROM a GROUP BY x, HOP('10s')", &["two lengths"]),
         ("SELECT x FROM a GROUP BY x, TUMBLE('1s'), HOP('2s', '1s')", &["one window"]),
         ("SELECT x FROM a GROUP BY x EMIT LATER", &["FINAL, CHANGES or EVERY"]),
-        ("SELECT x FROM a JOIN b WITHIN '10s'", &["ON is wanted"]),
+        ("SELECT x FROM a JOIN b WITHIN '10s'", &["expected ON"]),
         ("SELECT x FROM a JOIN b ON a.x > b.x", &["a join is ON"]),
         ("SELECT x FROM a RIGHT JOIN b ON a.x = b.x", &["swap the sides"]),
         ("SELECT x FROM a JOIN a ON a.x = a.y", &["called a", "alias"]),
         ("CREATE STREAM s (a int, a int)", &["two columns named \"a\"", "column 25"]),
         ("CREATE STREAM s (a money)", &["money", "is not a type"]),
-        ("CREATE STREAM s (a int", &[") is wanted", "at the end"]),
+        ("CREATE STREAM s (a int", &["expected )", "at the end"]),
         ("CREATE STREAM s", &["the columns of s in parentheses, or AS SELECT"]),
         ("CREATE TABLE t (a int)", &["a table needs a key", "KEY"]),
-        ("CREATE STREAM s (a int) WITH (topic=b)", &["the option topic is a constant"]),
-        ("CREATE STREAM s (a int) WITH (topic='b', TOPIC='c')", &["there twice"]),
-        ("CREATE STREAM s (a int) AS SELECT * FROM t", &["leave the list out"]),
-        ("CREATE VIEW v AS SELECT 1", &["after CREATE stands STREAM or TABLE"]),
+        ("CREATE STREAM s (a int) WITH (topic=b)", &["the option topic must be a constant"]),
+        ("CREATE STREAM s (a int) WITH (topic='b', TOPIC='c')", &["given twice"]),
+        ("CREATE STREAM s (a int) AS SELECT * FROM t", &["omit the column list"]),
+        ("CREATE VIEW v AS SELECT 1", &["expected STREAM or TABLE after CREATE"]),
         ("SHOW THINGS", &["STREAMS, TABLES, TOPICS or QUERIES"]),
-        ("INSERT bids SELECT 1", &["INTO is wanted"]),
+        ("INSERT bids SELECT 1", &["expected INTO"]),
         ("SELECT 'open FROM a", &["Unterminated"]),
         ("SHOW STREAMS;\nSELECT 'open", &["Unterminated", "line 2"]),
         (
@@ -213,15 +211,12 @@ fn wrong_statements_say_what_and_where() {
         ("SELECT x FROM a\nJOIN b ON a.x > b.x", &["a join is ON", "line 2, column 11"]),
         ("SELECT x FROM a\nWHERE count(*) > 1", &["HAVING", "line 2, column 7"]),
         ("SELECT x FROM a GROUP BY x,\n  sum(y)", &["cannot be grouped by", "line 2, column 3"]),
-        ("INSERT INTO s VALUES (1,\n a)", &["a value is a constant", "line 2, column 2"]),
-        (
-            "CREATE TABLE t (id int NOT NULL)",
-            &["NOT is nothing that a topic keeps to", "column 24"],
-        ),
+        ("INSERT INTO s VALUES (1,\n a)", &["a value must be a constant", "line 2, column 2"]),
+        ("CREATE TABLE t (id int NOT NULL)", &["the constraint NOT is not supported", "column 24"]),
         ("CREATE TABLE t (id int, PRIMARY KEY (ident))", &["no column ident", "column 38"]),
         ("CREATE MATERIALIZED VIEW v AS SELECT x FROM a", &["CREATE TABLE name AS SELECT"]),
-        ("UPDATE t SET x = 1", &["no UPDATE here", "INSERT a row with the same key"]),
-        ("DELETE FROM t", &["no DELETE here"]),
+        ("UPDATE t SET x = 1", &["UPDATE is not supported", "INSERT a row with the same key"]),
+        ("DELETE FROM t", &["DELETE is not supported"]),
         ("BEGIN", &["no transactions"]),
     ];
     let mut wrong = Vec::new();
@@ -313,7 +308,7 @@ fn rows_and_lists_have_any_length_and_expressions_are_bounded() {
         let message =
             parse(&format!("SHOW TABLES;\nSELECT {e} FROM t")).unwrap_err().message().to_owned();
         assert!(
-            message.contains("at most 4000 words") && message.contains("(line 2, column"),
+            message.contains("at most 4000 tokens") && message.contains("(line 2, column"),
             "{message}"
         );
     }

@@ -35,7 +35,7 @@ impl ProtobufDecoder {
         let packable = f.repeated && expected != 3;
         let mut wire_types = values.iter().map(|v| v.wire_type());
         if let Some(found) = wire_types.find(|t| *t != expected && !(packable && *t == 2)) {
-            return Err(format!("wire type {found} where it has {expected}"));
+            return Err(format!("found wire type {found}, expected {expected}"));
         }
         if self.set.is_map(f) && *column.ty() == Type::Json {
             return column.bytes_with(|to| self.member(f, values, to, 0));
