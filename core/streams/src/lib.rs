@@ -1,48 +1,39 @@
-//! Stream processing over any Kafka-protocol log: a plan of operators, run by tasks over columns.
+//! A columnar stream processing engine for any Kafka-compatible cluster.
 //!
-//! - `types`, `chunk`, `decimal`, `headers`: columns. `expr`: expressions over them.
-//! - `format`: bytes of records to columns and back.
-//! - `plan`: what is to be done, checked and named; `build` and `sql` make one.
-//! - `ops`, `agg`, `state`: how it is done. `told`: what became of rows that are in no answer.
-//! - `evolve`: how stores are migrated when a program is edited.
-//! - `engine`: tasks, time and the commit barrier. `driver`: the engine without a broker, for
-//!   tests.
+//! An application builds a topology with [`build`] or [`sql`], registers its callbacks in
+//! [`ops::Functions`], and starts it with [`run`]. [`TestDriver`] runs it without a broker.
 //!
-//! All of these take time and input as arguments, and none names `run` or the client: `run` alone
-//! talks to a broker and looks at a clock, and `registry` to a schema registry.
+//! - `plan`: the topology as data, with validation and store naming.
+//! - `ops`, `agg`, `state`: operators, aggregate functions and state stores.
+//! - `engine`: tasks, watermarks and the commit barrier.
+//! - `evolve`: state migration after a topology change.
+//! - `dropped`: the report of late, unreadable and skipped records.
+//! - `types`, `chunk`, `headers`, `calendar`, `expr`: re-exported from `wellhead-expr`.
+//! - `format`, `registry`: re-exported from `wellhead-formats`.
 //!
-//! A program needs `build`, `run`, `ops::Functions` and the names at the top. The modules that the
-//! manual hides are public for the bindings and the benchmarks.
+//! Only `run` uses a broker or a clock; the modules below it take input and time as arguments.
+//! Hidden modules are public for the bindings and benchmarks, and are not a stable API.
 
 #[doc(hidden)]
 pub mod agg;
-mod avro_schema;
 pub mod build;
-pub mod calendar;
-pub mod chunk;
-mod decimal;
 pub mod driver;
 mod engine;
 mod evolve;
-pub mod expr;
-pub mod format;
-pub mod headers;
 #[doc(hidden)]
 pub mod keys;
 pub mod limits;
 pub mod ops;
 pub mod plan;
-pub mod registry;
 pub mod run;
 mod search_steps;
+mod source_schema;
 pub mod sql;
 #[doc(hidden)]
 pub mod state;
 pub mod told;
-pub mod types;
 
-/// The crates of Arrow that columns are made of, in the version that this one takes: a function of
-/// a program needs no others.
+/// The Arrow crates in the version that the engine uses, for user-defined functions.
 pub mod arrow {
     pub use {
         arrow_arith, arrow_array, arrow_buffer, arrow_cast, arrow_ord, arrow_schema, arrow_select,
@@ -50,7 +41,7 @@ pub mod arrow {
     };
 }
 
-/// The columns' own types, for those who look at results without a dependency on Arrow of theirs.
+/// The Arrow types that are needed to read results.
 pub mod array {
     pub use arrow_array::cast::AsArray;
     pub use arrow_array::types::{Float64Type, Int64Type, TimestampMillisecondType};
@@ -58,7 +49,6 @@ pub mod array {
 }
 
 pub use chunk::{Chunk, Op};
-pub use decimal::Decimal;
 pub use driver::TestDriver;
 #[doc(hidden)]
 pub use engine::Engine;
@@ -69,6 +59,12 @@ pub use keys::Keys;
 pub use plan::Plan;
 pub use types::{Field, Schema, Type};
 pub use wellhead_base::{Code, Error, Result};
+pub use wellhead_expr::Decimal;
+use wellhead_expr::decimal;
+#[doc(inline)]
+pub use wellhead_expr::{calendar, chunk, expr, headers, types};
+#[doc(inline)]
+pub use wellhead_formats::{format, registry};
 
 #[cfg(test)]
 mod tests;

@@ -240,7 +240,7 @@ fn column<F: column::AggregateFunction + 'static>(of: F) -> Box<dyn Accumulator>
 pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accumulator>> {
     let arg = arg_type(a, schema)?;
     let out = result_type(a, schema, table)?;
-    let Modifiers { limit, ignore_nulls, .. } = Modifiers::of(a);
+    let Modifiers { limit, ignore_nulls, .. } = argument::modifiers_of(a);
     let sorted = Argument::new(a, schema)?.is_some_and(|arg| !arg.key_types().is_empty());
     let multiset = |t, report| column(MultisetAggregate { ty: [t], report, sorted, table });
     let by_arrival = a.function.ends_with("_by_offset");
@@ -326,7 +326,7 @@ pub(crate) fn has_unbounded_state(function: &str, table: bool) -> bool {
 /// Whether the result depends on the event times of the rows.
 pub(crate) fn uses_event_time(a: &Agg) -> bool {
     matches!(a.function.as_str(), "first" | "last" | "any_value")
-        && Modifiers::of(a).order_by.is_empty()
+        && argument::modifiers_of(a).order_by.is_empty()
 }
 
 /// The separator of `string_agg`. The default is DuckDB's.

@@ -5,21 +5,23 @@
 //! required if both sides of a join have the column.
 
 mod catalog;
-#[doc(hidden)]
-pub mod clauses;
 #[cfg(test)]
 mod column_tests;
+#[cfg(test)]
+mod debezium_tests;
 mod display;
 mod lower;
 #[doc(hidden)]
 pub mod memory;
-#[doc(hidden)]
-pub mod names;
+#[cfg(test)]
+mod nested_tests;
 mod one_off;
 mod options;
 mod parse;
 #[cfg(test)]
 mod registry_tests;
+#[cfg(test)]
+mod semantics_tests;
 mod session;
 #[cfg(test)]
 mod session_tests;
@@ -35,11 +37,13 @@ pub use parse::{ended, parse, parse_one, parse_placed, parse_script};
 pub(crate) use session::run;
 pub use session::{Session, run_json};
 pub use values::{Written, rows_of};
+pub use wellhead_expr::sql::Place;
+#[doc(hidden)]
+pub use wellhead_expr::sql::{clauses, names};
 
 use crate::expr::{Expr, Scalar};
 use crate::plan::{Emit, How, Window};
 use crate::types::Type;
-use wellhead_base::Error;
 
 /// A parsed SQL statement.
 #[derive(Clone, Debug, PartialEq)]
@@ -136,30 +140,6 @@ pub struct Query {
     /// The maximum number of rows.
     pub limit: Option<u64>,
     pub places: Places,
-}
-
-/// A position in SQL text. Lines and columns start at 1, and 0 means unknown.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Place {
-    pub line: u64,
-    pub column: u64,
-}
-impl Place {
-    /// Appends this position to an error that has none.
-    pub fn of(self, e: &Error) -> Error {
-        let what = strip_node_prefix(e.message());
-        if self.line == 0 || what.contains("(line ") || what.ends_with("(at the end)") {
-            return Error::new(e.code, what);
-        }
-        Error::new(e.code, format!("{what} (line {}, column {})", self.line, self.column))
-    }
-}
-/// Removes the node number from a plan validation error, since SQL users do not see nodes.
-fn strip_node_prefix(message: &str) -> &str {
-    match message.split_once(" (node ") {
-        Some((_, rest)) => rest.split_once("): ").map_or(message, |(_, what)| what),
-        None => message,
-    }
 }
 
 /// The positions of a query's parts, for errors. All values compare equal, so they do not affect

@@ -11,7 +11,7 @@ const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","t
 
 #[test]
 fn a_topic_is_read_and_written_without_a_schema() {
-    let mock = MockRegistry::new();
+    let mock = MockRegistry::start();
     let id = mock.register("orders-value", &json!({ "schema": ORDER }));
     let mut s = Session::new();
     let text = format!(
@@ -31,7 +31,7 @@ fn a_topic_is_read_and_written_without_a_schema() {
 
 #[test]
 fn where_nobody_knows_a_schema() {
-    let mock = MockRegistry::new();
+    let mock = MockRegistry::start();
     for (with, says) in [
         ("format = 'avro'".to_owned(), "registry = 'http://localhost:8081'"),
         ("format = 'registry'".to_owned(), "registry ="),

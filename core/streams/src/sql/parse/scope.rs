@@ -4,8 +4,8 @@ use super::super::clauses::Engine;
 use super::super::{From, Place};
 use super::cursor::to_position;
 use crate::agg;
+use crate::expr::Expr;
 use crate::expr::text::{ExprConverter, NameResolver};
-use crate::expr::{Expr, functions};
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
 use std::cell::RefCell;
@@ -42,10 +42,6 @@ impl NameResolver for Scope<'_> {
             return Some(super::aggregate::arg_extreme(reader, descending, f));
         }
         let name = agg::resolve_name(name)?;
-        // A scalar function of the same name takes precedence.
-        if functions::lookup(name).is_some() {
-            return None;
-        }
         Some(super::aggregate::aggregate(reader, name, f))
     }
 }

@@ -348,3 +348,13 @@ proptest::proptest! {
         let _ = parse(&words.join(" "));
     }
 }
+
+/// `clauses` rejects aggregate clauses in any call whose name is in the scalar function table.
+#[test]
+fn scalar_and_aggregate_names_are_disjoint() {
+    for function in crate::expr::functions::all() {
+        for name in function.aliases.iter().chain([&function.name]) {
+            assert_eq!(crate::agg::resolve_name(name), None);
+        }
+    }
+}

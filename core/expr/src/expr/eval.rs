@@ -1,0 +1,254 @@
+//! Vectorized evaluation of bound expressions. A value is an array or a scalar, and the argument
+//! accessors let a kernel read either without expanding the scalar.
+
+use crate::chunk::{Chunk, kernel};
+use crate::decimal::fits;
+use crate::types::Type;
+use arrow_array::cast::AsArray;
+use arrow_array::types::{ArrowPrimitiveType, Int64Type, TimestampMillisecondType};
+use arrow_array::{
+    Array, ArrayRef, BinaryArray, Datum, Decimal128Array, Int64Array, StringArray, UInt32Array,
+    new_null_array,
+};
+use arrow_buffer::{ArrowNativeType, BooleanBuffer, NullBuffer};
+use std::sync::Arc;
+use wellhead_base::Result;
+
+/// The result of evaluating an expression over a chunk.
+#[derive(Clone, Debug)]
+pub enum Value {
+    /// One value per row.
+    Array(ArrayRef),
+    /// The same value for all rows, as a one-element array.
+    Scalar(ArrayRef),
+}
+
+/// A vectorized function of arguments and a row count, which returns that many rows. Arguments are
+/// never all scalars: `apply` passes those as one-row arrays and keeps the result a scalar.
+pub(crate) type Kernel = Arc<dyn Fn(&[Value], usize) -> Result<ArrayRef> + Send + Sync>;
+
+#[derive(Clone)]
+pub(crate) enum BoundNode {
+    Column(usize),
+    Time,
+    Topic,
+    Partition,
+    Offset,
+    Headers,
+    /// A one-element array.
+    Const(ArrayRef),
+    Call {
+        args: Vec<BoundNode>,
+        kernel: Kernel,
+    },
+    Case {
+        when: Vec<(BoundNode, BoundNode)>,
+        otherwise: Box<BoundNode>,
+    },
+}
+
+impl Value {
+    pub fn array(&self) -> &ArrayRef {
+        match self {
+            Value::Array(a) | Value::Scalar(a) => a,
+        }
+    }
+    pub fn is_scalar(&self) -> bool {
+        matches!(self, Value::Scalar(_))
+    }
+    /// Converts to an array, repeating a scalar `rows` times.
+    pub fn into_array(self, rows: usize) -> Result<ArrayRef> {
+        match self {
+            Value::Array(a) => Ok(a),
+            Value::Scalar(a) if a.is_null(0) => Ok(new_null_array(a.data_type(), rows)),
+            Value::Scalar(a) => {
+                arrow_select::take::take(&a, &UInt32Array::from(vec![0; rows]), None)
+                    .map_err(kernel)
+            }
+        }
+    }
+    fn step(&self) -> usize {
+        usize::from(!self.is_scalar())
+    }
+}
+impl Datum for Value {
+    fn get(&self) -> (&dyn Array, bool) {
+        (self.array().as_ref(), self.is_scalar())
+    }
+}
+
+/// Evaluates a node over a chunk.
+pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
+    let rows = chunk.len();
+    Ok(match node {
+        BoundNode::Column(i) => Value::Array(chunk.columns[*i].clone()),
+        BoundNode::Const(a) => Value::Scalar(a.clone()),
+        BoundNode::Time => Value::Array(Arc::new(
+            Int64Array::new(chunk.times.clone(), None)
+                .reinterpret_cast::<TimestampMillisecondType>(),
+        )),
+        BoundNode::Topic => Value::Scalar(Arc::new(StringArray::from(vec![
+            chunk.origin.as_ref().map(|o| o.topic.to_string()),
+        ]))),
+        BoundNode::Partition => Value::Scalar(Arc::new(Int64Array::from(vec![
+            chunk.origin.as_ref().map(|o| i64::from(o.partition)),
+        ]))),
+        BoundNode::Offset => match &chunk.origin {
+            Some(o) if o.offsets.len() == rows => {
+                Value::Array(Arc::new(Int64Array::new(o.offsets.clone(), None)))
+            }
+            _ => Value::Scalar(Arc::new(Int64Array::from(vec![None]))),
+        },
+        BoundNode::Headers => match &chunk.headers {
+            Some(h) => Value::Array(Arc::new(h.json())),
+            None => Value::Scalar(Arc::new(StringArray::from(vec![None::<&str>]))),
+        },
+        BoundNode::Call { args, kernel } => {
+            let args = args.iter().map(|a| value(a, chunk)).collect::<Result<Vec<_>>>()?;
+            apply(kernel, args, rows)?
+        }
+        BoundNode::Case { when, otherwise } => {
+            let when = when
+                .iter()
+                .map(|(c, t)| Ok((value(c, chunk)?, value(t, chunk)?)))
+                .collect::<Result<Vec<_>>>()?;
+            eval_case(when, value(otherwise, chunk)?, rows)?
+        }
+    })
+}
+
+/// Calls a kernel, on a single row if all arguments are scalars.
+pub(crate) fn apply(kernel: &Kernel, args: Vec<Value>, rows: usize) -> Result<Value> {
+    if !args.is_empty() && args.iter().all(Value::is_scalar) {
+        let args: Vec<Value> = args.into_iter().map(|a| Value::Array(a.array().clone())).collect();
+        return Ok(Value::Scalar(kernel(&args, 1)?));
+    }
+    Ok(Value::Array(kernel(&args, rows)?))
+}
+
+/// The value of the first condition that is true, per row.
+pub(crate) fn eval_case(when: Vec<(Value, Value)>, otherwise: Value, rows: usize) -> Result<Value> {
+    let mut result = otherwise;
+    for (condition, then) in when.into_iter().rev() {
+        let mask = condition.array().as_boolean();
+        if condition.is_scalar() {
+            if mask.is_valid(0) && mask.value(0) {
+                result = then;
+            }
+            continue;
+        }
+        debug_assert_eq!(mask.len(), rows);
+        result = Value::Array(arrow_select::zip::zip(mask, &then, &result).map_err(kernel)?);
+    }
+    Ok(result)
+}
+
+/// Wraps a kernel whose result is null if any argument is. `f` never sees a null scalar, and may
+/// skip the rows in its null buffer.
+pub(crate) fn strict(
+    ty: Type,
+    f: impl Fn(&[Value], usize, Option<NullBuffer>) -> Result<ArrayRef> + Send + Sync + 'static,
+) -> Kernel {
+    Arc::new(move |args, rows| {
+        if args.iter().any(|a| a.is_scalar() && a.array().is_null(0)) {
+            return Ok(new_null_array(&ty.arrow(), rows));
+        }
+        f(args, rows, nulls(args))
+    })
+}
+/// The rows in which an argument is null.
+pub(crate) fn nulls(args: &[Value]) -> Option<NullBuffer> {
+    args.iter()
+        .filter(|a| !a.is_scalar())
+        .fold(None, |n, a| NullBuffer::union(n.as_ref(), a.array().nulls()))
+}
+
+/// Row access to a string argument.
+#[derive(Clone, Copy)]
+pub(crate) struct StringArg<'a> {
+    pub array: &'a StringArray,
+    step: usize,
+}
+impl<'a> StringArg<'a> {
+    pub fn of(v: &'a Value) -> StringArg<'a> {
+        StringArg { array: v.array().as_string(), step: v.step() }
+    }
+    pub fn get(&self, row: usize) -> Option<&'a str> {
+        let i = row * self.step;
+        self.array.is_valid(i).then(|| self.array.value(i))
+    }
+    /// The string in a row that is not null.
+    pub fn at(&self, row: usize) -> &'a str {
+        self.array.value(row * self.step)
+    }
+}
+/// Row access to a bytes or string argument.
+pub(crate) enum BytesArg<'a> {
+    Text(StringArg<'a>),
+    Bytes(&'a BinaryArray, usize),
+}
+impl<'a> BytesArg<'a> {
+    pub fn of(v: &'a Value) -> BytesArg<'a> {
+        match v.array().as_binary_opt::<i32>() {
+            Some(a) => BytesArg::Bytes(a, v.step()),
+            None => BytesArg::Text(StringArg::of(v)),
+        }
+    }
+    pub fn get(&self, row: usize) -> Option<&'a [u8]> {
+        match self {
+            BytesArg::Text(t) => t.get(row).map(str::as_bytes),
+            BytesArg::Bytes(a, step) => a.is_valid(row * step).then(|| a.value(row * step)),
+        }
+    }
+}
+/// Row access to a numeric argument, ignoring validity.
+#[derive(Clone, Copy)]
+pub(crate) struct NumberArg<'a, N> {
+    pub values: &'a [N],
+    step: usize,
+}
+impl<'a, N: ArrowNativeType> NumberArg<'a, N> {
+    pub fn of<T: ArrowPrimitiveType<Native = N>>(v: &'a Value) -> NumberArg<'a, N> {
+        NumberArg { values: v.array().as_primitive::<T>().values(), step: v.step() }
+    }
+    pub fn scalar(&self) -> bool {
+        self.step == 0
+    }
+    pub fn get(&self, row: usize) -> N {
+        self.values[row * self.step]
+    }
+}
+impl<'a> NumberArg<'a, i64> {
+    /// Integers, or the milliseconds of timestamps.
+    pub fn ints(v: &'a Value) -> NumberArg<'a, i64> {
+        match v.array().as_primitive_opt::<Int64Type>() {
+            Some(a) => NumberArg { values: a.values(), step: v.step() },
+            None => NumberArg::of::<TimestampMillisecondType>(v),
+        }
+    }
+}
+
+/// Builds an int or timestamp column.
+pub(crate) fn int_column(values: Vec<i64>, nulls: Option<NullBuffer>, ty: &Type) -> ArrayRef {
+    let a = Int64Array::new(values.into(), nulls);
+    if *ty == Type::Timestamp {
+        Arc::new(a.reinterpret_cast::<TimestampMillisecondType>())
+    } else {
+        Arc::new(a)
+    }
+}
+
+/// Builds a decimal column from unscaled values. Values that exceed the precision become null.
+pub fn decimal_column(values: Vec<Option<i128>>, nulls: Option<NullBuffer>, ty: &Type) -> ArrayRef {
+    let Type::Decimal { precision, .. } = *ty else { unreachable!("a column of decimals is {ty}") };
+    let good = BooleanBuffer::collect_bool(values.len(), |i| {
+        values[i].is_some_and(|x| fits(x, precision))
+    });
+    let nulls = if good.count_set_bits() == values.len() {
+        nulls
+    } else {
+        NullBuffer::union(nulls.as_ref(), Some(&good.into()))
+    };
+    let units: Vec<i128> = values.into_iter().map(Option::unwrap_or_default).collect();
+    Arc::new(Decimal128Array::new(units.into(), nulls).with_data_type(ty.arrow()))
+}

@@ -1,0 +1,168 @@
+//! Parses SQL expressions. sqlparser builds an AST, `convert` turns it into an [`Expr`], and
+//! `source` adds positions to errors.
+//!
+//! Double quotes delimit identifiers, and single quotes delimit strings, without backslash escapes.
+//! `a.b` and `a['b']` access nested values.
+
+mod convert;
+mod dialect;
+pub mod nested_type;
+mod source;
+mod unicode;
+
+pub use convert::{ExprConverter, ParsedExpr, like_pattern, type_of};
+pub use dialect::Sql;
+pub use source::SourceText;
+
+use super::{DEPTH_MAX, Expr};
+use sqlparser::ast;
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::Parser;
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
+use wellhead_base::{Error, Result};
+
+/// The maximum length of an expression. The AST of `a + b + c` is as deep as it is long, and is
+/// dropped recursively. Comma-separated items count separately, so lists and INSERT rows are
+/// unlimited.
+pub const TOKENS_MAX: usize = 4000;
+/// Set operations nest like operators, and the commas of their select lists do not end the chain.
+const SET_OPERATORS_MAX: usize = 2000;
+const SET_OPERATORS: &[Keyword] =
+    &[Keyword::UNION, Keyword::INTERSECT, Keyword::EXCEPT, Keyword::MINUS];
+const UNION_ADVICE: &str = "list rows with VALUES, or read many files with a pattern ('*.csv')";
+
+pub fn parser<'a>(text: &'a str, dialect: &'a Sql) -> Result<Parser<'a>> {
+    let source = SourceText(text);
+    let tokens = Tokenizer::new(dialect, text).tokenize_with_location();
+    let tokens = tokens.map_err(|e| source.parser(e.into(), Location { line: 1, column: 1 }))?;
+    if let Some(at) = too_deep(&tokens) {
+        let advice = shortening_advice(&tokens[at.saturating_sub(TOKENS_MAX)..at]);
+        let why = format!(
+            "an expression or a chain of queries has at most {TOKENS_MAX} tokens: {advice}"
+        );
+        return Err(source.error(tokens[at].span.start, why));
+    }
+    for statement in tokens.split(|t| t.token == Token::SemiColon) {
+        if let Some(t) = keywords(statement, SET_OPERATORS).nth(SET_OPERATORS_MAX) {
+            let why = format!(
+                "a statement has at most {SET_OPERATORS_MAX} UNION, INTERSECT and EXCEPT: \
+                 {UNION_ADVICE}"
+            );
+            return Err(source.error(t.span.start, why));
+        }
+    }
+    let tokens = unicode::fold_escapes(tokens)
+        .map_err(|at| source.error(at, "a backslash in U& quotes needs four hex digits"))?;
+    let tokens = nested_type::fold_casts(tokens);
+    Ok(Parser::new(dialect).with_recursion_limit(DEPTH_MAX).with_tokens_with_locations(tokens))
+}
+
+fn keywords<'a>(
+    tokens: &'a [TokenWithSpan],
+    any_of: &'a [Keyword],
+) -> impl Iterator<Item = &'a TokenWithSpan> {
+    tokens.iter().filter(|t| matches!(&t.token, Token::Word(w) if any_of.contains(&w.keyword)))
+}
+
+/// Advice that fits what these tokens repeat.
+fn shortening_advice(tokens: &[TokenWithSpan]) -> &'static str {
+    let repeats = |any_of| keywords(tokens, any_of).count() > 20;
+    if repeats(SET_OPERATORS) {
+        UNION_ADVICE
+    } else if repeats(&[Keyword::WHEN]) {
+        "join a lookup table instead of a long CASE"
+    } else if repeats(&[Keyword::OR]) {
+        "write x IN (...) instead of x = 1 OR x = 2 OR ..."
+    } else {
+        "compute parts of it in an earlier query"
+    }
+}
+
+/// The index of the token at which a tree might become deeper than `WORDS_MAX`.
+fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
+    /// The counts for one level of brackets.
+    #[derive(Default)]
+    struct Level {
+        /// Since the last comma.
+        tokens: usize,
+        /// The deepest bracket since the last comma.
+        within: usize,
+        /// The deepest item before the last comma.
+        before: usize,
+    }
+    impl Level {
+        fn depth(&self) -> usize {
+            self.before.max(self.tokens + self.within)
+        }
+    }
+    let mut open: Vec<Level> = Vec::new();
+    let mut at = Level::default();
+    for (index, t) in tokens.iter().enumerate() {
+        match t.token {
+            Token::Whitespace(_) => continue,
+            Token::SemiColon => {
+                open.clear();
+                at = Level::default();
+            }
+            Token::Comma => at = Level { before: at.depth(), ..Level::default() },
+            Token::LParen | Token::LBracket | Token::LBrace => {
+                at.tokens += 1;
+                open.push(std::mem::take(&mut at));
+            }
+            Token::RParen | Token::RBracket | Token::RBrace => {
+                let depth = at.depth();
+                at = open.pop().unwrap_or_default();
+                at.within = at.within.max(depth);
+            }
+            _ => at.tokens += 1,
+        }
+        if at.tokens + at.within > TOKENS_MAX {
+            return Some(index);
+        }
+    }
+    None
+}
+
+impl Expr {
+    /// Parses a SQL expression such as `price * 1.1 > 100 AND lower(side) = 'buy'`.
+    pub fn parse(text: &str) -> Result<Expr> {
+        let source = SourceText(text);
+        let mut p = parser(text, &Sql)?;
+        let at = p.peek_token_ref().span.start;
+        let tree = p.parse_expr().map_err(|e| source.parser(e, p.peek_token_ref().span.start))?;
+        let rest = p.peek_token();
+        if rest.token != Token::EOF {
+            return Err(source.error(rest.span.start, "expected the end of the expression"));
+        }
+        ExprConverter::new(source, &DefaultResolver).expr(&ParsedExpr { e: tree, at })
+    }
+}
+impl std::str::FromStr for Expr {
+    type Err = Error;
+    fn from_str(text: &str) -> Result<Expr> {
+        Expr::parse(text)
+    }
+}
+
+/// Resolves context-dependent names. In a query, `a.b` may be a qualified column and `sum` an
+/// aggregate.
+pub trait NameResolver {
+    /// Returns how many leading parts of `a.b.c` name a column, and that column.
+    fn column(&self, parts: &[&str], at: Location) -> Result<(usize, Expr)>;
+    /// Converts an aggregate call. Returns `None` for a scalar function.
+    fn function(
+        &self,
+        reader: &ExprConverter<'_>,
+        name: &str,
+        f: &ast::Function,
+    ) -> Option<Result<Expr>>;
+}
+pub struct DefaultResolver;
+impl NameResolver for DefaultResolver {
+    fn column(&self, parts: &[&str], _: Location) -> Result<(usize, Expr)> {
+        Ok((1, Expr::Col(parts[0].to_owned())))
+    }
+    fn function(&self, _: &ExprConverter<'_>, _: &str, _: &ast::Function) -> Option<Result<Expr>> {
+        None
+    }
+}

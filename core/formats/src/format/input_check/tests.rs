@@ -1,0 +1,60 @@
+//! Warnings about missing columns and wrong timestamp units.
+
+use super::*;
+use crate::format::nested_tests::fields;
+use crate::format::{Decoder, SourceDecoder};
+use serde_json::json;
+
+/// Each record goes to a decoder of its own, as in separate partitions.
+fn warnings(format: &Format, columns: &str, records: &[Value]) -> Vec<String> {
+    let source = SourceSchema {
+        topic: "t".to_owned(),
+        is_stream: true,
+        key: Vec::new(),
+        key_format: Format::Text,
+        fields: fields(columns),
+        format: format.clone(),
+        time: None,
+    };
+    let check = InputCheck::default();
+    for record in records {
+        let mut decoder = SourceDecoder::value(source.clone(), &source.fields, &check).unwrap();
+        decoder.decode(&[Some(record.to_string().as_bytes()), None]);
+    }
+    check.warnings()
+}
+
+#[test]
+fn a_warning_names_the_cause() {
+    let (plain, cdc) = (&Format::Json, &Format::Debezium(Box::new(Format::Json)));
+    let event = |row: Value| json!({"op": "c", "after": row});
+    for (format, columns, record, cause) in [
+        (plain, "userid int, n int", json!({"userId": 1, "n": 1}), "mean \"userId\""),
+        (plain, "u struct<user_id int>", json!({"u": {"userId": 1}}), "mean \"userId\""),
+        (plain, "usr struct<id int>", json!({"user": {"id": 1}}), "mean \"user\""),
+        (plain, "id int", json!({"data": {"row": {"id": 1}}}), "\"data.row.id\""),
+        (plain, "id int", json!({"schema": {}, "payload": {"id": 1}}), "connect_json"),
+        (plain, "id int", event(json!({"id": 1})), "debezium_json"),
+        (plain, "id int, n int", json!({"n": 1}), "a record has [\"n\"]"),
+        (plain, "at timestamp", json!({"at": 1_700_000_000}), "timestamp_unit = 'at=s'"),
+        (plain, "at timestamp", json!({"at": 17e14}), "microseconds"),
+        (&Format::Text, "at timestamp", json!(1_700_000_000), "in seconds"),
+        (cdc, "userid int", event(json!({"userId": 1})), "mean \"userId\""),
+        (cdc, "day timestamp", event(json!({"day": 19675})), "in days"),
+        (cdc, "note string", event(json!({"note": UNAVAILABLE})), "REPLICA IDENTITY"),
+    ] {
+        let found = warnings(format, columns, &[record.clone(), record]);
+        assert!(matches!(&found[..], [one] if one.contains(cause)), "{columns}: {found:?}");
+    }
+}
+
+#[test]
+fn optional_columns_and_milliseconds_give_no_warning() {
+    let records = [
+        json!({"never": null, "s": null, "at": 1_700_000_000}),
+        json!({"rare": 1, "at": 17e11}),
+        json!({}),
+    ];
+    let columns = "never int, rare int, s struct<a int>, at timestamp";
+    assert_eq!(warnings(&Format::Json, columns, &records), [""; 0]);
+}

@@ -1,0 +1,444 @@
+//! Record formats (serdes): decode payloads into Arrow columns, and encode columns as payloads.
+//!
+//! An unreadable payload gives a row of nulls and a reason. It never causes a panic or an
+//! allocation out of proportion to its length. A null payload gives a row of nulls and is not an
+//! error.
+//!
+//! Single-column formats (raw, text, int64, int32, double, non-record Avro) encode a null as a null
+//! payload, like Kafka's serializers. Earlier releases wrote an empty payload, which is read as
+//! null if it cannot be a value.
+
+mod avro;
+mod connect;
+mod csv;
+mod debezium;
+mod frame;
+mod input_check;
+mod json;
+mod logical;
+mod number;
+mod protobuf;
+mod raw;
+mod registered;
+mod rows;
+mod serialize;
+mod source;
+mod text;
+mod time_unit;
+
+#[cfg(test)]
+mod framed_tests;
+#[cfg(test)]
+mod nested_tests;
+#[cfg(test)]
+mod tests;
+
+pub use avro::{AvroHead, AvroOptions, Block as AvroBlock, Blocks as AvroBlocks, WriterSchema};
+pub use input_check::InputCheck;
+pub use registered::{Registered, Whole, read_json};
+pub use source::{SourceDecoder, SourceSchema};
+pub use time_unit::TimeUnit;
+pub use wellhead_expr::decode::{Column, from_json};
+
+use crate::registry::SchemaKind;
+use arrow_array::{
+    Array, ArrayRef, cast::AsArray, types::Int64Type, types::TimestampMillisecondType,
+};
+use base64::Engine;
+use std::collections::BTreeMap;
+use wellhead_base::{Error, Result};
+#[doc(hidden)]
+pub use wellhead_expr::decode::quoted;
+use wellhead_expr::decode::{BASE64, not_utf8, to_base64};
+use wellhead_expr::types::{Field, Type};
+
+/// The serialization format of a record key or value.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Format {
+    /// The unchanged payload, as one bytes column.
+    Raw,
+    /// One column as UTF-8 text, such as `42` or `true`.
+    Text,
+    /// An object with a field for each column. Undeclared fields are skipped.
+    Json,
+    /// One line of delimited fields, in column order.
+    Csv { delimiter: char },
+    /// One integer of 8 bytes, big-endian (Kafka's LongSerializer).
+    Int64,
+    /// One integer of 4 bytes, big-endian (Kafka's IntegerSerializer).
+    Int32,
+    /// One double of 8 bytes, big-endian (Kafka's DoubleSerializer).
+    Double,
+    /// Binary Avro with this schema (JSON text). `framed` selects Confluent's wire format.
+    Avro {
+        schema: String,
+        framed: bool,
+        /// The schema's registry id. It is written in the header, and records with another id are
+        /// rejected.
+        schema_id: Option<u32>,
+    },
+    /// Avro with several writer schemas, or in single-object encoding.
+    AvroWith(AvroOptions),
+    /// A Protobuf message of a FileDescriptorSet.
+    Protobuf { descriptors: Vec<u8>, message: String },
+    /// The `schema` and `payload` envelope of Kafka Connect's `JsonConverter`.
+    ConnectJson,
+    /// JSON in Confluent's wire format. `schema_id` is as for [`Format::Avro`].
+    FramedJson { schema_id: Option<u32> },
+    /// Protobuf in Confluent's wire format. `schema_id` is as for [`Format::Avro`].
+    FramedProtobuf { descriptors: Vec<u8>, message: String, schema_id: Option<u32> },
+    /// Avro, JSON Schema or Protobuf, with schemas from a schema registry.
+    Registered(Registered),
+    /// Debezium's change events in another format: `Json` (with or without Connect's schemas), Avro
+    /// or `Registered`. The columns are those of the captured table. It cannot be written.
+    Debezium(Box<Format>),
+    /// Another format whose numbers in these timestamp columns are not milliseconds.
+    TimeUnits { of: Box<Format>, units: BTreeMap<String, TimeUnit> },
+}
+
+/// A decoded batch: one column per field, and the index and reason of each unreadable row.
+/// Unreadable rows are null in every column.
+#[derive(Debug, Default)]
+pub struct Decoded {
+    pub columns: Vec<ArrayRef>,
+    pub bad: Vec<(usize, String)>,
+    /// An error that fails the whole batch, because skipping the records would lose data. There are
+    /// no columns in that case.
+    pub stop: Option<Error>,
+}
+
+/// Decodes payloads into columns. One instance per source keeps its buffers and caches.
+pub trait Decoder: Send {
+    /// Decodes a batch. A null payload gives a row of nulls and is not an error.
+    fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded;
+    /// The rows of the last `decode` that delete their key although they have a payload, ascending.
+    fn deleted(&self) -> &[usize] {
+        &[]
+    }
+}
+
+/// Encodes rows as payloads.
+pub trait Encoder: Send {
+    /// Appends each row's payload to `out` and its end offset to `ends`. The columns must match the
+    /// encoder's fields.
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()>;
+    /// Whether a null of the only column is a null payload.
+    fn null_is_none(&self) -> bool {
+        false
+    }
+}
+
+impl Format {
+    /// Creates a decoder for `fields`, which may be a subset of the record's. Fails if the format
+    /// cannot supply them.
+    pub fn decoder(&self, fields: &[Field]) -> Result<Box<dyn Decoder>> {
+        Ok(match self {
+            Format::Raw => Box::new(raw::RawCodec::new(fields)?),
+            Format::Text => Box::new(text::TextCodec::new(fields)?),
+            Format::Json => Box::new(json::JsonDecoder::new(fields)),
+            Format::Int64 => Box::new(number::NumberCodec::new(number::Width::Int64, fields)?),
+            Format::Int32 => Box::new(number::NumberCodec::new(number::Width::Int32, fields)?),
+            Format::Double => Box::new(number::NumberCodec::new(number::Width::Double, fields)?),
+            Format::Csv { delimiter } => Box::new(csv::CsvCodec::new(*delimiter, fields)?),
+            Format::Avro { schema, framed, schema_id } => Box::new(avro::AvroDecoder::new(
+                &avro_options(schema, *framed, *schema_id),
+                fields,
+            )?),
+            Format::AvroWith(options) => Box::new(avro::AvroDecoder::new(options, fields)?),
+            Format::Protobuf { descriptors, message } => Box::new(protobuf::ProtobufDecoder::new(
+                protobuf::DescriptorSet::parse(descriptors, message)?,
+                fields,
+            )?),
+            Format::ConnectJson => {
+                Box::new(connect::ConnectDecoder::new(fields, connect::Accept::WithSchema))
+            }
+            Format::FramedJson { schema_id } => Box::new(frame::FramedDecoder {
+                inner: Box::new(json::JsonDecoder::new(fields)),
+                schema_id: *schema_id,
+                skip_indexes: None,
+            }),
+            Format::FramedProtobuf { descriptors, message, schema_id } => {
+                let (set, own) = (
+                    protobuf::DescriptorSet::parse(descriptors, message)?,
+                    protobuf::DescriptorSet::parse(descriptors, message)?,
+                );
+                let inner = Box::new(protobuf::ProtobufDecoder::new(set, fields)?);
+                Box::new(frame::FramedDecoder {
+                    inner,
+                    schema_id: *schema_id,
+                    skip_indexes: Some(Box::new(move |bytes| own.skip_indexes(bytes))),
+                })
+            }
+            Format::Registered(r) => Box::new(registered::RegistryDecoder::new(r, fields)?),
+            Format::Debezium(inner) => {
+                Box::new(debezium::DebeziumDecoder::new(inner, fields, debezium::Mode::Changelog)?)
+            }
+            Format::TimeUnits { of: inner, units } => {
+                time_unit::decoder(inner, units, fields, |fields| inner.decoder(fields))?
+            }
+        })
+    }
+    /// Creates an encoder for `fields`.
+    pub fn encoder(&self, fields: &[Field]) -> Result<Box<dyn Encoder>> {
+        Ok(match self {
+            Format::Raw => Box::new(raw::RawCodec::new(fields)?),
+            Format::Text => Box::new(text::TextCodec::new(fields)?),
+            Format::Json => Box::new(json::JsonEncoder::new(fields)),
+            Format::Int64 => Box::new(number::NumberCodec::new(number::Width::Int64, fields)?),
+            Format::Int32 => Box::new(number::NumberCodec::new(number::Width::Int32, fields)?),
+            Format::Double => Box::new(number::NumberCodec::new(number::Width::Double, fields)?),
+            Format::Csv { delimiter } => Box::new(csv::CsvCodec::new(*delimiter, fields)?),
+            Format::Avro { schema, framed, schema_id } => Box::new(avro::AvroEncoder::new(
+                &avro_options(schema, *framed, *schema_id),
+                fields,
+            )?),
+            Format::AvroWith(options) => Box::new(avro::AvroEncoder::new(options, fields)?),
+            Format::Protobuf { descriptors, message } => Box::new(protobuf::ProtobufEncoder::new(
+                protobuf::DescriptorSet::parse(descriptors, message)?,
+                fields,
+            )?),
+            Format::ConnectJson => Box::new(connect::writer(fields)),
+            Format::FramedJson { schema_id } => Box::new(frame::FramedEncoder::new(
+                "JSON",
+                Box::new(json::JsonEncoder::new(fields)),
+                *schema_id,
+                &[],
+            )?),
+            Format::FramedProtobuf { descriptors, message, schema_id } => {
+                let set = protobuf::DescriptorSet::parse(descriptors, message)?;
+                let message_indexes = set.encode_indexes();
+                Box::new(frame::FramedEncoder::new(
+                    "Protobuf",
+                    Box::new(protobuf::ProtobufEncoder::new(set, fields)?),
+                    *schema_id,
+                    &message_indexes,
+                )?)
+            }
+            Format::Registered(r) => Box::new(registered::RegistryEncoder::new(r, fields)?),
+            Format::Debezium(_) => {
+                return Err(Error::invalid_arg(
+                    "Debezium's format is read-only: write json, connect_json or avro",
+                ));
+            }
+            Format::TimeUnits { of, units } => time_unit::encoder(of, units, fields)?,
+        })
+    }
+    /// Declares the unit of the numbers in a timestamp column.
+    pub fn with_time_unit(self, column: &str, unit: TimeUnit) -> Format {
+        let (of, mut units) = match self {
+            Format::TimeUnits { of, units } => (of, units),
+            other => (Box::new(other), BTreeMap::new()),
+        };
+        units.insert(column.to_owned(), unit);
+        Format::TimeUnits { of, units }
+    }
+    /// What a column reads of a record. State that was built from another origin is stale.
+    #[doc(hidden)]
+    pub fn origin(&self, column: &str) -> String {
+        match self {
+            Format::Debezium(_) => debezium::path("after", column),
+            Format::TimeUnits { of, units } => match units.get(column) {
+                None | Some(TimeUnit::Milliseconds) => of.origin(column),
+                Some(unit) => format!("{} in {unit:?}", of.origin(column)),
+            },
+            _ => column.to_owned(),
+        }
+    }
+    #[doc(hidden)]
+    pub fn is_debezium(&self) -> bool {
+        matches!(self.without_time_units(), Format::Debezium(_))
+    }
+    fn without_time_units(&self) -> &Format {
+        match self {
+            Format::TimeUnits { of, .. } => of.without_time_units(),
+            other => other,
+        }
+    }
+    /// Whether the payloads are JSON, possibly behind a schema id.
+    fn is_json(&self) -> bool {
+        match self {
+            Format::Json | Format::ConnectJson | Format::FramedJson { .. } => true,
+            Format::Registered(r) => r.kind == Some(SchemaKind::Json),
+            Format::Debezium(of) | Format::TimeUnits { of, .. } => of.is_json(),
+            _ => false,
+        }
+    }
+    fn avro_schema(&self) -> Result<Option<avro::Schema>> {
+        match self {
+            Format::Avro { schema, .. } | Format::AvroWith(AvroOptions { schema, .. }) => {
+                avro::Schema::parse(schema).map(Some)
+            }
+            Format::Registered(r) if r.kind() == SchemaKind::Avro && !r.schemas.is_empty() => {
+                avro::Schema::parse(&r.union()?).map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+    /// Prepares the format for a source by fetching its registry schemas. The subject must exist
+    /// unless the columns are `declared`.
+    pub fn read(self, declared: bool) -> Result<Format> {
+        match self {
+            Format::Registered(r) if r.schemas.is_empty() => {
+                let subject = r.subject.clone();
+                let found = Format::Registered(r.load_schemas(declared)?);
+                if !declared && let Ok(Some(schema)) = found.avro_schema() {
+                    for Field { name, ty } in schema.unconverted() {
+                        tracing::warn!(
+                            "{subject}: column \"{name}\" holds the raw value of a logical type; \
+                             declare it as {ty} to convert it"
+                        );
+                    }
+                }
+                Ok(found)
+            }
+            Format::Debezium(of) => Ok(Format::Debezium(match *of {
+                Format::Registered(r) if r.schemas.is_empty() => {
+                    Box::new(Format::Registered(r.load_schemas(declared)?))
+                }
+                _ => of,
+            })),
+            Format::TimeUnits { of, units } => {
+                Ok(Format::TimeUnits { of: Box::new(of.read(declared)?), units })
+            }
+            other => Ok(other),
+        }
+    }
+    /// Prepares the format for a sink. A Protobuf schema must already be registered; other schemas
+    /// are generated from the columns.
+    pub fn written(self) -> Result<Format> {
+        match self {
+            Format::Registered(r)
+                if r.kind == Some(SchemaKind::Protobuf) && r.schemas.is_empty() =>
+            {
+                r.found().map(Format::Registered)
+            }
+            other => Ok(other),
+        }
+    }
+    /// Infers the columns: one called `name` for single-column formats, or those of the schema.
+    /// Returns `None` if columns must be declared, as for JSON and CSV. Fails if the schema is
+    /// invalid.
+    pub fn fields(&self, name: &str) -> Result<Option<Vec<Field>>> {
+        Ok(match self {
+            Format::Raw => Some(vec![Field::new(name, Type::Bytes)]),
+            Format::Text => Some(vec![Field::new(name, Type::String)]),
+            Format::Int64 | Format::Int32 => Some(vec![Field::new(name, Type::Int)]),
+            Format::Double => Some(vec![Field::new(name, Type::Float)]),
+            Format::Json | Format::ConnectJson | Format::FramedJson { .. } | Format::Csv { .. } => {
+                None
+            }
+            Format::Avro { schema, .. } | Format::AvroWith(AvroOptions { schema, .. }) => {
+                Some(avro::Schema::parse(schema)?.fields(name)?)
+            }
+            Format::Protobuf { descriptors, message }
+            | Format::FramedProtobuf { descriptors, message, .. } => {
+                Some(protobuf::DescriptorSet::parse(descriptors, message)?.fields()?)
+            }
+            Format::Registered(r) => r.fields(name)?,
+            Format::Debezium(of) => of.avro_schema()?.and_then(|s| s.typed_fields(Some("after"))),
+            Format::TimeUnits { of, .. } => of.fields(name)?,
+        })
+    }
+}
+
+fn avro_options(schema: &str, framed: bool, schema_id: Option<u32>) -> AvroOptions {
+    let head = if framed { AvroHead::Confluent } else { AvroHead::None };
+    AvroOptions { schema: schema.to_owned(), head, schema_id, writers: Vec::new() }
+}
+
+/// Checks that there is at most one field and that its type is supported.
+fn check_single_field(format: &str, fields: &[Field], types: &[Type]) -> Result<()> {
+    let Some(f) = fields.first() else { return Ok(()) };
+    if fields.len() > 1 {
+        let names: Vec<&str> = fields.iter().map(|f| f.name.as_str()).collect();
+        return Err(Error::invalid_arg(format!(
+            "the format {format} holds one column, not {}: {}",
+            fields.len(),
+            names.join(", ")
+        )));
+    }
+    if !types.contains(&f.ty) {
+        let known: Vec<String> = types.iter().map(Type::to_string).collect();
+        return Err(Error::invalid_arg(format!(
+            "the format {format} holds {}, and column \"{}\" is {}",
+            known.join(" or "),
+            f.name,
+            f.ty
+        )));
+    }
+    Ok(())
+}
+
+/// Validates and returns the input of a single-column encoder.
+fn single_column<'a>(fields: &[Field], columns: &'a [ArrayRef]) -> Result<&'a ArrayRef> {
+    check_columns(fields, columns)?;
+    columns.first().ok_or_else(|| Error::invalid_arg("a single-column encoder received no column"))
+}
+
+/// Checks that the columns match an encoder's fields, and returns the row count.
+fn check_columns(fields: &[Field], columns: &[ArrayRef]) -> Result<usize> {
+    if fields.len() != columns.len() {
+        return Err(Error::invalid_arg(format!(
+            "the encoder received {} columns, expected {}",
+            columns.len(),
+            fields.len()
+        )));
+    }
+    for (f, c) in fields.iter().zip(columns) {
+        if !c.data_type().equals_datatype(&f.ty.arrow()) {
+            return Err(Error::invalid_arg(format!(
+                "column \"{}\" is {}, but the encoder writes {}",
+                f.name,
+                c.data_type(),
+                f.ty
+            )));
+        }
+    }
+    let rows = columns.first().map_or(0, |c| c.len());
+    if columns.iter().any(|c| c.len() != rows) {
+        return Err(Error::invalid_arg("the columns of an encoder differ in length"));
+    }
+    Ok(rows)
+}
+
+/// The numbers of a column of integers or timestamps.
+fn integers(column: &ArrayRef) -> &[i64] {
+    match column.data_type() {
+        arrow_schema::DataType::Int64 => column.as_primitive::<Int64Type>().values(),
+        _ => column.as_primitive::<TimestampMillisecondType>().values(),
+    }
+}
+
+/// Checks that `text` is exactly one JSON value.
+#[doc(hidden)]
+pub fn check_json(text: &str) -> Result<(), String> {
+    json::check(text.as_bytes())
+}
+#[doc(hidden)]
+pub use json::{write_text as write_json_text, write_value as write_json};
+
+/// Removes the UTF-8 byte-order mark that Windows programs write.
+fn strip_bom(text: &[u8]) -> &[u8] {
+    text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
+}
+
+/// Decodes base64, ignoring whitespace.
+#[doc(hidden)]
+pub fn from_base64(text: &str) -> Result<Vec<u8>, String> {
+    let joined: String = text.split_whitespace().collect();
+    BASE64.decode(joined).map_err(|e| format!("not base64: {e}"))
+}
+
+fn write_base64(bytes: &[u8], out: &mut Vec<u8>) {
+    let at = out.len();
+    out.resize(at + bytes.len().div_ceil(3) * 4, 0);
+    let n = BASE64
+        .encode_slice(bytes, &mut out[at..])
+        .expect("base64 takes four letters for three bytes");
+    debug_assert_eq!(at + n, out.len());
+}

@@ -1,0 +1,142 @@
+//! The decoders of a source's keys and values, shared by streams and one-off queries.
+
+use super::connect::{self, Accept};
+use super::debezium::{self, Mode, OP_COLUMN};
+use super::input_check::{InputCheck, Probe};
+use super::{Decoded, Decoder, Format, Registered, time_unit};
+use wellhead_base::Result;
+use wellhead_expr::types::Field;
+
+/// The declared columns and formats of a source topic.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SourceSchema {
+    pub topic: String,
+    /// False for a table or global table.
+    pub is_stream: bool,
+    pub key: Vec<Field>,
+    pub key_format: Format,
+    /// The value columns.
+    pub fields: Vec<Field>,
+    pub format: Format,
+    /// The event time column.
+    pub time: Option<String>,
+}
+
+/// A format's decoder with what depends on the whole source: the meaning of change events, and the
+/// comparison of the declaration with the records.
+pub struct SourceDecoder {
+    inner: Box<dyn Decoder>,
+    probe: Probe,
+}
+
+impl SourceDecoder {
+    /// Decodes `fields`, which are some of the source's value columns.
+    pub fn value(
+        source: impl Into<SourceSchema>,
+        fields: &[Field],
+        check: &InputCheck,
+    ) -> Result<SourceDecoder> {
+        let source = &source.into();
+        let inner = value_decoder(source, &source.format, fields)?;
+        Ok(SourceDecoder { inner, probe: Probe::new(check, source, &source.format, fields) })
+    }
+
+    /// Decodes `fields`, which are some of the source's key columns. With a default key format, a
+    /// Debezium source reads its keys as written by the converter of its values.
+    pub fn key(
+        source: impl Into<SourceSchema>,
+        fields: &[Field],
+        check: &InputCheck,
+    ) -> Result<SourceDecoder> {
+        let source = &source.into();
+        let converter = match (source.format.without_time_units(), &source.key_format) {
+            (Format::Debezium(of), Format::Text | Format::Json) => Some(&**of),
+            _ => None,
+        };
+        let (inner, format): (Box<dyn Decoder>, _) = match converter {
+            Some(format @ Format::Registered(values)) => {
+                let keys = Registered::key(&values.registry, &source.topic);
+                let framed = Format::Registered(keys).decoder(fields)?;
+                (
+                    Box::new(EitherKey {
+                        framed,
+                        json: connect::ConnectDecoder::new(fields, Accept::Key),
+                    }),
+                    format,
+                )
+            }
+            Some(_) => {
+                (Box::new(connect::ConnectDecoder::new(fields, Accept::Key)), &Format::ConnectJson)
+            }
+            None => (source.key_format.decoder(fields)?, &source.key_format),
+        };
+        Ok(SourceDecoder { inner, probe: Probe::new(check, source, format, fields) })
+    }
+}
+
+impl Decoder for SourceDecoder {
+    fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
+        let decoded = self.inner.decode(payloads);
+        if decoded.stop.is_none() {
+            self.probe.observe(payloads, &decoded);
+        }
+        decoded
+    }
+    fn deleted(&self) -> &[usize] {
+        self.inner.deleted()
+    }
+}
+
+/// Reads a batch of keys by the registry if they have a schema id, and otherwise as JSON or text.
+struct EitherKey {
+    framed: Box<dyn Decoder>,
+    json: connect::ConnectDecoder,
+}
+
+impl Decoder for EitherKey {
+    fn decode(&mut self, keys: &[Option<&[u8]>]) -> Decoded {
+        let has_id = keys.iter().flatten().any(|key| key.starts_with(&[0]));
+        if has_id { self.framed.decode(keys) } else { self.json.decode(keys) }
+    }
+}
+
+fn value_decoder(
+    source: &SourceSchema,
+    format: &Format,
+    fields: &[Field],
+) -> Result<Box<dyn Decoder>> {
+    let is_stream = source.is_stream;
+    let (of, mode) = match format {
+        Format::TimeUnits { of, units } => {
+            time_unit::check(units, &source.fields)?;
+            return time_unit::decoder(of, units, fields, |fields| {
+                value_decoder(source, of, fields)
+            });
+        }
+        Format::Debezium(of) if is_stream && source.fields.iter().any(|f| f.name == OP_COLUMN) => {
+            (&**of, Mode::Events)
+        }
+        _ if !is_stream && names_envelope(source, format) => (format, Mode::Envelope),
+        _ => return format.decoder(fields),
+    };
+    Ok(Box::new(debezium::DebeziumDecoder::new(of, fields, mode)?))
+}
+
+/// Whether the source declares fields of Debezium's envelope itself.
+fn names_envelope(source: &SourceSchema, format: &Format) -> bool {
+    use wellhead_expr::types::Type;
+    let is_after = |f: &Field| {
+        f.name.starts_with("after.")
+            || f.name == "after" && matches!(f.ty, Type::Json | Type::Struct(_))
+    };
+    let has_op = || {
+        format
+            .fields("")
+            .ok()
+            .flatten()
+            .is_some_and(|f| f.contains(&Field::new("op", Type::String)))
+    };
+    !matches!(format, Format::Debezium(_))
+        && source.fields.iter().any(is_after)
+        && (format.is_json() || has_op())
+}

@@ -1,0 +1,98 @@
+//! The text format: one column as UTF-8 text. A leading byte-order mark is ignored.
+
+use super::rows::RowBuilder;
+use super::{Decoded, Decoder, Encoder, check_single_field, json, single_column};
+use arrow_array::types::{Decimal128Type, Float64Type};
+use arrow_array::{Array, ArrayRef, cast::AsArray};
+use std::io::Write;
+use wellhead_base::Result;
+pub(super) use wellhead_expr::decode::text::read;
+use wellhead_expr::types::{Field, Type};
+use wellhead_expr::{calendar, decimal};
+
+pub(super) struct TextCodec {
+    fields: Vec<Field>,
+}
+impl TextCodec {
+    pub fn new(fields: &[Field]) -> Result<TextCodec> {
+        if !matches!(
+            fields,
+            [Field {
+                ty: Type::Decimal { .. } | Type::List(_) | Type::Struct(_) | Type::Map(..),
+                ..
+            }]
+        ) {
+            check_single_field(
+                "text",
+                fields,
+                &[Type::String, Type::Int, Type::Float, Type::Bool, Type::Timestamp, Type::Json],
+            )?;
+        }
+        Ok(TextCodec { fields: fields.to_vec() })
+    }
+}
+impl Decoder for TextCodec {
+    fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
+        let mut rows = RowBuilder::new(&self.fields, payloads.len());
+        for p in payloads {
+            let outcome = match (p, rows.columns.first_mut()) {
+                // Earlier releases encoded null as an empty payload.
+                (Some([]), Some(column)) if *column.ty() != Type::String => {
+                    let _: () = column.null();
+                    Ok(())
+                }
+                (Some(bytes), Some(column)) => match std::str::from_utf8(super::strip_bom(bytes)) {
+                    Ok(text) => read(text, column),
+                    Err(e) => Err(super::not_utf8(&e)),
+                },
+                _ => Ok(()),
+            };
+            rows.end(outcome);
+        }
+        rows.finish()
+    }
+}
+impl Encoder for TextCodec {
+    fn encode(
+        &mut self,
+        columns: &[ArrayRef],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> Result<()> {
+        let column = single_column(&self.fields, columns)?;
+        for row in 0..column.len() {
+            if column.is_valid(row) {
+                write(&self.fields[0].ty, column, row, out);
+            }
+            ends.push(out.len());
+        }
+        Ok(())
+    }
+    fn null_is_none(&self) -> bool {
+        true
+    }
+}
+
+/// Appends the text of a non-null value. Nested values are JSON.
+pub(super) fn write(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>) {
+    match ty {
+        Type::String | Type::Json => {
+            out.extend_from_slice(column.as_string::<i32>().value(row).as_bytes());
+        }
+        Type::Bytes => super::write_base64(column.as_binary::<i32>().value(row), out),
+        Type::Int => {
+            write!(out, "{}", super::integers(column)[row]).expect("writing to memory cannot fail");
+        }
+        // Debug keeps ".0" and uses exponents for extreme values. Both round-trip.
+        Type::Float => write!(out, "{:?}", column.as_primitive::<Float64Type>().value(row))
+            .expect("writing to memory cannot fail"),
+        Type::Decimal { scale, .. } => {
+            decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out);
+        }
+        Type::Bool => {
+            out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" });
+        }
+        Type::Timestamp => calendar::write(super::integers(column)[row], out),
+        Type::List(_) | Type::Struct(_) | Type::Map(..) => json::write_value(ty, column, row, out),
+    }
+}

@@ -1,0 +1,11 @@
+//! Record formats (JSON, Avro, Protobuf, CSV, Kafka Connect, Debezium) as Arrow columns, and the
+//! schema registry client.
+//!
+//! Only [`registry`] does I/O. Applications use this crate through `wellhead::streams`. Hidden
+//! items are not a stable API.
+
+mod avro_schema;
+pub mod format;
+pub mod registry;
+
+pub use format::Format;
