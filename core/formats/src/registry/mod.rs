@@ -167,9 +167,10 @@ impl Registry {
                 std::thread::sleep(INITIAL_BACKOFF * (1 << (attempt - 1)));
             }
             for address in &self.addresses {
-                let response = match address.request(&request, auth.tls.as_ref()) {
-                    Err(e) if auth.tls_inherited && e.contains("certificate") => {
-                        address.request(&request, None).or(Err(e))
+                let response = match address.execute(&request, auth.tls.as_ref()) {
+                    // The brokers' CA may not have signed the registry: try the system's CAs.
+                    Err(e) if auth.tls_inherited && e.code == Code::SSL => {
+                        address.execute(&request, None).or(Err(e))
                     }
                     other => other,
                 };
@@ -204,7 +205,7 @@ impl Registry {
                             message: error_message(&reply.body),
                         }));
                     }
-                    Err(e) => why = e,
+                    Err(e) => why = e.to_string(),
                 }
             }
         }
