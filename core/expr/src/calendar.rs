@@ -71,8 +71,12 @@ pub fn parse(text: &str) -> Option<i64> {
 
 /// A lenient [`parse`] for user input. Leading zeros may be omitted (`2024-2-9 8:05`), and so may
 /// the minutes or the whole time of day (`2024-02-09T08+01`, `2024-02-09Z`).
-pub fn parse_typed(text: &str) -> Option<i64> {
+pub fn parse_lenient(text: &str) -> Option<i64> {
     read(text, true)
+}
+#[deprecated(since = "0.3.0", note = "use `parse_lenient`")]
+pub fn parse_typed(text: &str) -> Option<i64> {
+    parse_lenient(text)
 }
 
 #[inline]
@@ -189,7 +193,7 @@ mod tests {
         }
     }
     #[test]
-    fn every_day_returns() {
+    fn dates_round_trip() {
         for day in (-800_000..3_000_000).step_by(17) {
             let (y, m, d) = date_of(day);
             assert_eq!(days_of(y, m, d), day);

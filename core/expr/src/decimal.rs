@@ -262,7 +262,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn texts_are_read_by_their_digits() {
+    fn parsing_is_exact() {
         for (text, scale, want) in [
             ("12.50", 2, Ok((1250, true))),
             ("12.5", 2, Ok((1250, true))),
@@ -299,7 +299,7 @@ mod tests {
         }
     }
     #[test]
-    fn constants_keep_their_places() {
+    fn literals_keep_their_scale() {
         for (text, want) in [
             ("12.50", Some(("12.50", 4, 2))),
             ("-0.05", Some(("-0.05", 2, 2))),
@@ -316,7 +316,7 @@ mod tests {
         }
     }
     #[test]
-    fn a_double_is_sure_of_fifteen_digits() {
+    fn doubles_convert_up_to_fifteen_digits() {
         for text in ["0.1", "12.5", "123456789012345", "0.00123456789012345", "-7"] {
             let x: f64 = text.parse().unwrap();
             assert_eq!(Decimal::from_exact_float(x).map(|d| d.to_string()).as_deref(), Some(text));
@@ -345,7 +345,7 @@ mod tests {
     }
     proptest! {
         #[test]
-        fn what_is_written_is_read(units in any::<i128>(), scale in 0..=DIGITS_MAX) {
+        fn values_round_trip(units in any::<i128>(), scale in 0..=DIGITS_MAX) {
             let units = units % pow10(DIGITS_MAX);
             let mut text = String::new();
             write(units, scale, &mut text);

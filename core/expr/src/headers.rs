@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_is_what_came() {
+    fn headers_round_trip() {
         let rows: [&[Header<'_>]; 4] =
             [&[("a", Some(b"1")), ("a", None), ("", Some(b""))], &[], &[("é", Some(b"\xff"))], &[]];
         let h = Headers::of(rows.iter().map(|r| r.iter().copied())).expect("some have headers");

@@ -18,6 +18,7 @@
 pub mod agg;
 pub mod build;
 pub mod driver;
+pub mod dropped;
 mod engine;
 mod evolve;
 #[doc(hidden)]

@@ -3,7 +3,7 @@
 //! Each function checks one node of sqlparser's tree, and the engines call them as they walk it.
 //! Accepted nodes are destructured without `..`, so a field that sqlparser adds fails to compile.
 
-use super::Place;
+use super::Position;
 use crate::expr::functions;
 use sqlparser::ast::{
     Cte, Distinct, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
@@ -423,15 +423,15 @@ impl fmt::Display for Refusal {
 
 /// The first position of each keyword of a query, which sqlparser's tree does not keep.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Keywords(BTreeMap<String, Place>);
+pub struct Keywords(BTreeMap<String, Position>);
 
 impl Keywords {
-    pub fn record(&mut self, keyword: &str, place: Place) {
+    pub fn record(&mut self, keyword: &str, place: Position) {
         self.0.entry(keyword.to_ascii_uppercase()).or_insert(place);
     }
     pub fn locate(&self, refusal: &Refusal) -> Error {
         let keyword = refusal.clause.split(' ').next().unwrap_or_default();
         let place = self.0.get(keyword).copied().unwrap_or_default();
-        place.of(&Error::invalid_arg(refusal.to_string()))
+        place.annotate(&Error::invalid_arg(refusal.to_string()))
     }
 }

@@ -5,4 +5,4 @@ pub mod clauses;
 pub mod names;
 mod position;
 
-pub use position::Place;
+pub use position::Position;

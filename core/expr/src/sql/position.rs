@@ -4,19 +4,23 @@ use wellhead_base::Error;
 
 /// A position in SQL text. Lines and columns start at 1, and 0 means unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct Position {
     pub line: u64,
     pub column: u64,
 }
 
-impl Place {
+impl Position {
     /// Appends this position to an error that has none.
-    pub fn of(self, e: &Error) -> Error {
+    pub fn annotate(self, e: &Error) -> Error {
         let what = strip_node_prefix(e.message());
         if self.line == 0 || what.contains("(line ") || what.ends_with("(at the end)") {
             return Error::new(e.code, what);
         }
         Error::new(e.code, format!("{what} (line {}, column {})", self.line, self.column))
+    }
+    #[deprecated(since = "0.3.0", note = "use `annotate`")]
+    pub fn of(self, e: &Error) -> Error {
+        self.annotate(e)
     }
 }
 

@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn every_field_of_every_version_is_there() {
+    fn merges_the_fields_of_all_versions() {
         let old = record(
             r#"{"name":"id","type":"int"},{"name":"gone","type":"string"},
                 {"name":"at","type":"string"}"#,
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn types_by_name_within_each_other_and_in_themselves() {
+    fn named_nested_and_recursive_types() {
         let node = record(
             r#"{"name":"next","type":["null","R"]},
                 {"name":"e","type":{"type":"enum","name":"E","symbols":["A"]}},

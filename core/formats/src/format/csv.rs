@@ -261,7 +261,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(
+        fn values_round_trip(
             rows in proptest::collection::vec(
                 proptest::array::uniform3(any::<Option<String>>()),
                 1..6,

@@ -51,7 +51,7 @@ fn why(format: &Format, fields: &[Field], payload: &[u8]) -> String {
 }
 
 #[test]
-fn as_confluent_writes_it() {
+fn matches_confluent_serializers() {
     let v = vectors();
     let descriptors = BASE64.decode(v["descriptors"].as_str().expect("a text")).expect("base64");
     for r in v["framed"].as_array().expect("rows") {
@@ -200,7 +200,7 @@ fn schemas_are_resolved_as_fastavro_does() {
 }
 
 #[test]
-fn schemas_that_do_not_go_together() {
+fn incompatible_schemas() {
     let record =
         |fields: Value| json!({"type": "record", "name": "R", "fields": fields}).to_string();
     let a = |ty: &str| record(json!([{"name": "a", "type": ty}]));

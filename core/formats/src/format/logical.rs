@@ -139,7 +139,7 @@ impl LogicalType {
             (LogicalType::IsoTimestamp, RawValue::Text("-infinity")) => {
                 Some(-9_223_372_036_832_400)
             }
-            (LogicalType::IsoTimestamp, RawValue::Text(text)) => calendar::parse_typed(text),
+            (LogicalType::IsoTimestamp, RawValue::Text(text)) => calendar::parse_lenient(text),
             _ => None,
         }
     }

@@ -33,9 +33,9 @@ mod nested_tests;
 #[cfg(test)]
 mod tests;
 
-pub use avro::{AvroHead, AvroOptions, Block as AvroBlock, Blocks as AvroBlocks, WriterSchema};
+pub use avro::{AvroHeader, AvroOptions, Block as AvroBlock, Blocks as AvroBlocks, WriterSchema};
 pub use input_check::InputCheck;
-pub use registered::{Registered, Whole, read_json};
+pub use registered::{JsonRenderer, Registered, read_json};
 pub use source::{SourceDecoder, SourceSchema};
 pub use time_unit::TimeUnit;
 pub use wellhead_expr::decode::{Column, from_json};
@@ -51,6 +51,11 @@ use wellhead_base::{Error, Result};
 pub use wellhead_expr::decode::quoted;
 use wellhead_expr::decode::{BASE64, not_utf8, to_base64};
 use wellhead_expr::types::{Field, Type};
+
+/// Deprecated: use [`AvroHeader`].
+pub use avro::AvroHeader as AvroHead;
+#[deprecated(since = "0.3.0", note = "use `JsonRenderer`")]
+pub type Whole = JsonRenderer;
 
 /// The serialization format of a record key or value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -281,7 +286,7 @@ impl Format {
     }
     /// Prepares the format for a source by fetching its registry schemas. The subject must exist
     /// unless the columns are `declared`.
-    pub fn read(self, declared: bool) -> Result<Format> {
+    pub fn for_source(self, declared: bool) -> Result<Format> {
         match self {
             Format::Registered(r) if r.schemas.is_empty() => {
                 let subject = r.subject.clone();
@@ -303,22 +308,30 @@ impl Format {
                 _ => of,
             })),
             Format::TimeUnits { of, units } => {
-                Ok(Format::TimeUnits { of: Box::new(of.read(declared)?), units })
+                Ok(Format::TimeUnits { of: Box::new(of.for_source(declared)?), units })
             }
             other => Ok(other),
         }
     }
+    #[deprecated(since = "0.3.0", note = "use `for_source`")]
+    pub fn read(self, declared: bool) -> Result<Format> {
+        self.for_source(declared)
+    }
     /// Prepares the format for a sink. A Protobuf schema must already be registered; other schemas
     /// are generated from the columns.
-    pub fn written(self) -> Result<Format> {
+    pub fn for_sink(self) -> Result<Format> {
         match self {
             Format::Registered(r)
                 if r.kind == Some(SchemaKind::Protobuf) && r.schemas.is_empty() =>
             {
-                r.found().map(Format::Registered)
+                r.fetch_schemas().map(Format::Registered)
             }
             other => Ok(other),
         }
+    }
+    #[deprecated(since = "0.3.0", note = "use `for_sink`")]
+    pub fn written(self) -> Result<Format> {
+        self.for_sink()
     }
     /// Infers the columns: one called `name` for single-column formats, or those of the schema.
     /// Returns `None` if columns must be declared, as for JSON and CSV. Fails if the schema is
@@ -347,7 +360,7 @@ impl Format {
 }
 
 fn avro_options(schema: &str, framed: bool, schema_id: Option<u32>) -> AvroOptions {
-    let head = if framed { AvroHead::Confluent } else { AvroHead::None };
+    let head = if framed { AvroHeader::Confluent } else { AvroHeader::None };
     AvroOptions { schema: schema.to_owned(), head, schema_id, writers: Vec::new() }
 }
 

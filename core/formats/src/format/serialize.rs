@@ -1,7 +1,7 @@
 //! The JSON representation of a [`Format`] in plans: a name, or an object with the name and
 //! options.
 
-use super::{AvroHead, AvroOptions, Format, Registered, TimeUnit, WriterSchema};
+use super::{AvroHeader, AvroOptions, Format, Registered, TimeUnit, WriterSchema};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
@@ -95,7 +95,7 @@ impl Serialize for Format {
             },
             Format::AvroWith(AvroOptions { schema, head, schema_id, writers }) => {
                 let (framed, single_object) =
-                    (head == AvroHead::Confluent, head == AvroHead::SingleObject);
+                    (head == AvroHeader::Confluent, head == AvroHeader::SingleObject);
                 FormatRepr::Avro { schema, framed, schema_id, single_object, writers }
             }
             Format::Protobuf { descriptors, message } => {
@@ -145,9 +145,9 @@ impl<'de> Deserialize<'de> for Format {
             }
             FormatRepr::Avro { schema, framed, schema_id, single_object, writers } => {
                 let head = match (framed, single_object) {
-                    (true, _) => AvroHead::Confluent,
-                    (_, true) => AvroHead::SingleObject,
-                    _ => AvroHead::None,
+                    (true, _) => AvroHeader::Confluent,
+                    (_, true) => AvroHeader::SingleObject,
+                    _ => AvroHeader::None,
                 };
                 Format::AvroWith(AvroOptions { schema, head, schema_id, writers })
             }

@@ -140,7 +140,7 @@ fn a_byte_order_mark_is_no_part_of_a_value() {
 }
 
 #[test]
-fn bad_rows_say_why() {
+fn unreadable_records_have_reasons() {
     for (format, ty, payload, why) in [
         (Format::Int64, Type::Int, &b"1234"[..], "found 4 bytes, expected 8 for an integer"),
         (Format::Int32, Type::Int, b"123", "found 3 bytes, expected 4 for an integer of 32 bits"),

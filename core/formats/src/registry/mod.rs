@@ -73,7 +73,7 @@ pub struct RegisteredSchema {
 pub struct Registry {
     /// Equivalent endpoints, which are tried in order.
     addresses: Vec<HttpEndpoint>,
-    shown: String,
+    redacted_url: String,
     /// Kept here and not in the plan, because plans are stored and printed.
     auth: Mutex<Option<Arc<RegistryAuth>>>,
     /// By context and id.
@@ -132,18 +132,22 @@ impl Registry {
             .map(str::trim)
             .map(|one| endpoint(one).map_err(|why| wrong(one, why)))
             .collect::<Result<_>>()?;
-        let shown = url.split(',').map(http::redact_url).collect::<Vec<_>>().join(",");
+        let redacted_url = url.split(',').map(http::redact_url).collect::<Vec<_>>().join(",");
         let new = Arc::new(Registry {
             addresses,
-            shown,
+            redacted_url,
             auth: Mutex::default(),
             cache: Mutex::default(),
         });
         Ok(CLIENTS.lock().entry(url.to_owned()).or_insert(new).clone())
     }
     /// The URL without credentials.
+    pub fn redacted_url(&self) -> &str {
+        &self.redacted_url
+    }
+    #[deprecated(since = "0.3.0", note = "use `redacted_url`")]
     pub fn shown(&self) -> &str {
-        &self.shown
+        self.redacted_url()
     }
 
     /// Sends a request, and retries after transport errors, 429 and 5xx.
@@ -212,7 +216,7 @@ impl Registry {
         Err(self.error(Code::TRANSPORT, &why))
     }
     fn error(&self, code: Code, why: &str) -> Error {
-        Error::new(code, format!("the schema registry at {}: {why}", self.shown))
+        Error::new(code, format!("the schema registry at {}: {why}", self.redacted_url))
     }
     /// Returns `None` for 404.
     fn get(&self, path: &str) -> Result<Option<Value>> {
@@ -240,13 +244,21 @@ impl Registry {
         self.read(context, id, &found).map(Some)
     }
     /// A subject's newest 100 versions, oldest first. Returns `None` for an unknown subject.
-    pub fn of_subject(&self, subject: &str) -> Result<Option<Vec<Arc<RegisteredSchema>>>> {
+    pub fn subject_versions(&self, subject: &str) -> Result<Option<Vec<Arc<RegisteredSchema>>>> {
         let all = self.versions(subject, "")?;
         Ok((!all.is_empty()).then_some(all))
     }
+    #[deprecated(since = "0.3.0", note = "use `subject_versions`")]
+    pub fn of_subject(&self, subject: &str) -> Result<Option<Vec<Arc<RegisteredSchema>>>> {
+        self.subject_versions(subject)
+    }
     /// A subject's soft-deleted versions, which existing records may still use.
-    pub fn deleted_of(&self, subject: &str) -> Result<Vec<Arc<RegisteredSchema>>> {
+    pub fn deleted_versions(&self, subject: &str) -> Result<Vec<Arc<RegisteredSchema>>> {
         self.versions(subject, "?deleted=true&deletedOnly=true")
+    }
+    #[deprecated(since = "0.3.0", note = "use `deleted_versions`")]
+    pub fn deleted_of(&self, subject: &str) -> Result<Vec<Arc<RegisteredSchema>>> {
+        self.deleted_versions(subject)
     }
     fn versions(&self, subject: &str, query: &str) -> Result<Vec<Arc<RegisteredSchema>>> {
         let path = format!("/subjects/{}/versions", encoded(subject));
@@ -383,7 +395,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn schemas_with_what_they_refer_to() {
+    fn references_are_resolved() {
         let mock = mock::MockRegistry::start();
         let item = r#"{"type":"record","name":"Item","namespace":"shop","fields":[
             {"name":"sku","type":"string"}]}"#;
@@ -394,7 +406,7 @@ mod tests {
         let id =
             mock.register("orders-value", &json!({ "schema": order, "references": references }));
         let registry = Registry::at(&mock.url()).expect("an address");
-        let all = registry.of_subject("orders-value").expect("an answer").expect("a subject");
+        let all = registry.subject_versions("orders-value").expect("an answer").expect("a subject");
         assert_eq!((all.len(), all[0].id, all[0].kind), (1, id, SchemaKind::Avro));
         let format =
             crate::Format::Avro { schema: all[0].schema.clone(), framed: false, schema_id: None };
@@ -408,7 +420,7 @@ mod tests {
             all[0]
         );
         assert!(registry.by_id("orders-value", 77).expect("an answer").is_none());
-        assert!(registry.of_subject("nothing").expect("an answer").is_none());
+        assert!(registry.subject_versions("nothing").expect("an answer").is_none());
     }
 
     #[test]

@@ -8,7 +8,7 @@ mod insert;
 use super::lower::{self, Relation};
 use super::names;
 use super::options::OptionReader;
-use super::{Column, Kind, Options, Place, Query, Show, Statement};
+use super::{Column, Kind, Options, Position, Query, Show, Statement};
 use crate::expr::Expr;
 use crate::format::Format;
 use crate::plan::{self, Checked, NodeId, NodeOp, Plan, Sink, Source, SourceKind};
@@ -38,7 +38,7 @@ pub struct Entry {
 /// The result of a SQL statement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Answer {
+pub enum QueryResult {
     /// A one-line confirmation.
     Done(String),
     /// Pairs of name and description for SHOW, or of column and type for DESCRIBE.
@@ -213,7 +213,7 @@ impl Catalog {
     }
 
     /// Applies a statement to the plan. On error, the plan and the catalog are unchanged.
-    pub fn execute(&mut self, plan: &mut Plan, s: &Statement) -> Result<Answer> {
+    pub fn execute(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
         let (nodes, objects) = (plan.nodes.len(), self.objects.len());
         self.newly_read.clear();
         let result = self.register_sources(plan).and_then(|()| self.statement(plan, s));
@@ -224,7 +224,7 @@ impl Catalog {
             insert::read_by(s).for_each(|name| self.mark_queried(name));
         }
         // Remove node numbers, which mean nothing to the author of the SQL.
-        result.map_err(|e| Place::default().of(&e))
+        result.map_err(|e| Position::default().annotate(&e))
     }
 
     /// Adds the plan's source topics under their topic names.
@@ -251,22 +251,22 @@ impl Catalog {
         Ok(())
     }
 
-    fn statement(&mut self, plan: &mut Plan, s: &Statement) -> Result<Answer> {
+    fn statement(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
         match s {
             Statement::Create { kind, name, if_not_exists, columns, with } => {
                 if self.check_name(name, *if_not_exists)? {
-                    return Ok(Answer::Done(format!("{name} already exists")));
+                    return Ok(QueryResult::Done(format!("{name} already exists")));
                 }
                 let created = source(*kind, name, columns, with, self.registry.as_deref())?;
                 self.add(created);
-                Ok(Answer::Done(format!("{name} is {}", article(*kind))))
+                Ok(QueryResult::Done(format!("{name} is {}", article(*kind))))
             }
             Statement::CreateAs { kind, name, if_not_exists, with, query } => {
                 if self.check_name(name, *if_not_exists)? {
-                    return Ok(Answer::Done(format!("{name} already exists")));
+                    return Ok(QueryResult::Done(format!("{name} already exists")));
                 }
                 let object = self.create_as(plan, *kind, name, with, query)?;
-                let created = Answer::Made {
+                let created = QueryResult::Made {
                     name: name.clone(),
                     node: object.entry.node.expect("a query has a node"),
                 };
@@ -279,19 +279,19 @@ impl Catalog {
                 reject_limit(q)?;
                 let node = self.query(plan, q)?.node;
                 plan.check()?;
-                Ok(Answer::Query(node))
+                Ok(QueryResult::Query(node))
             }
             Statement::Explain(q) => {
                 // Work on copies, so that the plan is unchanged.
                 let (mut alone, mut me) = (plan.clone(), self.clone());
                 me.query(&mut alone, q)?;
-                Ok(Answer::Text(alone.check()?.describe()))
+                Ok(QueryResult::Text(alone.check()?.describe()))
             }
             Statement::Show(what) => self.show(*what),
             Statement::Describe(name) => self.describe(name),
             Statement::Drop { kind, name, if_exists, delete_topic } => {
                 if *if_exists && self.index_of(name).is_none() {
-                    return Ok(Answer::Done(format!("{name} does not exist")));
+                    return Ok(QueryResult::Done(format!("{name} does not exist")));
                 }
                 if *delete_topic {
                     return Err(cli_only("DELETE TOPIC"));
@@ -304,7 +304,7 @@ impl Catalog {
         }
     }
 
-    fn show(&self, what: Show) -> Result<Answer> {
+    fn show(&self, what: Show) -> Result<QueryResult> {
         let streams = match what {
             Show::Streams => true,
             Show::Tables => false,
@@ -318,9 +318,9 @@ impl Catalog {
                 .map_or_else(|| "made by the program".to_owned(), |t| format!("on topic {t}"));
             (o.entry.name.clone(), format!("{} {on}", o.kind))
         };
-        Ok(Answer::Rows(self.objects.iter().filter(of).map(one).collect()))
+        Ok(QueryResult::Rows(self.objects.iter().filter(of).map(one).collect()))
     }
-    fn describe(&self, name: &str) -> Result<Answer> {
+    fn describe(&self, name: &str) -> Result<QueryResult> {
         let o = &self.objects[self.object(name)?];
         let one = |(i, f): (usize, &Field)| {
             (
@@ -328,9 +328,9 @@ impl Catalog {
                 if i < o.schema.key_len() { format!("{} KEY", f.ty) } else { f.ty.to_string() },
             )
         };
-        Ok(Answer::Rows(o.schema.fields().iter().enumerate().map(one).collect()))
+        Ok(QueryResult::Rows(o.schema.fields().iter().enumerate().map(one).collect()))
     }
-    fn drop_object(&mut self, kind: Kind, name: &str) -> Result<Answer> {
+    fn drop_object(&mut self, kind: Kind, name: &str) -> Result<QueryResult> {
         let at = self.object(name)?;
         if (self.objects[at].kind == Kind::Stream) != (kind == Kind::Stream) {
             let is = self.objects[at].kind;
@@ -342,7 +342,7 @@ impl Catalog {
         }
         self.check_unused(at)?;
         self.remove(at);
-        Ok(Answer::Done(format!("dropped {name}")))
+        Ok(QueryResult::Done(format!("dropped {name}")))
     }
 
     fn check_name(&self, name: &str, if_not_exists: bool) -> Result<bool> {
@@ -384,7 +384,7 @@ impl Catalog {
         }
     }
     /// CREATE OR REPLACE. The old entry is restored if the new statement fails.
-    fn replace(&mut self, plan: &mut Plan, s: &Statement) -> Result<Answer> {
+    fn replace(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
         let (Statement::Create { name, .. } | Statement::CreateAs { name, .. }) = s else {
             return self.statement(plan, s);
         };
@@ -413,8 +413,8 @@ impl Catalog {
         let registry = self.registry.clone();
         let mut o = OptionReader::new(with, registry.as_deref());
         let topic = o.text("topic")?.unwrap_or_else(|| name.to_owned());
-        let format = o.value_format(&topic)?.unwrap_or(Format::Json).written()?;
-        let key_format = o.key_format(&topic)?.map(Format::written).transpose()?;
+        let format = o.value_format(&topic)?.unwrap_or(Format::Json).for_sink()?;
+        let key_format = o.key_format(&topic)?.map(Format::for_sink).transpose()?;
         let partitions = o.int("partitions")?.map(|n| i32::try_from(n).unwrap_or(i32::MAX));
         let grace_ms = o.duration("grace")?;
         o.finish()?;
@@ -448,12 +448,13 @@ impl Catalog {
 
     fn query(&mut self, plan: &mut Plan, q: &Query) -> Result<Relation> {
         let mut sources = vec![
-            self.relation(plan, &q.from.name).map_err(|e| q.places.name(&q.from.name).of(&e))?,
+            self.relation(plan, &q.from.name)
+                .map_err(|e| q.places.name(&q.from.name).annotate(&e))?,
         ];
         for j in &q.joins {
             sources.push(
                 self.relation(plan, &j.with.name)
-                    .map_err(|e| q.places.name(&j.with.name).of(&e))?,
+                    .map_err(|e| q.places.name(&j.with.name).annotate(&e))?,
             );
         }
         lower::query(plan, q, &sources)
@@ -598,8 +599,8 @@ fn source(
     let declared = |key: bool| columns.iter().any(|c| c.key == key);
     let mut o = OptionReader::new(with, registry);
     let topic = o.text("topic")?.unwrap_or_else(|| name.to_owned());
-    let format = o.value_format(&topic)?.unwrap_or(Format::Json).read(declared(false))?;
-    let key_format = o.key_format(&topic)?.map(|f| f.read(declared(true))).transpose()?;
+    let format = o.value_format(&topic)?.unwrap_or(Format::Json).for_source(declared(false))?;
+    let key_format = o.key_format(&topic)?.map(|f| f.for_source(declared(true))).transpose()?;
     let time = o.text("timestamp")?;
     let time_units = o.text("timestamp_unit")?;
     let partitions = o.int("partitions")?.map(|n| i32::try_from(n).unwrap_or(i32::MAX));
@@ -665,7 +666,7 @@ fn source(
     let mut alone = Plan::default();
     alone.push(NodeOp::Source(source.clone()), vec![]);
     alone.check().map_err(|e| {
-        Error::invalid_arg(format!("{name}: {}", Place::default().of(&e).message()))
+        Error::invalid_arg(format!("{name}: {}", Position::default().annotate(&e).message()))
     })?;
     let sink = Sink { partitions, ..sink_of(&source) };
     let entry = Entry {

@@ -9,6 +9,7 @@ mod catalog;
 mod column_tests;
 #[cfg(test)]
 mod debezium_tests;
+mod deprecated;
 mod display;
 mod lower;
 #[doc(hidden)]
@@ -31,15 +32,20 @@ mod writers_tests;
 
 #[doc(hidden)]
 pub use crate::expr::text::Sql as Dialect;
-pub use catalog::{Answer, Catalog, Entry};
-pub use one_off::{Question, WINDOWS, aggregates, like_pattern, type_of};
-pub use parse::{ended, parse, parse_one, parse_placed, parse_script};
+pub use catalog::{Catalog, Entry, QueryResult};
+pub use one_off::{OneOffQuery, WINDOWS, aggregates, like_pattern, type_of};
+pub use parse::{is_complete, parse, parse_one, parse_script, parse_with_positions};
 pub(crate) use session::run;
 pub use session::{Session, run_json};
-pub use values::{Written, rows_of};
-pub use wellhead_expr::sql::Place;
+pub use values::{EncodedRecord, encode_rows};
+pub use wellhead_expr::sql::Position;
 #[doc(hidden)]
 pub use wellhead_expr::sql::{clauses, names};
+
+/// Deprecated: use [`QueryResult`].
+pub use catalog::QueryResult as Answer;
+#[allow(deprecated)]
+pub use deprecated::{Place, Places, Question, Written, ended, parse_placed, rows_of};
 
 use crate::expr::{Expr, Scalar};
 use crate::plan::{Emit, How, Window};
@@ -81,7 +87,7 @@ pub enum Statement {
     /// A query for the streams engine. With EMIT it runs until it is stopped.
     Select(Query),
     /// A one-off query: a SELECT without EMIT, as returned by [`parse_script`].
-    Ask(Question),
+    Ask(OneOffQuery),
     /// Shows a query's plan.
     Explain(Query),
     Show(Show),
@@ -139,29 +145,29 @@ pub struct Query {
     pub emit: Option<Emit>,
     /// The maximum number of rows.
     pub limit: Option<u64>,
-    pub places: Places,
+    pub places: QueryPositions,
 }
 
 /// The positions of a query's parts, for errors. All values compare equal, so they do not affect
 /// query equality.
 #[derive(Clone, Debug, Default)]
-pub struct Places {
+pub struct QueryPositions {
     /// Stream and column names, as written in the query.
-    names: Vec<(String, Place)>,
-    items: Vec<Place>,
-    groups: Vec<Place>,
-    joins: Vec<Place>,
-    filter: Place,
-    having: Place,
-    window: Place,
+    names: Vec<(String, Position)>,
+    items: Vec<Position>,
+    groups: Vec<Position>,
+    joins: Vec<Position>,
+    filter: Position,
+    having: Position,
+    window: Position,
 }
-impl PartialEq for Places {
-    fn eq(&self, _: &Places) -> bool {
+impl PartialEq for QueryPositions {
+    fn eq(&self, _: &QueryPositions) -> bool {
         true
     }
 }
-impl Places {
-    fn name(&self, name: &str) -> Place {
+impl QueryPositions {
+    fn name(&self, name: &str) -> Position {
         self.names.iter().find(|(n, _)| n == name).map(|(_, at)| *at).unwrap_or_default()
     }
 }
@@ -183,8 +189,12 @@ pub struct From {
 }
 impl From {
     /// The name that qualifies its columns: the alias, or else its own name.
-    pub fn shown(&self) -> &str {
+    pub fn qualifier(&self) -> &str {
         self.alias.as_deref().unwrap_or(&self.name)
+    }
+    #[deprecated(since = "0.3.0", note = "use `qualifier`")]
+    pub fn shown(&self) -> &str {
+        self.qualifier()
     }
 }
 

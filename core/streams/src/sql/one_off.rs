@@ -4,7 +4,7 @@
 
 use super::clauses::{Keywords, Refusal};
 use super::parse::{TokenCursor, is_word};
-use super::{Catalog, Entry, Place};
+use super::{Catalog, Entry, Position};
 use crate::agg::aggregate_in;
 use crate::expr::{Expr, text};
 use crate::types::Type;
@@ -22,13 +22,13 @@ const DEPTH_MAX: usize = 200;
 
 /// A parsed one-off query (a pull query in ksqlDB), with its source text.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Question {
+pub struct OneOffQuery {
     pub text: String,
     pub tree: Box<ast::Statement>,
     /// For each join with WITHIN: the position of the right side's name, and how many milliseconds
     /// the right row may precede and follow the left row.
-    pub within: Vec<(Place, (i64, i64))>,
-    pub place: Place,
+    pub within: Vec<(Position, (i64, i64))>,
+    pub place: Position,
     /// Whether only the columns are requested: `DESCRIBE 'orders.csv'`, `DESCRIBE SELECT ...`.
     pub describes: bool,
     /// COPY writes text so that a spreadsheet does not evaluate it.
@@ -37,11 +37,11 @@ pub struct Question {
     words: Vec<String>,
     keywords: Keywords,
 }
-impl Question {
+impl OneOffQuery {
     /// The error for a refused clause, with its position.
     #[doc(hidden)]
     pub fn refuse(&self, refusal: &Refusal) -> Error {
-        self.place.of(&self.keywords.locate(refusal))
+        self.place.annotate(&self.keywords.locate(refusal))
     }
     /// The topics that the query may read: those of the streams and tables that it mentions.
     pub fn topics(&self, catalog: &Catalog) -> BTreeSet<String> {
@@ -109,7 +109,10 @@ pub(super) fn is_one_off(tokens: &[TokenWithSpan]) -> bool {
 }
 
 /// Parses the next statement, which consists of `tokens`, as a one-off query.
-pub(super) fn parse_query(t: &mut TokenCursor<'_>, tokens: &[TokenWithSpan]) -> Result<Question> {
+pub(super) fn parse_query(
+    t: &mut TokenCursor<'_>,
+    tokens: &[TokenWithSpan],
+) -> Result<OneOffQuery> {
     let (script, place, span) = (t.source.0, t.position(), t.p.peek_token_ref().span);
     let end = tokens.last().map_or(span.end, |t| t.span.end);
     let text = script.get(offset(script, span.start)..offset(script, end)).unwrap_or(script);
@@ -123,7 +126,7 @@ pub(super) fn parse_query(t: &mut TokenCursor<'_>, tokens: &[TokenWithSpan]) -> 
         prefix.push(TokenWithSpan { token: Token::make_keyword("FROM"), span });
     }
     let (tree, streaming) = t.query_tree(prefix, DEPTH_MAX)?;
-    Ok(Question {
+    Ok(OneOffQuery {
         text: text.trim().to_owned(),
         tree: Box::new(tree),
         within: streaming.joins.iter().filter_map(|j| Some((j.position, j.within?))).collect(),
@@ -161,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_streams_leave_sql() {
+    fn streaming_clauses_are_extracted() {
         for (text, want) in [
             (
                 "SELECT count(*) FROM s GROUP BY k, TUMBLE(at, '1 day') GRACE '5s'",
@@ -204,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_is_a_question() {
+    fn queries_without_emit_are_one_off() {
         let is = |text: &str| matches!(parse_script(text).unwrap()[0].0, Statement::Ask(_));
         for text in [
             "SELECT a FROM s ORDER BY a",
@@ -230,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_have_their_place_in_the_whole_script() {
+    fn error_positions_are_relative_to_the_script() {
         for (text, part) in [
             ("SHOW TOPICS;\nSELECT n FORM later", "line 2, column 15"),
             ("SELECT 1 FROM s GROUP BY HOP('5s')", "two lengths"),

@@ -6,7 +6,7 @@
 
 use super::Options;
 use crate::expr::{Scalar, parse_duration};
-use crate::format::{AvroHead, AvroOptions, Format, Registered, WriterSchema, from_base64};
+use crate::format::{AvroHeader, AvroOptions, Format, Registered, WriterSchema, from_base64};
 use crate::registry::SchemaKind;
 use crate::types::{Field, Type, nearest};
 use serde_json::{Map, Value};
@@ -213,9 +213,9 @@ impl<'a> OptionReader<'a> {
                     "{framed} and {single_object} are mutually exclusive"
                 )));
             }
-            (true, _) => AvroHead::Confluent,
-            (_, true) => AvroHead::SingleObject,
-            _ => AvroHead::None,
+            (true, _) => AvroHeader::Confluent,
+            (_, true) => AvroHeader::SingleObject,
+            _ => AvroHeader::None,
         };
         Ok(if others.is_empty() && !single {
             Format::Avro { schema, framed: is_framed, schema_id }

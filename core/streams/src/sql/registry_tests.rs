@@ -30,7 +30,7 @@ fn a_topic_is_read_and_written_without_a_schema() {
 }
 
 #[test]
-fn where_nobody_knows_a_schema() {
+fn missing_schemas() {
     let mock = MockRegistry::start();
     for (with, says) in [
         ("format = 'avro'".to_owned(), "registry = 'http://localhost:8081'"),

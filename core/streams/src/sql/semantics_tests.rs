@@ -47,7 +47,7 @@ fn values(ty: &Type, column: &ArrayRef) -> Vec<String> {
 }
 
 #[test]
-fn expressions_mean_what_the_table_says() {
+fn expressions_match_the_vectors() {
     let (chunk, lines) = vectors();
     assert!(lines.len() > 150, "{} lines", lines.len());
     let mut wrong = Vec::new();

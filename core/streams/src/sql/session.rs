@@ -1,6 +1,6 @@
 //! A SQL session, which compiles statements into one plan, and its JSON interface for the bindings.
 
-use super::{Answer, Catalog, Entry, Kind, Place, Statement, parse_placed};
+use super::{Catalog, Entry, Kind, Position, QueryResult, Statement, parse_with_positions};
 use crate::plan::{self, NodeId, Plan};
 use serde::{Deserialize, Serialize};
 use wellhead_base::{Code, Error, Result};
@@ -39,10 +39,10 @@ impl Session {
         &self.catalog
     }
     /// Executes a script and stops at the first error. Earlier statements stay in effect.
-    pub fn run(&mut self, text: &str) -> Result<Vec<Answer>> {
+    pub fn run(&mut self, text: &str) -> Result<Vec<QueryResult>> {
         run(&mut self.catalog, &mut self.plan, text)
     }
-    pub fn execute(&mut self, s: &Statement) -> Result<Answer> {
+    pub fn execute(&mut self, s: &Statement) -> Result<QueryResult> {
         self.catalog.execute(&mut self.plan, s)
     }
     /// The plan node and kind of a stream or table. The node is created if necessary.
@@ -51,10 +51,12 @@ impl Session {
     }
 }
 
-pub(crate) fn run(catalog: &mut Catalog, plan: &mut Plan, text: &str) -> Result<Vec<Answer>> {
-    parse_placed(text)?
+pub(crate) fn run(catalog: &mut Catalog, plan: &mut Plan, text: &str) -> Result<Vec<QueryResult>> {
+    parse_with_positions(text)?
         .iter()
-        .map(|(s, at): &(Statement, Place)| catalog.execute(plan, s).map_err(|e| at.of(&e)))
+        .map(|(s, at): &(Statement, Position)| {
+            catalog.execute(plan, s).map_err(|e| at.annotate(&e))
+        })
         .collect()
 }
 
@@ -83,7 +85,7 @@ struct RunOutput<'a> {
 #[derive(Serialize)]
 struct ResultWithKind<'a> {
     #[serde(flatten)]
-    answer: &'a Answer,
+    answer: &'a QueryResult,
     #[serde(skip_serializing_if = "Option::is_none")]
     kind: Option<&'static str>,
 }
@@ -109,7 +111,8 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     entries.iter().filter(|e| e.queried).for_each(|e| c.mark_queried(&e.entry.name));
     c.registry = registry;
     let answers = run(&mut c, &mut plan, text)?;
-    let has_rows = answers.iter().any(|a| matches!(a, Answer::Query(_) | Answer::Made { .. }));
+    let has_rows =
+        answers.iter().any(|a| matches!(a, QueryResult::Query(_) | QueryResult::Made { .. }));
     let checked = if has_rows { Some(plan.check()?) } else { None };
     let kind = |node: NodeId| {
         checked.as_ref().map(|c| match c.nodes[c.of_plan[node]].shape {
@@ -119,7 +122,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         })
     };
     let answers = answers.iter().map(|answer| match answer {
-        Answer::Query(node) | Answer::Made { node, .. } => {
+        QueryResult::Query(node) | QueryResult::Made { node, .. } => {
             ResultWithKind { answer, kind: kind(*node) }
         }
         _ => ResultWithKind { answer, kind: None },

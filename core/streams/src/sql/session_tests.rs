@@ -1,6 +1,6 @@
 //! Runs SQL statements in the test driver, and tests planning errors.
 
-use super::{Answer, Session, Statement, parse_one, rows_of, run_json};
+use super::{QueryResult, Session, Statement, encode_rows, parse_one, run_json};
 use crate::build::{Builder, Rows, Source, To};
 use crate::driver::{Record, TestDriver};
 use crate::ops::Functions;
@@ -63,7 +63,7 @@ fn groups_windows_and_having() {
 }
 
 #[test]
-fn rows_are_inserted_into_a_stream_that_is_there() {
+fn insert_into_an_existing_stream() {
     let s = session(
         "CREATE STREAM big (user string, n int); INSERT INTO big SELECT n, user FROM clicks WHERE \
          n > 5; INSERT INTO big SELECT user, 0 AS n FROM clicks WHERE n < 0",
@@ -78,7 +78,7 @@ fn rows_are_inserted_into_a_stream_that_is_there() {
 
 /// Joins as nodes: what they do is the engine's business.
 #[test]
-fn joins_become_what_their_sides_are() {
+fn join_type_follows_the_inputs() {
     let cases = [
         // A stream and a table: the stream is put under the table's key.
         (
@@ -110,15 +110,15 @@ fn joins_become_what_their_sides_are() {
             .filter(|w| !["stream", "table", "global"].contains(w))
             .collect();
         assert_eq!(words.join(" "), want, "{text}");
-        assert_eq!(a, [Answer::Query(s.plan().nodes.len() - 1)], "{text}");
+        assert_eq!(a, [QueryResult::Query(s.plan().nodes.len() - 1)], "{text}");
     }
 }
 
 #[test]
-fn what_there_is() {
+fn show_describe_and_drop() {
     let mut s = session("CREATE TABLE per AS SELECT user, count(*) AS n FROM clicks GROUP BY user");
     let rows = |list: &[(&str, &str)]| {
-        Answer::Rows(list.iter().map(|(a, b)| ((*a).to_owned(), (*b).to_owned())).collect())
+        QueryResult::Rows(list.iter().map(|(a, b)| ((*a).to_owned(), (*b).to_owned())).collect())
     };
     let got = s
         .run(
@@ -139,7 +139,7 @@ fn what_there_is() {
         ])
     );
     assert_eq!(got[2], rows(&[("user", "string KEY"), ("n", "int")]));
-    assert_eq!(got[3], Answer::Done("dropped views".to_owned()));
+    assert_eq!(got[3], QueryResult::Done("dropped views".to_owned()));
 }
 
 /// SQL over streams and tables that a builder made, and a builder over what SQL made.
@@ -163,7 +163,7 @@ fn sql_and_a_builder_share_a_plan() {
         .unwrap();
     assert_eq!(
         t.answers[1],
-        Answer::Rows(vec![
+        QueryResult::Rows(vec![
             ("big".into(), "STREAM made by the program".into()),
             ("clicks".into(), "STREAM on topic clicks".into())
         ])
@@ -247,7 +247,10 @@ fn avro_and_protobuf_by_their_options() {
         s.run("CREATE STREAM out AS SELECT auction, price * 2 AS price FROM bids").unwrap();
         assert_eq!(
             s.run("DESCRIBE bids").unwrap()[0],
-            Answer::Rows(vec![("auction".into(), "int".into()), ("price".into(), "float".into())])
+            QueryResult::Rows(vec![
+                ("auction".into(), "int".into()),
+                ("price".into(), "float".into())
+            ])
         );
         let mut d = TestDriver::new(s.plan(), Functions::default()).unwrap();
         // Zigzag 7 and a double of 1.5.
@@ -300,7 +303,7 @@ fn avro_and_protobuf_by_their_options() {
 }
 
 #[test]
-fn mistakes_have_their_place() {
+fn planning_errors_have_positions() {
     let rows = [
         ("SELECT n\nFROM clickz", "did you mean clicks? (line 2, column 6)"),
         ("SELECT n,\n  usr FROM clicks", "did you mean \"user\"? (line 2, column 3)"),
@@ -356,7 +359,7 @@ fn values_become_records() {
             panic!("VALUES")
         };
         let (entry, _, schema) = s.catalog().find(name).unwrap();
-        rows_of(entry, schema, columns.as_deref(), &rows).map(|w| {
+        encode_rows(entry, schema, columns.as_deref(), &rows).map(|w| {
             let s = |b: &Option<Vec<u8>>| {
                 b.as_ref().map_or("null".to_owned(), |b| String::from_utf8_lossy(b).into_owned())
             };
@@ -395,7 +398,7 @@ fn values_become_records() {
 /// What INSERT writes is there: a stream has a row also where it holds nothing but nulls, and a row
 /// that nobody could read is refused.
 #[test]
-fn what_is_inserted_can_be_read_again() {
+fn inserted_values_round_trip() {
     let write = |create: &str, values: &str| {
         let mut s = Session::new();
         s.run(create).unwrap();
@@ -408,7 +411,7 @@ fn what_is_inserted_can_be_read_again() {
         let text = |b: &Option<Vec<u8>>| {
             b.as_ref().map_or("null".to_owned(), |b| String::from_utf8_lossy(b).into_owned())
         };
-        let rows = rows_of(entry, schema, columns.as_deref(), &rows)
+        let rows = encode_rows(entry, schema, columns.as_deref(), &rows)
             .map_err(|e| e.message().to_owned())?;
         Ok::<_, String>(
             rows.iter()
@@ -486,7 +489,7 @@ fn replaced() {
     );
     assert_eq!(
         s.run("DESCRIBE views").unwrap()[0],
-        Answer::Rows(vec![("page".into(), "string".into()), ("n".into(), "int".into())])
+        QueryResult::Rows(vec![("page".into(), "string".into()), ("n".into(), "int".into())])
     );
     // A mistake replaces nothing, and what queries read stays.
     let before: Vec<String> = s.catalog().entries().map(|e| e.name.clone()).collect();
@@ -494,7 +497,7 @@ fn replaced() {
     assert_eq!(s.catalog().entries().map(|e| e.name.clone()).collect::<Vec<_>>(), before);
     assert_eq!(
         s.run("DESCRIBE views").unwrap()[0],
-        Answer::Rows(vec![("page".into(), "string".into()), ("n".into(), "int".into())])
+        QueryResult::Rows(vec![("page".into(), "string".into()), ("n".into(), "int".into())])
     );
     s.run("CREATE STREAM out AS SELECT page FROM views").unwrap();
     assert!(
@@ -506,7 +509,7 @@ fn replaced() {
 }
 
 #[test]
-fn wrong_ones_leave_nothing_behind() {
+fn failed_statements_roll_back() {
     let rows = [
         ("SELECT * FROM clickz", "did you mean clicks?"),
         ("SELECT x FROM clicks", "there is no column \"x\""),

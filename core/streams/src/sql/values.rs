@@ -19,19 +19,19 @@ use wellhead_base::{Error, Result};
 
 /// An encoded record with its optional event time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct EncodedRecord {
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
     pub timestamp: Option<i64>,
 }
 
 /// Encodes literal rows for a stream or table. Omitted columns are null.
-pub fn rows_of(
+pub fn encode_rows(
     entry: &Entry,
     schema: &Arc<Schema>,
     columns: Option<&[String]>,
     rows: &[Vec<Expr>],
-) -> Result<Vec<Written>> {
+) -> Result<Vec<EncodedRecord>> {
     let Some(sink) = &entry.sink else {
         return Err(Error::invalid_arg(format!("{} has no topic to write to", entry.name)));
     };
@@ -88,7 +88,7 @@ pub fn rows_of(
     // Single-column formats encode null as a null payload.
     let no_payload = sink.format.encoder(&fields(&value))?.null_is_none();
     let written =
-        encode(&sink.format, &value)?.into_iter().enumerate().map(|(row, bytes)| Written {
+        encode(&sink.format, &value)?.into_iter().enumerate().map(|(row, bytes)| EncodedRecord {
             key: keys.next().filter(|_| !null(&key, row)),
             // A table row with only a key is a tombstone. A stream row is kept.
             value: if (table || no_payload) && null(&value, row) { None } else { Some(bytes) },
@@ -99,7 +99,7 @@ pub fn rows_of(
                 }
             }),
         });
-    let written: Vec<Written> = written.collect();
+    let written: Vec<EncodedRecord> = written.collect();
     check_round_trip(entry, schema, &cells, &written)?;
     Ok(written)
 }
@@ -160,7 +160,7 @@ fn check_round_trip(
     entry: &Entry,
     schema: &Arc<Schema>,
     cells: &[ArrayRef],
-    written: &[Written],
+    written: &[EncodedRecord],
 ) -> Result<()> {
     let Some(source) = &entry.source else { return Ok(()) };
     let keys: Vec<Option<&[u8]>> = written.iter().map(|w| w.key.as_deref()).collect();

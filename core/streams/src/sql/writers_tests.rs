@@ -39,7 +39,7 @@ fn records_are_read_under_the_schema_that_they_were_written_under() {
 }
 
 #[test]
-fn mistakes_name_their_option() {
+fn errors_name_their_option() {
     for (with, part) in [
         ("writers = '{'".to_owned(), "the option writers is not JSON"),
         ("writers = '{}'".to_owned(), "the option writers has no schema"),

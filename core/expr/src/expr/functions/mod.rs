@@ -83,7 +83,7 @@ pub fn find(name: &str) -> Result<&'static Function> {
     })
 }
 /// For a non-deterministic function such as `now()`: what a continuous query can use instead.
-pub fn of_questions(name: &str) -> Option<&'static str> {
+pub fn deterministic_alternative(name: &str) -> Option<&'static str> {
     Some(match name.to_ascii_lowercase().as_str() {
         "now" | "current_timestamp" | "localtimestamp" | "current_date" | "today"
         | "current_time" | "localtime" => "use _timestamp for the row's event time",
@@ -92,6 +92,10 @@ pub fn of_questions(name: &str) -> Option<&'static str> {
         }
         _ => return None,
     })
+}
+#[deprecated(since = "0.3.0", note = "use `deterministic_alternative`")]
+pub fn of_questions(name: &str) -> Option<&'static str> {
+    deterministic_alternative(name)
 }
 /// Resolves an alias. An unknown name is returned unchanged.
 pub fn canonical(name: &str) -> &str {

@@ -434,7 +434,7 @@ fn casts() {
 }
 
 #[test]
-fn places_of_records() {
+fn record_metadata() {
     table(&[
         (
             "_topic || '/' || _partition || '/' || _offset",

@@ -152,7 +152,7 @@ fn built_in_rust() {
 }
 
 #[test]
-fn wrong_ones_say_what_is_meant() {
+fn bind_errors_have_suggestions() {
     fails(col("Odd nam"), &["Odd nam", "Odd name"]);
     fails(call("lowr", [col("s")]), &["lowr", "lower"]);
     fails(col("a").eq(col("s")), &["argument 1 (a: int)", "argument 2 (s: string)", "cast"]);

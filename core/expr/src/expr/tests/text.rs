@@ -72,7 +72,7 @@ fn read_and_written() {
 }
 
 #[test]
-fn wrong_texts_say_where() {
+fn parse_errors_have_positions() {
     let rows: &[(&str, &[&str])] = &[
         ("", &["an expression", "at the end"]),
         ("a +", &["an expression", "at the end"]),
@@ -139,7 +139,7 @@ fn depth_is_bounded() {
 /// As in a JSON column that is read whole: of fields with one name the last counts, at every step
 /// of a path.
 #[test]
-fn of_members_with_one_name_the_last_counts() {
+fn last_duplicate_field_wins() {
     for (text, path, want) in [
         (r#"{"age":30,"age":31}"#, "$.age", Some("31")),
         (r#"{"a":{"b":1},"a":{"b":2,"b":3}}"#, "$.a.b", Some("3")),

@@ -452,7 +452,7 @@ impl<'a> ExprConverter<'a> {
         if let Some(found) = self.names.function(self, &name.value, f) {
             return found.map_err(|x| self.locate(e, x));
         }
-        if let Some(instead) = functions::of_questions(&name.value) {
+        if let Some(instead) = functions::deterministic_alternative(&name.value) {
             return Err(self.error_at(
                 e,
                 format!(

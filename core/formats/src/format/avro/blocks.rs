@@ -39,8 +39,12 @@ impl Blocks {
     }
 
     /// The timestamp columns that lose sub-millisecond digits.
-    pub fn shortened(&self) -> Vec<&str> {
+    pub fn truncated_timestamps(&self) -> Vec<&str> {
         self.reader.truncated_timestamps()
+    }
+    #[deprecated(since = "0.3.0", note = "use `truncated_timestamps`")]
+    pub fn shortened(&self) -> Vec<&str> {
+        self.truncated_timestamps()
     }
 
     /// Decodes `count` records. The count is untrusted, so memory is bounded by the data instead.
@@ -77,7 +81,7 @@ mod tests {
         {"name":"s","type":"string"}]}"#;
 
     #[test]
-    fn records_one_behind_the_other() {
+    fn concatenated_records() {
         let mut b = Blocks::new(SCHEMA, &[Field::new("s", Type::String)]).expect("a record");
         let block = [2, 4, b'h', b'i', 4, 2, b'x'];
         let got = b.decode(&block, 2);

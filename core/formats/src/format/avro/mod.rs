@@ -54,7 +54,7 @@ use wellhead_expr::types::Field;
 
 /// The header that precedes each Avro record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum AvroHead {
+pub enum AvroHeader {
     #[default]
     None,
     /// Confluent's wire format.
@@ -76,7 +76,7 @@ pub struct WriterSchema {
 pub struct AvroOptions {
     /// The reader schema, which is also used for encoding.
     pub schema: String,
-    pub head: AvroHead,
+    pub head: AvroHeader,
     /// The registry id of `schema`.
     pub schema_id: Option<u32>,
     /// Other schemas that records were written with.

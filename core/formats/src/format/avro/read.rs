@@ -5,7 +5,7 @@ mod typed;
 
 use super::resolve::resolve;
 use super::schema::{Id, Node, Schema};
-use super::{AvroHead, AvroOptions, DEPTH_MAX, single_object};
+use super::{AvroHeader, AvroOptions, DEPTH_MAX, single_object};
 use crate::format::Column;
 use crate::format::rows::RowBuilder;
 use crate::format::{Decoded, Decoder, frame, json, write_base64};
@@ -33,7 +33,7 @@ struct WriterPlan {
 pub(crate) struct AvroDecoder {
     sources: Vec<WriterPlan>,
     fields: Vec<Field>,
-    head: AvroHead,
+    head: AvroHeader,
 }
 
 impl AvroDecoder {
@@ -48,7 +48,7 @@ impl AvroDecoder {
             sources.push(WriterPlan { id: w.id, schema: resolved, plan });
         }
         let alone = sources.is_empty();
-        if !alone && options.head == AvroHead::None {
+        if !alone && options.head == AvroHeader::None {
             if sources.len() > 1 {
                 return Err(Error::invalid_arg(format!(
                     "unframed Avro does not identify which of {} schemas wrote a record: give \
@@ -56,12 +56,12 @@ impl AvroDecoder {
                     sources.len()
                 )));
             }
-        } else if alone || options.schema_id.is_some() || options.head == AvroHead::SingleObject {
+        } else if alone || options.schema_id.is_some() || options.head == AvroHeader::SingleObject {
             let mut schema = schema;
             schema.apply_framing(options.head);
             sources.push(WriterPlan { id: options.schema_id, schema, plan: own });
         }
-        if let (AvroHead::Confluent, false, Some(w)) =
+        if let (AvroHeader::Confluent, false, Some(w)) =
             (options.head, alone, sources.iter().position(|s| s.id.is_none()))
         {
             return Err(Error::invalid_arg(format!(
@@ -93,9 +93,9 @@ impl AvroDecoder {
     }
     fn row(&self, payload: &[u8], rows: &mut RowBuilder) -> Result<(), String> {
         let (source, record) = match self.head {
-            AvroHead::None => (&self.sources[0], payload),
-            AvroHead::Confluent => self.framed(payload)?,
-            AvroHead::SingleObject => self.single(payload)?,
+            AvroHeader::None => (&self.sources[0], payload),
+            AvroHeader::Confluent => self.framed(payload)?,
+            AvroHeader::SingleObject => self.single(payload)?,
         };
         let mut c = Cursor::new(&source.schema, record);
         field(&mut c, &source.plan, source.schema.root, &mut rows.columns)?;

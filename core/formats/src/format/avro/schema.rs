@@ -1,6 +1,6 @@
 //! An Avro schema as a flat node table, and its mapping to columns.
 
-use super::{AvroHead, binary, single_object};
+use super::{AvroHeader, binary, single_object};
 use crate::format::logical::LogicalType;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
@@ -104,8 +104,8 @@ impl Schema {
         Ok(Schema { root, ..builder.schema })
     }
     /// In Confluent's wire format, a plain `bytes` schema has no length prefix.
-    pub(super) fn apply_framing(&mut self, head: AvroHead) {
-        if head == AvroHead::Confluent && self.nodes[self.root] == Node::Bytes {
+    pub(super) fn apply_framing(&mut self, head: AvroHeader) {
+        if head == AvroHeader::Confluent && self.nodes[self.root] == Node::Bytes {
             self.nodes[self.root] = Node::Rest;
         }
     }

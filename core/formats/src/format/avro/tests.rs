@@ -29,7 +29,7 @@ fn decode(format: &Format, fields: &[Field], payloads: &[&[u8]]) -> Decoded {
 }
 
 #[test]
-fn as_fastavro_has_it() {
+fn matches_fastavro() {
     let (schema, payloads, rows) = vectors();
     let format = avro(schema);
     let fields = format.fields("value").expect("a schema").expect("fields");
@@ -74,7 +74,7 @@ fn as_fastavro_has_it() {
 }
 
 #[test]
-fn cut_or_longer_records_are_bad() {
+fn truncated_and_overlong_records_are_rejected() {
     let (schema, payloads, _) = vectors();
     let format = avro(schema);
     let fields = format.fields("value").expect("a schema").expect("fields");
@@ -94,7 +94,7 @@ fn record(fields: Value) -> Format {
 }
 
 #[test]
-fn bad_rows_say_why() {
+fn unreadable_records_have_reasons() {
     let f = record(json!([
         {"name": "i", "type": "int"}, {"name": "s", "type": "string"},
         {"name": "e", "type": {"type": "enum", "name": "E", "symbols": ["A"]}},

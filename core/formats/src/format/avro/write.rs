@@ -6,7 +6,7 @@
 
 use super::binary::{long, prefixed};
 use super::schema::{Id, Node, Schema};
-use super::{AvroHead, AvroOptions, single_object};
+use super::{AvroHeader, AvroOptions, single_object};
 use crate::format::logical::LogicalType;
 use crate::format::{BASE64, Encoder, check_columns, frame, integers};
 use arrow_array::types::{Decimal128Type, Float64Type};
@@ -40,12 +40,12 @@ impl AvroEncoder {
         let mut schema = Schema::parse(&options.schema)?;
         schema.apply_framing(options.head);
         let header = match (options.head, options.schema_id) {
-            (AvroHead::None, _) => Vec::new(),
-            (AvroHead::SingleObject, _) => {
+            (AvroHeader::None, _) => Vec::new(),
+            (AvroHeader::SingleObject, _) => {
                 [&single_object::MAGIC[..], &schema.fingerprint.to_le_bytes()].concat()
             }
-            (AvroHead::Confluent, Some(id)) => frame::header(id),
-            (AvroHead::Confluent, None) => {
+            (AvroHeader::Confluent, Some(id)) => frame::header(id),
+            (AvroHeader::Confluent, None) => {
                 return Err(Error::invalid_arg("writing framed Avro requires schema_id"));
             }
         };

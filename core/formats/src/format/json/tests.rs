@@ -28,7 +28,7 @@ fn one(field: &Field, text: &[u8]) -> Result<Value, String> {
 }
 
 #[test]
-fn each_type_takes() {
+fn accepted_values_by_type() {
     for (f, text, want) in [
         ("x bool", r#"{"x":true}"#, "true"),
         ("x bool", r#"{"x":false}"#, "false"),
@@ -105,7 +105,7 @@ fn each_type_takes() {
 }
 
 #[test]
-fn bad_rows_say_why() {
+fn unreadable_records_have_reasons() {
     for (f, text, why) in [
         ("x int", r#"{"x":"42"}"#, "field \"x\": a string where an int was declared"),
         ("x int", r#"{"x":4.5}"#, "field \"x\": 4.5 is not an integer of 64 bits"),
@@ -555,7 +555,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_written_is_read(
+    fn values_round_trip(
         rows in proptest::collection::vec(
             (
                 any::<Option<i64>>(),

@@ -53,7 +53,7 @@ fn row(fields: &[Field], d: &Decoded, i: usize) -> Value {
 }
 
 #[test]
-fn as_protobuf_has_it() {
+fn matches_google_protobuf() {
     for v in vectors() {
         let mut fields = v.format.fields("value").expect("descriptors").expect("fields");
         // The group of proto2 has no place in the vectors' columns.
@@ -144,7 +144,7 @@ fn some_columns_and_other_types() {
 /// What a writer is free to do: another order, a field twice, a list not packed or in pieces, a
 /// oneof that changes its mind, fields that the descriptors do not know.
 #[test]
-fn the_freedom_of_writers() {
+fn non_canonical_encodings() {
     let v = &vectors()[0];
     let list = Type::List(Box::new(Type::Int));
     let fields = [
@@ -180,7 +180,7 @@ fn the_freedom_of_writers() {
 }
 
 #[test]
-fn bad_rows_say_why() {
+fn unreadable_records_have_reasons() {
     let v = &vectors()[0];
     let mut fields = v.format.fields("").expect("descriptors").expect("fields");
     for (bytes, why) in [
@@ -235,7 +235,7 @@ fn bad_rows_say_why() {
 }
 
 #[test]
-fn cut_messages_are_bad_or_shorter() {
+fn truncated_messages() {
     let v = &vectors()[0];
     let fields = v.format.fields("").expect("descriptors").expect("fields");
     let whole = &v.payloads[0];

@@ -21,7 +21,7 @@ mod to_json;
 mod write;
 
 pub(super) use read::RegistryDecoder;
-pub use to_json::Whole;
+pub use to_json::JsonRenderer;
 pub(super) use write::RegistryEncoder;
 
 use super::{avro, from_base64, protobuf};
@@ -66,20 +66,24 @@ impl Registered {
         Registered { subject: format!("{topic}-key"), ..Registered::value(registry, topic) }
     }
     /// Fetches the subject's current schemas. Fails if the subject does not exist.
-    pub fn found(self) -> Result<Registered> {
+    pub fn fetch_schemas(self) -> Result<Registered> {
         self.load_schemas(false)
+    }
+    #[deprecated(since = "0.3.0", note = "use `fetch_schemas`")]
+    pub fn found(self) -> Result<Registered> {
+        self.fetch_schemas()
     }
     /// With declared columns, the subject need not exist yet.
     pub(super) fn load_schemas(mut self, declared: bool) -> Result<Registered> {
         let registry = Registry::at(&self.registry)?;
-        let Some(all) = registry.of_subject(&self.subject)? else {
+        let Some(all) = registry.subject_versions(&self.subject)? else {
             return if declared {
                 Ok(self)
             } else {
                 Err(Error::invalid_arg(format!(
                     "the schema registry at {} has no subject {}: declare the columns, or name the \
                      subject that the producers use",
-                    registry.shown(),
+                    registry.redacted_url(),
                     self.subject
                 )))
             };
@@ -92,7 +96,7 @@ impl Registered {
                 self.kind()
             )));
         }
-        match registry.deleted_of(&self.subject) {
+        match registry.deleted_versions(&self.subject) {
             Ok(deleted) => deleted.iter().rev().for_each(|s| self.add_deleted(s)),
             Err(e) => tracing::warn!(
                 "ignoring the columns of deleted versions of {}: {}",
@@ -200,13 +204,13 @@ pub fn read_json(format: &str, declared: bool, name: &str, ids: &[u32]) -> Resul
         && !ids.is_empty()
     {
         let registry = Registry::at(&r.registry)?;
-        if registry.of_subject(&r.subject)?.is_none() {
+        if registry.subject_versions(&r.subject)?.is_none() {
             let all: Vec<_> =
                 ids.iter().map(|id| registry.by_id(&r.subject, *id)).collect::<Result<_>>()?;
             r.set_schemas(&all.into_iter().flatten().collect::<Vec<_>>());
         }
     }
-    let format = format.read(declared)?;
+    let format = format.for_source(declared)?;
     let fields = format.fields(name)?;
     Ok(serde_json::json!({ "format": format, "fields": fields }).to_string())
 }

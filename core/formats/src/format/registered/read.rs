@@ -1,7 +1,7 @@
 //! Decodes framed records, fetching the schema of each new id from the registry.
 
 use super::{Registered, descriptors};
-use crate::format::avro::{AvroHead, AvroOptions, WriterSchema};
+use crate::format::avro::{AvroHeader, AvroOptions, WriterSchema};
 use crate::format::rows::RowBuilder;
 use crate::format::{Decoded, Decoder, avro, frame, json, protobuf};
 use crate::registry::{Registry, SchemaKind};
@@ -61,7 +61,7 @@ impl RegistryDecoder {
                     .collect();
                 let options = AvroOptions {
                     schema: self.format.union()?,
-                    head: AvroHead::Confluent,
+                    head: AvroHeader::Confluent,
                     schema_id: None,
                     writers,
                 };
@@ -98,7 +98,7 @@ impl RegistryDecoder {
     fn fetch_schema(&mut self, id: u32) -> Result<()> {
         let registry = Registry::at(&self.format.registry)?;
         if self.format.schemas.is_empty()
-            && let Some(all) = registry.of_subject(&self.format.subject)?
+            && let Some(all) = registry.subject_versions(&self.format.subject)?
         {
             self.format.set_schemas(&all);
         }
@@ -109,7 +109,7 @@ impl RegistryDecoder {
             match registry.by_id(&self.format.subject, id)? {
                 None => Some(format!(
                     "written with schema {id}, which is not in the registry at {}",
-                    registry.shown()
+                    registry.redacted_url()
                 )),
                 Some(s) if self.format.kind.is_some_and(|kind| kind != s.kind) => Some(format!(
                     "written with schema {id}, which is {} instead of {}",

@@ -51,7 +51,7 @@ const SECOND: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","
 fn avro_of_several_versions_has_the_columns_of_all() {
     let mock = MockRegistry::start();
     let ids = [FIRST, SECOND].map(|s| mock.register("orders-value", &json!({ "schema": s })));
-    let found = Registered::value(&mock.url(), "orders").found().expect("a subject");
+    let found = Registered::value(&mock.url(), "orders").fetch_schemas().expect("a subject");
     let format = Format::Registered(found);
     let columns = format.fields("value").expect("schemas").expect("columns");
     assert_eq!(columns, fields(&["id int", "price float", "note string"]));
@@ -114,7 +114,7 @@ fn declared_columns_are_enough() {
 }
 
 #[test]
-fn without_the_registry_nothing_is_left_out() {
+fn registry_outage_drops_no_records() {
     let url = MockRegistry::start().url(); // It is gone again.
     let format = Format::Registered(Registered::value(&url, "orders"));
     let d = format
@@ -148,7 +148,7 @@ fn protobuf_by_its_numbers() {
         message: Some("Order".to_owned()),
         ..Registered::value(&mock.url(), "orders")
     };
-    let found = found.found().expect("a subject");
+    let found = found.fetch_schemas().expect("a subject");
     let format = Format::Registered(found.clone());
     let columns = format.fields("value").expect("schemas").expect("columns");
     assert_eq!(
@@ -175,7 +175,7 @@ fn protobuf_by_its_numbers() {
     assert!(d.bad.is_empty(), "{:?}", d.bad);
     assert_eq!(rows(&columns, &d), [json!([1, "x", 5, "g", 0.0]), json!([2, null, null, "", 9.5])]);
 
-    let mut whole = Whole::new(&mock.url()).expect("an address");
+    let mut whole = JsonRenderer::new(&mock.url()).expect("an address");
     let said =
         whole.json("orders-value", &records[0]).expect("an answer").expect("framed").expect("JSON");
     let said: Value = serde_json::from_str(&said).expect("JSON");
@@ -183,15 +183,15 @@ fn protobuf_by_its_numbers() {
 }
 
 #[test]
-fn the_outermost_message_is_meant() {
+fn outermost_message_is_the_default() {
     let mock = MockRegistry::start();
     mock.register("orders-value", &json!({ "schema": PROTO, "schemaType": "PROTOBUF" }));
-    let found = Registered::value(&mock.url(), "orders").found().expect("a subject");
+    let found = Registered::value(&mock.url(), "orders").fetch_schemas().expect("a subject");
     assert_eq!(found.descriptor_set().expect("a set").name(), "shop.Order");
 }
 
 #[test]
-fn json_schemas_say_the_columns() {
+fn columns_are_inferred_from_json_schema() {
     let mock = MockRegistry::start();
     let schema = json!({
         "type": "object",
@@ -209,8 +209,9 @@ fn json_schemas_say_the_columns() {
     });
     let id = mock
         .register("orders-value", &json!({ "schema": schema.to_string(), "schemaType": "JSON" }));
-    let format =
-        Format::Registered(Registered::value(&mock.url(), "orders").found().expect("a subject"));
+    let format = Format::Registered(
+        Registered::value(&mock.url(), "orders").fetch_schemas().expect("a subject"),
+    );
     let columns = format.fields("value").expect("schemas").expect("columns");
     let mut names: Vec<String> = columns.iter().map(|f| format!("{} {}", f.name, f.ty)).collect();
     names.sort_unstable();
@@ -263,7 +264,7 @@ fn a_sink_registers_the_schema_of_its_columns() {
             "it is the same one again"
         );
         let source = Format::Registered(
-            Registered::value(&mock.url(), "hot-items").found().expect("a subject"),
+            Registered::value(&mock.url(), "hot-items").fetch_schemas().expect("a subject"),
         );
         let names = |f: &[Field]| {
             let mut n: Vec<String> = f.iter().map(|f| f.name.clone()).collect();
@@ -290,7 +291,7 @@ fn a_sink_registers_the_schema_of_its_columns() {
 }
 
 #[test]
-fn records_as_people_read_them() {
+fn records_render_as_json() {
     let mock = MockRegistry::start();
     let id = mock.register("orders-value", &json!({ "schema": FIRST }));
     let records = written(
@@ -298,7 +299,7 @@ fn records_as_people_read_them() {
         &fields(&["id int", "note string"]),
         &[json!({"id": 1, "note": "a"})],
     );
-    let mut whole = Whole::new(&mock.url()).expect("an address");
+    let mut whole = JsonRenderer::new(&mock.url()).expect("an address");
     let mut said = |payload: &[u8]| whole.json("orders-value", payload).expect("an answer");
     let text = said(&records[0]).expect("framed").expect("JSON");
     assert_eq!(serde_json::from_str::<Value>(&text).expect("JSON"), json!({"id": 1, "note": "a"}));
@@ -316,28 +317,28 @@ fn a_deleted_version_keeps_its_columns_and_changes_no_other() {
     }
     mock.delete("orders-value", 1);
     mock.delete("orders-value", 3);
-    let found = Registered::value(&mock.url(), "orders").found().expect("a subject");
+    let found = Registered::value(&mock.url(), "orders").fetch_schemas().expect("a subject");
     assert_eq!(found.schemas.iter().map(|s| s.id).collect::<Vec<_>>(), [1, 2], "2 is written");
     let columns = found.fields("value").expect("schemas").expect("columns");
     assert_eq!(columns, fields(&["id int", "price float", "note string"]));
 }
 
 #[test]
-fn times_that_a_column_cuts_are_noticed() {
+fn sub_millisecond_timestamps_are_detected() {
     let mock = MockRegistry::start();
     for (unit, finer) in [("millis", false), ("micros", true), ("nanos", true)] {
         let time = json!({ "type": "long", "logicalType": format!("timestamp-{unit}") });
         let schema = FIRST.replace("\"string\"", &time.to_string());
         mock.register(&format!("{unit}-value"), &json!({ "schema": schema }));
-        let found = Registered::value(&mock.url(), unit).found().expect("a subject");
+        let found = Registered::value(&mock.url(), unit).fetch_schemas().expect("a subject");
         assert_eq!(found.has_sub_millisecond_times(), finer, "{unit}");
     }
 }
 
 #[test]
-fn what_is_no_record_is_shown_as_json() {
+fn primitive_schemas_render_as_json() {
     let mock = MockRegistry::start();
-    let mut whole = Whole::new(&mock.url()).expect("an address");
+    let mut whole = JsonRenderer::new(&mock.url()).expect("an address");
     let letters = r#"{"type":"enum","name":"E","symbols":["A","B"]}"#;
     let cases: [(&str, &[u8], &str); 5] = [
         (r#""string""#, b"\x04h\"", r#""h\"""#),
@@ -354,11 +355,11 @@ fn what_is_no_record_is_shown_as_json() {
 }
 
 #[test]
-fn a_default_may_be_what_json_has_no_number_for() {
+fn defaults_may_be_non_finite() {
     let mock = MockRegistry::start();
     let second = SECOND.replace("1.5", "\"NaN\"");
     let ids = [FIRST, &second].map(|s| mock.register("orders-value", &json!({ "schema": s })));
-    let found = Registered::value(&mock.url(), "orders").found().expect("a subject");
+    let found = Registered::value(&mock.url(), "orders").fetch_schemas().expect("a subject");
     let old = fields(&["id int", "note string"]);
     let records = written(&avro(FIRST, ids[0]), &old, &[json!({"id": 1, "note": "a"})]);
     let decoder = Format::Registered(found).decoder(&fields(&["price float"]));

@@ -10,7 +10,7 @@ use wellhead_base::Result;
 use wellhead_expr::types::{Field, Type};
 
 /// Converts records in Confluent's wire format to JSON, with a cached decoder per schema id.
-pub struct Whole {
+pub struct JsonRenderer {
     registry: Arc<Registry>,
     ids: HashMap<u32, Rendering>,
 }
@@ -28,9 +28,9 @@ enum Rendering {
     Unreadable(String),
 }
 
-impl Whole {
-    pub fn new(registry: &str) -> Result<Whole> {
-        Ok(Whole { registry: Registry::at(registry)?, ids: HashMap::new() })
+impl JsonRenderer {
+    pub fn new(registry: &str) -> Result<JsonRenderer> {
+        Ok(JsonRenderer { registry: Registry::at(registry)?, ids: HashMap::new() })
     }
     /// Returns `None` if the payload is not in Confluent's wire format. The inner error is an
     /// unreadable record, and the outer one a registry failure.
@@ -44,7 +44,7 @@ impl Whole {
             let rendering = match self.registry.by_id(subject, id)? {
                 None => Rendering::Unreadable(format!(
                     "the registry at {} has no schema {id}",
-                    self.registry.shown()
+                    self.registry.redacted_url()
                 )),
                 Some(s) => rendering_for(&s)
                     .unwrap_or_else(|e| Rendering::Unreadable(e.message().to_owned())),

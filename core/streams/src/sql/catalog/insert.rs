@@ -3,7 +3,7 @@
 //! A declared stream is read from its topic. A stream of CREATE ... AS is read from the node that
 //! computes it, so its readers merge that node with the queries that insert into its topic.
 
-use super::{Answer, Catalog, CatalogObject, article, reject_limit};
+use super::{Catalog, CatalogObject, QueryResult, article, reject_limit};
 use crate::expr::col;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
 use crate::sql::{Kind, Query, Statement, lower};
@@ -12,7 +12,12 @@ use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
 impl Catalog {
-    pub(super) fn insert(&mut self, plan: &mut Plan, into: &str, query: &Query) -> Result<Answer> {
+    pub(super) fn insert(
+        &mut self,
+        plan: &mut Plan,
+        into: &str,
+        query: &Query,
+    ) -> Result<QueryResult> {
         reject_limit(query)?;
         let o = self.objects[self.object(into)?].clone();
         let Some(sink) = o.entry.sink.clone() else {
@@ -50,7 +55,7 @@ impl Catalog {
             let at = self.object(into)?;
             Arc::make_mut(&mut self.objects[at]).entry.grace_ms = o.entry.grace_ms.max(r.grace_ms);
         }
-        Ok(Answer::Done(format!("inserting into {into}")))
+        Ok(QueryResult::Done(format!("inserting into {into}")))
     }
 
     /// A node's inputs precede it, so an existing reader cannot be given another input.

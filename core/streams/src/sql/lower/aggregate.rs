@@ -5,7 +5,7 @@ use super::{Relation, output, select, upstream};
 use crate::agg::{self, aggregate_in};
 use crate::expr::{Expr, Scalar, col};
 use crate::plan::{self, Agg, Aggregate, NodeId, NodeOp, Plan, WINDOW_END, WINDOW_START};
-use crate::sql::{Item, Place, Query, names};
+use crate::sql::{Item, Position, Query, names};
 use wellhead_base::{Error, Result};
 
 pub(super) fn aggregate(
@@ -41,11 +41,12 @@ pub(super) fn aggregate(
             }
         })
     };
-    let having = having.as_ref().map(after).transpose().map_err(|e| q.places.having.of(&e))?;
+    let having =
+        having.as_ref().map(after).transpose().map_err(|e| q.places.having.annotate(&e))?;
     let item_at = |name: &str| item_position(q, &items, name);
     let items: Vec<(String, Expr)> = items
         .iter()
-        .map(|(n, e)| Ok((n.clone(), after(e).map_err(|e| item_at(n).of(&e))?)))
+        .map(|(n, e)| Ok((n.clone(), after(e).map_err(|e| item_at(n).annotate(&e))?)))
         .collect::<Result<_>>()?;
     let (mut node, columns) = compute_groups(plan, from, &groups, columns)?;
     let grace_ms = q.window.as_ref().map_or(0, |w| w.grace_ms.unwrap_or(from.grace_ms));
@@ -74,14 +75,14 @@ pub(super) fn aggregate(
             }),
             vec![node],
         );
-        alone.check().map_err(|e| item_at(&c.0).of(&e))?;
+        alone.check().map_err(|e| item_at(&c.0).annotate(&e))?;
     }
     node = plan.push(NodeOp::Aggregate(op), vec![node]);
-    output(plan, node).map_err(|e| q.places.window.of(&e))?;
+    output(plan, node).map_err(|e| q.places.window.annotate(&e))?;
     if let Some(when) = having {
         node = plan.push(NodeOp::Filter { when }, vec![node]);
     }
-    let (schema, _) = output(plan, node).map_err(|e| q.places.having.of(&e))?;
+    let (schema, _) = output(plan, node).map_err(|e| q.places.having.annotate(&e))?;
     let key = |n: &str| schema.key_fields().iter().any(|f| f.name == n);
     let values: Vec<&(String, Expr)> =
         items.iter().filter(|(n, e)| !(key(n) && *e == col(n))).collect();
@@ -93,7 +94,7 @@ pub(super) fn aggregate(
 /// The column of `TUMBLE(column, ...)` must be the event time, by which windows are assigned.
 fn check_window_time(q: &Query, from: &Relation) -> Result<()> {
     let Some(written) = q.window.as_ref().and_then(|w| w.time.as_deref()) else { return Ok(()) };
-    let name = written.strip_prefix(&format!("{}.", q.from.shown())).unwrap_or(written);
+    let name = written.strip_prefix(&format!("{}.", q.from.qualifier())).unwrap_or(written);
     let why = if written == "_timestamp" {
         return Ok(());
     } else if q.joins.iter().any(|j| j.within.is_some()) {
@@ -112,7 +113,7 @@ fn check_window_time(q: &Query, from: &Relation) -> Result<()> {
             from.time.as_ref().map_or("the record timestamp".to_owned(), |t| format!("\"{t}\""))
         )
     };
-    Err(q.places.window.of(&Error::invalid_arg(why)))
+    Err(q.places.window.annotate(&Error::invalid_arg(why)))
 }
 
 /// Resolves an expression of GROUP BY or HAVING, which may use the select list's aliases. An input
@@ -143,12 +144,12 @@ fn groups(q: &Query, scope: &Scope<'_>, items: &[(String, Expr)]) -> Result<Vec<
                 written.clone()
             }
             Expr::Lit(Scalar::Int(n)) => {
-                names::ordinal(*n, items).map_err(|e| at.of(&e))?.1.clone()
+                names::ordinal(*n, items).map_err(|e| at.annotate(&e))?.1.clone()
             }
             other => with_aliases(other, scope, items)?,
         };
         if let Some(e) = aggregate_in(&group) {
-            return Err(at.of(&Error::invalid_arg(format!(
+            return Err(at.annotate(&Error::invalid_arg(format!(
                 "GROUP BY {written} refers to the aggregate {e}, which cannot be grouped by"
             ))));
         }
@@ -232,7 +233,7 @@ fn aggregates(items: &[(String, Expr)], having: Option<&Expr>) -> Result<Vec<(St
 }
 
 /// The source position of the select item with this name.
-fn item_position(q: &Query, items: &[(String, Expr)], name: &str) -> Place {
+fn item_position(q: &Query, items: &[(String, Expr)], name: &str) -> Position {
     let called = |i: &Item| matches!(i, Item::Expr { name: Some(n), .. } if n == name);
     let column = |i: &Item| match i {
         Item::Expr { expr: Expr::Col(c), name: None } => c.rsplit('.').next() == Some(name),

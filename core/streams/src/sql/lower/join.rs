@@ -24,7 +24,7 @@ pub(super) fn join(
     right: Relation,
     scope: &mut Scope<'_>,
 ) -> Result<Relation> {
-    let name = j.with.shown();
+    let name = j.with.qualifier();
     if j.on.is_empty() {
         return Err(Error::invalid_arg(format!("the join with {name} needs ON")));
     }
@@ -110,7 +110,7 @@ fn orient(
 /// Checks the combination of inputs: a stream comes first, and exactly stream-stream joins have
 /// WITHIN.
 fn check_sides(j: &sql::Join, left: &Relation, right: &Relation) -> Result<()> {
-    let name = j.with.shown();
+    let name = j.with.qualifier();
     if (left.table || right.table) && j.within.is_some() {
         return Err(Error::invalid_arg(format!(
             "WITHIN is for two streams, and one side of the join with {name} is a table"

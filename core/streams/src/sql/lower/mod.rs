@@ -82,14 +82,14 @@ fn attempt(
             q.from.name
         )));
     }
-    at = source::enter(plan, q.from.shown(), at, &mut scope)?;
+    at = source::enter(plan, q.from.qualifier(), at, &mut scope)?;
     for (i, (j, right)) in q.joins.iter().zip(sources).enumerate() {
         at = join(plan, (i, j), at, right, &mut scope)
-            .map_err(|e| q.places.joins.get(i).copied().unwrap_or_default().of(&e))?;
+            .map_err(|e| q.places.joins.get(i).copied().unwrap_or_default().annotate(&e))?;
     }
     if let Some(when) = &q.filter {
         at.node = plan.push(NodeOp::Filter { when: scope.resolve(when)? }, vec![at.node]);
-        output(plan, at.node).map_err(|e| q.places.filter.of(&e))?;
+        output(plan, at.node).map_err(|e| q.places.filter.annotate(&e))?;
     }
     let mut items = expand(q, &scope, &at.schema)?;
     let aggregated = items.iter().any(|(_, e)| aggregate_in(e).is_some()) || q.having.is_some();
@@ -125,7 +125,7 @@ fn expand(q: &Query, scope: &Scope<'_>, schema: &Schema) -> Result<Vec<(String, 
                 let aggregated = aggregate_in(&resolved).is_some()
                     || resolved.columns().iter().any(|c| schema.index(c).is_none());
                 if !aggregated {
-                    Bound::new(&resolved, schema).map_err(|e| at.of(&e))?;
+                    Bound::new(&resolved, schema).map_err(|e| at.annotate(&e))?;
                 }
                 let name = match (name, scope.column_of(expr)) {
                     (Some(name), _) => name.clone(),
@@ -136,7 +136,7 @@ fn expand(q: &Query, scope: &Scope<'_>, schema: &Schema) -> Result<Vec<(String, 
                     (None, None) => default_name(expr, &resolved, out.len()),
                 };
                 if out.iter().any(|(n, _)| *n == name) {
-                    return Err(at.of(&Error::invalid_arg(format!(
+                    return Err(at.annotate(&Error::invalid_arg(format!(
                         "two columns of the query are called {name}: rename one with AS"
                     ))));
                 }

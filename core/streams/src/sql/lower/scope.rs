@@ -8,7 +8,7 @@
 use crate::expr::{Expr, call, col};
 use crate::headers;
 use crate::plan::{WINDOW_END, WINDOW_START};
-use crate::sql::{Places, names};
+use crate::sql::{QueryPositions, names};
 use crate::types::{Schema, nearest};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -74,7 +74,7 @@ impl Column {
 
 pub(super) struct Scope<'a> {
     pub columns: Vec<Column>,
-    pub places: &'a Places,
+    pub places: &'a QueryPositions,
     pub demands: &'a RefCell<BTreeSet<Demand>>,
 }
 
@@ -147,7 +147,8 @@ impl Scope<'_> {
 
     /// The column that a name means. None: the name belongs to the current row or window.
     pub fn find(&self, name: &str, among: &Range<usize>) -> Result<Option<usize>> {
-        self.lookup(name, among).map_err(|why| self.places.name(name).of(&Error::invalid_arg(why)))
+        self.lookup(name, among)
+            .map_err(|why| self.places.name(name).annotate(&Error::invalid_arg(why)))
     }
 
     fn lookup(&self, written: &str, among: &Range<usize>) -> Result<Option<usize>, String> {

@@ -1,6 +1,6 @@
 //! A cursor over SQL tokens, with syntax errors that include the position.
 
-use super::super::Place;
+use super::super::Position;
 use crate::expr::parse_duration;
 use crate::expr::text::{ParsedExpr, SourceText, Sql, parser};
 use sqlparser::parser::{Parser, ParserError};
@@ -18,8 +18,8 @@ const BEFORE_DURATION: [&str; 4] = ["SIZE", "ADVANCE", "BY", "INTERVAL"];
 pub fn is_clause_keyword(word: &str) -> bool {
     CLAUSES.iter().any(|c| c.eq_ignore_ascii_case(word))
 }
-pub fn to_position(at: Location) -> Place {
-    Place { line: at.line, column: at.column }
+pub fn to_position(at: Location) -> Position {
+    Position { line: at.line, column: at.column }
 }
 
 pub struct TokenCursor<'a> {
@@ -34,7 +34,7 @@ impl<'a> TokenCursor<'a> {
     pub fn location(&self) -> Location {
         self.p.peek_token_ref().span.start
     }
-    pub fn position(&self) -> Place {
+    pub fn position(&self) -> Position {
         to_position(self.location())
     }
     pub fn peek(&self) -> &Token {

@@ -13,7 +13,7 @@ mod tests;
 
 pub(super) use cursor::{TokenCursor, is_clause_keyword, is_word};
 
-use super::{Place, Show, Statement, one_off};
+use super::{Position, Show, Statement, one_off};
 use crate::expr::text::{DefaultResolver, ExprConverter, Sql};
 use crate::types::nearest;
 use sqlparser::tokenizer::{Token, Tokenizer};
@@ -21,17 +21,17 @@ use wellhead_base::{Error, Result};
 
 /// Parses statements that are separated by semicolons.
 pub fn parse(text: &str) -> Result<Vec<Statement>> {
-    Ok(parse_placed(text)?.into_iter().map(|(s, _)| s).collect())
+    Ok(parse_with_positions(text)?.into_iter().map(|(s, _)| s).collect())
 }
 /// Like [`parse()`], and also returns each statement's start position.
-pub fn parse_placed(text: &str) -> Result<Vec<(Statement, Place)>> {
+pub fn parse_with_positions(text: &str) -> Result<Vec<(Statement, Position)>> {
     statements(text, false)
 }
 /// Like [`parse_with_positions`], but parses a SELECT without EMIT as a one-off query.
-pub fn parse_script(text: &str) -> Result<Vec<(Statement, Place)>> {
+pub fn parse_script(text: &str) -> Result<Vec<(Statement, Position)>> {
     statements(text, true)
 }
-fn statements(text: &str, allow_one_off: bool) -> Result<Vec<(Statement, Place)>> {
+fn statements(text: &str, allow_one_off: bool) -> Result<Vec<(Statement, Position)>> {
     let mut t = TokenCursor::new(text)?;
     let mut found = Vec::new();
     loop {
@@ -45,7 +45,7 @@ fn statements(text: &str, allow_one_off: bool) -> Result<Vec<(Statement, Place)>
             continue;
         }
         // An error without a position is reported at the start of the statement.
-        found.push((t.statement().map_err(|e| at.of(&e))?, at));
+        found.push((t.statement().map_err(|e| at.annotate(&e))?, at));
         if !matches!(t.peek(), Token::SemiColon | Token::EOF) {
             return Err(t.unexpected("expected the end of the statement"));
         }
@@ -63,7 +63,7 @@ pub fn parse_one(text: &str) -> Result<Statement> {
 
 /// Whether the text ends with a semicolon outside quotes and comments. If not, a prompt should read
 /// more input.
-pub fn ended(text: &str) -> bool {
+pub fn is_complete(text: &str) -> bool {
     match Tokenizer::new(&Sql, text).tokenize() {
         Ok(words) => {
             words.iter().rfind(|t| !matches!(t, Token::Whitespace(_))) == Some(&Token::SemiColon)
@@ -110,7 +110,7 @@ const UNSUPPORTED_STATEMENTS: [(&str, &str); 17] = [
 
 impl TokenCursor<'_> {
     /// Parses the next statement if it is a one-off query.
-    fn one_off_query(&mut self) -> Result<Option<one_off::Question>> {
+    fn one_off_query(&mut self) -> Result<Option<one_off::OneOffQuery>> {
         if !one_off::may_start_query(self.p.peek_token_ref()) {
             return Ok(None);
         }

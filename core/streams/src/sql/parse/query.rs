@@ -1,7 +1,7 @@
 //! Converts the tree of a continuous query into a [`Query`], once `clauses` has accepted it.
 
 use super::super::clauses::{Checked, Engine::Continuous, scalar_function};
-use super::super::{From, Item, Join, Place, Places, Query, Windowed};
+use super::super::{From, Item, Join, Position, Query, QueryPositions, Windowed};
 use super::cursor::{TokenCursor, not_a_file, to_position};
 use super::scope::Scope;
 use super::streaming::{Clause, JoinBounds, StreamingClauses};
@@ -31,7 +31,7 @@ impl TokenCursor<'_> {
         let ast::Statement::Query(query) = tree else { return Err(unsupported(&tree)) };
         check(&query).map_err(|refusal| streaming.keywords.locate(&refusal))?;
         let ast::SetExpr::Select(select) = *query.body else { return Err(unsupported(&query)) };
-        let mut places = Places::default();
+        let mut places = QueryPositions::default();
         let sources = sources(&select, &streaming, &mut places)?;
         let scope =
             Scope { sources: &sources.iter().collect::<Vec<_>>(), seen: RefCell::default() };
@@ -67,7 +67,7 @@ fn tables(select: &ast::Select) -> impl Iterator<Item = &ast::TableFactor> {
 fn sources(
     select: &ast::Select,
     streaming: &StreamingClauses,
-    places: &mut Places,
+    places: &mut QueryPositions,
 ) -> Result<Vec<From>> {
     let mut sources: Vec<From> = Vec::new();
     for table in tables(select) {
@@ -84,8 +84,8 @@ fn sources(
         }
         let alias = alias.as_ref().map(|a| a.name.value.clone());
         let from = From { name: name.value.clone(), alias };
-        let shown = from.shown();
-        if sources.iter().any(|s| s.shown() == shown) {
+        let shown = from.qualifier();
+        if sources.iter().any(|s| s.qualifier() == shown) {
             let why = format!("two streams of the query are called {shown}: give one an alias");
             return Err(error(at, why));
         }
@@ -105,7 +105,7 @@ struct Converter<'a> {
     streaming: &'a StreamingClauses,
     /// The start of the query.
     start: Location,
-    places: Places,
+    places: QueryPositions,
 }
 
 impl Converter<'_> {
@@ -178,12 +178,12 @@ impl Converter<'_> {
         match constraint {
             JoinConstraint::On(e) => {
                 let (e, at) = self.expr(Clause::On, nth, e)?;
-                equalities(&e, with.shown(), &mut on).map_err(|e| at.of(&e))?;
+                equalities(&e, with.qualifier(), &mut on).map_err(|e| at.annotate(&e))?;
             }
             JoinConstraint::Using(names) => {
                 for name in &names {
                     let name = &identifier(name)?.value;
-                    on.push((col(name), Expr::Col(format!("{}.{name}", with.shown()))));
+                    on.push((col(name), Expr::Col(format!("{}.{name}", with.qualifier()))));
                 }
             }
             JoinConstraint::Natural | JoinConstraint::None => {
@@ -206,7 +206,7 @@ impl Converter<'_> {
                 && identifier(&call.name).is_ok_and(|name| to_position(name.span.start) == *at)
             {
                 self.places.window = *at;
-                let time = self.window_time(call).map_err(|e| at.of(&e))?;
+                let time = self.window_time(call).map_err(|e| at.annotate(&e))?;
                 window = Some(Windowed { time, ..windowed.clone() });
                 continue;
             }
@@ -241,7 +241,7 @@ impl Converter<'_> {
     }
 
     /// Converts the `nth` expression of a clause.
-    fn expr(&self, clause: Clause, nth: usize, e: ast::Expr) -> Result<(Expr, Place)> {
+    fn expr(&self, clause: Clause, nth: usize, e: ast::Expr) -> Result<(Expr, Position)> {
         let at = self.start_of(clause, nth);
         Ok((self.reader.expr(&ParsedExpr { e, at })?, to_position(at)))
     }
@@ -284,6 +284,6 @@ fn unsupported(what: &dyn std::fmt::Display) -> Error {
     Error::invalid_arg(format!("{what} is not supported in a continuous query"))
 }
 
-fn error(at: Place, message: impl Into<String>) -> Error {
-    at.of(&Error::invalid_arg(message.into()))
+fn error(at: Position, message: impl Into<String>) -> Error {
+    at.annotate(&Error::invalid_arg(message.into()))
 }

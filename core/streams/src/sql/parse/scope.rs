@@ -1,7 +1,7 @@
 //! Recognizes qualified columns and aggregate calls while a query's expressions are converted.
 
 use super::super::clauses::Engine;
-use super::super::{From, Place};
+use super::super::{From, Position};
 use super::cursor::to_position;
 use crate::agg;
 use crate::expr::Expr;
@@ -16,12 +16,12 @@ use wellhead_base::{Error, Result};
 pub struct Scope<'a> {
     pub sources: &'a [&'a From],
     /// The column references so far, with their positions.
-    pub seen: RefCell<Vec<(String, Place)>>,
+    pub seen: RefCell<Vec<(String, Position)>>,
 }
 impl NameResolver for Scope<'_> {
     fn column(&self, parts: &[&str], at: Location) -> Result<(usize, Expr)> {
         let (used, name) = match parts {
-            [of, name, ..] if self.sources.iter().any(|s| s.shown() == *of) => {
+            [of, name, ..] if self.sources.iter().any(|s| s.qualifier() == *of) => {
                 (2, format!("{of}.{name}"))
             }
             _ => (1, parts[0].to_owned()),

@@ -5,7 +5,7 @@
 //! `TUMBLE([time,] milliseconds)`; the other streaming clauses are returned beside the tree.
 
 use super::super::clauses::{Keywords, Refusal};
-use super::super::{Place, Windowed};
+use super::super::{Position, Windowed};
 use super::cursor::{TokenCursor, is_word, to_position};
 use crate::expr::text::Sql;
 use crate::plan::{Emit, Window};
@@ -32,7 +32,7 @@ pub struct StreamingClauses {
     /// Every JOIN, in the order of the text.
     pub joins: Vec<JoinBounds>,
     /// The outermost query's window. Its time column is in the tree.
-    pub window: Option<(Place, Windowed)>,
+    pub window: Option<(Position, Windowed)>,
     /// Where each expression of the outermost query starts.
     starts: Vec<(Clause, Location)>,
     pub(in crate::sql) keywords: Keywords,
@@ -47,7 +47,7 @@ impl StreamingClauses {
 #[derive(Default)]
 pub struct JoinBounds {
     /// The position of the right side's name.
-    pub position: Place,
+    pub position: Position,
     pub within: Option<(i64, i64)>,
     pub grace_ms: Option<i64>,
 }
@@ -465,7 +465,7 @@ fn length(t: &mut TokenCursor<'_>, name: &str, call: &mut Vec<TokenWithSpan>) ->
     let ms = t.duration(name)?;
     if ms == 0 {
         let why = format!("{name} takes a duration that is not zero");
-        return Err(at.of(&Error::invalid_arg(why)));
+        return Err(at.annotate(&Error::invalid_arg(why)));
     }
     call.push(TokenWithSpan::wrap(Token::Number(ms.to_string(), false)));
     Ok(ms)

@@ -133,7 +133,7 @@ fn a_statement_as_data() {
         having: None,
         emit: Some(Emit::Final),
         limit: None,
-        places: Places::default(),
+        places: QueryPositions::default(),
     };
     assert_eq!(s, Statement::Select(want));
 }
@@ -151,7 +151,7 @@ fn several_statements() {
 }
 
 #[test]
-fn wrong_statements_say_what_and_where() {
+fn syntax_errors_have_causes_and_positions() {
     let rows: &[(&str, &[&str])] = &[
         ("SELCT * FROM a", &["did you mean SELECT?", "line 1, column 1"]),
         ("SELECT * FORM a", &["expected FROM", "column 10", "\"FORM a\""]),
@@ -233,7 +233,7 @@ fn wrong_statements_say_what_and_where() {
 /// Whatever an expression is that is not known here, it is told where it begins: on the second
 /// line, behind two spaces.
 #[test]
-fn every_expression_has_its_place() {
+fn every_expression_has_a_position() {
     let mut wrong = Vec::new();
     for e in [
         "at AT TIME ZONE 'Europe/Berlin'",
@@ -332,7 +332,7 @@ fn a_prompt_waits_for_the_end() {
         ("SELECT 'open;", false),
         ("SHOW TOPICS; SELECT 1", false),
     ] {
-        assert_eq!(ended(text), want, "{text}");
+        assert_eq!(is_complete(text), want, "{text}");
     }
 }
 
