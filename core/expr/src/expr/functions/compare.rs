@@ -16,7 +16,9 @@ use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
     row("=", &["==", "eq"], (2, 2), "a = b: equal", |a| binary(a, CompareOp::Eq)),
-    row("!=", &["<>", "ne"], (2, 2), "a != b: not equal", |a| binary(a, CompareOp::Ne)),
+    row("!=", &["<>", "ne"], (2, 2), "a != b: not equal; also written a <> b", |a| {
+        binary(a, CompareOp::Ne)
+    }),
     row("<", &["lt"], (2, 2), "a < b: less than", |a| binary(a, CompareOp::Lt)),
     row("<=", &["le"], (2, 2), "a <= b: less than or equal", |a| binary(a, CompareOp::Le)),
     row(">", &["gt"], (2, 2), "a > b: greater than", |a| binary(a, CompareOp::Gt)),

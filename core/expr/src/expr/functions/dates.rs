@@ -83,7 +83,7 @@ pub(super) const TABLE: &[Function] = &[
     ),
 ];
 
-const UNITS: [&str; 9] =
+pub(super) const UNITS: [&str; 9] =
     ["millisecond", "second", "minute", "hour", "day", "week", "month", "quarter", "year"];
 
 fn bind_part(a: &mut Args<'_>, unit: &str) -> Result<BoundCall> {
@@ -112,7 +112,8 @@ fn unit_index(unit: &str) -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
     }
 }
 
-const SPECIFIERS: &str = "%Y %y %m %d %H %I %M %S %p %f %g %j %a %A %b %B %u %w %V %G %%";
+pub(super) const SPECIFIERS: &str =
+    "%Y %y %m %d %H %I %M %S %p %f %g %j %a %A %b %B %u %w %V %G %%";
 const DAYS: [&str; 7] =
     ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 const MONTHS: [&str; 12] = [

@@ -14,6 +14,8 @@ mod decimal_arith;
 mod logic;
 mod math;
 mod nested;
+#[cfg(test)]
+mod reference_tests;
 mod strings;
 mod substrings;
 mod time;
@@ -47,24 +49,22 @@ const fn row(
     Function { name, aliases, args, doc, deterministic: true, bind }
 }
 
-const TABLES: [&[Function]; 12] = [
-    compare::TABLE,
-    logic::TABLE,
-    arith::TABLE,
-    math::TABLE,
-    conditional::TABLE,
-    strings::TABLE,
-    characters::TABLE,
-    substrings::TABLE,
-    time::TABLE,
-    dates::TABLE,
-    nested::TABLE,
-    bytes::TABLE,
+/// The tables by their heading in the reference.
+const TABLES: [(&str, &[&[Function]]); 9] = [
+    ("Comparison", &[compare::TABLE]),
+    ("Logic", &[logic::TABLE]),
+    ("Arithmetic", &[arith::TABLE]),
+    ("Mathematics", &[math::TABLE]),
+    ("Conditionals", &[conditional::TABLE]),
+    ("Strings", &[strings::TABLE, characters::TABLE, substrings::TABLE]),
+    ("Dates and times", &[time::TABLE, dates::TABLE]),
+    ("JSON, lists and maps", &[nested::TABLE]),
+    ("Hashes and encodings", &[bytes::TABLE]),
 ];
 
 /// All functions, grouped by category.
 pub fn all() -> impl Iterator<Item = &'static Function> {
-    TABLES.iter().flat_map(|t| t.iter())
+    TABLES.iter().flat_map(|(_, tables)| tables.iter().copied().flatten())
 }
 /// Finds a function by name or alias, ignoring case.
 pub fn lookup(name: &str) -> Option<&'static Function> {

@@ -236,7 +236,7 @@ pub(super) fn timestamp_kernel(
     )
 }
 
-const TRUNC: [&str; 10] = [
+pub(super) const TRUNC: [&str; 10] = [
     "microsecond",
     "millisecond",
     "second",
@@ -248,7 +248,7 @@ const TRUNC: [&str; 10] = [
     "quarter",
     "year",
 ];
-const PARTS: [&str; 17] = [
+pub(super) const PARTS: [&str; 17] = [
     "year",
     "isoyear",
     "microsecond",

@@ -1,0 +1,67 @@
+//! Generates `docs/reference/functions.md` from the function table, and checks that it is current.
+
+use super::{TABLES, dates, time};
+use std::fmt::Write;
+
+const INTRODUCTION: &str = "# SQL functions
+<!-- Generated from core/expr/src/expr/functions by
+     WELLHEAD_REGENERATE=1 cargo test -p wellhead-expr --lib reference -->
+
+These scalar functions and operators are available in continuous queries, one-off queries and the
+expressions of the streams APIs. See also [aggregates](aggregates.md) and [casts](types.md#casts).
+One-off queries have further functions from DataFusion, such as `now()` and `random()`.
+
+- Names are case-insensitive. Arguments in brackets are optional.
+- A null argument gives null, unless the description says otherwise.
+- Integer overflow, division by zero and invalid values give null instead of failing the query.
+- String positions count characters from 1. List and JSON indexes start at 0, and negative ones
+  count from the end. A JSON path looks like `'$.items[0].price'`.
+- Timestamps are UTC with millisecond precision. A duration is an int of milliseconds, and can be
+  written as `INTERVAL '10' SECOND`.
+- Regular expressions have the syntax of Rust's `regex` crate. The flags are `i` (ignore case), `s`
+  (`.` matches a newline) and `x` (ignore whitespace).
+";
+
+fn code_list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
+    items.into_iter().map(|item| format!("`{item}`")).collect::<Vec<_>>().join(", ")
+}
+
+fn render() -> String {
+    let mut page = INTRODUCTION.to_owned();
+    for (heading, tables) in TABLES {
+        writeln!(page, "\n## {heading}\n\n| Signature | Description | Aliases |\n|---|---|---|")
+            .unwrap();
+        for function in tables.iter().copied().flatten() {
+            let (signature, description) = function.doc.split_once(": ").expect(function.doc);
+            let signature = signature.replace('|', "\\|");
+            // Symbolic aliases are for the builder APIs, and not all of them are SQL operators.
+            let names = function.aliases.iter().filter(|a| a.starts_with(char::is_alphabetic));
+            let aliases = code_list(names.copied());
+            writeln!(page, "| `{signature}` | {description} | {aliases} |").unwrap();
+        }
+    }
+    page.push_str("\n## Units and format specifiers\n\n| Function | Accepts |\n|---|---|\n");
+    for (function, values) in [
+        ("date_trunc", code_list(time::TRUNC)),
+        ("date_part", code_list(time::PARTS)),
+        ("date_diff", code_list(dates::UNITS)),
+        ("strftime", code_list(dates::SPECIFIERS.split(' '))),
+    ] {
+        writeln!(page, "| `{function}` | {values} |").unwrap();
+    }
+    page + "
+A unit is a constant string, singular or plural. The parts `millisecond` and `microsecond` count
+from the start of the minute, and `epoch` is in seconds. Specifiers are as in C, except that `%f` is
+microseconds and `%g` is milliseconds. A minus sign, as in `%-d`, removes the zero padding.
+"
+}
+
+#[test]
+fn reference_matches_the_function_table() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/functions.md");
+    if std::env::var_os("WELLHEAD_REGENERATE").is_some() {
+        std::fs::write(path, render()).unwrap();
+    }
+    let is_current = std::fs::read_to_string(path).is_ok_and(|page| page == render());
+    assert!(is_current, "{path} is stale: run this test with WELLHEAD_REGENERATE=1");
+}
