@@ -309,7 +309,7 @@ fn records_name_their_schemas() {
         (json!({"a": 1, "b": "?"}), json!({"a": 2, "b": "x"}))
     );
     assert!(
-        d.bad[0].1.contains("fingerprint 0000000000000000")
+        d.bad[0].1.contains("fingerprint is 0000000000000000")
             && d.bad[1].1.contains("lacks the header of Avro's single-object"),
         "{:?}",
         d.bad

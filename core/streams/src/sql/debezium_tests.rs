@@ -117,7 +117,7 @@ fn a_table_applies_updates_and_deletes_and_reports_a_truncate() {
             Some(&json!({"n": 2, "total": 120.5}))
         );
         assert_eq!(d.counters().dead, 1);
-        assert!(format!("{:?}", d.told()).contains("truncated"));
+        assert!(format!("{:?}", d.dropped_records()).contains("truncated"));
     }
 }
 
@@ -152,5 +152,5 @@ fn json_without_schemas() {
         Some(&json!({"n": 2, "last": 1_699_920_000_000_i64}))
     );
     let d = ORDERS.run(&sql(", price decimal(10,2)"), payload);
-    assert!(format!("{:?}", d.told()).contains("decimal.handling.mode"));
+    assert!(format!("{:?}", d.dropped_records()).contains("decimal.handling.mode"));
 }

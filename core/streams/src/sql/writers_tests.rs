@@ -15,7 +15,7 @@ fn read(with: &str, record: &[u8]) -> String {
     s.run("CREATE STREAM out WITH (format = 'json') AS SELECT a, b FROM r").expect("a query");
     let mut d = TestDriver::new(s.plan(), Functions::default()).expect("a driver");
     d.pipe("r", None, Some(record), 5).expect("it is processed");
-    let out = d.read("out").unwrap_or_else(|| panic!("{with}: {}", d.told()));
+    let out = d.read("out").unwrap_or_else(|| panic!("{with}: {}", d.dropped_records()));
     String::from_utf8(out.value.expect("a value")).expect("text")
 }
 

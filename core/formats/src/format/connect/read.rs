@@ -145,8 +145,8 @@ impl ConnectDecoder {
     }
 }
 
-const NO_SCHEMA: &str = "it has no \"schema\" and \"payload\", which Kafka Connect's JsonConverter writes with \
-     schemas.enable=true";
+const NO_SCHEMA: &str = "it has no \"schema\" and \"payload\", which Kafka Connect's JsonConverter \
+                         writes with schemas.enable=true";
 const NO_SCALE: &str = " (a decimal needs schemas.enable=true or decimal.handling.mode=string)";
 
 impl Decoder for ConnectDecoder {

@@ -504,7 +504,7 @@ proptest! {
             let Some(want) = want else { continue };
             if want.iter().any(Result::is_err) {
                 prop_assert!(
-                    why.is_some_and(|w| w.starts_with("member")),
+                    why.is_some_and(|w| w.starts_with("field")),
                     "{} should not fit {types:?}: {why:?}",
                     value
                 );
