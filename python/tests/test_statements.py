@@ -24,14 +24,18 @@ DRIVER_SEEDS = [
     64,  # migration of min() of JSON
     441,  # exact percentiles
     528,  # a window after a left join
+    2744,  # Connect's logical types
     2821,  # INSERT INTO a derived stream
 ]
 PROCESS_SEEDS = [
     46,  # a chain of outer joins
     58,  # a join with a table that was written with murmur2
     162,  # EMIT FINAL after a repartition, with kills and idle partitions
+    343,  # the state of one key exceeds a record
+    1582,  # input lost to retention
     1778,  # int to float
     2240,  # an added aggregate
+    31130,  # EMIT FINAL in idle partitions, without a repartition
 ]
 
 

@@ -16,6 +16,7 @@ import pyarrow as pa
 import wellhead.streams as ws
 from wellhead import KafkaException
 
+from .formats import encode
 from .rows import END_MS, SOURCES, TABLES, Row, partition_of
 from .statements import Case, Query
 
@@ -80,7 +81,8 @@ def in_test_driver(case: Case) -> list[Row]:
             driver.restart()
         runs = itertools.groupby(phase, lambda r: (r.source, partition_of(r, "crc32", partitions)))
         for (source, partition), run in runs:
-            while batch := [(r.value, r.key, r.time_ms) for r in itertools.islice(run, batch_size)]:
+            encoded = ((encode(r, case.query.formats), r.key, r.time_ms) for r in run)
+            while batch := list(itertools.islice(encoded, batch_size)):
                 driver.pipe_all(source, batch, partition=partition)
     driver.advance_time(END_MS)
     return final_rows(case.query, [(r.key, r.value) for r in output + driver.read_all("out")])

@@ -16,4 +16,5 @@ with app:
         app.wait_running(120)
         if command.strip() == "catch up":
             app.catch_up(120)
-        print(json.dumps(app.metrics(120)), flush=True)
+        lost = sum(entry.count for entry in app.told() if "retention" in entry.reason)
+        print(json.dumps({**app.metrics(120), "lost": lost}), flush=True)

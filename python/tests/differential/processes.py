@@ -14,6 +14,7 @@ import wellhead
 from wellhead.admin import NewTopic
 
 from .engines import difference, final_rows
+from .formats import encode
 from .rows import END_MS, PLACEMENTS, TABLES, Record, Row, partition_of
 from .statements import Case, Query
 
@@ -26,7 +27,7 @@ class Topics:
 
     def __init__(self, case: Case, bootstrap: str, prefix: str) -> None:
         rng = random.Random(f"topics {case.seed}")
-        self.bootstrap, self.prefix = bootstrap, prefix
+        self.bootstrap, self.prefix, self.formats = bootstrap, prefix, case.query.formats
         self.partitions = rng.choice([3, 4])
         self.placement = {s: rng.choice(PLACEMENTS) for s in case.query.relation.sources}
         self.config = {"bootstrap.servers": bootstrap}
@@ -41,12 +42,19 @@ class Topics:
             for r in records:
                 producer.produce(
                     self.prefix + r.source,
-                    json.dumps(r.value) if r.value else None,
+                    json.dumps(value) if (value := encode(r, self.formats)) else None,
                     r.key,
                     partition=partition_of(r, self.placement[r.source], self.partitions),
                     timestamp=r.time_ms,
                 )
             assert producer.flush(TIMEOUT_S) == 0
+
+    def delete_records(self, source: str) -> None:
+        topic, end = self.prefix + source, wellhead.OFFSET_END
+        ends = [wellhead.TopicPartition(topic, p, end) for p in range(self.partitions)]
+        with wellhead.AdminClient(self.config) as admin:
+            for deleted in admin.delete_records(ends).values():
+                deleted.result(TIMEOUT_S)
 
     def output(self) -> list[tuple[bytes | None, Row | None]]:
         topic, records = self.prefix + "out", []
@@ -111,6 +119,19 @@ def eventually(condition: Callable[[], bool], interval_s: float = 0.02) -> bool:
     return met
 
 
+def lose_unread_orders(group: Group, query: Query, orders: list[Record]) -> None:
+    """Writes and deletes orders while the program is down. It must report their number."""
+    group.resize(0, query)
+    group.resize(1, query)
+    group.ask("catch up")
+    group.resize(0, query)
+    group.topics.write(orders)
+    group.topics.delete_records("orders")
+    group.resize(1, query)
+    eventually(lambda: group.ask("catch up", "lost") == [len(orders)])
+    assert group.ask("metrics", "lost") == [len(orders)], "lost input was not reported"
+
+
 def check_in_processes(case: Case, topics: Topics, expected: list[Row]) -> None:
     rng = random.Random(f"processes {case.seed}")
     properties = {"commit.interval.ms": rng.choice([200, 3000]), "session.timeout.ms": 6000}
@@ -127,6 +148,8 @@ def check_in_processes(case: Case, topics: Topics, expected: list[Row]) -> None:
                 group.ask("catch up")
                 group.resize(0, query)
                 query = case.query
+            if phase is case.phases[-1] and case.loses_input:
+                lose_unread_orders(group, query, [r for r in phase if r.source == "orders"])
             size = rng.choice([1, 2, 2, 3])
             kills = 0 if query.retracts or rng.random() < 0.65 else rng.randint(1, size)
             print(f"{size} processes, then {len(phase)} records, then {kills} kills")

@@ -7,6 +7,7 @@ import random
 import re
 from dataclasses import dataclass, field, replace
 
+from .formats import LOGICAL_COLUMNS, LOGICAL_EXPRESSIONS
 from .rows import SOURCES, TABLES, Record, draw_phases
 
 EDITS = ("add aggregate", "reorder columns", "drop column", "int to float")
@@ -64,6 +65,8 @@ class Query:
     branches: list[str] = field(default_factory=list)
     #: Declared types that differ from those in SOURCES.
     types: dict[str, str] = field(default_factory=dict)
+    #: The format of each source that is not plain JSON.
+    formats: dict[str, str] = field(default_factory=dict)
 
     @property
     def is_table(self) -> bool:
@@ -102,9 +105,12 @@ class Query:
         for name in self.relation.sources:
             columns = [f"{c} {self.types.get(c, type_)}" for c, type_ in SOURCES[name].items()]
             columns[0] += " KEY"
+            format_ = self.formats.get(name, "json")
+            if format_ == "connect_json":
+                columns += map(" ".join, LOGICAL_COLUMNS.items())
             statements.append(
                 f"CREATE {'TABLE' if name in TABLES else 'STREAM'} {name} ({', '.join(columns)}) "
-                f"WITH (topic = '{prefix}{name}')"
+                f"WITH (topic = '{prefix}{name}', format = '{format_}')"
             )
         return statements
 
@@ -160,6 +166,8 @@ class Case:
     before: Query
     edit: str | None
     phases: list[list[Record]]
+    #: Whether retention deletes unread orders before the last phase.
+    loses_input: bool = False
 
     @property
     def records(self) -> list[Record]:
@@ -175,7 +183,10 @@ def draw_case(seed: int) -> Case:
     query = generator.query(SHAPES[seed % len(SHAPES)])
     edit, before = generator.edit(query)
     phases = draw_phases(generator.rng, query.relation.sources, edit == "int to float")
-    return Case(seed, query, before, edit, phases)
+    case = Case(seed, query, before, edit, phases)
+    if not edit:
+        generator.vary(case)
+    return case
 
 
 class Generator:
@@ -241,6 +252,25 @@ class Generator:
             columns["p"] = query.columns["p"] = f"{self.pick('max', 'min', 'sum')}(o.price)"
             query.types["price"] = "float"
         return edit, replace(query, columns=columns, types=types)
+
+    def vary(self, case: Case) -> None:
+        """Adds CDC formats, a key with large state, or input that is lost to retention."""
+        query, sources = case.query, case.query.relation.sources
+        if self.chance(0.25):
+            query.formats = {source: "debezium_json" for source in sources if source in TABLES}
+        if "orders" not in sources:
+            return
+        if self.chance(0.25):
+            query.formats["orders"] = "connect_json"
+            for i, spellings in enumerate(LOGICAL_EXPRESSIONS.items()):
+                value = either(*spellings)
+                query.columns[f"l{i}"] = value if query.groups is None else f"max({value})"
+        if query.groups == {} and sources == ["orders"] and not query.window:
+            # The one key's state takes about 2 MB, twice the size limit of a record.
+            copies = 2_000_000 // sum(len(record.key) - 1 for record in case.records)
+            text = f"repeat(CAST(o.seq AS string), {copies})"
+            query.columns["large"] = f"length(string_agg({text}, ','))"
+        case.loses_input = self.chance(0.2)
 
     def streams(self, shape: str) -> Relation:
         numbers = ["o.seq", "o.qty", "o.price", f"o.sizes[{either('0', '1')}]"]
