@@ -210,6 +210,9 @@ deny: lint-tools ## licenses, banned crates and sources of all dependencies (den
 	@PATH=$(LINT):$$PATH cargo deny --locked --log-level error check --hide-inclusion-graph \
 		licenses bans sources
 
+docs: ## the manual as a site in build/manual; needs mdBook (`cargo install mdbook`)
+	mdbook build docs
+
 # ---- The release build
 
 build: checkout ## the optimized command, examples and C library
