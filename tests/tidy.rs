@@ -1,5 +1,5 @@
-//! The layout holds itself: arrows between rooms, fences of unsafe, the Env seam, file sizes, and the words that must not stand
-//! in the repository. Each rule is a function from the tree to its offences, so that `rules_can_fail` can show every one failing.
+//! Structural checks: crate dependencies, unsafe code, the Env seam, file sizes and forbidden
+//! words. Each rule is a function that returns violations, so `rules_can_fail` can test it.
 
 #[path = "tidy/paper.rs"]
 mod paper;
@@ -12,7 +12,8 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the workspace").to_owned()
 }
 
-/// Every file below `dir` with one of the endings, with its text; generated and foreign folders left out.
+/// Every file below `dir` with one of the endings, with its text; generated and foreign folders
+/// left out.
 fn files(dir: &Path, endings: &[&str]) -> Vec<(PathBuf, String)> {
     let mut out = Vec::new();
     let mut open = vec![dir.to_owned()];
@@ -165,7 +166,8 @@ fn floor_offences(path: &str, text: &str) -> Vec<String> {
     out
 }
 
-/// Files in which `unsafe` may stand, by the end of their path: the one map, the calls at a fork, a signal, and a fuzz target that calls what C calls.
+/// Files in which `unsafe` may stand, by the end of their path: the one map, the calls at a fork, a
+/// signal, and a fuzz target that calls what C calls.
 const FENCES: &[&str] = &[
     "core/log/src/map.rs",
     "core/net/src/fork.rs",
@@ -202,8 +204,8 @@ fn unsafe_offences(path: &str, text: &str) -> Vec<String> {
     out
 }
 
-/// How many blocks of unsafe each file has. This is a bar: whoever adds one writes it here, where a reader of the change sees it, and
-/// whoever removes one lowers it.
+/// How many blocks of unsafe each file has. This is a bar: whoever adds one writes it here, where a
+/// reader of the change sees it, and whoever removes one lowers it.
 const UNSAFE_BLOCKS: &[(&str, usize)] = &[
     ("core/log/src/map.rs", 1),
     ("core/net/src/fork.rs", 6),
@@ -228,7 +230,8 @@ fn unsafe_blocks(text: &str) -> usize {
     text.lines().map(|l| l.split("//").next().unwrap_or("").matches("unsafe {").count()).sum()
 }
 
-/// The tests that the SAFETY comments of a text name: `(tested: one, other)`. A block without any is an offence of the file.
+/// The tests that the SAFETY comments of a text name: `(tested: one, other)`. A block without any
+/// is an offence of the file.
 fn tests_named(path: &str, text: &str) -> Result<Vec<String>, Vec<String>> {
     let lines: Vec<&str> = text.lines().collect();
     let (mut names, mut bad) = (Vec::new(), Vec::new());
@@ -253,7 +256,8 @@ fn tests_named(path: &str, text: &str) -> Result<Vec<String>, Vec<String>> {
     if bad.is_empty() { Ok(names) } else { Err(bad) }
 }
 
-/// Where the operating system may be asked for time or randomness: the Env seam and the shells at the rim.
+/// Where the operating system may be asked for time or randomness: the Env seam and the shells at
+/// the rim.
 const ENV_RIM: &[&str] = &[
     "core/base/src/env.rs",
     "core/base/src/lock.rs", // waits until a time that the rim gave
@@ -457,7 +461,8 @@ fn every_dependency_says_why() {
     assert!(bad.is_empty(), "no sentence says why: {bad:?}");
 }
 
-/// Who may ask for the simulated disk and the deliberate bugs, which must not reach what others build. (tests/fuzz is a workspace of its own.)
+/// Who may ask for the simulated disk and the deliberate bugs, which must not reach what others
+/// build. (tests/fuzz is a workspace of its own.)
 const TEST_FEATURES: &[(&str, &[&str])] = &[
     (
         "\"bugs\"",

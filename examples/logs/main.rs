@@ -1,6 +1,8 @@
-//! Log aggregation. `logs follow` reads log files, goes on as they grow, and produces each line keyed by its file's path, so that the
-//! lines of one file stay in order. `logs tail` prints what arrives, from any other process. `logs rates` counts the lines and the errors
-//! of each file and minute with a program of streams. `logs broker DIR` hosts an embedded broker for all of them and prints its address.
+//! Log aggregation. `logs follow` reads log files, goes on as they grow, and produces each line
+//! keyed by its file's path, so that the lines of one file stay in order. `logs tail` prints what
+//! arrives, from any other process. `logs rates` counts the lines and the errors of each file and
+//! minute with a program of streams. `logs broker DIR` hosts an embedded broker for all of them and
+//! prints its address.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -30,7 +32,8 @@ const LOOK_AGAIN: Duration = Duration::from_millis(200);
 /// A line longer than this is cut, so that it fits a record.
 const LINE_BYTES_MAX: usize = 900_000;
 
-/// One followed file: what was read of it, and the beginning of a line whose end is not written yet.
+/// One followed file: what was read of it, and the beginning of a line whose end is not written
+/// yet.
 struct Followed {
     path: PathBuf,
     inode: u64,
@@ -43,8 +46,9 @@ impl Followed {
         Self { path: path.to_owned(), inode: 0, position: 0, partial: Vec::new() }
     }
 
-    /// Reads what was added and gives each complete line to `line`. A file that was rotated (another inode, or shorter than
-    /// before) is read from its beginning. Returns whether anything was new.
+    /// Reads what was added and gives each complete line to `line`. A file that was rotated
+    /// (another inode, or shorter than before) is read from its beginning. Returns whether anything
+    /// was new.
     fn advance(&mut self, mut line: impl FnMut(&[u8]) -> Anyhow<()>) -> Anyhow<bool> {
         let Ok(mut file) = File::open(&self.path) else { return Ok(false) };
         let meta = file.metadata()?;
@@ -182,7 +186,8 @@ fn tail(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
     Ok(())
 }
 
-/// Lines and errors of each file and minute of arrival, printed anew every second; with a limit once, when so many lines were counted.
+/// Lines and errors of each file and minute of arrival, printed anew every second; with a limit
+/// once, when so many lines were counted.
 fn rates(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
     let b = Builder::new();
     let lines = b.stream(Source::text(topic).key("file", Type::String));

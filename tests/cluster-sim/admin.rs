@@ -1,5 +1,5 @@
-//! Who administers the cluster: makes the topics, moves partitions and leaders, and has one topic
-//! come and go.
+//! The simulated admin client: creates topics, reassigns partitions, elects leaders, and repeatedly
+//! creates and deletes one topic.
 
 use crate::connection::{ClientConnection, Received, decode};
 use crate::world::World;

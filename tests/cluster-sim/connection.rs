@@ -1,5 +1,5 @@
-//! A client's connection to one node, by whole frames. It ends with the node's life; what was under
-//! way then may have happened or not.
+//! A client's framed connection to one node. It closes when the node stops, and the outcome of
+//! in-flight requests is then unknown.
 
 use bytes::Bytes;
 use wellhead_net::in_process::ClientEnd;

@@ -1,5 +1,5 @@
-//! What must be true of the partitions, whichever node is asked. The first one that shows a record
-//! says what stands at its offset, for all others and for ever.
+//! The consistency checker. The first node that exposes a record fixes the content of its offset
+//! for all nodes, permanently.
 
 use std::collections::{BTreeMap, HashMap};
 use wellhead_record::{BatchError, Batches};

@@ -1,6 +1,6 @@
-//! One machine: a disk, two clocks, and now and then a process with a whole node on them. Each life
-//! has a runtime of its own with one thread and a clock that stands still between steps. What the
-//! command does around a node is done here: who it is before it starts, the order of start and end.
+//! A simulated machine: a disk, two clocks and at most one node process. Each incarnation has a
+//! single-threaded runtime whose clock is paused between steps. Identity checks, startup and
+//! shutdown follow the same order as in `wellhead serve`.
 
 use crate::net::{Dialing, PORT, Wire, host};
 use crate::plan::Plan;

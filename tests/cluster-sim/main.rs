@@ -1,6 +1,6 @@
-//! The seeded simulation of a whole cluster: three or four real nodes, their clients, and
-//! everything that goes wrong between them. It runs seeds; `--bugs` shows that deliberate bugs are
-//! found. Each seed is one thread's work and repeats.
+//! The seeded simulation of a cluster: three or four real nodes, their clients, and injected
+//! faults. Each seed runs deterministically on one thread. `--bugs` checks that deliberate bugs are
+//! detected.
 
 mod admin;
 mod connection;

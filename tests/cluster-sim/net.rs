@@ -1,6 +1,5 @@
-//! The network between the nodes: connections that carry what is sent in its order, late, and stand
-//! still while a link is cut. A process that ends closes its connections; one whose machine loses
-//! power does not.
+//! The simulated network. Connections deliver in order, with delays, and stall during a partition.
+//! A process exit closes its connections; a power loss does not.
 
 use crate::seeds::lock;
 use crate::trace::Trace;

@@ -1,5 +1,5 @@
-//! A group without members that commits ever larger offsets, and asks for them. An acknowledged
-//! commit is never taken back, whoever coordinates the group by then.
+//! A group without members that commits and fetches increasing offsets. An acknowledged commit must
+//! survive every coordinator failover.
 
 use crate::connection::{ClientConnection, Received, decode};
 use crate::world::World;

@@ -1,5 +1,5 @@
-//! A reader of one partition: it fetches from whoever leads, record after record. What it has read
-//! must never be out of range anywhere.
+//! A consumer that reads one partition sequentially from its leader. An offset that it has read
+//! must never be out of range.
 
 use crate::connection::{ClientConnection, Received, decode};
 use crate::history::read;

@@ -1,5 +1,5 @@
-//! One seed: machines, the network between them, their clients, what goes wrong, and the checks
-//! after each step.
+//! The main loop of one seed: machines, network, clients, fault injection and the checks after each
+//! step.
 
 mod disk_faults;
 mod scenarios;

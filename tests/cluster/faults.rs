@@ -1,7 +1,7 @@
-//! Three processes with a network each, of which one is cut off, stands still or has a full disk,
-//! while a group reads what a producer writes. `make test-cluster` runs it; it takes root, since it
-//! makes namespaces. What one fault leaves behind in a client may show only with the next:
-//! `WELLHEAD_FAULTS_SEED=n` draws another order.
+//! Three processes in separate network namespaces, under a produce and consume workload. One is
+//! partitioned, paused or out of disk space. `make test-cluster` runs this as root. A fault can
+//! leave client state that only the next one exposes, so `WELLHEAD_FAULTS_SEED=n` selects another
+//! order.
 
 use std::time::Instant;
 use wellhead_base::env::Rng;

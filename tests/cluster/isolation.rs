@@ -1,4 +1,4 @@
-//! What a node must say that is cut off from its cluster, while clients reach it and others lead.
+//! The responses of a node that is isolated from its cluster but still reachable by clients.
 
 use crate::workload::{admin, ask};
 use crate::{STUCK, until};

@@ -1,9 +1,6 @@
-//! Clusters of three nodes and their clients. Owns: how nodes are started, stopped and killed
-//! (`nodes`), how they are cut off from each other (`net`), what is written and read meanwhile and
-//! what must be true of it (`work`; of the registry, `schemas`).
-//!
-//! Nothing waits for luck: a test waits until something is so, and fails when that takes longer
-//! than anything may ([`STUCK`]).
+//! The harness for three-node clusters: starting and killing nodes (`nodes`), network partitions
+//! (`net`), and workloads with their checks (`workload`, `schemas`). Tests wait for conditions, and
+//! fail after [`STUCK`].
 
 pub mod isolation;
 pub mod net;

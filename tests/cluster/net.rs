@@ -1,13 +1,9 @@
-//! Three nodes with a network of their own each, which can be cut one way, and a disk that is
-//! small.
+//! Network namespaces and small disks for three nodes. They belong to the test's PID namespace, so
+//! the kernel removes them however the test ends.
 //!
-//! Owns: the namespaces. They belong to the process of the test, which has a process namespace of
-//! its own: when it ends, however that is, its kernel ends everything in it, and nothing is left
-//! behind. What is outside is not touched.
-//!
-//! Node 1 is at 10.77.0.1 and so on, the test and its clients at [`CLIENTS`]. All hang on one
-//! bridge. A way is cut by a wrong hardware address of the other side: packets leave and reach
-//! nobody, as with a broken switch, and both ends keep their connections until they miss the other.
+//! Node 1 is at 10.77.0.1, and so on; clients are at [`CLIENTS`]. All share one bridge. A link is
+//! cut in one direction by a wrong hardware address: packets vanish as with a broken switch, and
+//! connections stay open until they time out.
 
 use crate::nodes::{Command, Process, RunningNode, secret_of};
 use crate::until;

@@ -1,4 +1,4 @@
-//! Three nodes that found each other: in this process, or as processes of the command.
+//! A cluster of three nodes, embedded or as `wellhead serve` processes.
 
 use crate::until;
 use std::io::{BufRead, BufReader};

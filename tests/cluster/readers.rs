@@ -1,4 +1,4 @@
-//! Where consumers read in a cluster: near them, and on where a log was cut.
+//! Consumers in a cluster: fetching from followers, and log truncation.
 
 use std::path::Path;
 use std::time::Duration;

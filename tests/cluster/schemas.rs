@@ -1,5 +1,4 @@
-//! Clients of the nodes' schema registries, and what must be true of what they were told: an id
-//! stands for one schema, at every node and for ever.
+//! A schema registry workload. An id must identify the same schema on every node, permanently.
 
 use crate::{STUCK, until};
 use wellhead_client::{Admin, PartitionMetadata};

@@ -1,8 +1,7 @@
-//! What clients do while nodes come and go, and what must be true afterwards.
+//! The client workload during faults, and its checks.
 //!
-//! Records are numbered, and number n goes to partition n % [`PARTITIONS`]. So the log of a
-//! partition must have ascending numbers, each once, and every one that was acknowledged where it
-//! was said to be.
+//! Record n goes to partition n % [`PARTITIONS`]. Each partition must hold ascending numbers
+//! without duplicates, and every acknowledged record at its acknowledged offset.
 
 use crate::nodes::{NODES, Nodes, RunningNode};
 use crate::{STUCK, until};

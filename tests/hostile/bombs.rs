@@ -1,5 +1,5 @@
-//! A little that decompresses to a lot (T3): sent to a broker that must open it, and to one that need not, whose consumer must. What
-//! it claims and what it yields are both bounded, whatever the codec.
+//! Compression bombs, sent to a broker that recompresses and to one that passes them to a consumer.
+//! Declared and actual sizes are bounded for every codec.
 
 use crate::MEMORY;
 use crate::memory::{directory, run_exclusively};

@@ -1,4 +1,5 @@
-//! Brokers that are made up from the first byte (T2): a cluster of a million, one whose addresses all lead back to it, one that drips.
+//! Fake brokers: a cluster of a million nodes, one whose addresses all point to itself, and one
+//! that responds a few bytes at a time.
 
 use crate::MEMORY;
 use crate::memory::run_exclusively;
@@ -19,7 +20,8 @@ use wellhead_wire::{APIS, Reader, RequestHeader};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Answers a request with these bytes, without a length, so many of them at a time and a pause after each.
+/// Answers a request with these bytes, without a length, so many of them at a time and a pause
+/// after each.
 type Script = Arc<dyn Fn(&RequestHeader, u16) -> Option<(Vec<u8>, usize)> + Send + Sync>;
 
 struct Fake {
@@ -154,7 +156,8 @@ fn a_cluster_of_a_million_brokers_is_not_believed() {
     );
 }
 
-/// Every leader has the address of the broker that was asked, which knows of no records: the producer's time is up and that is all.
+/// Every leader has the address of the broker that was asked, which knows of no records: the
+/// producer's time is up and that is all.
 #[test]
 fn leaders_that_lead_back_to_the_same_broker_take_few_connections() {
     let alone = run_exclusively();

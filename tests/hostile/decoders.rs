@@ -1,4 +1,4 @@
-//! Every message, request and response, in every version, with every place of it lied about (T1 and T2 of the decoders).
+//! Decodes every request and response in every version, with each field mutated.
 
 use crate::convert::{FromJson, Run};
 use crate::json::with_message;
@@ -60,7 +60,8 @@ fn decode(name: &str, version: i16, body: Vec<u8>, what: &str) -> Result<usize, 
     let mut run =
         Decode { body: &body, version, request, outcome: Err(DecodeError::Null), peak: 0 };
     assert!(with_message(name, &mut run), "no message {name}");
-    // A broker is believed a little more than anybody who connects to one: its answers are long by nature.
+    // A broker is believed a little more than anybody who connects to one: its answers are long by
+    // nature.
     let may = if request {
         allowed(body.len())
     } else {
@@ -114,8 +115,9 @@ fn every_place_of_every_message_in_every_version() {
     assert!(lied > 50_000 && cut > 15_000, "{lied} {cut}");
 }
 
-/// CVE-2026-111108 of Kafka's own readers: elements that are small on the wire and large in memory. Here every array says the
-/// truth, and there are as many of the smallest elements as a megabyte holds.
+/// CVE-2026-111108 of Kafka's own readers: elements that are small on the wire and large in memory.
+/// Here every array says the truth, and there are as many of the smallest elements as a megabyte
+/// holds.
 #[test]
 fn many_of_the_smallest_elements_of_every_array() {
     let _alone = run_exclusively();

@@ -1,5 +1,6 @@
-//! A data directory that somebody was at (T13): every file empty, cut, garbage, huge, a link, a pipe, a directory. The broker opens
-//! and gives out what was written and nothing else, or says what is wrong and with which file. Nothing outside is touched.
+//! A tampered data directory: each file is emptied, truncated, corrupted, enlarged, or replaced by
+//! a link, pipe or directory. The broker must serve exactly what was written or name the bad file,
+//! and touch nothing outside the directory.
 
 use crate::MEMORY;
 use crate::memory::{directory, run_exclusively};
@@ -311,7 +312,8 @@ fn a_partition_that_is_a_link_is_put_aside_and_names_with_paths_in_them_are_refu
     let (dir, elsewhere) = (root.path().join("data"), root.path().join("elsewhere"));
     fs::create_dir_all(&dir).expect("made");
     fs::create_dir_all(&elsewhere).expect("made");
-    // With a cluster's metadata, which come with its first topic: a directory that has partitions alone is refused.
+    // With a cluster's metadata, which come with its first topic: a directory that has partitions
+    // alone is refused.
     let broker = open(&dir).expect("opened");
     let at = broker.embedded_address();
     let admin = Admin::new([("bootstrap.servers", at.as_str())]).expect("an admin");

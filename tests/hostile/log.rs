@@ -1,4 +1,4 @@
-//! What is logged while a test runs, by whatever thread.
+//! Captures the log output of all threads.
 
 use parking_lot::Mutex;
 use std::io;

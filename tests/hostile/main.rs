@@ -1,7 +1,7 @@
-//! Hostile bytes against what reads them: requests against the decoders and the server (`decoders`, `server`), answers against the
-//! client (`answers`), compressed batches (`bombs`), a data directory (`files`). One rule for all: an error or an answer, no panic,
-//! and memory in proportion to the bytes that came. The memory is counted by the allocator of this process, so one test runs at a
-//! time (`memory::alone`).
+//! Malformed input: requests (`decoders`, `server`), responses (`responses`), compressed batches
+//! (`bombs`) and data directories (`files`). Each must give a result or an error, without a panic,
+//! in memory proportional to its size. The allocator counts for the whole process, so tests run one
+//! at a time.
 
 // What wire's own tests have of the messages; not all of it is used here.
 #[allow(dead_code)]

@@ -1,5 +1,4 @@
-//! What this process has allocated, panics that were caught somewhere, and one test at a time, since both are counted for all
-//! threads together.
+//! Process-wide counters of allocations and panics, and the lock that serializes the tests.
 
 use crate::MEMORY;
 use parking_lot::{Mutex, MutexGuard};
@@ -9,7 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 static ALONE: Mutex<()> = Mutex::new(());
 static PANICS: AtomicUsize = AtomicUsize::new(0);
 
-/// Held by a test for as long as it runs. Ends with an error if anything panicked meanwhile, in whatever thread.
+/// Held by a test for as long as it runs. Ends with an error if anything panicked meanwhile, in
+/// whatever thread.
 pub struct ExclusiveRun {
     _guard: MutexGuard<'static, ()>,
     panics: usize,

@@ -1,5 +1,5 @@
-//! A broker that lies: it stands before a real one, passes on what it is asked, and says something else at one place of one kind of
-//! answer, for as many answers as it was told to. Then it is honest again.
+//! A proxy in front of a real broker that corrupts one field in a given number of responses of one
+//! API.
 
 use crate::memory::directory;
 use crate::schema::Message;
@@ -128,7 +128,8 @@ impl Proxy {
     }
 }
 
-/// The places of an answer, one for each field: of the elements of an array the first one stands for all.
+/// The places of an answer, one for each field: of the elements of an array the first one stands
+/// for all.
 pub fn places(m: &Message, version: i16, body: &[u8]) -> Vec<Mark> {
     let mut out: Vec<Mark> = Vec::new();
     for mark in walk::marks(m, version, body).map(|m| m.0).unwrap_or_default() {
@@ -194,7 +195,8 @@ async fn pass(
     }
 }
 
-/// What goes out instead of an answer, its length field included; nothing ends the connection. None: the answer as it is.
+/// What goes out instead of an answer, its length field included; nothing ends the connection.
+/// None: the answer as it is.
 fn changed(
     state: &Mutex<State>,
     definitions: &[Message],

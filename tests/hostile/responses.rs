@@ -1,5 +1,5 @@
-//! A lying broker against our clients (T2): every place of every answer that they read, one lie at a time, told twice. Whatever is
-//! done with it is an error that says so or no matter; and as soon as the broker is honest again it works.
+//! Malformed responses to our clients. Each field is mutated in turn, in two consecutive responses.
+//! The client must report an error or be unaffected, and recover when responses are valid again.
 
 use crate::MEMORY;
 use crate::memory::run_exclusively;
@@ -120,11 +120,13 @@ fn read_one(c: &Consumer, proxy: &Proxy) -> Result<(), Error> {
         if let Some(e) = last.take_if(|e| {
             proxy.words().starts_with("API 18 ") && e.code == Code::UNSUPPORTED_FEATURE
         }) {
-            // The broker said that it cannot do what a consumer needs, which is believed for as long as the connection lasts.
+            // The broker said that it cannot do what a consumer needs, which is believed for as
+            // long as the connection lasts.
             return Err(e);
         }
         if c.assignment().iter().any(|p| *p != TopicPartition::new("abc", 0)) {
-            // The group gave it a partition that there is not. It waits for that one to come, as it was told.
+            // The group gave it a partition that there is not. It waits for that one to come, as it
+            // was told.
             return Err(Error::new(
                 Code::UNKNOWN_PARTITION,
                 format!("assigned {:?}", c.assignment()),
@@ -210,7 +212,8 @@ fn lane(all: &Arc<Vec<Message>>, stop: &Arc<AtomicBool>) -> (Proxy, std::thread:
     p.send(&ProducerRecord::to("abc").partition(0).value(b"zero")).expect("room");
     assert_eq!(p.flush(PATIENCE), 0);
     let stop = stop.clone();
-    // A lie about an offset may send a consumer to the end of the log: something always comes behind it.
+    // A lie about an offset may send a consumer to the end of the log: something always comes
+    // behind it.
     let feeder = std::thread::spawn(move || {
         while !stop.load(Ordering::SeqCst) {
             let _ = p.send(&ProducerRecord::to("abc").partition(0).value(b"zero"));

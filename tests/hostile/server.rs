@@ -1,5 +1,6 @@
-//! The same lies through the server's real path: frames to an open broker, in process and over TCP. Every frame is answered or ends
-//! its connection with a log line that names the peer, the broker goes on, and what a frame costs stays in proportion to it.
+//! Sends mutated requests to a running broker, in process and over TCP. Each gets a response, or
+//! closes its connection with a log line that names the peer. The broker keeps running, and its
+//! memory use is proportional to the frame.
 
 use crate::memory::{allowed, directory, run_exclusively};
 use crate::schema::{Field, Message, Type};
@@ -170,7 +171,8 @@ fn batch() -> Vec<u8> {
     b.finish().expect("a batch")
 }
 
-/// Fields of a request that does something: the topic that exists, its first partition, short waits.
+/// Fields of a request that does something: the topic that exists, its first partition, short
+/// waits.
 fn sensible(topic: TopicId) -> impl Fn(&str, &Field) -> Option<Content> {
     let batch = batch();
     move |path, f| {
@@ -263,7 +265,8 @@ fn every_lie_is_answered_or_ends_its_connection() {
         let (places, _) = marks(m, *version, &body).expect("what was built can be walked");
         let mut frames = Vec::new();
         for place in &places {
-            // Lies about lengths are the decoder's affair, which has seen them all; here they and the integers go on behind it.
+            // Lies about lengths are the decoder's affair, which has seen them all; here they and
+            // the integers go on behind it.
             for lie in lies(&body, place) {
                 frames.push((
                     lie.what,
@@ -382,7 +385,8 @@ fn wrong_keys_versions_and_sizes() {
             began.elapsed()
         );
     }
-    // The largest size that is accepted, and hardly any of it: nothing is allocated for what did not come.
+    // The largest size that is accepted, and hardly any of it: nothing is allocated for what did
+    // not come.
     let before = MEMORY.current_usage();
     MEMORY.reset_peak_usage();
     let mut held = Vec::new();
@@ -456,7 +460,8 @@ fn many_small_elements_through_the_handlers() {
                 assert_ne!(outcome, Outcome::Waits, "{} v{version} many {path}", m.name);
                 (MEMORY.peak_usage().saturating_sub(before), began.elapsed())
             };
-            // In proportion to the elements, of which there may be so many; not more than some hundred bytes for each.
+            // In proportion to the elements, of which there may be so many; not more than some
+            // hundred bytes for each.
             let may = allowed(len) + 512 * elements.min(REQUEST_ELEMENTS_MAX);
             // The whole process is counted, also what the node does by itself meanwhile. What the
             // request takes, it takes each time.

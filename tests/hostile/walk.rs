@@ -1,5 +1,5 @@
-//! Bytes of a message by its definition: written with something in every field (`build`), and read again into a list of the places
-//! where a peer can lie (`marks`). Made from Kafka's definitions alone; the generated code has no part in it.
+//! Builds a message with every field set (`build`), and lists the positions that can be mutated
+//! (`marks`). It uses only Kafka's definitions, not our generated code.
 
 use crate::schema::{self, Field, Message, Struct, Type};
 use std::path::Path;

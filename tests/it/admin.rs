@@ -1,4 +1,4 @@
-//! The admin port from outside: what its pages say of a node that works, and whom it refuses.
+//! The admin HTTP endpoints: their content on a healthy node, and the requests that they reject.
 
 use super::embedded::WAIT;
 use std::collections::BTreeMap;
@@ -154,7 +154,8 @@ fn the_admin_port_answers_what_it_knows_and_refuses_the_rest() {
     drop(s);
     assert_eq!(get(at, "/healthz").0, 200, "it goes on");
     broker.close().expect("a clean stop");
-    // What cannot be listened on fails the whole open, with its name, and leaves the directory free.
+    // What cannot be listened on fails the whole open, with its name, and leaves the directory
+    // free.
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let properties = [(
         "wellhead.admin.listener".to_owned(),

@@ -1,5 +1,5 @@
-//! Data directories as a node finds them: several at once, one of them gone, copies, lost parts, a later format. What is refused is
-//! refused in a sentence that says what to do, by `inspect` as by `open`, and no byte of it changes.
+//! Opening data directories: several, missing, copied, incomplete, or of a later format. `inspect`
+//! and `open` refuse with the same actionable message and change nothing.
 
 use crate::embedded::WAIT;
 use std::collections::BTreeMap;
@@ -200,7 +200,8 @@ fn a_missing_directory_takes_its_own_partitions_out_of_service_and_no_others() {
     broker.close().expect("a clean stop");
 }
 
-/// Each row does something to a directory that was used (and one beside it), which then must not open, with these words.
+/// Each row does something to a directory that was used (and one beside it), which then must not
+/// open, with these words.
 #[test]
 fn what_is_refused_is_said_and_left_as_it_was() {
     type Case = (

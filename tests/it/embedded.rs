@@ -1,4 +1,5 @@
-//! An embedded broker and our own clients in one process: produce, read in a group, replay, restart.
+//! An embedded broker and our own clients in one process: produce, read in a group, replay,
+//! restart.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -154,8 +155,9 @@ fn admin_makes_and_removes_topics() {
     assert!(admin.metadata(None, WAIT).expect("metadata").topics.iter().all(|t| &*t.name != "a"));
 }
 
-/// A power cut in the middle of a deletion can leave a directory of records without its topic id. A topic made under its name later must
-/// not get them: it was taken for the new topic's own, once the power went again before the new id was written (simulation, seed 1121).
+/// A power cut in the middle of a deletion can leave a directory of records without its topic id. A
+/// topic made under its name later must not get them: it was taken for the new topic's own, once
+/// the power went again before the new id was written (simulation, seed 1121).
 #[test]
 fn a_new_topic_does_not_get_what_an_interrupted_deletion_left() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -1,5 +1,5 @@
-//! Our clients against a cluster that is not ours: Apache Kafka, started by `tests/interop/test_against_kafka.py`, which names it in
-//! WELLHEAD_TEST_BOOTSTRAP and runs this. Ignored where nobody does, since Java may be missing.
+//! Our clients against Apache Kafka. `tests/interop/test_against_kafka.py` starts it and sets
+//! WELLHEAD_TEST_BOOTSTRAP. The tests are ignored otherwise, since Java may be missing.
 
 use crate::embedded::WAIT;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -37,7 +37,8 @@ fn create(topic: &str, partitions: i32, configs: &[(&str, &str)]) {
     admin().create_topics(&[topic], WAIT, false).expect("create").remove(0).1.expect("created");
 }
 
-/// Sends `n` numbered records to partition 0 and waits until all are acknowledged; the offset of each.
+/// Sends `n` numbered records to partition 0 and waits until all are acknowledged; the offset of
+/// each.
 fn produce(topic: &str, from: u64, n: u64, first_ms: i64, more: &[(&str, &str)]) -> Vec<i64> {
     let address = address();
     let p = Producer::new([("bootstrap.servers", address.as_str())].iter().chain(more).copied())
@@ -117,7 +118,8 @@ fn against_kafka_records_come_back_with_every_codec() {
         let topic = fresh(codec);
         create(&topic, 1, &[]);
         let first = now_ms() - 100_000;
-        // Straight after the topic was made, when its leader is still finding out: nothing may come out of order.
+        // Straight after the topic was made, when its leader is still finding out: nothing may come
+        // out of order.
         let offsets = produce(
             &topic,
             0,

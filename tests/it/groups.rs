@@ -1,5 +1,5 @@
-//! Groups of our own consumers over an embedded broker: members come and go and every record is read once; static members; what
-//! an administrator sees; a member that nobody understands.
+//! Consumer groups on an embedded broker: rebalances, static members, admin descriptions, and a
+//! member with unreadable metadata.
 
 use crate::embedded::{WAIT, open};
 use std::collections::BTreeMap;
@@ -220,7 +220,8 @@ fn a_static_member_comes_back_to_what_it_had() {
     };
     let (id, had) = assignment("b");
     let (other, _) = assignment("a");
-    // A static member that closes does not leave; within its session it comes back under another id to the same partitions.
+    // A static member that closes does not leave; within its session it comes back under another id
+    // to the same partitions.
     b.leave();
     let b = member("b");
     board.wait_for_share(&["a", "b"]);
@@ -293,8 +294,8 @@ impl Raw {
     }
 }
 
-/// A leader that could not read what another member wants gave up, joined again, and so on for as long as that member stayed: the
-/// group stood still.
+/// A leader that could not read what another member wants gave up, joined again, and so on for as
+/// long as that member stayed: the group stood still.
 #[test]
 fn a_member_whose_subscription_cannot_be_read_gets_nothing_and_holds_up_nobody() {
     let garbage: &[&[u8]] = &[

@@ -1,7 +1,8 @@
-//! A data directory that Apache Kafka 4.3.1 wrote (one node in KRaft mode, stopped cleanly after a restart), opened as it is:
-//! `vectors/kafka-dir`. It holds the topic `orders` of two partitions (50 records by five idempotent producers, ten with each codec,
-//! and one record after the restart), a deleted topic, and the group `billing` with an offset. The interop tests do the same with
-//! directories that they let Kafka write, larger ones and one of a Kafka that was killed.
+//! A data directory that Apache Kafka 4.3.1 wrote (one node in KRaft mode, stopped cleanly after a
+//! restart), opened as it is: `vectors/kafka-dir`. It holds the topic `orders` of two partitions
+//! (50 records by five idempotent producers, ten with each codec, and one record after the
+//! restart), a deleted topic, and the group `billing` with an offset. The interop tests do the same
+//! with directories that they let Kafka write, larger ones and one of a Kafka that was killed.
 
 use crate::embedded::WAIT;
 use std::path::Path;
@@ -30,7 +31,8 @@ fn kafkas() -> tempfile::TempDir {
     dir
 }
 
-/// All records of a partition: offset, timestamp, leader epoch, key, value, value of the first header.
+/// All records of a partition: offset, timestamp, leader epoch, key, value, value of the first
+/// header.
 fn records(
     broker: &Broker,
     partition: i32,
@@ -132,7 +134,8 @@ fn everything_in_it_is_served_and_goes_on() {
         }
         let committed =
             admin.list_group_offsets("billing", None, false, WAIT).expect("offsets").remove(0);
-        // The client that committed it (confluent-kafka for Python) sends the zero behind its text along.
+        // The client that committed it (confluent-kafka for Python) sends the zero behind its text
+        // along.
         assert_eq!(
             (committed.offset, committed.metadata.as_deref(), committed.tp()),
             (17, Some("note\0"), here)
@@ -173,7 +176,8 @@ fn what_cannot_be_served_is_said_and_nothing_is_touched() {
     };
     let e = refused(&[("node.id", "2")]);
     assert!(e.message().contains("node.id=1"), "{e}");
-    // Kafka noted an aborted transaction; a reader of committed records would have to be told of it.
+    // Kafka noted an aborted transaction; a reader of committed records would have to be told of
+    // it.
     let index = dir.path().join("orders-0/00000000000000000000.txnindex");
     std::fs::write(&index, [0; 34]).expect("a transaction index");
     let e = refused(&[]);

@@ -1,5 +1,5 @@
-//! A program whose configuration names a group, as one that a service has for all its clients does. Its offsets are in its own group;
-//! an earlier release had them in the one that was named, and what was counted then goes on from there.
+//! A streams program whose configuration has a `group.id`. It commits to its own group, and resumes
+//! from the offsets that release 0.1.0 committed to the configured one.
 
 use super::embedded::{WAIT, open};
 use std::time::{Duration, Instant};
@@ -58,7 +58,8 @@ fn what_was_counted_under_another_group_goes_on() {
     let bootstrap = broker.bootstrap_servers();
     produce(&bootstrap, 60);
     run(&bootstrap, None, 60);
-    // As an earlier release left it: all offsets in the group that was named. The counted records are gone by now.
+    // As an earlier release left it: all offsets in the group that was named. The counted records
+    // are gone by now.
     let admin = Admin::new([("bootstrap.servers", bootstrap.as_str())]).expect("an admin");
     let left = admin.list_group_offsets(APPLICATION, None, true, WAIT).expect("its offsets");
     assert!(left.iter().any(|o| o.topic.ends_with("-changelog")), "{left:?}");

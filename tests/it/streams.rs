@@ -1,4 +1,5 @@
-//! Stream programs against an embedded broker: what they write, what they keep over a restart, and what kill -9 leaves of them.
+//! Streams programs on an embedded broker: their output, and their state after a restart or kill
+//! -9.
 
 use super::embedded::{WAIT, open};
 use std::collections::BTreeMap;
@@ -140,8 +141,8 @@ fn a_word_count_goes_on_after_a_restart_and_counts_nothing_twice() {
     broker.close().expect("a clean stop");
 }
 
-/// A second process of a program takes over some of its tasks, and gives them back: rows move by topics meanwhile, and nothing is lost
-/// or counted twice.
+/// A second process of a program takes over some of its tasks, and gives them back: rows move by
+/// topics meanwhile, and nothing is lost or counted twice.
 #[test]
 fn tasks_are_shared_with_a_second_process_and_come_back() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -231,8 +232,8 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
     broker.close().expect("a clean stop");
 }
 
-/// What lies in several partitions when a program starts is worked off in the order of event time, so that nothing is late where rows of
-/// all partitions meet.
+/// What lies in several partitions when a program starts is worked off in the order of event time,
+/// so that nothing is late where rows of all partitions meet.
 #[test]
 fn a_backlog_of_several_partitions_is_read_as_it_happened() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -301,7 +302,8 @@ fn windows_plan() -> Plan {
         Source::json(topic, &[("k", Type::String), ("v", Type::Int), ("ts", Type::Timestamp)])
             .time("ts")
     };
-    // One partition, so that rows come in the order of their time and none is late whenever it is read.
+    // One partition, so that rows come in the order of their time and none is late whenever it is
+    // read.
     let windows = b
         .stream(source("one"))
         .group_by(&["k"])
@@ -319,7 +321,8 @@ fn windows_plan() -> Plan {
 fn the_program_that_is_killed() {
     let Ok(bootstrap) = std::env::var("STREAMS_BOOTSTRAP") else { return };
     let mut config = Config::new("killed", bootstrap);
-    // A process that comes back under its name takes its place over at once, instead of waiting for the dead one's session to end.
+    // A process that comes back under its name takes its place over at once, instead of waiting for
+    // the dead one's session to end.
     config.client.push(("group.instance.id".into(), "one".into()));
     config.commit_interval_ms = 30;
     config.snapshot_interval_ms = 200;
@@ -331,7 +334,8 @@ fn the_program_that_is_killed() {
     }
 }
 
-/// kill -9 at any moment, 50 rounds: in the end the results are those of a program that was never interrupted.
+/// kill -9 at any moment, 50 rounds: in the end the results are those of a program that was never
+/// interrupted.
 #[test]
 fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
     let seed = std::env::var("STREAMS_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(7);
@@ -404,7 +408,8 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
     let far = ts + 1_000_000;
     produce(&bootstrap, "one", [(0, format!("{{\"k\":\"end\",\"v\":1,\"ts\":{far}}}"), far)]);
     let json = |t: &str| serde_json::from_str::<serde_json::Value>(t).expect("JSON");
-    // The last record of a key is its result; a final window must be the same every time that it was written.
+    // The last record of a key is its result; a final window must be the same every time that it
+    // was written.
     let mut last = (BTreeMap::new(), BTreeMap::new());
     let full = || {
         let evens: BTreeMap<String, i64> = read_all(&bootstrap, "evens")

@@ -1,5 +1,4 @@
-//! How long nobody can commit after a leader is gone, in virtual time: from its end to the first
-//! proposal that another voter acknowledges.
+//! Measures failover in virtual time, from the leader's death to the next committed proposal.
 
 use crate::history::lock;
 use crate::plan::Plan;

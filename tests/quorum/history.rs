@@ -1,5 +1,5 @@
-//! What was committed, as everybody must see it. Each machine's image tells it what it replays; the
-//! first one that replays a batch says what stands at its offset, for all others and for ever.
+//! The committed log. The first voter that replays a batch fixes the content of its offset for all
+//! voters, permanently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,5 @@
-//! One machine: a disk, a clock, and now and then a process with a voter on them. Each life has a
-//! runtime of its own with one thread and a clock that stands still between steps.
+//! A simulated machine: a disk, a clock and at most one voter process. Each incarnation has a
+//! single-threaded runtime whose clock is paused between steps.
 
 use crate::history::{Model, Shared, lock, verify};
 use crate::net::Wire;

@@ -1,6 +1,6 @@
-//! The seeded simulation of a cluster's voters. It runs seeds; `--bugs` shows that deliberate bugs
-//! are found, `--fail-over` measures how long a quorum is without a leader. Each seed is one
-//! thread's work and repeats.
+//! The seeded simulation of the metadata quorum. Each seed runs deterministically on one thread.
+//! `--bugs` checks that deliberate bugs are detected, and `--fail-over` measures the time without a
+//! leader.
 
 mod damage;
 mod failover;

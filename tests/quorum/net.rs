@@ -1,5 +1,5 @@
-//! The network between machines: messages that are lost, doubled, late, in another order; and links
-//! that are cut one way or both.
+//! The simulated network: lost, duplicated, delayed and reordered messages, and one-way or two-way
+//! partitions.
 
 use crate::history::lock;
 use bytes::Bytes;

@@ -1,5 +1,5 @@
-//! What one seed may meet: classes of faults are switched on or off, so that each seed goes deep
-//! into a few.
+//! The fault classes of one seed. Each seed enables only a few, to explore them in depth (swarm
+//! testing).
 
 use wellhead_base::env::Rng;
 use wellhead_quorum::QuorumTiming;

@@ -1,6 +1,5 @@
-//! Runs seeds: over threads, some of them twice, and with a deliberate bug until one is found. Owns: how
-//! seeds are spread, and what a panic in one means. Does not own: what a seed is. The simulations of a
-//! cluster share it.
+//! The seed runner of the quorum and cluster simulations. It distributes seeds over threads,
+//! repeats some to check determinism, reports panics, and searches for deliberate bugs.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -55,7 +54,8 @@ pub fn run(course: impl FnOnce() -> Run) -> Run {
     run
 }
 
-/// Runs seeds over threads, with `first_only` until one fails. Gives the failures, and what was met.
+/// Runs seeds over threads, with `first_only` until one fails. Gives the failures, and what was
+/// met.
 pub fn sweep(
     one: &(dyn Fn(u64) -> Run + Sync),
     from: u64,
@@ -178,8 +178,8 @@ impl Args {
     }
 }
 
-/// Runs the seeds that were asked for and prints what became of them. `who` is the program, `what` the word
-/// for its last line.
+/// Runs the seeds that were asked for and prints what became of them. `who` is the program, `what`
+/// the word for its last line.
 pub fn report(one: &(dyn Fn(u64) -> Run + Sync), a: &Args, who: &str, what: &str) -> bool {
     let began = std::time::Instant::now();
     let (failed, met) = sweep(one, a.from, a.seeds, a.threads, false);

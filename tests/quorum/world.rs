@@ -1,4 +1,4 @@
-//! One seed: machines, the network between them, what goes wrong, and the checks after each step.
+//! The main loop of one seed: machines, network, fault injection and the checks after each step.
 
 use crate::damage::{self, Backup};
 use crate::history::{Shared, figure, lock};
@@ -366,7 +366,8 @@ impl World {
     // ---- faults ----
 
     fn go_wrong(&mut self) {
-        // A loss that leaves no trace is safe only while the peers answer (docs/guides/recovery.md).
+        // A loss that leaves no trace is safe only while the peers answer
+        // (docs/guides/recovery.md).
         self.healing.take_if(|(slot, end)| self.machines[*slot].image_at() > *end);
         if self.healing.is_some() || self.damage() {
             return;
@@ -447,7 +448,8 @@ impl World {
         }
     }
 
-    /// Now and then backs up a machine, restores it, or damages a file. Often all others restart, too.
+    /// Now and then backs up a machine, restores it, or damages a file. Often all others restart,
+    /// too.
     fn damage(&mut self) -> bool {
         let due = self.plan.damages > 0
             && self.rng.below(1_000_000) < self.plan.damages * self.plan.step_ms;

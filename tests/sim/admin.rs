@@ -1,5 +1,5 @@
-//! The admin of one seed: topics come, change and go. Owns: what the metadata must say. A command whose answer was lost has happened
-//! or not; the next look decides, and then it stays so.
+//! The simulated admin client, which creates, alters and deletes topics and checks the metadata. If
+//! a response is lost, the next Metadata response decides the outcome, which must then stay fixed.
 
 use crate::clients::Marks;
 use crate::world::{Step, World, broken};
@@ -212,7 +212,8 @@ impl Admin {
         Ok(())
     }
 
-    /// Compares the metadata with what was acknowledged. `died` gets the topics whose unanswered deletion turns out to have happened.
+    /// Compares the metadata with what was acknowledged. `died` gets the topics whose unanswered
+    /// deletion turns out to have happened.
     pub fn check(&mut self, world: &mut World, died: &mut Vec<(String, TopicId)>) -> Step {
         let r = world.call(12, &MetadataRequest { topics: None, ..Default::default() })?;
         let mut there: BTreeMap<String, (TopicId, i32)> = BTreeMap::new();

@@ -1,8 +1,6 @@
-//! The clients of one seed and its course: producers, readers, groups, an admin; what they know, in the oracles; and the loop that
-//! lets one of them do something, then something go wrong, then looks whether everything is still true.
-//!
-//! Owns: what is asked and what an answer means. Does not own: the node and its faults (`world`), the invariants of a partition
-//! (`oracle`), topics and groups (`admin`, `groups`).
+//! The clients of one seed and its main loop: a client action, a fault, then the checks. `world`
+//! has the node and its faults, `oracle` the partition invariants, and `admin` and `groups` the
+//! other workloads.
 
 mod producers;
 mod readers;
@@ -163,9 +161,11 @@ impl Sim {
     fn after_start(&mut self, cut: bool) -> Step {
         self.disconnected();
         self.parts.iter_mut().for_each(|p| p.cut |= cut);
-        // What a power cut may take is settled at once, even if the node dies again before all was looked at.
+        // What a power cut may take is settled at once, even if the node dies again before all was
+        // looked at.
         for i in 0..self.parts.len() {
-            // One that is out of service for its damage comes back when a power cut took all that was behind the damage.
+            // One that is out of service for its damage comes back when a power cut took all that
+            // was behind the damage.
             if !self.parts[i].alive && !self.parts[i].rotten {
                 continue;
             }
@@ -389,7 +389,8 @@ impl Sim {
         Ok(())
     }
 
-    /// A bit of a partition's log flips. Partitions that are compacted are left alone: what is missing there was perhaps replaced.
+    /// A bit of a partition's log flips. Partitions that are compacted are left alone: what is
+    /// missing there was perhaps replaced.
     fn rot_a_log(&mut self) {
         let choices: Vec<usize> = (0..self.parts.len())
             .filter(|p| self.parts[*p].alive && !self.parts[*p].compact)

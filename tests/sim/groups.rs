@@ -1,5 +1,6 @@
-//! Two groups of one seed: `solo` commits offsets without members, `team` has members that join, beat, commit and leave. Owns: what
-//! is known of committed offsets. What is committed only grows, so an answer below an earlier one is a commit that was lost.
+//! Two consumer groups: `solo` commits without members, and the members of `team` join, send
+//! heartbeats, commit and leave. Offsets only grow, so a lower fetched offset reveals a lost
+//! commit.
 
 use crate::clients::Marks;
 use crate::oracle::Part;

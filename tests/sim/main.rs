@@ -1,6 +1,6 @@
-//! The seeded simulation of one node. `make sim SEEDS=n [FROM=seed]` runs seeds; `--bugs` shows that deliberate bugs are found.
-//! Each seed is one thread's work and repeats byte for byte; seeds are spread over threads. Ends with one line that says how many
-//! passed and failed.
+//! The seeded simulation of one node. `make sim SEEDS=n [FROM=seed]` runs seeds; `--bugs` shows
+//! that deliberate bugs are found. Each seed is one thread's work and repeats byte for byte; seeds
+//! are spread over threads. Ends with one line that says how many passed and failed.
 
 mod admin;
 mod clients;
@@ -106,7 +106,8 @@ fn run(
     }
 }
 
-/// Runs seeds over threads until they are done, or with `first_only` until one fails. Gives the failures.
+/// Runs seeds over threads until they are done, or with `first_only` until one fails. Gives the
+/// failures.
 fn sweep(a: &Args, from: u64, seeds: u64, first_only: bool) -> (Vec<(u64, String, String)>, Marks) {
     let next = AtomicU64::new(0);
     let stop = AtomicBool::new(false);

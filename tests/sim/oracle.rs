@@ -1,9 +1,9 @@
-//! What a partition must and must not give, from what its clients were told. Owns: the invariants I-ACK, I-ORD and I-READ. Does not
-//! own: how records are asked for (`world`), what is sent (`clients`).
+//! The invariants of a partition, checked against the responses that clients received.
 //!
-//! I-ACK: what was acknowledged is there, at its offset, and once when its producer is idempotent. I-ORD: offsets have no gap (but by
-//! compaction) and one producer's records stand in its order. I-READ: what was read once is read again, unless it was deleted or
-//! compacted on purpose. Under class `page-cache` a power cut, and nothing else, may take off the end.
+//! I-ACK: an acknowledged record exists at its offset, exactly once if its producer is idempotent.
+//! I-ORD: offsets have no gaps except by compaction, and a producer's records keep their order.
+//! I-READ: a record that was read stays readable unless it is deleted or compacted. With
+//! `page-cache`, only a power loss may truncate the log.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use wellhead_base::TopicId;
@@ -13,7 +13,8 @@ use wellhead_record::{BatchError, Batches};
 /// A broken invariant, in words.
 pub type Checked<T = ()> = Result<T, String>;
 
-/// One record that a client made up. Its number travels in a header, and everything else follows from the number.
+/// One record that a client made up. Its number travels in a header, and everything else follows
+/// from the number.
 #[derive(Debug, Clone)]
 pub struct Sent {
     pub part: usize,
@@ -85,7 +86,8 @@ pub struct Part {
     pub shrinks: bool,
     /// A power cut whose loss is not settled yet.
     pub cut: bool,
-    /// A bit of its log flipped: what is served must be right all the same, and what is missing must be told.
+    /// A bit of its log flipped: what is served must be right all the same, and what is missing
+    /// must be told.
     pub rotten: bool,
     /// Its topic is there.
     pub alive: bool,
@@ -102,7 +104,8 @@ pub struct Part {
     at: HashMap<u64, i64>,
     /// The highest high watermark that anybody was told.
     pub high: i64,
-    /// The log start never lies below what was acknowledged, nor above what was asked for (unless the partition shrinks).
+    /// The log start never lies below what was acknowledged, nor above what was asked for (unless
+    /// the partition shrinks).
     pub start_acked: i64,
     pub start_asked: i64,
     start_seen: i64,
@@ -265,7 +268,8 @@ impl Part {
         Ok(())
     }
 
-    /// Everything from the log's start to the high watermark was read; `observe` has seen it. Later requests have `tag` or a higher one.
+    /// Everything from the log's start to the high watermark was read; `observe` has seen it. Later
+    /// requests have `tag` or a higher one.
     pub fn complete(&mut self, me: usize, page: &Page, tag: u64, sent: &[Sent]) -> Checked {
         let name = self.name();
         let (from, to) = (page.log_start, page.high_watermark);
@@ -286,7 +290,8 @@ impl Part {
         known.extend(&self.acked);
         known.extend(&self.appended);
         let mut tombstone: HashMap<u64, i64> = HashMap::new();
-        // One whose answer was lost may have been written, have taken its key away and be gone itself.
+        // One whose answer was lost may have been written, have taken its key away and be gone
+        // itself.
         let heard: BTreeSet<u64> = known.values().copied().collect();
         if self.compact {
             for (id, s) in sent.iter().enumerate().filter(|(id, s)| {
@@ -362,8 +367,9 @@ impl Part {
         Ok(())
     }
 
-    /// A bit of it flips. Recovery cannot tell damage of what was written last from a tear, and may cut it off, with a line in the
-    /// node's log: from now on it promises what class `page-cache` promises.
+    /// A bit of it flips. Recovery cannot tell damage of what was written last from a tear, and may
+    /// cut it off, with a line in the node's log: from now on it promises what class `page-cache`
+    /// promises.
     pub fn rots(&mut self) {
         self.rotten = true;
         self.durable = false;
@@ -393,7 +399,8 @@ impl Part {
     }
 }
 
-/// Reads a fetch's bytes: every batch must be whole, its checksum right and its records what their numbers say.
+/// Reads a fetch's bytes: every batch must be whole, its checksum right and its records what their
+/// numbers say.
 pub fn read_batches(bytes: &[u8], sent: &[Sent]) -> Checked<(Vec<FetchedRecord>, Option<i64>)> {
     let mut out = Vec::new();
     let mut next = None;

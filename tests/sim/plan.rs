@@ -1,5 +1,5 @@
-//! What one seed may meet: whole classes of faults and of work are switched on or off, so that each seed goes deep into a few of
-//! them (swarm testing), and the node's properties are drawn.
+//! The fault classes, workloads and node properties of one seed. Each seed enables only a few
+//! classes, to explore them in depth (swarm testing).
 
 use wellhead_base::env::Rng;
 

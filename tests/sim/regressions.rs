@@ -1,5 +1,5 @@
-//! Seeds that found a bug of ours once, by name. They run with every sweep. What such a seed does changes with the simulation, so that
-//! the bug itself is held by a test in a few steps beside the code (`core/log/src/tests/found.rs`).
+//! Seeds that once found a bug; every sweep runs them. A seed's behaviour changes with the
+//! simulation, so each bug also has a unit test in the log crate.
 
 /// What was wrong, the seed that showed it, and its number of steps.
 pub const SEEDS: &[(&str, u64, u64)] = &[

@@ -1,5 +1,4 @@
-//! What happened, as lines; printed only when somebody wants to read them. Two runs of a seed must give the same lines, so that a figure
-//! of them shows whether they did.
+//! The event trace of a seed, printed on request. Its digest checks that two runs are identical.
 
 #[derive(Debug, Default)]
 pub struct Trace {

@@ -1,8 +1,7 @@
-//! One node on a machine that fails: its lives one after the other, its connections, virtual time, and what goes wrong.
+//! One node on a faulty machine: its incarnations, connections, disk and virtual time.
 //!
-//! Owns: the simulated disk, the runtime of a life, the order in which things happen. Does not own: what is asked (`clients`) and
-//! what must be true (`oracle`). Invariant: everything that happens follows from the seed. There is one thread; the runtime's clock
-//! stands still but when the simulation sleeps; the commit thread's work is done here, by hand; nothing reads the real time.
+//! The seed determines everything. There is one thread, the clock advances only when the simulation
+//! sleeps, and this module runs the commit thread's work itself.
 
 use crate::oracle::Checked;
 use crate::plan::Plan;
@@ -255,7 +254,8 @@ impl World {
         self.inbox.lock().expect("one thread").clear();
     }
 
-    /// The machine or the process goes and comes back, if need be several times. Says whether the power was cut.
+    /// The machine or the process goes and comes back, if need be several times. Says whether the
+    /// power was cut.
     pub fn restart(&mut self) -> Step<bool> {
         let mut cut = false;
         for attempt in 0..STARTS_MAX {
@@ -265,7 +265,8 @@ impl World {
             if self.disk.chaos_errors() > 0
                 && !self.disk.files().iter().any(|f| f.ends_with(".wellhead-sync-failed"))
             {
-                // A sync may have failed and the mark that says so too; then the machine has to be restarted.
+                // A sync may have failed and the mark that says so too; then the machine has to be
+                // restarted.
                 power = true;
             }
             if power {
@@ -345,9 +346,11 @@ impl World {
         self.start()
     }
 
-    /// Flips a bit of what a CRC covers, in a batch of a closed segment of this partition's. False: it has none.
+    /// Flips a bit of what a CRC covers, in a batch of a closed segment of this partition's. False:
+    /// it has none.
     pub fn rot_log(&mut self, dir: &str) -> bool {
-        // What no CRC covers (as in Kafka) is the beginning of a batch: its offset, its length, its leader epoch.
+        // What no CRC covers (as in Kafka) is the beginning of a batch: its offset, its length, its
+        // leader epoch.
         const COVERED_FROM: u64 = 16;
         let mut files: Vec<PathBuf> = self
             .disk
@@ -451,7 +454,8 @@ impl World {
         Ok(tag)
     }
 
-    /// Lets time pass: tasks run, timers fire, and unless the disk is slow what was appended becomes durable.
+    /// Lets time pass: tasks run, timers fire, and unless the disk is slow what was appended
+    /// becomes durable.
     pub fn tick(&mut self, ms: u64) -> Step {
         let life = self.incarnation();
         life.runtime.block_on(async { tokio::time::sleep(Duration::from_millis(ms)).await });

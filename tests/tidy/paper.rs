@@ -1,4 +1,4 @@
-//! The manual holds itself: the files that it names are there, and its lines end at 100 columns.
+//! Documentation checks: referenced files exist, and lines end at 100 columns.
 
 use super::{files, root};
 use std::path::Path;

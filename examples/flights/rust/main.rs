@@ -150,7 +150,8 @@ fn run_broker(dir: &str) -> Anyhow<()> {
         &[("listeners".to_owned(), "PLAINTEXT://127.0.0.1:0".to_owned())],
     )?;
     println!("embedded broker on {}", broker.bootstrap_servers());
-    // Like a server this host runs until it is ended; an embedded broker recovers from that as from a crash.
+    // Like a server this host runs until it is ended; an embedded broker recovers from that as from
+    // a crash.
     loop {
         std::thread::park();
     }

@@ -1,10 +1,12 @@
-//! The departures of New York in 2013 as they happen: delays per airline and hour beside the weather of that hour, checked against the CSV files.
+//! The departures of New York in 2013 as they happen: delays per airline and hour beside the
+//! weather of that hour, checked against the CSV files.
 //!
 //! `stream-flights FOLDER [--bootstrap HOST:PORT] [--rows N]`
 //!
-//! The records are the lines of the CSV files as they stand. Three topics come together: the departures (a stream), the weather of each airport (a
-//! table: a departure finds what it was at its own hour) and the names of the airlines (a global table). FOLDER has the files (`make data`).
-//! Without an address the broker runs in this process, in a temporary folder.
+//! The records are the lines of the CSV files as they stand. Three topics come together: the
+//! departures (a stream), the weather of each airport (a table: a departure finds what it was at
+//! its own hour) and the names of the airlines (a global table). FOLDER has the files (`make
+//! data`). Without an address the broker runs in this process, in a temporary folder.
 
 use std::collections::{BTreeMap, HashMap};
 use std::error::Error;
@@ -134,7 +136,8 @@ fn run(
     n: usize,
 ) -> Anyhow<Hours> {
     let admin = Admin::new([("bootstrap.servers", bootstrap)])?;
-    // What they hold has the time of the flights, and topics drop what is older than a week unless they are told not to.
+    // What they hold has the time of the flights, and topics drop what is older than a week unless
+    // they are told not to.
     let topic = |name: &str| NewTopic {
         name: name.to_owned(),
         partitions: 1,

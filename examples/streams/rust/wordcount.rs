@@ -1,6 +1,8 @@
-//! Word count: the lines of text files through a topic into a table that follows them, checked against a count without any of it.
+//! Word count: the lines of text files through a topic into a table that follows them, checked
+//! against a count without any of it.
 //!
-//! `wordcount [--bootstrap HOST:PORT] FILE...` Without an address the broker runs in this process, in a temporary folder.
+//! `wordcount [--bootstrap HOST:PORT] FILE...` Without an address the broker runs in this process,
+//! in a temporary folder.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -38,7 +40,8 @@ fn run(bootstrap: &str, lines: &[String]) -> Anyhow<BTreeMap<String, i64>> {
             if e.code != Code::QUEUE_FULL {
                 return Err(e.into());
             }
-            producer.poll_reports(usize::MAX, Duration::from_millis(100)); // they make room for more
+            // they make room for more
+            producer.poll_reports(usize::MAX, Duration::from_millis(100));
         }
     }
     if producer.flush(PATIENCE) > 0 {

@@ -1,8 +1,9 @@
-//! Calls of the C ABI in any sequence, with live, closed, foreign, null and made-up handles, with null pointers and with any bytes
-//! where bytes go, against one broker in this process. Every call returns, and what it returns is laid out as the header says.
+//! Calls the C ABI in any order against an embedded broker, with live, closed, mistyped, null and
+//! invented handles, null pointers and arbitrary bytes. Every call must return data in the layout
+//! that the header declares.
 //!
-//! What a C caller must promise is kept: a pointer that is not null is valid for its length. Directories, addresses and listeners do not
-//! come from the input, which must reach nothing but this process and a directory of its own.
+//! Non-null pointers are valid for their length, as the ABI requires. Paths, addresses and
+//! listeners do not come from the input, so it reaches only this process and its own directory.
 #![no_main]
 #![allow(unsafe_code)]
 use std::cell::OnceCell;
@@ -94,8 +95,9 @@ thread_local! {
 macro_rules! call {
     ($f:ident($($a:expr),*)) => {{
         let mut err = wh_error { code: 0, flags: 0, message_len: 0, message: [0; 500] };
-        // SAFETY: every pointer that is not null comes from a slice or a variable of this function that outlives the call, with its
-        // own length; null is what the functions look for (tested: table.c).
+        // SAFETY: every pointer that is not null comes from a slice or a variable of this function
+        // that outlives the call, with its own length; null is what the functions look for (tested:
+        // table.c).
         let code = unsafe { $f($($a,)* &mut err) };
         checked(stringify!($f), code, &err)
     }};
@@ -121,7 +123,8 @@ fn read(v: &wh_view) {
             return &[];
         }
         assert!(!at.is_null() && at.is_aligned());
-        // SAFETY: a view's tables are there until its batch is freed, which the caller does afterwards (tested: abi.c).
+        // SAFETY: a view's tables are there until its batch is freed, which the caller does
+        // afterwards (tested: abi.c).
         unsafe { std::slice::from_raw_parts(at, n) }
     }
     let arena = slice(v.arena, v.arena_len);

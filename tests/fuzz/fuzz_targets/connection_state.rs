@@ -1,5 +1,5 @@
-//! Bytes to the server's side of a connection, in pieces as the input says. Every whole frame is answered in its order, and what is
-//! wrong ends the connection.
+//! Sends arbitrarily split bytes to a server connection. Complete frames get responses in order,
+//! and malformed input closes the connection.
 #![no_main]
 use bytes::BytesMut;
 use std::cell::OnceCell;
@@ -31,7 +31,8 @@ thread_local! {
     static SERVER: OnceCell<(Runtime, Server, SocketAddr)> = const { OnceCell::new() };
 }
 
-/// What the server must answer to these bytes: the whole frames that are not silent, up to the first that is none.
+/// What the server must answer to these bytes: the whole frames that are not silent, up to the
+/// first that is none.
 fn expected(mut bytes: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     while let Some((len, rest)) = bytes.split_first_chunk::<4>() {
@@ -89,7 +90,8 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
             let receive = r.read_to_end(&mut got);
             let (_, received) = tokio::join!(send, receive);
             let want = expected(bytes);
-            // A connection that the server ends with bytes unread is reset, and a reset may overtake an answer.
+            // A connection that the server ends with bytes unread is reset, and a reset may
+            // overtake an answer.
             assert!(want.starts_with(&got), "{got:?} is no beginning of {want:?}");
             assert!(
                 received.is_err() || got.len() == want.len() || got.len() < bytes.len(),

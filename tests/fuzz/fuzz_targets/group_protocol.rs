@@ -1,4 +1,4 @@
-//! What members of a group tell each other through the broker: subscriptions and assignments.
+//! The consumer protocol: subscriptions and assignments.
 #![no_main]
 use bytes::Bytes;
 use wellhead_client::assignor::{

@@ -1,4 +1,4 @@
-//! Record batches; their CRC is put right, so that what lies behind it is reached.
+//! Record batches, with a corrected CRC so that the record parser is reached.
 #![no_main]
 use wellhead_record::{BatchRef, Batches, EndTxnMarker, HEADER_LEN, ProducedRules, patch};
 

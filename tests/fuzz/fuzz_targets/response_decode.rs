@@ -1,4 +1,5 @@
-//! A response as our client gets it: API key and version in two bytes each, then the frame without its length.
+//! A response as our client gets it: API key and version in two bytes each, then the frame without
+//! its length.
 #![no_main]
 use bytes::Bytes;
 use wellhead_wire::headers::decode_response_header;

@@ -1,4 +1,5 @@
-//! A partition's directory after an unclean stop: a log segment, its indexes, a producer snapshot, the epochs, each as the input says.
+//! A partition's directory after an unclean stop: a log segment, its indexes, a producer snapshot,
+//! the epochs, each as the input says.
 #![no_main]
 use std::path::Path;
 use wellhead_base::TopicId;

@@ -1,4 +1,5 @@
-//! What the fuzz targets share: every message by its name, read and written back; the parts of an input; a log on a disk in memory.
+//! What the fuzz targets share: every message by its name, read and written back; the parts of an
+//! input; a log on a disk in memory.
 
 // The table of all messages as the tests of wire have it.
 #[allow(dead_code)]

@@ -1,4 +1,4 @@
-//! The producers of a seed: what they make up, send, send again, and what an answer means to them.
+//! The simulated producers: generating batches, retrying them and interpreting responses.
 
 use super::{Batch, Flight, PRODUCE, Pending, Sim};
 use crate::oracle::{Sent, key_bytes, value_bytes};
@@ -36,8 +36,8 @@ impl Sim {
         for k in 0..=self.world.rng.below(lanes as u64) as usize {
             let lane = (first + k) % lanes;
             let l = &self.producers[n].lanes[lane];
-            // The first batch goes alone: a broker takes any sequence of a producer that it does not know, so that the second one
-            // would be taken when the first was refused.
+            // The first batch goes alone: a broker takes any sequence of a producer that it does
+            // not know, so that the second one would be taken when the first was refused.
             let room = if l.known { self.producers[n].in_flight_max } else { 1 };
             if l.open.len() < room
                 && l.open.iter().all(|b| b.flight == Flight::Flying)

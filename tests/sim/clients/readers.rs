@@ -1,4 +1,5 @@
-//! The readers of a seed: fetches in sequence, looks at one record, and the audit that reads everything and asks for times and offsets.
+//! The simulated consumers: sequential fetches, point reads, and an audit of all records,
+//! timestamps and offsets.
 
 use super::{FETCH, Pending, Sim};
 use crate::oracle::{FetchedRecord, Page, Part, StateBeforeFetch, read_batches};
@@ -59,7 +60,8 @@ impl Sim {
         Ok(())
     }
 
-    /// What a fetch gave; None when the offset is out of range or the partition cannot be read for a reason.
+    /// What a fetch gave; None when the offset is out of range or the partition cannot be read for
+    /// a reason.
     pub(super) fn page(
         &mut self,
         part: usize,

@@ -1,6 +1,6 @@
-//! Writes the first corpus of each target into the folder that WELLHEAD_SEEDS names: frames that real clients and brokers exchanged, Kafka's own
-//! bytes of messages and batches, and files of a log made from them. It is a fuzz target that does not fuzz, since all of this folder is
-//! built with the coverage that only libFuzzer has the other half of.
+//! Writes each target's seed corpus to the folder in WELLHEAD_SEEDS: captured frames, Kafka's
+//! encodings of messages and batches, and log files built from them. It is a fuzz target only
+//! because this workspace's coverage instrumentation needs libFuzzer to link.
 #![no_main]
 
 use serde_json::Value;

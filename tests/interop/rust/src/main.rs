@@ -1,5 +1,6 @@
-//! `interop-clients NAME ADDRESS`: the Rust clients behind the verbs of the interop tests (see ../../clients.py). One JSON request a line on
-//! stdin; each is answered by one line, {"ok": ...} or {"code": Kafka's error code, "error": text}.
+//! `interop-clients NAME ADDRESS`: the Rust clients behind the verbs of the interop tests (see
+//! ../../clients.py). One JSON request a line on stdin; each is answered by one line, {"ok": ...}
+//! or {"code": Kafka's error code, "error": text}.
 
 mod librdkafka;
 mod rskafka_client;

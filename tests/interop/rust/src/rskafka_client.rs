@@ -55,7 +55,8 @@ impl Rskafka {
             "zstd" => Compression::Zstd,
             _ => Compression::NoCompression,
         };
-        // A call is one batch and the caller's to bound: runs of one partition below 200 kB, or one record.
+        // A call is one batch and the caller's to bound: runs of one partition below 200 kB, or one
+        // record.
         let mut rest = r.records.as_slice();
         while let Some(first) = rest.first() {
             let mut bytes = 0;
