@@ -174,7 +174,7 @@ def throughput(f):
 def show_throughput(f):
     lines = [
         f"librdkafka's own performance tool (`rdkafka_performance`, 2.11.1) against each broker in turn: acks=all, 4 partitions, 100 B and no codec unless the case says otherwise; linger 5 ms. Medians of {f.rounds} runs "
-        f"with their least and greatest. {machine()}; the client runs beside the broker on the same cores, so that the client's share is in every rate.",
+        f"with their range. {machine()}; the client runs beside the broker on the same cores, so that the client's share is in every rate.",
         "",
     ]
     rows = []
@@ -194,7 +194,7 @@ def show_throughput(f):
     for value, title, unit, scale in (("produce_per_s", "Produced by librdkafka, page-cache", "1000 records/s", 1e-3), ("broker_cpu_s_per_gb", "Broker CPU for a GB in and out, page-cache", "CPU seconds", 1)):
         series = {s: [[v * scale for v in f.values("throughput", value, side=s, case=c, durability="page-cache")] for c in cases] for s in (OURS, KAFKA)}
         lines.append(plot(f"throughput-{value}", title, unit, cases, {s: v for s, v in series.items() if any(v)}))
-    section("throughput", "One node: in and out", lines)
+    section("throughput", "Throughput of one node", lines)
     base = {"case": "100 B", "durability": "page-cache"}
     for what in ("produce", "consume"):
         f.at_least(f"librdkafka, 100 B, acks=all: {what}", f.ratio("throughput", f"{what}_per_s", {"side": OURS, **base}, {"side": KAFKA, **base}), 1)
@@ -255,7 +255,7 @@ def start(f):
     kinds = ("first_ack_ms", "memory_mb", "memory_anon_mb", "idle_cpu_percent")
     rows = [[s, *(spread(f.values("start", k, side=s)) for k in kinds)] for s in sides()]
     text = [
-        "From exec to the first record that librdkafka has acknowledged, its topic made on the way; then",
+        "From exec to the first record that librdkafka has acknowledged, including topic creation; then",
         "3 s later the resident memory, how much of it is the process's own (the rest are pages of its",
         "program's file), and the share of a core over 5 idle seconds.",
         "",
@@ -297,7 +297,7 @@ def group(f):
         for s in servers:
             s.close()
     rows = [[c, s, spread(f.values("group", "first_record_ms", side=s, client=c))] for c in clients for s in sides()]
-    section("group", "A new group", ["From `subscribe` to the first record, a group of one member that never was; each broker with its defaults (Kafka waits 3 s for further members: `group.initial.rebalance.delay.ms`).", "",
+    section("group", "A new group", ["From `subscribe` to the first record, in a new group of one member; each broker with its defaults (Kafka waits 3 s for further members: `group.initial.rebalance.delay.ms`).", "",
                                      *table(["client", "broker", "first record, ms"], rows)])
     f.at_most("first record of a new group (our client)", f.median("group", "first_record_ms", side=OURS, client="wellhead"), 100, "ms")
     f.at_most("first record of a new group (librdkafka)", f.median("group", "first_record_ms", side=OURS, client="confluent-kafka (librdkafka)"), 100, "ms")
@@ -415,7 +415,7 @@ def disk(folder):
 
 
 def show_fsync(f):
-    lines = [f"The acknowledgement comes after the disk has it: Kafka with `flush.messages=1`. Medians of {f.rounds} runs in turn. `dd` in the same folder: {spread(f.values('dd', 'once_mb_s'))} MB/s with one fdatasync after 1 GB, "
+    lines = [f"Records are acknowledged after the disk sync; Kafka runs with `flush.messages=1`. Medians of {f.rounds} alternating runs. `dd` in the same folder: {spread(f.values('dd', 'once_mb_s'))} MB/s with one fdatasync after 1 GB, "
              f"{spread(f.values('dd', 'each_mb_s'))} MB/s with one after each 256 KB.", ""]
     rows = []
     for side, durability in ((OURS, "fsync"), (KAFKA, "fsync"), (OURS, "page-cache")):
@@ -520,7 +520,7 @@ def show_restart(f):
             col = lambda k, scale=1.0: spread(f.values("restart", k, side=s, partitions=parts), scale)
             if f.rows("restart", side=s, partitions=parts):
                 rows.append([f"{number(parts)}, {gb} GB", s, col("memory_anon_mb"), col("killed_ms", 1e-3), col("stop_ms", 1e-3), col("clean_ms", 1e-3), col("memory_after_anon_mb")])
-    section("restart", "Restart", [f"From exec until librdkafka has a record acknowledged, after kill -9 and after a clean stop once the recovery is done; medians of {f.rounds}. Records of 10 KB over all partitions. Memory is what is the process's own (RssAnon; files that are mapped are the system's cache).", "",
+    section("restart", "Restart", [f"From exec until librdkafka has a record acknowledged, after kill -9 and after a clean stop once the recovery is done; medians of {f.rounds}. Records of 10 KB over all partitions. Memory is RssAnon, which excludes mapped files.", "",
                                    *table(["partitions and data", "broker", "memory MB", "after kill -9, s", "clean stop, s", "start after it, s", "memory then MB"], rows)])
     many = {"side": OURS, "partitions": 6200}
     f.at_most("6,200 partitions and 2.7 GB: memory", f.median("restart", "memory_anon_mb", **many), 60, "MB")
@@ -545,7 +545,7 @@ def partitions(f):
                     time.sleep(5)
                     f.note("partitions", side, partitions=n, create_ms=made, memory_anon_mb=after, kb_per_partition=(after - before) * 1024 / n, idle_cpu_percent=(s.cpu() - cpu) / 5 * 100)
     rows = [[number(n), s, *(spread(f.values("partitions", k, side=s, partitions=n)) for k in ("create_ms", "memory_anon_mb", "kb_per_partition", "idle_cpu_percent"))] for n in counts for s in sides()]
-    section("partitions", "What a partition costs", [f"Empty partitions, at most 1,000 a topic, made 5,000 a request; memory and idle CPU some seconds later (RssAnon); medians of {f.rounds}.", "",
+    section("partitions", "What a partition costs", [f"Empty partitions, at most 1,000 per topic, created 5,000 per request; memory and idle CPU some seconds later (RssAnon); medians of {f.rounds}.", "",
                                                      *table(["partitions", "broker", "made in ms", "memory MB", "KB a partition", "idle CPU %"], rows)])
     f.at_most("create 5,000 partitions", f.median("partitions", "create_ms", side=OURS, partitions=5_000), 500, "ms")
 

@@ -110,8 +110,8 @@ def show_rates(f):
         for s in dict.fromkeys(r["side"] for r in f.rows("client")):
             col = lambda verb, k, scale=1.0: spread(f.values("client", k, side=s, client=client, verb=verb), scale)
             rows.append([client, s, *(col(verb, k, scale) for verb in ("produce", "consume") for k, scale in (("per_s", 1e-3), ("cpu_us", 1), ("broker_cpu_us", 1)))])
-    lines = [f"2 M records of 100 B, 4 partitions, acks=all, page-cache, linger 5 ms; each client against each broker, medians of {f.rounds} runs in turn. {machine()}; client and broker share the cores. "
-             "The Java tools' CPU has the start of the machine in it. What the broker takes bounds every client: two cores at 0.5 us a record are 4 M/s for a client that costs nothing.", "",
+    lines = [f"2 M records of 100 B, 4 partitions, acks=all, page-cache, linger 5 ms; each client against each broker, medians of {f.rounds} alternating runs. {machine()}; client and broker share the cores. "
+             "The Java tools' CPU time includes JVM startup. The broker's cost limits every client: two cores at 0.5 us a record are 4 M/s for a client that costs nothing.", "",
              *table(["client", "broker", "produce, 1000/s", "client CPU us/record", "broker CPU us", "consume, 1000/s", "client CPU us/record", "broker CPU us"], rows)]
     for verb in ("produce", "consume"):
         series = {s: [[v / 1000 for v in f.values("client", "per_s", side=s, client=c, verb=verb)] for c in clients] for s in (OURS, KAFKA)}
@@ -134,7 +134,7 @@ def show_python(f):
                 got = f.rows("python", way=way, client=module, side=s)
                 if got:
                     rows.append([title, module, s, spread([r["per_s"] for r in got], 1e-3), *(spread([r[k] for r in got]) for k in ("cpu_us", "broker_cpu_us"))])
-    section("python", "Python", [f"Records of 100 B, 4 partitions, acks=all, page-cache; CPython {sys.version.split()[0]}, one process, {machine()}; medians of {f.rounds} runs in turn.", "",
+    section("python", "Python", [f"Records of 100 B, 4 partitions, acks=all, page-cache; CPython {sys.version.split()[0]}, one process, {machine()}; medians of {f.rounds} alternating runs.", "",
                                  *table(["way", "package", "broker", "1000/s", "CPU us/record", "broker CPU us"], rows)])
     for s in (OURS, KAFKA):
         def times(way, other=None):

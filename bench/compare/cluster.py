@@ -148,7 +148,7 @@ def deaths(f):
                 acks = Acks(cluster.address, "t")
                 acks.start()
                 wait(lambda: all(len(t) > 50 for t in acks.times))
-                for what, sig in (("a leader, kill -9", signal.SIGKILL), ("the controller, kill -9", signal.SIGKILL), ("a node, stopped in order", signal.SIGTERM)):
+                for what, sig in (("a leader, kill -9", signal.SIGKILL), ("the controller, kill -9", signal.SIGKILL), ("a node, graceful shutdown", signal.SIGTERM)):
                     head = cluster.controller()
                     node = cluster.nodes[head if "controller" in what else (head + 1) % 3]
                     began, errors = time.monotonic(), acks.errors
@@ -163,9 +163,9 @@ def deaths(f):
                 acks.ends.set()
                 acks.join()
     rows = [[w, s, own(s), spread(f.values("deaths", "gap_ms", side=s, what=w)), spread(f.values("deaths", "errors", side=s, what=w))] for w in dict.fromkeys(r["what"] for r in f.rows("deaths")) for s in sides()]
-    section("deaths", "A node of three dies", [f"The longest time for which a partition acknowledged nothing, seen by librdkafka, which writes to 12 partitions with three replicas a hundred times a second; medians of {f.rounds}. {machine()}, which all nodes share.", "",
-                                               *table(["what dies", "cluster", "durability", "silence, ms", "errors at the client"], rows)])
-    for what, most in (("a leader, kill -9", 500), ("the controller, kill -9", 1500), ("a node, stopped in order", 100)):
+    section("deaths", "Failover in a cluster of three", [f"The longest time for which a partition acknowledged nothing, seen by librdkafka, which writes to 12 partitions with three replicas a hundred times a second; medians of {f.rounds}. {machine()}, which all nodes share.", "",
+                                               *table(["what dies", "cluster", "durability", "unavailable, ms", "errors at the client"], rows)])
+    for what, most in (("a leader, kill -9", 500), ("the controller, kill -9", 1500), ("a node, graceful shutdown", 100)):
         ours = f.median("deaths", "gap_ms", side=OURS, what=what)
         f.at_most(f"silence: {what}", ours, most, "ms")
         f.at_most(f"silence beside Kafka's: {what}", f.ratio("deaths", "gap_ms", {"side": OURS, "what": what}, {"side": KAFKA, "what": what}), 0.2, "x")
@@ -201,7 +201,7 @@ def replicated(f):
                     drop(cluster, name)
     rows = [[s, d, *(spread(f.values("replicated", k, side=s, durability=d, what=w), scale) for w, k, scale in (("all", "produce_per_s", 1e-3), ("all", "consume_per_s", 1e-3), ("all", "cluster_cpu_s", 1), ("paced", "p50_ms", 1), ("paced", "p99_ms", 1), ("paced", "p999_ms", 1)))]
             for s, d in cases if f.rows("replicated", side=s)]
-    section("replicated", "Three replicas: in and out", [f"1,000,000 records of 100 B to 6 partitions by librdkafka (linger 5 ms), then {number(rate)} a second by our client, timed from the moment each was due; medians of {f.rounds}. {machine()}, which all nodes and the client share.", "",
+    section("replicated", "Throughput with three replicas", [f"1,000,000 records of 100 B to 6 partitions by librdkafka (linger 5 ms), then {number(rate)} a second by our client, timed from the moment each was due; medians of {f.rounds}. {machine()}, which all nodes and the client share.", "",
                                                          *table(["cluster", "durability", "produce, 1000/s", "consume, 1000/s", "CPU s of all nodes", "p50 ms", "p99 ms", "p99.9 ms"], rows)])
     of = lambda side, what: {"side": side, "durability": "page-cache", "what": what}
     f.at_least("three replicas, 100 B: produce beside Kafka", f.ratio("replicated", "produce_per_s", of(OURS, "all"), of(KAFKA, "all")), 2)
@@ -230,8 +230,8 @@ def many(f):
             wait(lambda: cluster.led_without(node + 1))
             f.note("many", side, partitions=count, durability=own(side), made_s=made, memory_anon_mb=memory, idle_cpu_percent=idle, moved_s=time.monotonic() - began)
     rows = [[number(c), s, *(spread(f.values("many", k, side=s, partitions=c)) for k in ("made_s", "memory_anon_mb", "idle_cpu_percent", "moved_s"))] for c, s in cases]
-    section("many", "Many partitions on three nodes", ["Empty partitions with three replicas each. Memory (RssAnon) is that of the largest node, idle CPU that of all three. Then a node is killed that does not lead the metadata; the last column is the time until a client "
-                                                       f"is told of another leader for each of its partitions. One run. {machine()}.", "",
+    section("many", "Many partitions on three nodes", ["Empty partitions with three replicas each. Memory (RssAnon) is that of the largest node, idle CPU that of all three. Then a node is killed that is not the controller; the last column is the time until a client "
+                                                       f"sees a new leader for each of its partitions. One run. {machine()}.", "",
                                                        *table(["partitions", "cluster", "made in s", "memory MB", "idle CPU %", "moved in s"], rows)])
     f.at_most("6,000 partitions x 3: memory of a node", f.median("many", "memory_anon_mb", side=OURS, partitions=6_000), 80, "MB")
     f.at_most("6,000 partitions x 3: idle CPU of all", f.median("many", "idle_cpu_percent", side=OURS, partitions=6_000), 2, "%")

@@ -391,7 +391,7 @@ def section(name, title, lines):
 
 
 def plot(name, title, unit, groups, series):
-    """Bars with their least and greatest: `series` has per side a list of the runs' values for each of `groups`. The line for the table."""
+    """Bars with their range: `series` has per side a list of the runs' values for each of `groups`. The line for the table."""
     import matplotlib
 
     matplotlib.use("svg")

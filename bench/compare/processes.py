@@ -71,7 +71,7 @@ def table(program: Path, bootstrap: str, records: int, rounds: int) -> list[str]
     lines = [
         "",
         f"Count by another key in 10 s windows without grace, over a backlog of {records:,} "
-        f"records; medians of {rounds} runs in turn, without the start. Two processes exchange "
+        f"records; medians of {rounds} alternating runs, without the start. Two processes exchange "
         "rows and watermarks through a repartition topic (fsync). No row was late.",
         "",
         "| partitions | processes | records/s | CPU us/record | memory MB of one |",

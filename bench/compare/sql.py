@@ -108,12 +108,12 @@ def measure(f, names):
                 f.aim(False, f"{name}: the same answer")
     lines = [
         f"The flights of 2013 (336,776 rows, with planes, airlines and weather): `wellhead sql` reads them from topics as JSON, DuckDB as Parquet. "
-        f"Each question is a process of its own, from its start to its last row; medians of {f.rounds} runs in turn, least and greatest "
-        f"behind them. \"nothing\" is SELECT 1: what a process costs by itself, which for DuckDB is that of Python. {machine()}.",
+        f"Each query is a separate process, timed from its start to its last row; medians of {f.rounds} alternating runs, with the range "
+        f"in brackets. \"nothing\" is SELECT 1: the startup cost, which for DuckDB includes Python. {machine()}.",
         "",
     ]
     of = lambda name, side, value: spread(f.values(f"sql: {name}", value, side=side), 1000 if value == "seconds" else 1)  # noqa: E731
     head = ["question", "wellhead ms", "duckdb ms", "wellhead CPU s", "duckdb CPU s"]
     body = [[n, of(n, "wellhead", "seconds"), of(n, "duckdb", "seconds"), of(n, "wellhead", "cpu"), of(n, "duckdb", "cpu")] for n in asked]
     total = [sum(f.median(f"sql: {n}", "seconds", side=s) or 0 for n in asked) * 1000 for s in ("wellhead", "duckdb")]
-    section("sql", "Questions", lines + table(head, [*body, ["all", *(number(t) for t in total), "", ""]]))
+    section("sql", "One-off queries", lines + table(head, [*body, ["all", *(number(t) for t in total), "", ""]]))

@@ -21,7 +21,7 @@ WORKLOADS = {
     "hop": "count by key, 10 s every 2 s, final results",
     "session": "count by key in sessions of 500 ms, final results",
     "join": "stream joined with a table",
-    "words": "count by another key (rows move)",
+    "words": "count by another key (repartitioned)",
 }
 # What the Python engines are asked for: what has one way to be said in them.
 IN_PYTHON = ("stateless", "count", "tumbling", "hop", "session")
@@ -70,11 +70,11 @@ def middle(rows, figure):
 
 def rates(results, rounds):
     lines = [
-        f"{RECORDS:,} JSON records of 66 bytes ({SLOW_RECORDS:,} for the Python engines), {PARTITIONS} partitions, 1,000 keys; medians of {rounds} runs in turn, least and greatest behind them; "
-        f"{machine()}. The broker is one `wellhead serve` (fsync) on the same machine. The rate is over the whole run from the start of the program to its last commit, so that it has the start in it (cold); "
+        f"{RECORDS:,} JSON records of 66 bytes ({SLOW_RECORDS:,} for the Python engines), {PARTITIONS} partitions, 1,000 keys; medians of {rounds} alternating runs, with the range in brackets; "
+        f"{machine()}. The broker is one `wellhead serve` (fsync) on the same machine. The rate covers the whole run, from startup to the last commit (cold); "
         "warm is the second half of the records.",
         "",
-        "| workload | side | records/s | warm | CPU us/record | memory MB | ours is |",
+        "| workload | side | records/s | warm | CPU us/record | memory MB | Wellhead's speedup |",
         "|---|---|---|---|---|---|---|",
     ]
     for w in WORKLOADS:
@@ -92,14 +92,14 @@ def rates(results, rounds):
 
 
 def others(results):
-    lines = ["", f"State of a count with {KEYS:,} keys that comes back, and end to end at {RATE:,} records/s (from the intended time of sending until the result is read; Kafka Streams with `linger.ms=0`). Kafka Streams does not leave its group when it is closed, so that its whole way has the session timeout of 45 s in it; compare what the restore takes.", ""]
+    lines = ["", f"Restoring a count with {KEYS:,} keys, and end-to-end latency at {RATE:,} records/s (from the intended time of sending until the result is read; Kafka Streams with `linger.ms=0`). Kafka Streams does not leave its group when it is closed, so its total includes the 45 s session timeout; compare the restore times.", ""]
     lines += ["| figure | side | | |", "|---|---|---|---|"]
     for w, figures in (("restore", ("restore_seconds", "seconds")), ("restore-snapshot", ("restore_seconds", "seconds")), ("latency", ("p50_ms", "p99_ms", "p999_ms"))):
         for side in ("wellhead", "kafka-streams"):
             rows = [r for r in results if r["workload"] == w and r["side"] == side]
             if rows:
                 said = "; ".join(f"{f.removesuffix('_ms')} {middle(rows, f):.2f} ({min(r[f] for r in rows):.2f} - {max(r[f] for r in rows):.2f})" for f in figures)
-                unit = "ms" if w == "latency" else "s, first what the restore takes, then the whole way from the start to running"
+                unit = "ms" if w == "latency" else "s: the restore, then the total until running"
                 lines.append(f"| {w} | {side} | {said} | {unit} |")
     return lines
 
