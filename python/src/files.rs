@@ -18,12 +18,12 @@ use std::sync::{Arc, Mutex};
 use wellhead::streams::run;
 use wellhead::streams::run::told::{Example, Fate};
 use wellhead_base::{Code, Error, Result};
-use wellhead_files::{Part, Progress, ReadOptions, Together};
+use wellhead_files::{FileSet, Part, Progress, ReadOptions};
 
 /// A projection of the files that match a path or glob pattern.
 #[pyclass(name = "_Files", module = "wellhead._wellhead", frozen)]
 pub struct Files {
-    table: Arc<Together>,
+    table: Arc<FileSet>,
     columns: Vec<usize>,
     schema: SchemaRef,
     dropped: Py<ScanReport>,
@@ -48,7 +48,7 @@ impl Files {
             for (name, value) in &options {
                 given.set(name, value)?;
             }
-            let table = Together::open_with(wellhead_files::paths(name)?, &given)?;
+            let table = FileSet::open_with(wellhead_files::paths(name)?, &given)?;
             Ok(Self::with_columns(Arc::new(table), None, told, Arc::default()))
         })
         .map_err(|e: Error| PyValueError::new_err(e.message().to_owned()))
@@ -77,7 +77,7 @@ impl Files {
     }
     /// Ambiguous inferences, as (file, setting, value, overriding option).
     fn open(&self) -> Vec<(String, String, String, String)> {
-        let all = self.table.understood().iter().filter(|(_, f)| !f.sure);
+        let all = self.table.findings().iter().filter(|(_, f)| !f.sure);
         all.map(|(path, f)| {
             (path.display().to_string(), f.what.clone(), f.found.clone(), f.option.to_owned())
         })
@@ -123,7 +123,7 @@ impl Files {
 
 impl Files {
     fn with_columns(
-        table: Arc<Together>,
+        table: Arc<FileSet>,
         columns: Option<Vec<usize>>,
         dropped: Py<ScanReport>,
         read: Arc<Mutex<(u64, Progress)>>,
@@ -135,7 +135,7 @@ impl Files {
 }
 
 struct FileBatchReader {
-    table: Arc<Together>,
+    table: Arc<FileSet>,
     /// The index of the next file.
     next: usize,
     current: Option<Part>,

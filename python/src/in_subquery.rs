@@ -9,7 +9,7 @@ use sqlparser::dialect::GenericDialect;
 use sqlparser::parser::Parser;
 use std::ops::ControlFlow;
 use wellhead_base::Error;
-use wellhead_query::walk::{Look, walk_expr};
+use wellhead_query::walk::{AstVisitor, walk_expr};
 
 /// Rewrites the IN subqueries of a WHERE clause with explicit three-valued logic.
 pub fn rewrite_nulls(s: &mut Select) {
@@ -71,7 +71,7 @@ fn rewrite_expr(e: &mut Expr, top_level: bool, outer_tables: &[String]) {
 /// Whether a subquery refers to outer tables, in which case it cannot be counted separately.
 fn is_correlated(q: &Query, outer_tables: &[String]) -> bool {
     struct CorrelationFinder<'a>(&'a [String], Vec<String>, Vec<String>);
-    impl Look for CorrelationFinder<'_> {
+    impl AstVisitor for CorrelationFinder<'_> {
         fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
             self.2.extend(table_qualifier(t));
             ControlFlow::Continue(())

@@ -13,8 +13,8 @@ use std::io;
 use std::time::{Duration, Instant};
 use wellhead::streams::Format;
 use wellhead_base::{Code, Error};
-use wellhead_cli::load::{FileDone, Input, Job, Shape, Watch, run_job};
-use wellhead_files::{Found, ReadOptions, Reader, Told};
+use wellhead_cli::load::{FileDone, Input, Job, LoadObserver, Shape, run_job};
+use wellhead_files::{Finding, ReadOptions, Reader, UnreadableRows};
 
 /// How long one request to the cluster may take.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -78,7 +78,7 @@ fn inputs(name: &str, source: &Bound<'_, PyAny>, options: &ReadOptions) -> PyRes
     Ok(vec![Input::Reader(Box::new(reader.map_err(|e| raise(&e))?))])
 }
 
-fn inference_to_py(f: &Found) -> (String, String, &'static str, bool) {
+fn inference_to_py(f: &Finding) -> (String, String, &'static str, bool) {
     (f.what.clone(), f.found.clone(), f.option, f.sure)
 }
 
@@ -89,11 +89,11 @@ struct ProgressListener {
     last_check: Instant,
     raised: Option<PyErr>,
 }
-impl Watch for ProgressListener {
+impl LoadObserver for ProgressListener {
     fn opened(&mut self, reader: &Reader) {
-        self.inferred.push(reader.understood().iter().map(inference_to_py).collect());
+        self.inferred.push(reader.findings().iter().map(inference_to_py).collect());
     }
-    fn goes_on(&mut self, reader: Option<&Reader>) -> bool {
+    fn should_continue(&mut self, reader: Option<&Reader>) -> bool {
         if self.raised.is_some() || self.last_check.elapsed() < wait::SIGNAL_CHECK_INTERVAL {
             return self.raised.is_none();
         }
@@ -110,7 +110,10 @@ impl Watch for ProgressListener {
     }
 }
 
-fn rejected_rows<'py>(py: Python<'py>, rejected: &Told) -> PyResult<(u64, Bound<'py, PyList>)> {
+fn rejected_rows<'py>(
+    py: Python<'py>,
+    rejected: &UnreadableRows,
+) -> PyResult<(u64, Bound<'py, PyList>)> {
     let first = rejected.first.iter().map(|b| (b.line, b.text.clone(), b.why.clone()));
     Ok((rejected.count, PyList::new(py, first.collect::<Vec<_>>())?))
 }
@@ -119,13 +122,13 @@ fn file<'py>(py: Python<'py>, f: &FileDone) -> PyResult<Bound<'py, PyDict>> {
     let d = PyDict::new(py);
     d.set_item("name", &f.name)?;
     d.set_item("rows", f.rows)?;
-    d.set_item("already_there", f.there)?;
-    d.set_item("known", f.known)?;
+    d.set_item("already_there", f.already_present)?;
+    d.set_item("known", f.already_loaded)?;
     d.set_item("unreadable", rejected_rows(py, &f.unreadable)?)?;
     d.set_item("refused", rejected_rows(py, &f.refused)?)?;
     d.set_item("lost", f.lost)?;
     d.set_item("changed", f.changed)?;
-    d.set_item("infinite", f.endless)?;
+    d.set_item("infinite", f.infinite_numbers)?;
     d.set_item("warning", &f.warning)?;
     Ok(d)
 }
@@ -200,12 +203,12 @@ pub fn _load<'py>(
     }
     out.set_item("files", files)?;
     out.set_item("understood", listener.inferred)?;
-    out.set_item("created", outcome.made)?;
+    out.set_item("created", outcome.topic_created)?;
     out.set_item("sql", outcome.statement(&job).map(|s| format!("{s};")))?;
     match outcome.files.iter().find_map(|f| f.why.as_ref()) {
         None => Ok(out),
         Some(e) => {
-            let there: u64 = outcome.files.iter().map(|f| f.rows + f.there).sum();
+            let there: u64 = outcome.files.iter().map(|f| f.rows + f.already_present).sum();
             Err(raise(&Error::new(
                 e.code,
                 format!("{}: {there} rows were loaded; repeat the call to resume", e.message()),

@@ -19,7 +19,7 @@ use wellhead::streams::chunk::kernel;
 use wellhead::streams::sql::{Catalog, Question};
 use wellhead::streams::{Field, Schema, Type};
 use wellhead_base::{Code, Error, Result};
-use wellhead_cli::{Answers, Engine};
+use wellhead_cli::{Engine, ResultStream};
 use wellhead_query::limits::MemoryLimit;
 use wellhead_query::tree;
 
@@ -28,7 +28,7 @@ const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Registers this engine with the command.
 pub fn register() {
-    wellhead_cli::answer_by(Box::new(|client, timeout| {
+    wellhead_cli::set_engine_factory(Box::new(|client, timeout| {
         Python::attach(|py| match py.import("wellhead._engine") {
             Ok(engine) => Ok(Some(Box::new(PythonQueryEngine {
                 engine: engine.unbind(),
@@ -116,7 +116,11 @@ impl Engine for PythonQueryEngine {
             text.map_err(|e| query_error(py, &e, q))
         })
     }
-    fn ask<'a>(&'a self, q: &'a Question, catalog: &Catalog) -> Result<Box<dyn Answers + 'a>> {
+    fn execute<'a>(
+        &'a self,
+        q: &'a Question,
+        catalog: &Catalog,
+    ) -> Result<Box<dyn ResultStream + 'a>> {
         let (rows, dropped) = Python::attach(|py| {
             let (frame, dropped) = self.start_query(py, q, catalog)?;
             let rows = RecordBatchStreamReader::from_pyarrow_bound(frame.bind(py))
@@ -202,7 +206,7 @@ impl ResultBatches<'_> {
     }
 }
 
-impl Answers for ResultBatches<'_> {
+impl ResultStream for ResultBatches<'_> {
     fn schema(&self) -> Arc<Schema> {
         self.schema.clone()
     }
@@ -223,7 +227,7 @@ impl Answers for ResultBatches<'_> {
             }
         }
     }
-    fn told(&self) -> Vec<String> {
+    fn warnings(&self) -> Vec<String> {
         Python::attach(|py| self.dropped.call0(py).and_then(|t| t.extract(py)).unwrap_or_default())
     }
 }

@@ -32,9 +32,9 @@ use wellhead::streams::sql::{Question, Statement as Asked, parse_script};
 use wellhead::streams::{Chunk, Expr, Field, Schema, Type};
 use wellhead_base::Error;
 use wellhead_query::limits::{MemoryLimit, check_literal_ranges};
-use wellhead_query::panes::{self, Pane};
-use wellhead_query::tree::{self, Ready};
-use wellhead_query::walk::{Each, Look, walk, walk_expr, walk_items};
+use wellhead_query::tree::{self, RewrittenQuery};
+use wellhead_query::walk::{AstVisitor, ExprVisitor, walk, walk_expr, walk_items};
+use wellhead_query::window_bounds::{self, WindowKind};
 
 type Columns = Vec<(String, String)>;
 /// A generated UDF: (name, expression as JSON, input columns, result type).
@@ -85,9 +85,10 @@ type TableOptions = Vec<(String, String)>;
 #[pyfunction]
 pub fn _sql_names(text: &str) -> PyResult<Vec<(String, TableOptions)>> {
     // Normalize other dialects first: `read_csv('a.csv')` becomes a table name.
-    let mut statement = tree::ready(&parse_query(text)?, &|_| Some(tree::Known::default()))
-        .map_err(|e| raise(&e))?
-        .tree;
+    let mut statement =
+        tree::rewrite(&parse_query(text)?, &|_| Some(tree::RelationInfo::default()))
+            .map_err(|e| raise(&e))?
+            .tree;
     let mut hints = TableOptionsExtractor::default();
     if let ControlFlow::Break(e) = walk(&mut statement, &mut hints) {
         return Err(raise(&e));
@@ -111,7 +112,7 @@ pub fn _sql_names(text: &str) -> PyResult<Vec<(String, TableOptions)>> {
 /// Collects table options and removes them from the statement, since DataFusion does not use them.
 #[derive(Default)]
 struct TableOptionsExtractor(Vec<(String, TableOptions)>);
-impl Look for TableOptionsExtractor {
+impl AstVisitor for TableOptionsExtractor {
     fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
         let TableFactor::Table { name, with_hints, .. } = t else {
             return ControlFlow::Continue(());
@@ -166,10 +167,10 @@ pub fn _sql_ready(
     let q = parse_query(text)?;
     let known = |name: &str| {
         let (_, key) = topics.get(name)?;
-        Some(tree::Known { table: key.is_some(), key: key.clone().unwrap_or_default() })
+        Some(tree::RelationInfo { table: key.is_some(), key: key.clone().unwrap_or_default() })
     };
-    let Ready { tree: mut statement, pseudo, in_order } =
-        tree::ready(&q, &known).map_err(|e| raise(&e))?;
+    let RewrittenQuery { tree: mut statement, pseudo, in_order } =
+        tree::rewrite(&q, &known).map_err(|e| raise(&e))?;
     tree::check_clauses(&q, &mut statement, &|f| scalars.contains(f), &|t| topics.contains_key(t))
         .map_err(|e| raise(&e))?;
     MemoryLimit::new(memory_bytes)
@@ -179,7 +180,8 @@ pub fn _sql_ready(
         topics.into_iter().map(|(name, (columns, _))| (name, columns)).chain(others).collect();
     let _ = walk(&mut statement, &mut CastRewriter);
     let _ = walk(&mut statement, &mut TableOptionsExtractor::default());
-    let windows = panes::below(&mut statement).map_err(|e| raise(&q.place.of(&e)))?;
+    let windows =
+        window_bounds::assign_windows(&mut statement).map_err(|e| raise(&q.place.of(&e)))?;
     let mut names = StatementNames::default();
     let _ = walk(&mut statement, &mut names);
     resolve_column_case(&mut statement, &names, &tables);
@@ -208,8 +210,11 @@ pub fn _sql_ready(
     }
     // A window's end is computed from it.
     writer.known.insert(
-        panes::START.to_owned(),
-        Some((Type::Timestamp, ast::Expr::Identifier(Ident::with_quote('"', panes::START)))),
+        window_bounds::START.to_owned(),
+        Some((
+            Type::Timestamp,
+            ast::Expr::Identifier(Ident::with_quote('"', window_bounds::START)),
+        )),
     );
     writer.tables = tables.into_keys().collect();
     let _ = walk(&mut statement, &mut writer);
@@ -251,12 +256,12 @@ fn resolve_column_case(
             i.quote_style.is_none()
                 && !columns.contains(&i.value.as_str())
                 && !names.aliases.contains(&i.value)
-        }) && let Some(meant) = tree::but_for_case(&i.value, columns.iter().copied())
+        }) && let Some(meant) = tree::match_ignoring_case(&i.value, columns.iter().copied())
         {
             others.push((i.value.clone(), meant));
         }
     };
-    let _ = walk(statement, &mut Each(each));
+    let _ = walk(statement, &mut ExprVisitor(each));
     for (name, meant) in others {
         tree::rename(statement, &name, &meant);
     }
@@ -264,7 +269,7 @@ fn resolve_column_case(
 
 /// Turns a dotted topic name into one quoted identifier.
 struct DottedNameRewriter;
-impl Look for DottedNameRewriter {
+impl AstVisitor for DottedNameRewriter {
     fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
         if let TableFactor::Table { name, alias, args: None, .. } = t
             && name.0.len() > 1
@@ -286,7 +291,7 @@ impl Look for DottedNameRewriter {
 
 /// Turns internal cast calls back into SQL CAST expressions.
 struct CastRewriter;
-impl Look for CastRewriter {
+impl AstVisitor for CastRewriter {
     fn post_visit_expr(&mut self, e: &mut ast::Expr) -> ControlFlow<Error> {
         let ast::Expr::Function(f) = e else { return ControlFlow::Continue(()) };
         let FunctionArguments::List(list) = &f.args else { return ControlFlow::Continue(()) };
@@ -339,15 +344,15 @@ fn sql_type(ty: &Type) -> Option<DataType> {
 /// A UDF that computes window starts: (name, whether it needs a group's sorted times, lengths).
 type WindowUdf = (String, bool, (i64, i64, i64));
 
-fn needs_whole_group(pane: Pane) -> bool {
-    !matches!(pane, Pane::Hop { .. })
+fn needs_whole_group(pane: WindowKind) -> bool {
+    !matches!(pane, WindowKind::Hop { .. })
 }
 /// A hopping window's size and advance, a session's gap, a sliding window's size; the others are 0.
-fn lengths(pane: Pane) -> (i64, i64, i64) {
+fn lengths(pane: WindowKind) -> (i64, i64, i64) {
     match pane {
-        Pane::Hop { size, advance } => (size, advance, 0),
-        Pane::Session { gap } => (0, gap, 0),
-        Pane::Slide { size } => (0, 0, size),
+        WindowKind::Hop { size, advance } => (size, advance, 0),
+        WindowKind::Session { gap } => (0, gap, 0),
+        WindowKind::Slide { size } => (0, 0, size),
     }
 }
 
@@ -355,9 +360,9 @@ fn lengths(pane: Pane) -> (i64, i64, i64) {
 #[pyfunction]
 pub fn _panes(lengths: (i64, i64, i64), times: &Frame) -> PyResult<Frame> {
     let pane = match lengths {
-        (0, 0, size) => Pane::Slide { size },
-        (0, gap, _) => Pane::Session { gap },
-        (size, advance, _) => Pane::Hop { size, advance },
+        (0, 0, size) => WindowKind::Slide { size },
+        (0, gap, _) => WindowKind::Session { gap },
+        (size, advance, _) => WindowKind::Hop { size, advance },
     };
     let rows = times.batch();
     let times =
@@ -408,7 +413,7 @@ struct StatementNames {
     tables: Vec<(String, String)>,
     aliases: Vec<String>,
 }
-impl Look for StatementNames {
+impl AstVisitor for StatementNames {
     fn pre_visit_query(&mut self, q: &mut ast::Query) -> ControlFlow<Error> {
         for cte in q.with.iter().flat_map(|w| &w.cte_tables) {
             self.aliases.extend(cte.alias.columns.iter().map(|c| c.name.value.clone()));
@@ -497,7 +502,7 @@ impl ExprRewriter {
                 *x = ast::Expr::Identifier(Ident::with_quote('"', name));
             }
         };
-        let _ = walk_expr(&mut e, &mut Each(grouped));
+        let _ = walk_expr(&mut e, &mut ExprVisitor(grouped));
         // This runs second, because GROUP BY expressions are matched as written.
         let column = |x: &mut ast::Expr| {
             // `e.user.tags[0]`, where `e` is a table.
@@ -529,7 +534,7 @@ impl ExprRewriter {
                 }
             }
         };
-        let _ = walk_expr(&mut e, &mut Each(column));
+        let _ = walk_expr(&mut e, &mut ExprVisitor(column));
         if let ast::Expr::Identifier(i) = &e {
             return self.known.get(&i.value)?.clone();
         }
@@ -646,7 +651,7 @@ fn is_computation(e: &ast::Expr) -> bool {
     }
 }
 
-impl Look for ExprRewriter {
+impl AstVisitor for ExprRewriter {
     fn pre_visit_query(&mut self, q: &mut ast::Query) -> ControlFlow<Error> {
         self.order_json_by_value(q);
         ControlFlow::Continue(())

@@ -3,12 +3,12 @@
 //! With --data the owner of a node's directory needs no user of his own: that is how the first one
 //! is made.
 
-use crate::args::{AclCommand, Grant, Own, UserCommand};
-use crate::connect::{Cluster, DATA, says_who};
-use crate::fail::{Done, Failure, Result};
+use crate::args::{AclCommand, Grant, OwnerArgs, UserCommand};
+use crate::connect::{Cluster, DEFAULT_DATA_DIR, has_credentials};
+use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
 use crate::output::Out;
-use crate::tell::{note, say};
+use crate::stderr::{note, print_status};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::json;
 use std::io::{self, BufRead, IsTerminal, Write};
@@ -18,9 +18,9 @@ use wellhead::admin::{Acl, AclFilter, ScramChange};
 use wellhead::{Admin, Broker, Code};
 
 /// A listener that speaks otherwise is noticed within this time.
-const PROBE: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
-const KINDS: [(i8, &str); 5] =
+const RESOURCE_TYPES: [(i8, &str); 5] =
     [(2, "topic"), (3, "group"), (4, "cluster"), (5, "transactional-id"), (6, "token")];
 const OPERATIONS: [(i8, &str); 11] = [
     (2, "all"),
@@ -49,19 +49,19 @@ fn name_of(all: &[(i8, &'static str)], id: i8) -> String {
 }
 
 /// The cluster as the owner of a data directory reaches it, or as -X says.
-pub fn reach(global: &Global, own: &Own) -> Result<(Cluster, Admin)> {
+pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Admin)> {
     let cluster = Cluster::of_directory(global, own.data.as_deref());
-    let default = PathBuf::from(DATA);
+    let default = PathBuf::from(DEFAULT_DATA_DIR);
     let here = own.data.as_deref().or_else(|| {
         Some(default.as_path())
-            .filter(|d| !says_who(&global.property) && d.join("meta.properties").exists())
+            .filter(|d| !has_credentials(&global.property) && d.join("meta.properties").exists())
     });
     if let Some(access) = here.map(Broker::owner_access).transpose()?.flatten() {
         let properties: Vec<(&str, String)> =
             access.properties.iter().map(|(k, v)| (k.as_str(), v.clone())).collect();
         let cluster = cluster.with(properties);
         let admin = cluster.admin()?;
-        if admin.metadata(None, PROBE.min(cluster.timeout)).is_ok() {
+        if admin.metadata(None, PROBE_TIMEOUT.min(cluster.timeout)).is_ok() {
             return Ok((cluster, admin));
         }
     }
@@ -70,7 +70,7 @@ pub fn reach(global: &Global, own: &Own) -> Result<(Cluster, Admin)> {
         let admin = cluster.admin()?;
         return Ok((cluster, admin));
     };
-    cluster.reach()?;
+    cluster.check_reachable()?;
     let (user, password) = Broker::owner_login(dir)?;
     let authority = dir.join("tls-authority.pem");
     let mut tries = vec!["sasl_plaintext", "plaintext"];
@@ -89,7 +89,7 @@ pub fn reach(global: &Global, own: &Own) -> Result<(Cluster, Admin)> {
             with.into_iter().filter(|(k, _)| *k != "ssl.ca.location" || protocol.ends_with("ssl")),
         );
         let admin = Admin::new(cluster.properties(&[]))?;
-        match admin.metadata(None, PROBE.min(cluster.timeout)) {
+        match admin.metadata(None, PROBE_TIMEOUT.min(cluster.timeout)) {
             Ok(_) => return Ok((cluster, admin)),
             Err(e) => last = Some(cluster.failure(&e)),
         }
@@ -118,7 +118,7 @@ fn password(name: &str) -> Result<String> {
             tcsetattr(&input, OptionalActions::Flush, &silent).map_err(io::Error::from)?;
             let typed = line();
             let _ = tcsetattr(&input, OptionalActions::Flush, &before);
-            say("");
+            print_status("");
             typed.map_err(|e| Failure::new(format!("The password cannot be read: {e}")))
         };
         let first = hidden(&format!("Password of {name}: "))?;
@@ -141,26 +141,28 @@ fn password(name: &str) -> Result<String> {
 }
 
 /// A user's name, which principals have behind `User:`.
-fn bare(name: String) -> String {
+fn strip_principal_type(name: String) -> String {
     name.strip_prefix("User:").map_or(name.clone(), str::to_owned)
 }
 
-pub fn user(global: &Global, command: UserCommand) -> Done {
+pub fn user(global: &Global, command: UserCommand) -> CommandResult {
     let mut out = Out::stdout(global.json);
     match command {
         UserCommand::Add { name, admin: all, own } => {
-            let name = bare(name);
-            let (cluster, admin) = reach(global, &own)?;
+            let name = strip_principal_type(name);
+            let (cluster, admin) = connect_as_owner(global, &own)?;
             let password = password(&name)?;
             admin
                 .set_password(&name, &password, cluster.timeout)
                 .map_err(|e| cluster.failure(&e))?;
             if all {
                 let kinds = [(2, "*"), (3, "*"), (4, "kafka-cluster"), (5, "*"), (6, "*")];
-                let who = format!("User:{name}");
+                let user_principal = format!("User:{name}");
                 let wanted: Vec<Acl> = kinds
                     .iter()
-                    .map(|(kind, resource)| entry(&who, *kind, resource, LITERAL, 2, ALLOW))
+                    .map(|(kind, resource)| {
+                        acl_binding(&user_principal, *kind, resource, LITERAL, 2, ALLOW)
+                    })
                     .collect();
                 create(&cluster, &admin, &wanted)?;
             }
@@ -171,7 +173,7 @@ pub fn user(global: &Global, command: UserCommand) -> Done {
             }
         }
         UserCommand::List { own } => {
-            let (cluster, admin) = reach(global, &own)?;
+            let (cluster, admin) = connect_as_owner(global, &own)?;
             let users =
                 admin.describe_scram(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
             for (name, credentials) in users {
@@ -188,8 +190,8 @@ pub fn user(global: &Global, command: UserCommand) -> Done {
             }
         }
         UserCommand::Delete { name, own } => {
-            let name = bare(name);
-            let (cluster, admin) = reach(global, &own)?;
+            let name = strip_principal_type(name);
+            let (cluster, admin) = connect_as_owner(global, &own)?;
             let there = admin
                 .describe_scram(Some(&[&name]), cluster.timeout)
                 .map_err(|e| cluster.failure(&e))?;
@@ -218,15 +220,15 @@ pub fn user(global: &Global, command: UserCommand) -> Done {
     out.flush()
 }
 
-pub fn acl(global: &Global, command: AclCommand) -> Done {
+pub fn acl(global: &Global, command: AclCommand) -> CommandResult {
     match command {
         AclCommand::Grant(g) => grant(global, &g),
         AclCommand::Revoke(g) => revoke(global, &g),
-        AclCommand::List { name, own } => list_entries(global, name.as_deref(), &own),
+        AclCommand::List { name, own } => list_acls(global, name.as_deref(), &own),
     }
 }
 
-fn grant(global: &Global, g: &Grant) -> Done {
+fn grant(global: &Global, g: &Grant) -> CommandResult {
     if let Some((kind, name)) = g.name.split_once(':')
         && kind != "User"
         && kind.eq_ignore_ascii_case("User")
@@ -234,8 +236,8 @@ fn grant(global: &Global, g: &Grant) -> Done {
         return Err(Failure::new(format!("The principal type \"{kind}\" matches no client"))
             .hint(format!("Write User:{name}, or User:{} if that is the user's name.", g.name)));
     }
-    let (cluster, admin) = reach(global, &g.own)?;
-    let wanted = entries(g)?;
+    let (cluster, admin) = connect_as_owner(global, &g.own)?;
+    let wanted = acl_bindings(g)?;
     create(&cluster, &admin, &wanted)?;
     if g.name.starts_with(GROUP) {
         note(format!(
@@ -251,8 +253,8 @@ fn has_no_acls(cluster: &Cluster, admin: &Admin) -> bool {
     admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty())
 }
 
-fn revoke(global: &Global, g: &Grant) -> Done {
-    let (cluster, admin) = reach(global, &g.own)?;
+fn revoke(global: &Global, g: &Grant) -> CommandResult {
+    let (cluster, admin) = connect_as_owner(global, &g.own)?;
     let filters: Vec<AclFilter> = if g.operation.is_none() {
         vec![AclFilter::default()]
     } else {
@@ -265,7 +267,7 @@ fn revoke(global: &Global, g: &Grant) -> Done {
             operation: a.operation,
             permission: a.permission,
         };
-        entries(g)?.into_iter().map(filter).collect()
+        acl_bindings(g)?.into_iter().map(filter).collect()
     };
     let filters: Vec<_> = filters.iter().flat_map(|f| for_user(f, &g.name)).collect();
     let mut gone = 0;
@@ -289,9 +291,9 @@ fn revoke(global: &Global, g: &Grant) -> Done {
 }
 
 /// Those of one user, or all.
-fn list_entries(global: &Global, name: Option<&str>, own: &Own) -> Done {
+fn list_acls(global: &Global, name: Option<&str>, own: &OwnerArgs) -> CommandResult {
     let mut out = Out::stdout(global.json);
-    let (cluster, admin) = reach(global, own)?;
+    let (cluster, admin) = connect_as_owner(global, own)?;
     let any = AclFilter::default();
     let mut all = Vec::new();
     for filter in name.map_or_else(|| vec![any.clone()], |name| for_user(&any, name)) {
@@ -300,7 +302,7 @@ fn list_entries(global: &Global, name: Option<&str>, own: &Own) -> Done {
     let resource = |a: &Acl| {
         format!(
             "{}:{}{}",
-            name_of(&KINDS, a.resource_type),
+            name_of(&RESOURCE_TYPES, a.resource_type),
             a.name,
             if a.pattern == PREFIXED { "*" } else { "" }
         )
@@ -334,7 +336,11 @@ fn list_entries(global: &Global, name: Option<&str>, own: &Own) -> Done {
 
 /// A colon is part of the user name, as in `wellhead user add`.
 fn principal(name: &str) -> String {
-    if name.starts_with(GROUP) { name.to_owned() } else { format!("User:{}", bare(name.into())) }
+    if name.starts_with(GROUP) {
+        name.to_owned()
+    } else {
+        format!("User:{}", strip_principal_type(name.into()))
+    }
 }
 
 /// Restricts a filter to a user. `a:b` also finds the ACLs that have `a` as their principal type.
@@ -345,7 +351,7 @@ fn for_user(filter: &AclFilter, name: &str) -> Vec<AclFilter> {
     principals.into_iter().map(|p| AclFilter { principal: Some(p), ..filter.clone() }).collect()
 }
 
-fn entry(
+fn acl_binding(
     principal: &str,
     resource_type: i8,
     name: &str,
@@ -365,7 +371,7 @@ fn entry(
 }
 
 /// What `read orders group:billing-*` means.
-fn entries(g: &Grant) -> Result<Vec<Acl>> {
+fn acl_bindings(g: &Grant) -> Result<Vec<Acl>> {
     let asked = g.operation.as_deref().unwrap_or("all").to_ascii_lowercase().replace('_', "-");
     let known = || OPERATIONS.map(|(_, name)| name).join(", ");
     let (operation, _) = OPERATIONS.iter().find(|(_, name)| *name == asked).ok_or_else(|| {
@@ -380,11 +386,14 @@ fn entries(g: &Grant) -> Result<Vec<Acl>> {
     let one = |resource: &String| {
         let (kind, name) = match resource.split_once(':') {
             _ if resource == "cluster" => (4, "kafka-cluster"),
-            Some((kind, name)) => match KINDS.iter().find(|(_, k)| *k == kind) {
+            Some((kind, name)) => match RESOURCE_TYPES.iter().find(|(_, k)| *k == kind) {
                 Some((id, _)) => (*id, name),
                 None => {
                     return Err(Failure::new(format!("There is no kind of resource \"{kind}\""))
-                        .hint(format!("There are {}.", KINDS.map(|(_, k)| k).join(", "))));
+                        .hint(format!(
+                            "There are {}.",
+                            RESOURCE_TYPES.map(|(_, k)| k).join(", ")
+                        )));
                 }
             },
             None => (2, resource.as_str()),
@@ -393,7 +402,7 @@ fn entries(g: &Grant) -> Result<Vec<Acl>> {
             Some(beginning) if !beginning.is_empty() => (beginning, PREFIXED),
             _ => (name, LITERAL),
         };
-        Ok(entry(
+        Ok(acl_binding(
             &principal(&g.name),
             kind,
             name,
@@ -405,7 +414,7 @@ fn entries(g: &Grant) -> Result<Vec<Acl>> {
     g.resources.iter().map(one).collect()
 }
 
-fn create(cluster: &Cluster, admin: &Admin, wanted: &[Acl]) -> Done {
+fn create(cluster: &Cluster, admin: &Admin, wanted: &[Acl]) -> CommandResult {
     let first = has_no_acls(cluster, admin);
     for done in admin.create_acls(wanted, cluster.timeout).map_err(|e| cluster.failure(&e))? {
         done.map_err(|e| match e.code {
@@ -439,10 +448,10 @@ mod tests {
             operation: Some(operation.into()),
             resources: resources.iter().map(|r| (*r).to_owned()).collect(),
             deny: false,
-            own: Own::default(),
+            own: OwnerArgs::default(),
         };
         let all =
-            entries(&grant("read", &["orders", "logs-*", "*", "group:g", "cluster"])).unwrap();
+            acl_bindings(&grant("read", &["orders", "logs-*", "*", "group:g", "cluster"])).unwrap();
         let told: Vec<_> = all
             .iter()
             .map(|a| (a.resource_type, a.name.as_str(), a.pattern, a.operation))
@@ -459,9 +468,9 @@ mod tests {
         );
         assert_eq!((all[0].principal.as_str(), all[0].permission), ("User:ann", ALLOW));
         assert!(
-            entries(&grant("reed", &["a"])).is_err()
-                && entries(&grant("read", &[])).is_err()
-                && entries(&grant("read", &["x:y"])).is_err()
+            acl_bindings(&grant("reed", &["a"])).is_err()
+                && acl_bindings(&grant("read", &[])).is_err()
+                && acl_bindings(&grant("read", &["x:y"])).is_err()
         );
     }
 }

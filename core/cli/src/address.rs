@@ -14,7 +14,7 @@ pub fn is_loopback(host: &str) -> bool {
     host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|a| a.is_loopback())
 }
 /// Whether it stands for all addresses of the machine that listens.
-pub fn is_anywhere(host: &str) -> bool {
+pub fn is_wildcard(host: &str) -> bool {
     host.is_empty() || host.parse::<IpAddr>().is_ok_and(|a| a.is_unspecified())
 }
 
@@ -25,17 +25,17 @@ pub fn try_any<'a>(addresses: &[&'a str], timeout: Duration) -> Result<(), (&'a 
     if others.is_empty() {
         return try_connect(last, timeout).map_err(|why| (*last, why));
     }
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     let mut why = "it could not be tried".to_owned();
     for address in addresses {
-        let (tell, address) = (tell.clone(), (*address).to_owned());
-        let try_it = move || drop(tell.send((try_connect(&address, timeout), address)));
+        let (sender, address) = (sender.clone(), (*address).to_owned());
+        let try_it = move || drop(sender.send((try_connect(&address, timeout), address)));
         if std::thread::Builder::new().spawn(try_it.clone()).is_err() {
             try_it();
         }
     }
-    drop(tell);
-    for (outcome, address) in told {
+    drop(sender);
+    for (outcome, address) in receiver {
         match outcome {
             Ok(()) => return Ok(()),
             Err(e) if address == *last => why = e,

@@ -131,7 +131,7 @@ pub enum LogFormat {
 
 /// Whose directory it is, for who has no user of his own.
 #[derive(Args, Debug, Clone, Default)]
-pub struct Own {
+pub struct OwnerArgs {
     /// Log in as the owner of this node's data directory [default: ./wellhead-data, if it is there
     /// and -X names no user]
     #[arg(long, value_name = "DIR")]
@@ -147,18 +147,18 @@ pub enum UserCommand {
         #[arg(long)]
         admin: bool,
         #[command(flatten)]
-        own: Own,
+        own: OwnerArgs,
     },
     /// List the users
     List {
         #[command(flatten)]
-        own: Own,
+        own: OwnerArgs,
     },
     /// Delete a user
     Delete {
         name: String,
         #[command(flatten)]
-        own: Own,
+        own: OwnerArgs,
     },
 }
 
@@ -173,7 +173,7 @@ pub enum AclCommand {
         /// Only of this user
         name: Option<String>,
         #[command(flatten)]
-        own: Own,
+        own: OwnerArgs,
     },
 }
 
@@ -190,7 +190,7 @@ pub struct Grant {
     #[arg(long)]
     pub deny: bool,
     #[command(flatten)]
-    pub own: Own,
+    pub own: OwnerArgs,
 }
 
 #[derive(Subcommand, Debug)]

@@ -3,10 +3,10 @@
 
 use crate::args::{Bench, BenchArgs};
 use crate::connect::Cluster;
-use crate::fail::{Done, Failure, Result};
+use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
 use crate::output::{Out, grouped};
-use crate::tell::progress;
+use crate::stderr::progress;
 use crate::{stop, topic};
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -18,12 +18,12 @@ use wellhead::{
 use wellhead_base::env::Rng;
 
 /// A run that makes no headway for this long has failed.
-const STALLED: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Values are windows into one buffer of this size beyond their own, so that codecs see more than
 /// one record over and over.
 const VARIETY: usize = 4_096;
 
-pub fn run(global: &Global, command: Bench) -> Done {
+pub fn run(global: &Global, command: Bench) -> CommandResult {
     let (name, args) = match &command {
         Bench::Produce(a) => ("produce", a),
         Bench::Consume(a) => ("consume", a),
@@ -56,7 +56,7 @@ pub fn run(global: &Global, command: Bench) -> Done {
 }
 
 /// What ran and how long things took.
-struct Measured {
+struct Measurement {
     records: u64,
     bytes: u64,
     elapsed: Duration,
@@ -169,7 +169,7 @@ impl Setup {
         Ok(Producer::new(self.cluster.properties(&all))?)
     }
 
-    fn produce(&self, args: &BenchArgs) -> Result<Measured> {
+    fn produce(&self, args: &BenchArgs) -> Result<Measurement> {
         let records = args.records.unwrap_or(1_000_000);
         let producer = self
             .producer(args, &[("queue.buffering.max.messages", "1000000"), ("linger.ms", "5")])?;
@@ -179,7 +179,7 @@ impl Setup {
         producer
             .metadata(Some(&self.topic), self.cluster.timeout)
             .map_err(|e| self.cluster.failure(&e))?;
-        let mut m = Measured {
+        let mut m = Measurement {
             records,
             bytes: records * u64::from(args.size),
             elapsed: Duration::ZERO,
@@ -187,7 +187,7 @@ impl Setup {
             latencies: Vec::new(),
         };
         let (cpu, start) = (cpu_time(), Instant::now());
-        let (mut sent, mut done, mut headway) = (0u64, 0u64, start);
+        let (mut sent, mut done, mut progress_at) = (0u64, 0u64, start);
         while done < records {
             while sent < records {
                 let record = ProducerRecord::to(&self.topic).value(payload.value(sent));
@@ -216,9 +216,9 @@ impl Setup {
                 m.latencies.push((report.latency.as_micros() as u64, n));
             }
             if done > before {
-                headway = Instant::now();
+                progress_at = Instant::now();
                 bar.set_position(done);
-            } else if headway.elapsed() > STALLED {
+            } else if progress_at.elapsed() > STALL_TIMEOUT {
                 return Err(Failure::new(format!(
                     "{} of {} records were not acknowledged",
                     grouped(records - done),
@@ -236,11 +236,11 @@ impl Setup {
     /// Sends at a fixed rate. What a record waits for counts from the moment it was due, so that a
     /// stall is seen by every record that it held up and not by one alone (the correction for
     /// coordinated omission).
-    fn paced(&self, args: &BenchArgs, rate: u64) -> Result<Measured> {
+    fn paced(&self, args: &BenchArgs, rate: u64) -> Result<Measurement> {
         let records = args.records.unwrap_or(rate.saturating_mul(10));
         let producer = self.producer(args, &[("linger.ms", "0")])?;
         let payload = Payload::new(args.size as usize);
-        let mut m = Measured {
+        let mut m = Measurement {
             records,
             bytes: records * u64::from(args.size),
             elapsed: Duration::ZERO,
@@ -266,7 +266,7 @@ impl Setup {
         let due = |n: u64| {
             start + Duration::from_nanos((u128::from(n) * 1_000_000_000 / u128::from(rate)) as u64)
         };
-        let (mut sent, mut done, mut headway) = (0u64, 0u64, start);
+        let (mut sent, mut done, mut progress_at) = (0u64, 0u64, start);
         while done < records {
             let now = Instant::now();
             while sent < records && due(sent) <= now {
@@ -287,16 +287,16 @@ impl Setup {
                 if let Some(e) = report.error {
                     return Err(self.cluster.failure(&e));
                 }
-                headway = Instant::now();
+                progress_at = Instant::now();
                 for token in report.tokens.into_iter().filter(|t| *t != u64::MAX) {
                     m.latencies.push((
-                        headway.saturating_duration_since(due(token)).as_micros() as u64,
+                        progress_at.saturating_duration_since(due(token)).as_micros() as u64,
                         1,
                     ));
                     done += 1;
                 }
             }
-            if headway.max(due(sent)).elapsed() > STALLED {
+            if progress_at.max(due(sent)).elapsed() > STALL_TIMEOUT {
                 return Err(Failure::new(format!(
                     "{} of {} records were not acknowledged",
                     grouped(records - done),
@@ -312,7 +312,7 @@ impl Setup {
         Ok(m)
     }
 
-    fn consume(&self, args: &BenchArgs) -> Result<Measured> {
+    fn consume(&self, args: &BenchArgs) -> Result<Measurement> {
         let wanted = args.records.unwrap_or(1_000_000);
         let partitions: Vec<TopicPartition> = (0..self.partitions)
             .map(|p| TopicPartition::new(self.topic.as_str(), p as i32))
@@ -339,7 +339,7 @@ impl Setup {
         let mut at_end =
             partitions.iter().zip(&ends).filter(|(_, (first, next))| first == next).count();
         let bar = progress("consumed", Some(wanted));
-        let mut m = Measured {
+        let mut m = Measurement {
             records: 0,
             bytes: 0,
             elapsed: Duration::ZERO,
@@ -347,7 +347,7 @@ impl Setup {
             latencies: Vec::new(),
         };
         let (cpu, start) = (cpu_time(), Instant::now());
-        let mut headway = start;
+        let mut progress_at = start;
         consumer.assign(&start_at)?;
         while m.records < wanted && at_end < partitions.len() {
             let asked = Instant::now();
@@ -373,9 +373,9 @@ impl Setup {
             if got > 0 {
                 m.records += got;
                 m.latencies.push((asked.elapsed().as_micros() as u64, got));
-                headway = Instant::now();
+                progress_at = Instant::now();
                 bar.set_position(m.records);
-            } else if headway.elapsed() > STALLED {
+            } else if progress_at.elapsed() > STALL_TIMEOUT {
                 return Err(Failure::new(format!(
                     "{} of {} records did not come",
                     grouped(wanted - m.records),
@@ -390,14 +390,14 @@ impl Setup {
         Ok(m)
     }
 
-    fn latency(&self, args: &BenchArgs) -> Result<(Measured, Measured)> {
+    fn latency(&self, args: &BenchArgs) -> Result<(Measurement, Measurement)> {
         let records = args.records.unwrap_or(1_000);
         let producer = self.producer(args, &[("linger.ms", "0")])?;
         let consumer = Consumer::new(self.cluster.properties(&[("enable.auto.commit", "false")]))?;
         let payload = Payload::new(args.size as usize);
         let partition = TopicPartition::new(self.topic.as_str(), 0);
         consumer.assign(&[partition.at(OFFSET_END)])?;
-        let none = || Measured {
+        let none = || Measurement {
             records,
             bytes: records * u64::from(args.size),
             elapsed: Duration::ZERO,
@@ -430,7 +430,7 @@ impl Setup {
                     }
                     offset = Some(report.base_offset);
                 }
-                if t.elapsed() > STALLED {
+                if t.elapsed() > STALL_TIMEOUT {
                     return Err(Failure::new("A record was not acknowledged"));
                 }
             }
@@ -456,7 +456,7 @@ impl Setup {
                     // next ones tell.
                     break;
                 }
-                if t.elapsed() > STALLED {
+                if t.elapsed() > STALL_TIMEOUT {
                     return Err(Failure::new("A record did not reach the consumer"));
                 }
             }
@@ -481,8 +481,8 @@ impl Setup {
         global: &Global,
         args: &BenchArgs,
         what: &str,
-        measured: &[(&str, Measured)],
-    ) -> Done {
+        measured: &[(&str, Measurement)],
+    ) -> CommandResult {
         let mut out = Out::stdout(global.json);
         let Some((_, first)) = measured.first() else { return Ok(()) };
         let seconds = first.elapsed.as_secs_f64().max(1e-9);
@@ -562,7 +562,7 @@ impl Setup {
     }
 
     /// A bench that is ended leaves nothing behind either.
-    fn clean_when_ended(&self) -> Done {
+    fn clean_when_ended(&self) -> CommandResult {
         let (admin, temporary, timeout) =
             (self.admin.clone(), self.temporary.clone(), self.cluster.timeout);
         let topic = Some(self.topic.clone()).filter(|_| self.own_topic && temporary.is_none());
@@ -576,7 +576,7 @@ impl Setup {
         Ok(())
     }
 
-    fn clean(self) -> Done {
+    fn clean(self) -> CommandResult {
         if self.own_topic && self.temporary.is_none() {
             let _ = self.admin.delete_topics(&[&self.topic], self.cluster.timeout);
         }

@@ -1,7 +1,7 @@
 //! The cluster that a command talks to, and what to say when it cannot.
 
 use crate::address::{is_loopback, try_any};
-use crate::fail::{Done, Failure, Result};
+use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,36 +21,36 @@ pub struct Cluster {
     /// No credentials were given, so those of a local data directory's owner apply.
     may_be_owner: bool,
     /// What was last heard when something was not answered, and when.
-    heard: Arc<Mutex<Option<(Heard, Instant)>>>,
+    last_probe: Arc<Mutex<Option<(ProbeResult, Instant)>>>,
 }
 
 /// What a node says of its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Heard {
-    Nothing,
+pub enum ProbeResult {
+    Unreachable,
     Controller,
     /// What it tells may be old.
     NoController,
 }
 
-impl Heard {
-    pub fn by(admin: &Admin, within: Duration) -> Heard {
+impl ProbeResult {
+    pub fn probe(admin: &Admin, within: Duration) -> ProbeResult {
         match admin.describe_cluster(within) {
-            Ok(told) if told.controller_id < 0 => Heard::NoController,
-            Ok(_) => Heard::Controller,
-            Err(_) => Heard::Nothing,
+            Ok(described) if described.controller_id < 0 => ProbeResult::NoController,
+            Ok(_) => ProbeResult::Controller,
+            Err(_) => ProbeResult::Unreachable,
         }
     }
 }
 
 /// So long a command that has failed asks for the cause, and so long the answer holds.
-const CAUSE_WITHIN: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Where `wellhead serve` has its data when it is told no other place.
-pub const DATA: &str = "wellhead-data";
+pub const DEFAULT_DATA_DIR: &str = "wellhead-data";
 
 /// Whether somebody has said how to log in.
-pub fn says_who(properties: &[(String, String)]) -> bool {
+pub fn has_credentials(properties: &[(String, String)]) -> bool {
     properties
         .iter()
         .any(|(k, _)| k.starts_with("sasl.") || k.starts_with("ssl.") || k == "security.protocol")
@@ -96,12 +96,12 @@ impl Cluster {
         let given = global.property.iter().filter(|(k, _)| !ours.contains(&k.as_str())).cloned();
         let (registry, mut properties): (Vec<_>, Vec<_>) =
             given.partition(|(k, _)| registry::is_property(k));
-        let may_be_owner = !says_who(&properties);
-        if may_be_owner && let Some(owner) = as_owner(Path::new(DATA), &bootstrap) {
+        let may_be_owner = !has_credentials(&properties);
+        if may_be_owner && let Some(owner) = as_owner(Path::new(DEFAULT_DATA_DIR), &bootstrap) {
             properties.extend(owner);
         }
         let timeout = Duration::from_secs(global.timeout);
-        Self { bootstrap, properties, registry, timeout, may_be_owner, heard: Arc::default() }
+        Self { bootstrap, properties, registry, timeout, may_be_owner, last_probe: Arc::default() }
     }
 
     /// The same with other properties.
@@ -122,11 +122,11 @@ impl Cluster {
         Ok(url)
     }
 
-    fn configure_registry(&self, url: &str) -> Done {
+    fn configure_registry(&self, url: &str) -> CommandResult {
         let mut properties = [&self.properties[..], &self.registry].concat();
         if self.may_be_owner
             && self.registry.iter().all(|(k, _)| k == REGISTRY)
-            && let Ok(Some(owner)) = Broker::owner_registry_access(Path::new(DATA), url)
+            && let Ok(Some(owner)) = Broker::owner_registry_access(Path::new(DEFAULT_DATA_DIR), url)
         {
             properties = owner.properties;
         }
@@ -145,7 +145,7 @@ impl Cluster {
     }
 
     /// Fails at once when nothing listens at any of the addresses: a client would go on trying.
-    pub fn reach(&self) -> Done {
+    pub fn check_reachable(&self) -> CommandResult {
         let all: Vec<&str> =
             self.bootstrap.split(',').map(str::trim).filter(|a| !a.is_empty()).collect();
         if all.is_empty() {
@@ -164,30 +164,32 @@ impl Cluster {
     }
 
     pub fn admin(&self) -> Result<Admin> {
-        self.reach()?;
+        self.check_reachable()?;
         Ok(Admin::new(self.properties(&[]))?)
     }
 
     /// Asks any node; not anew for each of many things that fail together.
-    fn heard(&self) -> Heard {
-        let mut last = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((heard, _)) = last.filter(|(_, at)| at.elapsed() < CAUSE_WITHIN) {
-            return heard;
+    fn last_probe(&self) -> ProbeResult {
+        let mut last = self.last_probe.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((result, _)) = last.filter(|(_, at)| at.elapsed() < PROBE_TIMEOUT) {
+            return result;
         }
-        let brief = Cluster { timeout: self.timeout.min(CAUSE_WITHIN), ..self.clone() };
-        let heard = brief.admin().map_or(Heard::Nothing, |a| Heard::by(&a, brief.timeout));
-        *last = Some((heard, Instant::now()));
-        heard
+        let brief = Cluster { timeout: self.timeout.min(PROBE_TIMEOUT), ..self.clone() };
+        let result = brief
+            .admin()
+            .map_or(ProbeResult::Unreachable, |a| ProbeResult::probe(&a, brief.timeout));
+        *last = Some((result, Instant::now()));
+        result
     }
 
     /// What was not answered, where a node answers all the same.
-    fn others_fail(&self, e: &Error) -> Option<Failure> {
-        let (why, more) = match self.heard() {
-            Heard::Nothing => return None,
-            Heard::Controller => {
+    fn diagnose_timeout(&self, e: &Error) -> Option<Failure> {
+        let (why, more) = match self.last_probe() {
+            ProbeResult::Unreachable => return None,
+            ProbeResult::Controller => {
                 ("A broker answers, but this was not done", "; --timeout SECONDS waits longer")
             }
-            Heard::NoController => (
+            ProbeResult::NoController => (
                 "The node that answers knows no controller, since too few nodes are up or reach \
                  each other",
                 "",
@@ -216,7 +218,7 @@ impl Cluster {
                 if e.message().contains("security.protocol") {
                     return failure;
                 }
-                if let Some(others) = self.others_fail(e) {
+                if let Some(others) = self.diagnose_timeout(e) {
                     return others;
                 }
                 failure.hint(
@@ -246,9 +248,14 @@ impl Cluster {
 
     /// The failure for a topic that is not there: it offers the nearest name.
     pub fn no_such_topic(&self, admin: &Admin, name: &str) -> Failure {
-        self.no_such_topic_of(admin, name, &mut Offers::default())
+        self.no_such_topic_of(admin, name, &mut NameSuggester::default())
     }
-    fn no_such_topic_of(&self, admin: &Admin, name: &str, offers: &mut Offers) -> Failure {
+    fn no_such_topic_of(
+        &self,
+        admin: &Admin,
+        name: &str,
+        suggester: &mut NameSuggester,
+    ) -> Failure {
         let failure = Failure::new(format!("There is no topic \"{name}\""));
         let all = || {
             admin
@@ -256,17 +263,17 @@ impl Cluster {
                 .map(|m| m.topics.iter().map(|t| t.name.to_string()).collect())
                 .ok()
         };
-        match offers.nearest(name, all) {
-            Offer::Nearest(near) => failure.hint(format!("Did you mean \"{near}\"?")),
-            Offer::Nothing => failure.hint(format!(
+        match suggester.nearest(name, all) {
+            Suggestion::Nearest(near) => failure.hint(format!("Did you mean \"{near}\"?")),
+            Suggestion::NoMatch => failure.hint(format!(
                 "`wellhead topic list` shows them; `wellhead topic create {name}` makes it."
             )),
-            Offer::NotLooked => failure,
+            Suggestion::Skipped => failure,
         }
     }
     /// The failure of something about one topic.
     pub fn topic_failure(&self, admin: &Admin, name: &str, e: &Error) -> Failure {
-        self.topic_failure_of(admin, name, e, &mut Offers::default())
+        self.topic_failure_of(admin, name, e, &mut NameSuggester::default())
     }
     /// As `topic_failure`, for one of many.
     pub fn topic_failure_of(
@@ -274,11 +281,11 @@ impl Cluster {
         admin: &Admin,
         name: &str,
         e: &Error,
-        offers: &mut Offers,
+        suggester: &mut NameSuggester,
     ) -> Failure {
         match e.code {
             Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC | Code::UNKNOWN_TOPIC_ID => {
-                self.no_such_topic_of(admin, name, offers)
+                self.no_such_topic_of(admin, name, suggester)
             }
             Code::TOPIC_EXCEPTION => Failure::new(format!("\"{name}\" cannot be a topic's name"))
                 .hint("Names have 1 to 249 of a-z A-Z 0-9 . _ -"),
@@ -291,33 +298,33 @@ impl Cluster {
 /// only the first few that are missing are compared with all of them: a script that cleans up names
 /// thousands that are gone.
 #[derive(Default)]
-pub struct Offers {
+pub struct NameSuggester {
     /// None before they were asked for.
     names: Option<Vec<String>>,
     made: usize,
 }
 /// Names that are compared with all others.
-const OFFERS_MAX: usize = 5;
+const SUGGESTIONS_MAX: usize = 5;
 
-pub enum Offer {
+pub enum Suggestion {
     Nearest(String),
-    Nothing,
-    NotLooked,
+    NoMatch,
+    Skipped,
 }
 
-impl Offers {
-    pub fn nearest(&mut self, name: &str, all: impl FnOnce() -> Option<Vec<String>>) -> Offer {
+impl NameSuggester {
+    pub fn nearest(&mut self, name: &str, all: impl FnOnce() -> Option<Vec<String>>) -> Suggestion {
         self.made += 1;
-        if self.made > OFFERS_MAX {
-            return Offer::NotLooked;
+        if self.made > SUGGESTIONS_MAX {
+            return Suggestion::Skipped;
         }
         if self.names.is_none() {
             self.names = all();
         }
-        let Some(names) = &self.names else { return Offer::NotLooked };
+        let Some(names) = &self.names else { return Suggestion::Skipped };
         match props::nearest(names.iter().map(String::as_str), name) {
-            Some(near) if near != name => Offer::Nearest(near.to_owned()),
-            _ => Offer::Nothing,
+            Some(near) if near != name => Suggestion::Nearest(near.to_owned()),
+            _ => Suggestion::NoMatch,
         }
     }
 }
@@ -347,7 +354,7 @@ mod tests {
             timeout: 5,
             ..Global::default()
         };
-        let said = Cluster::new(&global).reach().unwrap_err().to_string();
+        let said = Cluster::new(&global).check_reachable().unwrap_err().to_string();
         assert!(
             said.contains(&format!("127.0.0.1:{port}"))
                 && said.contains("connection refused")
@@ -358,16 +365,16 @@ mod tests {
 
     #[test]
     fn names_are_asked_for_once_and_compared_a_few_times() {
-        let (mut offers, mut asked) = (Offers::default(), 0);
+        let (mut suggester, mut asked) = (NameSuggester::default(), 0);
         let mut looked = 0;
         for _ in 0..1_000 {
-            let offer = offers.nearest("ordrs", || {
+            let offer = suggester.nearest("ordrs", || {
                 asked += 1;
                 Some(vec!["orders".to_owned()])
             });
-            looked += usize::from(matches!(offer, Offer::Nearest(n) if n == "orders"));
+            looked += usize::from(matches!(offer, Suggestion::Nearest(n) if n == "orders"));
         }
-        assert_eq!((asked, looked), (1, OFFERS_MAX));
+        assert_eq!((asked, looked), (1, SUGGESTIONS_MAX));
     }
 
     #[test]
@@ -378,7 +385,7 @@ mod tests {
             timeout: 5,
             ..Global::default()
         };
-        Cluster::new(&global).reach().unwrap();
+        Cluster::new(&global).check_reachable().unwrap();
     }
 
     #[test]

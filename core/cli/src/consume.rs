@@ -5,14 +5,14 @@
 //! when the broker is gone.
 
 use crate::args::Consume;
-use crate::connect::{Cluster, Heard};
-use crate::fail::{Done, Failure, Result};
+use crate::connect::{Cluster, ProbeResult};
+use crate::fail::{CommandResult, Failure, Result};
 use crate::format::{Format, record_json};
 use crate::global::Global;
 use crate::offsets::{self, Range, Start};
 use crate::output::Out;
 use crate::schemas::Schemas;
-use crate::tell::note;
+use crate::stderr::note;
 use crate::{stop, topic};
 use std::collections::{BTreeSet, HashMap};
 use std::io::Write;
@@ -25,7 +25,7 @@ use wellhead::{
 const POLL: Duration = Duration::from_millis(200);
 const RECORDS_PER_POLL: usize = 10_000;
 
-pub fn run(global: &Global, args: &Consume) -> Done {
+pub fn run(global: &Global, args: &Consume) -> CommandResult {
     let cluster = Cluster::new(global);
     let range = offsets::parse(&args.offset)?;
     let null = if args.null { "NULL" } else { "" };
@@ -45,7 +45,7 @@ pub fn run(global: &Global, args: &Consume) -> Done {
     if printer.left == 0 {
         return Ok(());
     }
-    cluster.reach()?;
+    cluster.check_reachable()?;
     match &args.group {
         Some(group) => in_group(&cluster, args, group, range, printer),
         None => by_assignment(&cluster, args, range, printer),
@@ -63,7 +63,7 @@ struct Printer {
 }
 impl Printer {
     /// Prints the records from `begin` up to `end`; they are flushed, since the next poll may wait.
-    fn records(&mut self, set: &RecordSet, begin: i64, end: i64) -> Done {
+    fn records(&mut self, set: &RecordSet, begin: i64, end: i64) -> CommandResult {
         self.buf.clear();
         for r in set.iter().filter(|r| r.offset >= begin) {
             if self.left == 0 || r.offset >= end {
@@ -135,14 +135,16 @@ fn plan(
     let starts =
         if let Start::Time(ms) = start { at_time(ms)? } else { vec![-1; partitions.len()] };
     let ends = range.end_time.map(at_time).transpose()?;
-    if (args.exit || ends.is_some()) && Heard::by(&admin, cluster.timeout) == Heard::NoController {
+    if (args.exit || ends.is_some())
+        && ProbeResult::probe(&admin, cluster.timeout) == ProbeResult::NoController
+    {
         note(
             "The node that answers knows no controller. If it is cut off, the others may have \
              records behind the last one that is printed.",
         );
     }
     if let Start::At(n) = start {
-        tell_out_of_range(n, partitions.iter().zip(&bounds));
+        warn_out_of_range(n, partitions.iter().zip(&bounds));
     }
     Ok(partitions
         .into_iter()
@@ -164,7 +166,7 @@ fn plan(
 }
 
 /// An offset that a partition does not have is no mistake where there are several; but it is said.
-fn tell_out_of_range<'a>(
+fn warn_out_of_range<'a>(
     asked: i64,
     partitions: impl Iterator<Item = (&'a TopicPartition, &'a (i64, i64))>,
 ) {
@@ -189,24 +191,24 @@ fn tell_out_of_range<'a>(
 }
 
 /// Watches over a reader: what was told of it, and whether it can still keep what it promised.
-struct Watch<'a> {
+struct ErrorTracker<'a> {
     cluster: &'a Cluster,
     /// It is to end by itself.
-    ends: bool,
+    bounded: bool,
     /// Since when no broker has answered.
-    gone: Option<(Instant, Error)>,
+    unreachable_since: Option<(Instant, Error)>,
     /// Partitions that cannot be read on.
     halted: BTreeSet<TopicPartition>,
 }
-impl<'a> Watch<'a> {
+impl<'a> ErrorTracker<'a> {
     fn new(cluster: &'a Cluster, args: &Consume) -> Self {
-        let ends =
+        let bounded =
             args.exit || args.count.is_some() || args.offset.iter().any(|o| o.starts_with("e@"));
-        Self { cluster, ends, gone: None, halted: BTreeSet::new() }
+        Self { cluster, bounded, unreachable_since: None, halted: BTreeSet::new() }
     }
     /// Something came.
-    fn heard(&mut self) {
-        self.gone = None;
+    fn on_response(&mut self) {
+        self.unreachable_since = None;
     }
     /// Passing troubles are told once each and waited out, as the client does. Gives the partitions
     /// that halt since now. `past` says how to read one from an offset on.
@@ -227,34 +229,38 @@ impl<'a> Watch<'a> {
         }
         let away = matches!(e.code, Code::TRANSPORT | Code::RESOLVE | Code::ALL_BROKERS_DOWN);
         // A topic that was deleted meanwhile has no end to come to.
-        let deleted = e.code == Code::UNKNOWN_TOPIC_OR_PART && self.ends;
+        let deleted = e.code == Code::UNKNOWN_TOPIC_OR_PART && self.bounded;
         if e.fatal || deleted || !(away || e.retriable()) {
             return Err(self.cluster.failure(e));
         }
         if e.code == Code::ALL_BROKERS_DOWN {
-            self.gone.get_or_insert_with(|| (Instant::now(), e.clone()));
+            self.unreachable_since.get_or_insert_with(|| (Instant::now(), e.clone()));
         }
         note(format_args!("{} (trying again)", e.message()));
         Ok(Vec::new())
     }
     /// Fails when it promised an end and no broker has answered for --timeout.
-    fn check(&self) -> Done {
-        match &self.gone {
-            Some((since, e)) if self.ends && since.elapsed() >= self.cluster.timeout => {
+    fn check(&self) -> CommandResult {
+        match &self.unreachable_since {
+            Some((since, e)) if self.bounded && since.elapsed() >= self.cluster.timeout => {
                 Err(self.cluster.failure(e))
             }
             _ => Ok(()),
         }
     }
     /// What the command ends with, when nothing else went wrong.
-    fn outcome(&self) -> Done {
-        if self.halted.is_empty() { Ok(()) } else { Err(Failure::told(1)) }
+    fn outcome(&self) -> CommandResult {
+        if self.halted.is_empty() { Ok(()) } else { Err(Failure::already_reported(1)) }
     }
 }
 
 /// Retention was faster than this reader, or the log is shorter than it was: goes on where there is
 /// something.
-fn catch_up(cluster: &Cluster, consumer: &Consumer, open: &HashMap<TopicPartition, Span>) -> Done {
+fn catch_up(
+    cluster: &Cluster,
+    consumer: &Consumer,
+    open: &HashMap<TopicPartition, Span>,
+) -> CommandResult {
     for o in consumer.halted().into_iter().filter(|o| open.contains_key(&o.tp())) {
         let tp = o.tp();
         let (first, next) =
@@ -275,7 +281,12 @@ fn catch_up(cluster: &Cluster, consumer: &Consumer, open: &HashMap<TopicPartitio
     Ok(())
 }
 
-fn by_assignment(cluster: &Cluster, args: &Consume, range: Range, mut printer: Printer) -> Done {
+fn by_assignment(
+    cluster: &Cluster,
+    args: &Consume,
+    range: Range,
+    mut printer: Printer,
+) -> CommandResult {
     let mut open: HashMap<TopicPartition, Span> = HashMap::new();
     let mut assignment = Vec::new();
     for (tp, from, span) in plan(cluster, args, range)? {
@@ -293,14 +304,14 @@ fn by_assignment(cluster: &Cluster, args: &Consume, range: Range, mut printer: P
         ("auto.offset.reset", "error"),
     ]))?;
     let stop = stop::listen(|_| {})?;
-    let mut watch = Watch::new(cluster, args);
+    let mut watch = ErrorTracker::new(cluster, args);
     consumer.assign(&assignment)?;
-    while !open.is_empty() && printer.left > 0 && !stop.asked() {
+    while !open.is_empty() && printer.left > 0 && !stop.requested() {
         watch.check()?;
         for event in consumer.poll(printer.poll_max(), POLL).map_err(|e| cluster.failure(&e))? {
             match event {
                 Event::Records(set) => {
-                    watch.heard();
+                    watch.on_response();
                     let tp = TopicPartition::new(set.topic.clone(), set.partition);
                     let Some(&Span { begin, end }) = open.get(&tp) else { continue };
                     printer.records(&set, begin, end)?;
@@ -312,7 +323,7 @@ fn by_assignment(cluster: &Cluster, args: &Consume, range: Range, mut printer: P
                 // Markers and compaction leave offsets without a record, so that the end may be no
                 // record's.
                 Event::PartitionEof { topic, partition, offset } => {
-                    watch.heard();
+                    watch.on_response();
                     let tp = TopicPartition::new(topic, partition);
                     if open.get(&tp).is_some_and(|span| offset >= span.end) {
                         open.remove(&tp);
@@ -341,7 +352,7 @@ fn by_assignment(cluster: &Cluster, args: &Consume, range: Range, mut printer: P
     }
     printer.out.flush()?;
     let _ = consumer.close(Duration::from_secs(1));
-    if watch.ends && printer.left > 0 && !open.is_empty() {
+    if watch.bounded && printer.left > 0 && !open.is_empty() {
         stop.early()?;
     }
     watch.outcome()
@@ -353,7 +364,7 @@ fn in_group(
     group: &str,
     range: Range,
     mut printer: Printer,
-) -> Done {
+) -> CommandResult {
     let consumer = group_consumer(cluster, args, group, range)?;
     let stop = stop::listen(|_| {})?;
     consumer.set_rebalance_events(true);
@@ -362,7 +373,7 @@ fn in_group(
     let mut member = Member {
         consumer: &consumer,
         group,
-        watch: Watch::new(cluster, args),
+        errors: ErrorTracker::new(cluster, args),
         assigned: HashMap::new(),
         joined: false,
     };
@@ -370,7 +381,7 @@ fn in_group(
     // A group may keep a new member waiting for minutes, while one that does not answer is still
     // counted in.
     let give_up = Instant::now() + cluster.timeout;
-    while printer.left > 0 && !stop.asked() && !done(&member) {
+    while printer.left > 0 && !stop.requested() && !done(&member) {
         if args.exit && !member.joined && Instant::now() > give_up {
             consumer.set_rebalance_events(false);
             let _ = consumer.close(Duration::from_secs(1));
@@ -383,7 +394,7 @@ fn in_group(
                  them. --timeout waits longer."
             )));
         }
-        member.watch.check()?;
+        member.errors.check()?;
         for event in consumer.poll(printer.poll_max(), POLL).map_err(|e| cluster.failure(&e))? {
             member.event(event, &mut printer)?;
         }
@@ -396,10 +407,10 @@ fn in_group(
     // Close would ask this loop about the revocation.
     consumer.set_rebalance_events(false);
     consumer.close(cluster.timeout).map_err(|e| cluster.failure(&e))?;
-    if member.watch.ends && printer.left > 0 && !done(&member) {
+    if member.errors.bounded && printer.left > 0 && !done(&member) {
         stop.early()?;
     }
-    member.watch.outcome()
+    member.errors.outcome()
 }
 
 /// A consumer for the group, once it is known that what was asked goes with a group and that its
@@ -444,7 +455,7 @@ fn group_consumer(
 struct Member<'a> {
     consumer: &'a Consumer,
     group: &'a str,
-    watch: Watch<'a>,
+    errors: ErrorTracker<'a>,
     /// What is assigned, with whether its end was reached.
     assigned: HashMap<TopicPartition, bool>,
     joined: bool,
@@ -455,13 +466,13 @@ impl Member<'_> {
     }
     /// Nothing more can come.
     fn is_halted(&self) -> bool {
-        !self.assigned.is_empty() && self.assigned.keys().all(|tp| self.watch.halted.contains(tp))
+        !self.assigned.is_empty() && self.assigned.keys().all(|tp| self.errors.halted.contains(tp))
     }
-    fn event(&mut self, event: Event, printer: &mut Printer) -> Done {
+    fn event(&mut self, event: Event, printer: &mut Printer) -> CommandResult {
         let (consumer, group) = (self.consumer, self.group);
         match event {
             Event::Records(set) => {
-                self.watch.heard();
+                self.errors.on_response();
                 printer.records(&set, 0, i64::MAX)?;
                 let tp = TopicPartition::new(set.topic.clone(), set.partition);
                 if let Some(at_end) = self.assigned.get_mut(&tp) {
@@ -475,7 +486,7 @@ impl Member<'_> {
                 }
             }
             Event::PartitionEof { topic, partition, .. } => {
-                self.watch.heard();
+                self.errors.on_response();
                 self.assigned.insert(TopicPartition::new(topic, partition), true);
             }
             Event::Assign(partitions) => {
@@ -492,7 +503,7 @@ impl Member<'_> {
                     partitions.iter().map(TopicPartitionOffset::tp).collect();
                 self.assigned.retain(|tp, _| !gone.contains(tp));
                 if !lost {
-                    let _ = consumer.commit(None, self.watch.cluster.timeout);
+                    let _ = consumer.commit(None, self.errors.cluster.timeout);
                 }
                 if consumer.rebalance_protocol() == "COOPERATIVE" {
                     consumer.incremental_unassign(&gone)?;
@@ -513,8 +524,9 @@ impl Member<'_> {
                         "`wellhead group reset {group} {to} --execute` moves the group behind it."
                     )
                 };
-                self.assigned
-                    .extend(self.watch.error(consumer, &e, past)?.into_iter().map(|tp| (tp, true)));
+                self.assigned.extend(
+                    self.errors.error(consumer, &e, past)?.into_iter().map(|tp| (tp, true)),
+                );
             }
         }
         Ok(())

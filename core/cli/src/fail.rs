@@ -1,6 +1,6 @@
 //! How a command fails: one sentence, and what to do about it.
 
-use crate::tell::note;
+use crate::stderr::note;
 use std::io;
 
 /// Why a command ends early.
@@ -13,7 +13,7 @@ pub struct Failure {
     quiet: bool,
 }
 pub type Result<T> = std::result::Result<T, Failure>;
-pub type Done = Result<()>;
+pub type CommandResult = Result<()>;
 
 impl Failure {
     pub fn new(message: impl Into<String>) -> Self {
@@ -23,7 +23,7 @@ impl Failure {
         Self { hint: Some(hint.into()), ..self }
     }
     /// An exit code without a word: why was told when it happened.
-    pub fn told(code: i32) -> Self {
+    pub fn already_reported(code: i32) -> Self {
         Self { message: String::new(), hint: None, code, quiet: true }
     }
     /// Prints it to stderr and gives the exit code.
@@ -34,7 +34,7 @@ impl Failure {
         self.code
     }
     /// Several things failed: each is told, the last by whoever runs the command.
-    pub fn each(mut failures: Vec<Failure>) -> Done {
+    pub fn each(mut failures: Vec<Failure>) -> CommandResult {
         let Some(last) = failures.pop() else { return Ok(()) };
         for f in &failures {
             f.report();
@@ -60,7 +60,7 @@ impl std::fmt::Display for Failure {
 impl From<io::Error> for Failure {
     fn from(e: io::Error) -> Self {
         match e.kind() {
-            io::ErrorKind::BrokenPipe => Self::told(0),
+            io::ErrorKind::BrokenPipe => Self::already_reported(0),
             _ => Self::new(format!("Cannot write the output: {e}")),
         }
     }

@@ -1,18 +1,18 @@
 //! `wellhead group ...`
 
 use crate::args::{Group, Reset};
-use crate::connect::{Cluster, Offer, Offers};
-use crate::fail::{Done, Failure, Result};
+use crate::connect::{Cluster, NameSuggester, Suggestion};
+use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
 use crate::output::Out;
-use crate::tell::{note, say};
+use crate::stderr::{note, print_status};
 use crate::{time, topic};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use wellhead::admin::{GroupDescription, OffsetSpec};
 use wellhead::{Admin, Code, Error, OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 
-pub fn run(global: &Global, command: Group) -> Done {
+pub fn run(global: &Global, command: Group) -> CommandResult {
     let cluster = Cluster::new(global);
     let admin = cluster.admin()?;
     let mut out = Out::stdout(global.json);
@@ -25,7 +25,12 @@ pub fn run(global: &Global, command: Group) -> Done {
     out.flush()
 }
 
-fn no_such_group(cluster: &Cluster, admin: &Admin, name: &str, offers: &mut Offers) -> Failure {
+fn no_such_group(
+    cluster: &Cluster,
+    admin: &Admin,
+    name: &str,
+    offers: &mut NameSuggester,
+) -> Failure {
     let failure = Failure::new(format!("There is no group \"{name}\""));
     let all = || {
         admin
@@ -34,14 +39,14 @@ fn no_such_group(cluster: &Cluster, admin: &Admin, name: &str, offers: &mut Offe
             .ok()
     };
     match offers.nearest(name, all) {
-        Offer::Nearest(near) => failure.hint(format!("Did you mean \"{near}\"?")),
-        Offer::Nothing => failure.hint("`wellhead group list` shows them."),
-        Offer::NotLooked => failure,
+        Suggestion::Nearest(near) => failure.hint(format!("Did you mean \"{near}\"?")),
+        Suggestion::NoMatch => failure.hint("`wellhead group list` shows them."),
+        Suggestion::Skipped => failure,
     }
 }
 
 fn group_failure(cluster: &Cluster, admin: &Admin, name: &str, e: &Error) -> Failure {
-    group_failure_of(cluster, admin, name, e, &mut Offers::default())
+    group_failure_of(cluster, admin, name, e, &mut NameSuggester::default())
 }
 /// As `group_failure`, for one of many.
 fn group_failure_of(
@@ -49,7 +54,7 @@ fn group_failure_of(
     admin: &Admin,
     name: &str,
     e: &Error,
-    offers: &mut Offers,
+    offers: &mut NameSuggester,
 ) -> Failure {
     match e.code {
         Code::GROUP_ID_NOT_FOUND => no_such_group(cluster, admin, name, offers),
@@ -61,7 +66,7 @@ fn has_members(name: &str) -> Failure {
     Failure::new(format!("Group {name} has members")).hint("Stop its consumers first.")
 }
 
-fn list(cluster: &Cluster, admin: &Admin, out: &mut Out, states: &[String]) -> Done {
+fn list(cluster: &Cluster, admin: &Admin, out: &mut Out, states: &[String]) -> CommandResult {
     let states: Vec<&str> = states.iter().map(String::as_str).collect();
     let (mut groups, errors) =
         admin.list_groups(&states, &[], cluster.timeout).map_err(|e| cluster.failure(&e))?;
@@ -104,8 +109,9 @@ fn known(
     let mut answers = admin
         .describe_groups(&[name], cluster.timeout)
         .map_err(|e| group_failure(cluster, admin, name, &e))?;
-    let (_, answer) =
-        answers.pop().ok_or_else(|| no_such_group(cluster, admin, name, &mut Offers::default()))?;
+    let (_, answer) = answers
+        .pop()
+        .ok_or_else(|| no_such_group(cluster, admin, name, &mut NameSuggester::default()))?;
     let group = answer.map_err(|e| group_failure(cluster, admin, name, &e))?;
     let mut committed = admin
         .list_group_offsets(name, None, false, cluster.timeout)
@@ -114,49 +120,49 @@ fn known(
     committed.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     // Brokers answer Dead for what they do not know.
     if group.state == "Dead" && committed.is_empty() {
-        return Err(no_such_group(cluster, admin, name, &mut Offers::default()));
+        return Err(no_such_group(cluster, admin, name, &mut NameSuggester::default()));
     }
     Ok((group, committed))
 }
 
-fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> Done {
+fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> CommandResult {
     let mut values = Vec::new();
     for (n, name) in names.iter().enumerate() {
         let (group, committed) = known(cluster, admin, name)?;
-        let places = places(cluster, admin, &group, &committed);
+        let progress = partition_progress(cluster, admin, &group, &committed);
         if out.json {
-            values.push(described_json(name, &group, &places));
+            values.push(described_json(name, &group, &progress));
             continue;
         }
         if n > 0 {
             out.line("")?;
         }
-        print_described(out, name, &group, &places)?;
+        print_described(out, name, &group, &progress)?;
     }
     if out.json { out.one_or_many(values) } else { Ok(()) }
 }
 
 /// Where a group stands in one partition.
-struct Place {
+struct PartitionProgress {
     tp: TopicPartition,
     committed: Option<i64>,
     end: Option<i64>,
     /// Which of the group's members has it.
     member: Option<usize>,
 }
-impl Place {
+impl PartitionProgress {
     fn lag(&self) -> Option<i64> {
         Some((self.end? - self.committed?).max(0))
     }
 }
 
 /// Of the partitions that the group has committed, or that a member has, in their order.
-fn places(
+fn partition_progress(
     cluster: &Cluster,
     admin: &Admin,
     group: &GroupDescription,
     committed: &[TopicPartitionOffset],
-) -> Vec<Place> {
+) -> Vec<PartitionProgress> {
     let mut rows: BTreeMap<TopicPartition, (i64, Option<usize>)> =
         committed.iter().map(|o| (o.tp(), (o.offset, None))).collect();
     for (m, member) in group.members.iter().enumerate() {
@@ -166,20 +172,20 @@ fn places(
     }
     let partitions: Vec<TopicPartition> = rows.keys().cloned().collect();
     let ends = ends(cluster, admin, &partitions);
-    let mut places = Vec::new();
+    let mut progress = Vec::new();
     for ((tp, &(offset, member)), &end) in rows.iter().zip(&ends) {
-        places.push(Place {
+        progress.push(PartitionProgress {
             tp: tp.clone(),
             committed: (offset >= 0).then_some(offset),
             end,
             member,
         });
     }
-    places
+    progress
 }
 
-fn described_json(name: &str, group: &GroupDescription, places: &[Place]) -> Value {
-    let offsets: Vec<Value> = places
+fn described_json(name: &str, group: &GroupDescription, progress: &[PartitionProgress]) -> Value {
+    let offsets: Vec<Value> = progress
         .iter()
         .map(|p| {
             json!({
@@ -217,7 +223,12 @@ fn described_json(name: &str, group: &GroupDescription, places: &[Place]) -> Val
     })
 }
 
-fn print_described(out: &mut Out, name: &str, group: &GroupDescription, places: &[Place]) -> Done {
+fn print_described(
+    out: &mut Out,
+    name: &str,
+    group: &GroupDescription,
+    progress: &[PartitionProgress],
+) -> CommandResult {
     let members = group.members.len();
     let assignor = if group.protocol.is_empty() {
         String::new()
@@ -231,7 +242,7 @@ fn print_described(out: &mut Out, name: &str, group: &GroupDescription, places: 
         group.coordinator.id
     ))?;
     let dash = |v: Option<i64>| v.map_or("-".to_owned(), |v| v.to_string());
-    let table: Vec<Vec<String>> = places
+    let table: Vec<Vec<String>> = progress
         .iter()
         .map(|p| {
             let member = p.member.map(|m| &group.members[m]);
@@ -253,7 +264,7 @@ fn print_described(out: &mut Out, name: &str, group: &GroupDescription, places: 
 fn ends(cluster: &Cluster, admin: &Admin, partitions: &[TopicPartition]) -> Vec<Option<i64>> {
     let specs: Vec<_> = partitions.iter().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
     let answers =
-        topic::in_portions(&specs, |asked| admin.list_offsets(asked, false, cluster.timeout))
+        topic::in_chunks(&specs, |asked| admin.list_offsets(asked, false, cluster.timeout))
             .unwrap_or_else(|e| {
                 note(format_args!(
                     "where the partitions end is not known, nor the lag: {}",
@@ -277,7 +288,7 @@ fn parse_topic(s: &str) -> Result<(&str, Vec<i32>)> {
     }
 }
 
-fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Done {
+fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> CommandResult {
     let time = args.to_datetime.as_deref().map(time::given).transpose()?;
     let wanted: Vec<(&str, Vec<i32>)> =
         args.topic.iter().map(|t| parse_topic(t)).collect::<Result<_>>()?;
@@ -361,7 +372,11 @@ fn chosen(
 }
 
 /// `plan` has the new offsets, each with the one that was committed before.
-fn print_reset(out: &mut Out, args: &Reset, plan: &[(TopicPartitionOffset, Option<i64>)]) -> Done {
+fn print_reset(
+    out: &mut Out,
+    args: &Reset,
+    plan: &[(TopicPartitionOffset, Option<i64>)],
+) -> CommandResult {
     if out.json {
         let rows: Vec<Value> = plan
             .iter()
@@ -391,15 +406,15 @@ fn print_reset(out: &mut Out, args: &Reset, plan: &[(TopicPartitionOffset, Optio
     out.table(&["TOPIC", "PARTITION", "FROM", "TO"], &rows)?;
     out.flush()?;
     if !args.execute {
-        say("Nothing was changed; add --execute to do it.");
+        print_status("Nothing was changed; add --execute to do it.");
     }
     Ok(())
 }
 
-fn delete(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> Done {
+fn delete(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> CommandResult {
     let refs: Vec<&str> = names.iter().map(String::as_str).collect();
     let outcomes = admin.delete_groups(&refs, cluster.timeout).map_err(|e| cluster.failure(&e))?;
-    let (mut failures, mut offers) = (Vec::new(), Offers::default());
+    let (mut failures, mut offers) = (Vec::new(), NameSuggester::default());
     for (name, outcome) in outcomes {
         match outcome {
             Ok(()) if out.json => out.value(&json!({ "group": name, "deleted": true }))?,

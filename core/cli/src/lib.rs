@@ -30,17 +30,17 @@ mod providers;
 mod schemas;
 mod serve;
 mod sql;
+mod stderr;
 mod stop;
 mod streams;
-mod tell;
 mod time;
 mod topic;
 
 /// Who answers questions of `wellhead sql` where this crate is built without its feature `sql`.
-pub use sql::{Answers, Engine, Maker, answer_by};
+pub use sql::{Engine, EngineFactory, ResultStream, set_engine_factory};
 
 use args::{Cli, Command, LogFormat};
-use fail::Done;
+use fail::CommandResult;
 use std::ffi::OsString;
 
 /// Runs one command line, program name included, and returns its exit code. Blocks until the
@@ -82,19 +82,20 @@ fn log(command: &Command) {
     logging::start(format, wanted.as_deref());
 }
 
-fn dispatch(cli: Cli) -> Done {
+fn dispatch(cli: Cli) -> CommandResult {
     log(&cli.command);
     let mut global = cli.global;
     let file = global.client_config.clone().or_else(|| {
         std::env::var_os("WELLHEAD_CLIENT_CONFIG").filter(|f| !f.is_empty()).map(Into::into)
     });
     if let Some(file) = file.filter(|_| !matches!(cli.command, Command::Serve(_))) {
-        let properties::OfClient { known: mut all, foreign } = properties::of_client(&file)?;
-        if !foreign.is_empty() {
-            tell::note(format_args!(
+        let properties::ClientProperties { known: mut all, unsupported } =
+            properties::read_client(&file)?;
+        if !unsupported.is_empty() {
+            stderr::note(format_args!(
                 "{}: without effect here: {}",
                 file.display(),
-                foreign.join(", ")
+                unsupported.join(", ")
             ));
         }
         all.append(&mut global.property);

@@ -2,7 +2,7 @@
 
 pub mod escape;
 
-use crate::fail::Done;
+use crate::fail::CommandResult;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use std::io::{self, BufWriter, StdoutLock, Write};
@@ -16,30 +16,30 @@ impl Out {
     pub fn stdout(json: bool) -> Self {
         Self { w: BufWriter::with_capacity(64 * 1024, io::stdout().lock()), json }
     }
-    pub fn raw(&mut self, bytes: &[u8]) -> Done {
+    pub fn raw(&mut self, bytes: &[u8]) -> CommandResult {
         Ok(self.w.write_all(bytes)?)
     }
-    pub fn line(&mut self, line: &str) -> Done {
+    pub fn line(&mut self, line: &str) -> CommandResult {
         let line = if self.json { escape::json(line) } else { escape::text(line) };
         self.raw(line.as_bytes())?;
         self.raw(b"\n")
     }
-    pub fn value(&mut self, v: &Value) -> Done {
+    pub fn value(&mut self, v: &Value) -> CommandResult {
         self.line(&escape::json(&v.to_string()))
     }
     /// One object for one thing asked for, an array for several.
-    pub fn one_or_many(&mut self, mut values: Vec<Value>) -> Done {
+    pub fn one_or_many(&mut self, mut values: Vec<Value>) -> CommandResult {
         if values.len() == 1 {
             self.value(&values.remove(0))
         } else {
             self.value(&Value::Array(values))
         }
     }
-    pub fn flush(&mut self) -> Done {
+    pub fn flush(&mut self) -> CommandResult {
         Ok(self.w.flush()?)
     }
     /// Columns as wide as they must be; a column whose cells are all numbers is right-aligned.
-    pub fn table(&mut self, head: &[&str], rows: &[Vec<String>]) -> Done {
+    pub fn table(&mut self, head: &[&str], rows: &[Vec<String>]) -> CommandResult {
         for line in table(head, rows) {
             self.line(&line)?;
         }

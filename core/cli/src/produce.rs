@@ -9,13 +9,13 @@
 
 use crate::args::Produce;
 use crate::connect::Cluster;
-use crate::fail::{Done, Failure};
+use crate::fail::{CommandResult, Failure};
 use crate::format::unescape;
 use crate::global::Global;
 use crate::lines::{self, Line};
 use crate::output::{Out, grouped};
+use crate::stderr::{note, print_status, progress};
 use crate::stop::{self, Stop};
-use crate::tell::{note, progress, say};
 use indicatif::ProgressBar;
 use serde_json::json;
 use std::fs::File;
@@ -27,24 +27,24 @@ use std::time::{Duration, Instant};
 use wellhead::{Code, Error, Persisted, Producer, ProducerRecord};
 
 /// Reports are looked at after so many records; the producer goes on by itself meanwhile.
-const RECORDS_PER_LOOK: u64 = 1_000;
+const RECORDS_PER_POLL: u64 = 1_000;
 
 /// Lines that are told one by one when they cannot be sent; the others are counted.
-const REFUSALS_TOLD: u64 = 10;
+const REJECTIONS_REPORTED_MAX: u64 = 10;
 /// How long it is looked into why records were not delivered.
-const ASKED_WHY: Duration = Duration::from_secs(3);
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long what was read may take to be delivered once the command is asked to end.
-const LAST_WORDS: Duration = Duration::from_secs(5);
+const SHUTDOWN_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How a line becomes key and value.
-struct Cut {
+struct LineSplitter {
     delimiter: Option<Vec<u8>>,
     key: Option<Vec<u8>>,
     null: bool,
 }
-impl Cut {
+impl LineSplitter {
     /// Without the delimiter the line is all value.
-    fn cut<'a>(&'a self, line: &'a [u8]) -> (Option<&'a [u8]>, Option<&'a [u8]>) {
+    fn split<'a>(&'a self, line: &'a [u8]) -> (Option<&'a [u8]>, Option<&'a [u8]>) {
         let split = self
             .delimiter
             .as_ref()
@@ -63,23 +63,23 @@ fn find(line: &[u8], what: &[u8]) -> Option<usize> {
 }
 
 #[derive(Default)]
-struct Tally {
+struct DeliveryCounts {
     sent: u64,
     bytes: u64,
     delivered: u64,
     failed: u64,
     /// Those of them that a broker may have all the same.
-    perhaps: u64,
+    possibly_persisted: u64,
     why: Option<Error>,
     /// What a broker has said that does not let it in, and whether no broker can be reached.
-    refusal: Option<Error>,
-    nobody: bool,
-    shut_out: bool,
+    auth_error: Option<Error>,
+    all_brokers_down: bool,
+    auth_failed: bool,
     /// Lines that could not even be sent.
     refused: u64,
 }
-impl Tally {
-    fn look(&mut self, producer: &Producer, wait: Duration) {
+impl DeliveryCounts {
+    fn poll_reports(&mut self, producer: &Producer, wait: Duration) {
         for report in producer.poll_reports(1_024, wait) {
             let n = report.tokens.len() as u64;
             match report.error {
@@ -87,13 +87,13 @@ impl Tally {
                 Some(e) => {
                     self.failed += n;
                     if report.persisted == Persisted::Possibly {
-                        self.perhaps += n;
+                        self.possibly_persisted += n;
                     }
                     self.why.get_or_insert(e);
                 }
             }
         }
-        self.mind_the_door(producer);
+        self.abort_on_auth_failure(producer);
     }
     fn open(&self) -> u64 {
         self.sent - self.delivered - self.failed
@@ -103,29 +103,29 @@ impl Tally {
         self.failed + self.open()
     }
     /// Ends what no broker will let in: a wrong login does not get better.
-    fn mind_the_door(&mut self, producer: &Producer) {
+    fn abort_on_auth_failure(&mut self, producer: &Producer) {
         for e in producer.take_troubles() {
             match e.code {
-                Code::AUTHENTICATION | Code::SSL => self.refusal = Some(e),
-                Code::ALL_BROKERS_DOWN => self.nobody = true,
+                Code::AUTHENTICATION | Code::SSL => self.auth_error = Some(e),
+                Code::ALL_BROKERS_DOWN => self.all_brokers_down = true,
                 _ => {}
             }
         }
-        if self.nobody && self.delivered == 0 && self.refusal.is_some() {
-            self.why = self.refusal.take();
-            self.shut_out = true;
+        if self.all_brokers_down && self.delivered == 0 && self.auth_error.is_some() {
+            self.why = self.auth_error.take();
+            self.auth_failed = true;
             producer.purge(true, true);
         }
     }
     /// Said at once, since the input may have no end.
     fn refuse(&mut self, why: impl std::fmt::Display) {
         self.refused += 1;
-        if self.refused <= REFUSALS_TOLD {
+        if self.refused <= REJECTIONS_REPORTED_MAX {
             note(why);
         }
     }
     /// Says how it ended: to a program, or to who looks at the terminal.
-    fn print(&self, json: bool, topic: &str) -> Done {
+    fn print(&self, json: bool, topic: &str) -> CommandResult {
         let lost = self.lost();
         if json {
             let mut out = Out::stdout(true);
@@ -138,7 +138,7 @@ impl Tally {
             }))?;
             out.flush()?;
         } else if stderr().is_terminal() && lost == 0 {
-            say(format_args!(
+            print_status(format_args!(
                 "{} record{} delivered to {}",
                 grouped(self.delivered),
                 if self.delivered == 1 { "" } else { "s" },
@@ -150,10 +150,10 @@ impl Tally {
 }
 
 /// Sends what inputs hold.
-struct Sending<'a> {
+struct LineSender<'a> {
     producer: &'a Producer,
     template: ProducerRecord<'a>,
-    cut: Cut,
+    splitter: LineSplitter,
     delimiter: Vec<u8>,
     /// Records are lines of text.
     text: bool,
@@ -161,14 +161,14 @@ struct Sending<'a> {
     /// Set while an input is waited for: then nothing that was read is on its way to the producer.
     reading: Arc<AtomicBool>,
     /// Somebody types the lines, and sees each go.
-    typed: bool,
+    interactive: bool,
     bar: ProgressBar,
-    tally: Tally,
+    counts: DeliveryCounts,
 }
 
-impl Sending<'_> {
+impl LineSender<'_> {
     fn over(&self) -> bool {
-        self.stop.asked() || self.producer.fatal_error().is_some() || self.tally.shut_out
+        self.stop.requested() || self.producer.fatal_error().is_some() || self.counts.auth_failed
     }
 
     /// Sends the lines of all files; "-" is standard input. Gives the failures of those that could
@@ -204,16 +204,16 @@ impl Sending<'_> {
         let (mut line, mut number) = (Vec::new(), 0u64);
         if self.text {
             self.reading.store(true, Ordering::Release);
-            let unmarked = wellhead_files::unmarked(from);
+            let unmarked = wellhead_files::strip_bom(from);
             self.reading.store(false, Ordering::Release);
             from = unmarked?;
         }
         while !self.over() {
             number += 1;
             self.reading.store(true, Ordering::Release);
-            let tally = &mut self.tally;
+            let counts = &mut self.counts;
             let read = lines::read(&mut from, &self.delimiter, bytes_max, &mut line, || {
-                tally.refuse(format_args!(
+                counts.refuse(format_args!(
                     "Line {number} of {name} is left out: it is longer than \
                      message.max.bytes={bytes_max}."
                 ));
@@ -234,21 +234,21 @@ impl Sending<'_> {
     }
 
     fn line(&mut self, name: &str, number: u64, line: &[u8]) {
-        let (key, value) = self.cut.cut(line);
+        let (key, value) = self.splitter.split(line);
         let record = ProducerRecord { key, value, ..self.template };
         loop {
             match self.producer.send(&record) {
                 Ok(()) => {
-                    self.tally.sent += 1;
-                    self.tally.bytes += line.len() as u64;
+                    self.counts.sent += 1;
+                    self.counts.bytes += line.len() as u64;
                     break;
                 }
                 // It waits for room.
                 Err(e) if e.code == Code::QUEUE_FULL => {
-                    self.tally.look(self.producer, Duration::from_millis(100));
+                    self.counts.poll_reports(self.producer, Duration::from_millis(100));
                 }
                 Err(e) => {
-                    self.tally.refuse(format_args!(
+                    self.counts.refuse(format_args!(
                         "Line {number} of {name} is left out: {}.",
                         e.message().trim_end_matches('.')
                     ));
@@ -256,9 +256,9 @@ impl Sending<'_> {
                 }
             }
         }
-        if self.tally.sent.is_multiple_of(RECORDS_PER_LOOK) || self.typed {
-            self.tally.look(self.producer, Duration::ZERO);
-            self.bar.set_position(self.tally.sent);
+        if self.counts.sent.is_multiple_of(RECORDS_PER_POLL) || self.interactive {
+            self.counts.poll_reports(self.producer, Duration::ZERO);
+            self.bar.set_position(self.counts.sent);
         }
     }
 
@@ -266,23 +266,23 @@ impl Sending<'_> {
     /// comes through `why` is asked once, for what will not get better.
     fn finish(&mut self, why: impl Fn() -> Option<Error>) {
         let (began, mut asked) = (Instant::now(), false);
-        let (producer, tally) = (self.producer, &mut self.tally);
+        let (producer, counts) = (self.producer, &mut self.counts);
         let mut quiet_since = Instant::now();
-        while tally.open() > 0 {
+        while counts.open() > 0 {
             let _ = producer.flush(Duration::from_millis(100));
-            let open = tally.open();
-            tally.look(producer, Duration::from_millis(100));
-            if tally.delivered == 0 && !asked && began.elapsed() > ASKED_WHY {
+            let open = counts.open();
+            counts.poll_reports(producer, Duration::from_millis(100));
+            if counts.delivered == 0 && !asked && began.elapsed() > DIAGNOSIS_TIMEOUT {
                 asked = true;
                 if let Some(e) = why().filter(|e| e.message().contains("security.protocol")) {
-                    (tally.why, tally.shut_out) = (Some(e), true);
+                    (counts.why, counts.auth_failed) = (Some(e), true);
                     producer.purge(true, true);
                 }
             }
-            if tally.shut_out {
+            if counts.auth_failed {
                 break;
             }
-            if tally.open() < open {
+            if counts.open() < open {
                 quiet_since = Instant::now();
             } else if producer.outstanding() == 0
                 && producer.reports_waiting() == 0
@@ -298,7 +298,7 @@ impl Sending<'_> {
 }
 
 /// A command that is ended says how far it came.
-fn tell_ended(delivered: u64, lost: u64) {
+fn report_interrupted(delivered: u64, lost: u64) {
     let lost = if lost > 0 { format!(", {} were not", grouped(lost)) } else { String::new() };
     note(format_args!("Ended by a signal: {} records were delivered{lost}.", grouped(delivered)));
 }
@@ -306,19 +306,19 @@ fn tell_ended(delivered: u64, lost: u64) {
 /// Ends the process once what was read is delivered: a read of standard input cannot be woken.
 /// Where lines are still being sent, they come to an end by themselves.
 fn end_while_reading(producer: &Producer, reading: &AtomicBool, stop: &Stop) {
-    let until = Instant::now() + LAST_WORDS;
+    let until = Instant::now() + SHUTDOWN_FLUSH_TIMEOUT;
     loop {
         let left = producer.flush(Duration::from_millis(50));
         let late = Instant::now() >= until;
         if late || (left == 0 && reading.load(Ordering::Acquire)) {
-            tell_ended(producer.stats().records, left as u64);
+            report_interrupted(producer.stats().records, left as u64);
             std::process::exit(stop.exit_code());
         }
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
-pub fn run(global: &Global, args: &Produce) -> Done {
+pub fn run(global: &Global, args: &Produce) -> CommandResult {
     let cluster = Cluster::new(global);
     let headers: Vec<_> = args.header.iter().map(|h| header(h)).collect();
     let delimiter = unescape(&args.delimiter);
@@ -334,7 +334,7 @@ pub fn run(global: &Global, args: &Produce) -> Done {
     if let Some(codec) = &args.codec {
         ours.push(("compression.codec", codec));
     }
-    cluster.reach()?;
+    cluster.check_reachable()?;
     let producer = Producer::new(cluster.properties(&ours))?;
     producer.watch_troubles(true);
     let reading = Arc::new(AtomicBool::new(false));
@@ -346,15 +346,15 @@ pub fn run(global: &Global, args: &Produce) -> Done {
     } else {
         args.files.iter().map(|f| f.as_path()).collect()
     };
-    let typed = files.iter().any(|f| f.as_os_str() == "-") && stdin().is_terminal();
-    let mut sending = Sending {
+    let interactive = files.iter().any(|f| f.as_os_str() == "-") && stdin().is_terminal();
+    let mut sending = LineSender {
         producer: &producer,
         template: ProducerRecord {
             partition: args.partition.unwrap_or(-1),
             headers: &headers,
             ..ProducerRecord::to(&args.topic)
         },
-        cut: Cut {
+        splitter: LineSplitter {
             delimiter: key_delimiter,
             key: args.key.clone().map(String::into_bytes),
             null: args.null,
@@ -363,28 +363,28 @@ pub fn run(global: &Global, args: &Produce) -> Done {
         delimiter,
         stop: stop.clone(),
         reading,
-        typed,
-        bar: if typed { ProgressBar::hidden() } else { progress("produced", None) },
-        tally: Tally::default(),
+        interactive,
+        bar: if interactive { ProgressBar::hidden() } else { progress("produced", None) },
+        counts: DeliveryCounts::default(),
     };
     let mut failures = sending.files(&files);
-    sending.finish(|| cluster.admin().ok()?.metadata(Some(&args.topic), ASKED_WHY).err());
-    let tally = sending.tally;
+    sending.finish(|| cluster.admin().ok()?.metadata(Some(&args.topic), DIAGNOSIS_TIMEOUT).err());
+    let counts = sending.counts;
 
-    tally.print(global.json, &args.topic)?;
-    if tally.refused > REFUSALS_TOLD {
+    counts.print(global.json, &args.topic)?;
+    if counts.refused > REJECTIONS_REPORTED_MAX {
         failures
-            .push(Failure::new(format!("{} lines in all were left out", grouped(tally.refused))));
+            .push(Failure::new(format!("{} lines in all were left out", grouped(counts.refused))));
     }
-    if tally.lost() > 0 {
-        failures.push(not_delivered(&cluster, &producer, &args.topic, &tally));
+    if counts.lost() > 0 {
+        failures.push(not_delivered(&cluster, &producer, &args.topic, &counts));
     }
-    if stop.asked() && failures.is_empty() {
-        tell_ended(tally.delivered, 0);
+    if stop.requested() && failures.is_empty() {
+        report_interrupted(counts.delivered, 0);
         stop.early()?;
     }
     Failure::each(failures)?;
-    if tally.refused > 0 { Err(Failure::told(1)) } else { Ok(()) }
+    if counts.refused > 0 { Err(Failure::already_reported(1)) } else { Ok(()) }
 }
 
 /// `NAME=VALUE`; without "=" the value is null.
@@ -393,8 +393,13 @@ fn header(text: &str) -> (&str, Option<&[u8]>) {
 }
 
 /// How many records were lost, and why.
-fn not_delivered(cluster: &Cluster, producer: &Producer, topic: &str, tally: &Tally) -> Failure {
-    let why = tally
+fn not_delivered(
+    cluster: &Cluster,
+    producer: &Producer,
+    topic: &str,
+    counts: &DeliveryCounts,
+) -> Failure {
+    let why = counts
         .why
         .clone()
         .or_else(|| producer.fatal_error())
@@ -403,25 +408,25 @@ fn not_delivered(cluster: &Cluster, producer: &Producer, topic: &str, tally: &Ta
         // What kept them waiting, if it still does.
         Ok(admin) if why.code == Code::MSG_TIMED_OUT => {
             let why = admin
-                .metadata(Some(topic), ASKED_WHY)
+                .metadata(Some(topic), DIAGNOSIS_TIMEOUT)
                 .err()
                 .filter(|e| e.code != Code::TIMED_OUT)
                 // The bootstrap address may work while an advertised one fails TLS.
-                .or_else(|| tally.refusal.clone())
+                .or_else(|| counts.auth_error.clone())
                 .unwrap_or(why);
             cluster.topic_failure(&admin, topic, &why)
         }
         Ok(admin) => cluster.topic_failure(&admin, topic, &why),
         Err(f) => f,
     };
-    let perhaps = match tally.perhaps {
+    let perhaps = match counts.possibly_persisted {
         0 => String::new(),
         n => format!(" ({} of them may be in the topic all the same)", grouped(n)),
     };
     Failure::new(format!(
         "{} of {} records were not delivered{perhaps}: {failure}",
-        grouped(tally.lost()),
-        grouped(tally.sent)
+        grouped(counts.lost()),
+        grouped(counts.sent)
     ))
 }
 
@@ -431,17 +436,17 @@ mod tests {
 
     #[test]
     fn lines_are_cut_into_key_and_value() {
-        let c = |delimiter: Option<&str>, key: Option<&str>, null| Cut {
+        let c = |delimiter: Option<&str>, key: Option<&str>, null| LineSplitter {
             delimiter: delimiter.map(|d| d.into()),
             key: key.map(|k| k.into()),
             null,
         };
-        assert_eq!(c(None, None, false).cut(b"a:b"), (None, Some(&b"a:b"[..])));
-        assert_eq!(c(Some(":"), None, false).cut(b"a:b:c"), (Some(&b"a"[..]), Some(&b"b:c"[..])));
-        assert_eq!(c(Some("::"), None, false).cut(b"a::b"), (Some(&b"a"[..]), Some(&b"b"[..])));
-        assert_eq!(c(Some(":"), None, false).cut(b"ab"), (None, Some(&b"ab"[..])));
-        assert_eq!(c(None, Some("k"), false).cut(b""), (Some(&b"k"[..]), Some(&b""[..])));
-        assert_eq!(c(Some(":"), None, true).cut(b"k:"), (Some(&b"k"[..]), None));
-        assert_eq!(c(Some(":"), None, true).cut(b":v"), (None, Some(&b"v"[..])));
+        assert_eq!(c(None, None, false).split(b"a:b"), (None, Some(&b"a:b"[..])));
+        assert_eq!(c(Some(":"), None, false).split(b"a:b:c"), (Some(&b"a"[..]), Some(&b"b:c"[..])));
+        assert_eq!(c(Some("::"), None, false).split(b"a::b"), (Some(&b"a"[..]), Some(&b"b"[..])));
+        assert_eq!(c(Some(":"), None, false).split(b"ab"), (None, Some(&b"ab"[..])));
+        assert_eq!(c(None, Some("k"), false).split(b""), (Some(&b"k"[..]), Some(&b""[..])));
+        assert_eq!(c(Some(":"), None, true).split(b"k:"), (Some(&b"k"[..]), None));
+        assert_eq!(c(Some(":"), None, true).split(b":v"), (None, Some(&b"v"[..])));
     }
 }

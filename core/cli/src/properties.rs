@@ -59,19 +59,19 @@ pub fn read(path: &Path) -> Result<Vec<(String, String)>> {
 
 /// A client's properties, and the names of those that this client does not have.
 #[derive(Debug, Default)]
-pub struct OfClient {
+pub struct ClientProperties {
     pub known: Vec<(String, String)>,
-    pub foreign: Vec<String>,
+    pub unsupported: Vec<String>,
 }
 
 /// Reads a client's properties. What names classes of Java means nothing to others.
-pub fn of_client(path: &Path) -> Result<OfClient> {
+pub fn read_client(path: &Path) -> Result<ClientProperties> {
     let all = load(path).map_err(Failure::new)?;
     let given = |name: &str| all.iter().rev().find(|p| p.name == name).map(|p| p.value.clone());
     let providers =
         Providers::read(given).map_err(|why| Failure::new(format!("{}: {why}", path.display())))?;
     let elsewhere = |path: &Path| Ok(load(path)?.into_iter().map(|p| (p.name, p.value)).collect());
-    let mut out = OfClient::default();
+    let mut out = ClientProperties::default();
     for Pair { line, name, value, continues_secret } in all {
         if name.starts_with("config.providers")
             || matches!(name.rsplit('.').next(), Some("class" | "serializer" | "deserializer"))
@@ -80,7 +80,7 @@ pub fn of_client(path: &Path) -> Result<OfClient> {
         }
         if find(client::TABLE, &name).is_none() && !wellhead::streams::registry::is_property(&name)
         {
-            out.foreign.push(if continues_secret { format!("line {line}") } else { name });
+            out.unsupported.push(if continues_secret { format!("line {line}") } else { name });
             continue;
         }
         let value = providers

@@ -4,26 +4,26 @@
 //! told once.
 
 use crate::fail::Result;
-use crate::tell::note;
+use crate::stderr::note;
 use std::collections::BTreeSet;
 use wellhead::RecordRef;
 use wellhead::streams::format::Whole;
 
 /// Reasons that are told.
-const TOLD_MAX: usize = 20;
+const ERRORS_REPORTED_MAX: usize = 20;
 
 pub struct Schemas {
-    whole: Whole,
-    told: BTreeSet<String>,
+    decoder: Whole,
+    reported: BTreeSet<String>,
 }
 
 /// What is printed in place of a record's bytes.
 #[derive(Default)]
-pub struct Shown {
+pub struct DecodedRecord {
     pub key: Option<String>,
     pub value: Option<String>,
 }
-impl Shown {
+impl DecodedRecord {
     pub fn on<'a>(&'a self, mut r: RecordRef<'a>) -> RecordRef<'a> {
         r.key = self.key.as_ref().map_or(r.key, |k| Some(k.as_bytes()));
         r.value = self.value.as_ref().map_or(r.value, |v| Some(v.as_bytes()));
@@ -33,11 +33,11 @@ impl Shown {
 
 impl Schemas {
     pub fn at(registry: &str) -> Result<Schemas> {
-        Ok(Schemas { whole: Whole::new(registry)?, told: BTreeSet::new() })
+        Ok(Schemas { decoder: Whole::new(registry)?, reported: BTreeSet::new() })
     }
     /// Fails where the registry does not answer.
-    pub fn show(&mut self, topic: &str, r: &RecordRef<'_>) -> Result<Shown> {
-        Ok(Shown {
+    pub fn show(&mut self, topic: &str, r: &RecordRef<'_>) -> Result<DecodedRecord> {
+        Ok(DecodedRecord {
             key: self.one(topic, "key", r.key, r.offset)?,
             value: self.one(topic, "value", r.value, r.offset)?,
         })
@@ -50,11 +50,11 @@ impl Schemas {
         offset: i64,
     ) -> Result<Option<String>> {
         let Some(payload) = payload else { return Ok(None) };
-        match self.whole.json(&format!("{topic}-{part}"), payload)? {
+        match self.decoder.json(&format!("{topic}-{part}"), payload)? {
             None => Ok(None),
             Some(Ok(text)) => Ok(Some(text)),
             Some(Err(why)) => {
-                if self.told.len() < TOLD_MAX && self.told.insert(why.clone()) {
+                if self.reported.len() < ERRORS_REPORTED_MAX && self.reported.insert(why.clone()) {
                     note(format_args!(
                         "The {part} at offset {offset} of {topic} is printed as it is: {why}"
                     ));

@@ -4,8 +4,8 @@ mod environment;
 mod security;
 
 use crate::args::Serve;
-use crate::connect::DATA;
-use crate::fail::{Done, Failure, Result};
+use crate::connect::DEFAULT_DATA_DIR;
+use crate::fail::{CommandResult, Failure, Result};
 use crate::{output, properties, stop};
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use std::io::IsTerminal;
@@ -13,12 +13,12 @@ use std::path::{Path, PathBuf};
 use wellhead::{Broker, raise_open_files_limit};
 use wellhead_base::props::{self, broker};
 
-pub fn run(args: &Serve) -> Done {
+pub fn run(args: &Serve) -> CommandResult {
     let plan = plan(args)?;
     // Before the broker opens, so that a stop meanwhile is a stop and not a kill.
     let signal = stop::Signal::new()?;
     raise_open_files_limit();
-    keep_to_itself();
+    disable_core_dumps();
     let broker = open(&plan, &signal)?;
     let listens = broker.bootstrap_servers();
     let others: Vec<String> =
@@ -57,16 +57,16 @@ pub fn run(args: &Serve) -> Done {
     }
     let _ = out.flush();
     drop(out);
-    broker.when_failed(signal.ender());
+    broker.when_failed(signal.shutdown_trigger());
     signal.wait()?;
     broker.close()?;
     // It has been told in the log, where it stands with its time.
-    broker.failure().map_or(Ok(()), |_| Err(Failure::told(1)))
+    broker.failure().map_or(Ok(()), |_| Err(Failure::already_reported(1)))
 }
 
 /// Keys, passwords and the cluster's token are in this process's memory: no core dump has them, nor
 /// may another process of the same user look at them.
-fn keep_to_itself() {
+fn disable_core_dumps() {
     if let Err(e) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
         tracing::warn!("a core dump of this process would have its keys: {e}");
     }
@@ -121,7 +121,7 @@ pub fn plan(args: &Serve) -> Result<Plan> {
     let data = data(args, &mut properties, of_file);
     if args.config.is_none()
         && !properties.iter().any(|(k, _)| k.starts_with("log.retention."))
-        && kafkas(&data)
+        && was_kafka_directory(&data)
     {
         properties.push(("log.retention.ms".to_owned(), "-1".to_owned()));
         tracing::warn!(
@@ -177,7 +177,7 @@ fn data(args: &Serve, properties: &mut Vec<(String, String)>, of_file: usize) ->
             }
             d.clone()
         }
-        None => dirs.next().unwrap_or_else(|| PathBuf::from(DATA)),
+        None => dirs.next().unwrap_or_else(|| PathBuf::from(DEFAULT_DATA_DIR)),
     }
 }
 
@@ -223,38 +223,38 @@ fn join(args: &Serve, data: &Path, properties: &mut Vec<(String, String)>) -> Re
 }
 
 /// Whether a broker of Kafka's ran on the directory: this file is its controller's alone.
-fn kafkas(data: &Path) -> bool {
+fn was_kafka_directory(data: &Path) -> bool {
     data.join("__cluster_metadata-0").join("quorum-state").exists()
 }
 
 /// Says which of the two things that are usually wrong it was, and what to do.
 fn explain(plan: &Plan, message: &str) -> Failure {
-    let said = message.to_ascii_lowercase();
+    let lowercase = message.to_ascii_lowercase();
     let dir = plan.data.display();
     let full =
         |what: &str| if message.contains(what) { String::new() } else { format!(" ({what})") };
     let advised = ["choose another", "of the cluster", "wellhead cluster", "token"];
-    if advised.iter().any(|words| said.contains(words)) {
+    if advised.iter().any(|words| lowercase.contains(words)) {
         return Failure::new(message);
     }
     let (at_dir, at_port) = (full(&dir.to_string()), full(&plan.listen));
-    if said.contains("address already in use") || said.contains("address in use") {
+    if lowercase.contains("address already in use") || lowercase.contains("address in use") {
         return Failure::new(format!("{message}{at_port}")).hint(
             "Something else uses that port; choose another with --listen HOST:PORT (port 0 takes a \
              free one).",
         );
     }
-    if said.contains("cannot assign requested address") || said.contains("resolve") {
+    if lowercase.contains("cannot assign requested address") || lowercase.contains("resolve") {
         return Failure::new(format!("{message}{at_port}"))
             .hint("--listen takes an address of this machine, as HOST:PORT.");
     }
-    if said.contains("lock") || said.contains("another process") {
+    if lowercase.contains("lock") || lowercase.contains("another process") {
         return Failure::new(format!("{message}{at_dir}"))
             .hint("Stop the other process, or choose another directory with --data DIR.");
     }
-    if said.contains("permission denied")
-        || said.contains("read-only")
-        || said.contains("cannot open the data directory")
+    if lowercase.contains("permission denied")
+        || lowercase.contains("read-only")
+        || lowercase.contains("cannot open the data directory")
     {
         // A port below 1024 is refused in the same words.
         let privileged = plan
@@ -272,7 +272,7 @@ fn explain(plan: &Plan, message: &str) -> Failure {
                 .hint("Choose a directory that you may write with --data DIR.")
         };
     }
-    if said.contains("no space") || said.contains("disk quota") {
+    if lowercase.contains("no space") || lowercase.contains("disk quota") {
         return Failure::new(format!("{message}{at_dir}"))
             .hint("Make room on that disk, or choose a directory on another with --data DIR.");
     }
@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn no_core_dump_has_the_keys_of_a_node() {
-        keep_to_itself();
+        disable_core_dumps();
         assert_eq!(rustix::process::dumpable_behavior().unwrap(), DumpableBehavior::NotDumpable);
     }
 
@@ -452,8 +452,8 @@ mod tests {
             ("Permission denied (os error 13)", "/d", "--data"),
             ("No space left on device", "/d", "--data"),
         ] {
-            let said = explain(&p, message).to_string();
-            assert!(said.contains(place) && said.contains(advice), "{said}");
+            let lowercase = explain(&p, message).to_string();
+            assert!(lowercase.contains(place) && lowercase.contains(advice), "{lowercase}");
         }
         let unknown = "No such configuration property: \"x\"";
         assert_eq!(explain(&p, unknown).to_string(), format!("{unknown}."));

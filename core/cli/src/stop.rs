@@ -2,7 +2,7 @@
 //! that was closed. The first asks, a second one ends it; but a SIGHUP only ever asks, as it comes
 //! from the shell and from the kernel at once, and from systemd behind each SIGTERM.
 
-use crate::fail::{Done, Failure};
+use crate::fail::{CommandResult, Failure};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -13,7 +13,7 @@ use tokio::signal::unix::{self, SignalKind, signal};
 #[derive(Clone, Default)]
 pub struct Stop(Arc<AtomicI32>);
 impl Stop {
-    pub fn asked(&self) -> bool {
+    pub fn requested(&self) -> bool {
         self.exit_code() != 0
     }
     /// What a command exits with that was ended before it was done: 128 and the signal's number, as
@@ -22,8 +22,8 @@ impl Stop {
         self.0.load(Ordering::Relaxed)
     }
     /// The end of a command that promised more than it could do until it was asked to end.
-    pub fn early(&self) -> Done {
-        if self.asked() { Err(Failure::told(self.exit_code())) } else { Ok(()) }
+    pub fn early(&self) -> CommandResult {
+        if self.requested() { Err(Failure::already_reported(self.exit_code())) } else { Ok(()) }
     }
 }
 
@@ -73,7 +73,7 @@ fn ignored(status: &str, kind: SignalKind) -> bool {
 /// Begins to listen; `then` runs once on another thread at the first signal.
 pub fn listen(then: impl FnOnce(Stop) + Send + 'static) -> Result<Stop, Failure> {
     let stop = Stop::default();
-    let told = stop.clone();
+    let shared = stop.clone();
     let runtime =
         wellhead::runtime().map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
     let _in = runtime.enter();
@@ -85,8 +85,8 @@ pub fn listen(then: impl FnOnce(Stop) + Send + 'static) -> Result<Stop, Failure>
             let code = 128 + number;
             match then.take() {
                 Some(f) => {
-                    told.0.store(code, Ordering::Relaxed);
-                    let stop = told.clone();
+                    shared.0.store(code, Ordering::Relaxed);
+                    let stop = shared.clone();
                     drop(std::thread::spawn(move || f(stop)));
                 }
                 None if Signals::is_hangup(number) => {}
@@ -109,17 +109,17 @@ impl Signal {
         Ok(Self(rx, tx, stop))
     }
     /// The end, if one was asked for already.
-    pub fn early(&self) -> Done {
+    pub fn early(&self) -> CommandResult {
         self.2.early()
     }
     /// Ends the wait without a signal.
-    pub fn ender(&self) -> impl FnOnce() + Send + 'static {
+    pub fn shutdown_trigger(&self) -> impl FnOnce() + Send + 'static {
         let end = self.1.clone();
         move || {
             let _ = end.try_send(());
         }
     }
-    pub fn wait(&self) -> Done {
+    pub fn wait(&self) -> CommandResult {
         self.0.recv().map_err(|_| Failure::new("The signal handler ended"))
     }
 }

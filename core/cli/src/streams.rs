@@ -1,7 +1,7 @@
 //! `wellhead streams ...`: lists, describes and resets stream applications.
 
 use crate::connect::Cluster;
-use crate::fail::{Done, Failure};
+use crate::fail::{CommandResult, Failure};
 use crate::global::Global;
 use crate::output::Out;
 use clap::Subcommand;
@@ -29,7 +29,7 @@ pub enum Streams {
     },
 }
 
-pub fn run(global: &Global, command: Streams) -> Done {
+pub fn run(global: &Global, command: Streams) -> CommandResult {
     let cluster = Cluster::new(global);
     // Reports an unreachable cluster or a failed authentication as the other commands do.
     cluster.admin()?;
@@ -74,7 +74,7 @@ fn failure(cluster: &Cluster, apps: &Applications, name: &str, e: &Error) -> Fai
     }
 }
 
-fn list(out: &mut Out, apps: &[Description]) -> Done {
+fn list(out: &mut Out, apps: &[Description]) -> CommandResult {
     let lag = |app: &Description| app.inputs.iter().map(|input| input.lag).sum::<i64>();
     if out.json {
         let value = |app: &Description| {
@@ -101,7 +101,7 @@ fn list(out: &mut Out, apps: &[Description]) -> Done {
     )
 }
 
-fn describe(out: &mut Out, apps: &[Description]) -> Done {
+fn describe(out: &mut Out, apps: &[Description]) -> CommandResult {
     if out.json {
         return out.one_or_many(apps.iter().map(|app| json!(app)).collect());
     }
@@ -141,7 +141,7 @@ fn input_row(input: &InputInfo) -> Vec<String> {
 }
 
 /// A table after an empty line, unless it has no rows.
-fn section(out: &mut Out, head: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Done {
+fn section(out: &mut Out, head: &[&str], rows: impl Iterator<Item = Vec<String>>) -> CommandResult {
     let rows: Vec<_> = rows.collect();
     if rows.is_empty() {
         return Ok(());
@@ -150,7 +150,7 @@ fn section(out: &mut Out, head: &[&str], rows: impl Iterator<Item = Vec<String>>
     out.table(head, &rows)
 }
 
-fn report_reset(out: &mut Out, name: &str, deleted: &[String]) -> Done {
+fn report_reset(out: &mut Out, name: &str, deleted: &[String]) -> CommandResult {
     if out.json {
         return out.value(&json!({"application": name, "deleted_topics": deleted}));
     }

@@ -1,7 +1,7 @@
 //! Times as people type them: UTC unless they say otherwise, without a time zone database.
 
 use crate::fail::{Failure, Result};
-use crate::tell::note;
+use crate::stderr::note;
 use wellhead::streams::calendar;
 
 /// Fewer milliseconds than these lie before March 1973: more likely they are seconds, or a date.

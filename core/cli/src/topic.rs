@@ -1,12 +1,12 @@
 //! `wellhead topic ...`
 
 use crate::args::Topic;
-use crate::cluster::moving;
-use crate::connect::{Cluster, Offers};
-use crate::fail::{Done, Failure, Result};
+use crate::cluster::reassignment;
+use crate::connect::{Cluster, NameSuggester};
+use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
 use crate::output::Out;
-use crate::tell::note;
+use crate::stderr::note;
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
 use wellhead::admin::{
@@ -14,7 +14,7 @@ use wellhead::admin::{
 };
 use wellhead::{Admin, Code, PartitionMetadata, TopicMetadata, TopicPartition};
 
-pub fn run(global: &Global, command: Topic) -> Done {
+pub fn run(global: &Global, command: Topic) -> CommandResult {
     let cluster = Cluster::new(global);
     let admin = cluster.admin()?;
     let mut out = Out::stdout(global.json);
@@ -53,10 +53,10 @@ fn create(
     out: &mut Out,
     new: &[NewTopic],
     if_not_exists: bool,
-) -> Done {
+) -> CommandResult {
     let outcomes =
         admin.create_topics(new, cluster.timeout, false).map_err(|e| cluster.failure(&e))?;
-    let (mut failures, mut offers) = (Vec::new(), Offers::default());
+    let (mut failures, mut offers) = (Vec::new(), NameSuggester::default());
     // All topics of one command have the same replication factor.
     let defaulted = new.iter().all(|topic| topic.replication < 0);
     let sample =
@@ -104,7 +104,7 @@ fn note_single_replica(cluster: &Cluster, admin: &Admin, name: &str) {
     }
 }
 
-fn list(cluster: &Cluster, admin: &Admin, out: &mut Out, all: bool, long: bool) -> Done {
+fn list(cluster: &Cluster, admin: &Admin, out: &mut Out, all: bool, long: bool) -> CommandResult {
     let mut topics = admin.metadata(None, cluster.timeout).map_err(|e| cluster.failure(&e))?.topics;
     topics.retain(|t| all || !t.internal);
     topics.sort_by(|a, b| a.name.cmp(&b.name));
@@ -162,15 +162,15 @@ pub fn one(cluster: &Cluster, admin: &Admin, name: &str) -> Result<TopicMetadata
 /// So many partitions are asked about within one --timeout. It is for a broker that does not
 /// answer: one that opens the files of each of 300,000 partitions for the first time works, and
 /// takes longer.
-const ASKED_AT_ONCE: usize = 20_000;
+const PARTITIONS_PER_REQUEST: usize = 20_000;
 
 /// Asks about partitions, as many at once as a broker has time for.
-pub fn in_portions<T>(
+pub fn in_chunks<T>(
     partitions: &[(TopicPartition, OffsetSpec)],
     mut ask: impl FnMut(&[(TopicPartition, OffsetSpec)]) -> wellhead::Result<Vec<T>>,
 ) -> wellhead::Result<Vec<T>> {
     let mut out = Vec::with_capacity(partitions.len());
-    for portion in partitions.chunks(ASKED_AT_ONCE) {
+    for portion in partitions.chunks(PARTITIONS_PER_REQUEST) {
         out.extend(ask(portion)?);
     }
     Ok(out)
@@ -195,7 +195,7 @@ pub fn offsets(
     spec: OffsetSpec,
 ) -> Result<Vec<i64>> {
     let specs: Vec<_> = partitions.iter().map(|tp| (tp.clone(), spec)).collect();
-    let answers = in_portions(&specs, |asked| admin.list_offsets(asked, false, cluster.timeout))
+    let answers = in_chunks(&specs, |asked| admin.list_offsets(asked, false, cluster.timeout))
         .map_err(|e| cluster.failure(&e))?;
     let mut found = HashMap::new();
     for (tp, answer) in answers {
@@ -239,7 +239,7 @@ pub fn config(cluster: &Cluster, admin: &Admin, topic: &str, name: &str) -> Opti
     entries.ok()?.into_iter().find(|e| e.name == name)?.value
 }
 
-fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> Done {
+fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> CommandResult {
     let topics = existing(cluster, admin, names)?;
     let partitions: Vec<TopicPartition> = topics
         .iter()
@@ -320,7 +320,7 @@ fn print_described(
     t: &TopicMetadata,
     entries: &[ConfigEntry],
     rows: &[Described],
-) -> Done {
+) -> CommandResult {
     let durability =
         entries.iter().find(|e| e.name == "wellhead.durability").and_then(|e| e.value.as_deref());
     let durability = durability.map_or(String::new(), |d| format!(", durability {d}"));
@@ -338,11 +338,11 @@ fn print_described(
     let rows: Vec<Vec<String>> = rows
         .iter()
         .map(|(p, bounds)| {
-            let told =
+            let show =
                 |offset: Option<i64>| offset.map_or_else(|| "?".to_owned(), |o| o.to_string());
             let (first, next) = bounds.unzip();
             let leader = if p.leader < 0 { "none".to_owned() } else { p.leader.to_string() };
-            vec![p.id.to_string(), leader, ids(&p.replicas), ids(&p.isr), told(first), told(next)]
+            vec![p.id.to_string(), leader, ids(&p.replicas), ids(&p.isr), show(first), show(next)]
         })
         .collect();
     out.table(&["PARTITION", "LEADER", "REPLICAS", "IN SYNC", "FIRST OFFSET", "NEXT OFFSET"], &rows)
@@ -356,7 +356,7 @@ fn alter(
     (partitions, replicas): (Option<i32>, Option<u16>),
     configs: Vec<(String, String)>,
     delete_config: Vec<String>,
-) -> Done {
+) -> CommandResult {
     one(cluster, admin, name)?;
     let mut changes: Vec<ConfigChange> = configs
         .into_iter()
@@ -389,7 +389,7 @@ fn alter(
         }
     }
     if let Some(factor) = replicas {
-        moving::replicate(cluster, admin, out, name, usize::from(factor))?;
+        reassignment::replicate(cluster, admin, out, name, usize::from(factor))?;
     }
     if out.json {
         out.value(&json!({ "topic": name, "changed": true }))
@@ -399,7 +399,7 @@ fn alter(
 }
 
 /// Refuses to delete the schema registry's topic.
-pub fn protect_registry(topic: &str) -> Done {
+pub fn protect_registry(topic: &str) -> CommandResult {
     if topic != "_schemas" {
         return Ok(());
     }
@@ -408,10 +408,10 @@ pub fn protect_registry(topic: &str) -> Done {
     Err(Failure::new(why).hint("To delete it anyway: wellhead topic delete _schemas --force"))
 }
 
-fn delete(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> Done {
+fn delete(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> CommandResult {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let outcomes = admin.delete_topics(&names, cluster.timeout).map_err(|e| cluster.failure(&e))?;
-    let (mut failures, mut offers) = (Vec::new(), Offers::default());
+    let (mut failures, mut offers) = (Vec::new(), NameSuggester::default());
     for (name, outcome) in outcomes {
         match outcome {
             Ok(()) if out.json => out.value(&json!({ "topic": name, "deleted": true }))?,

@@ -4,9 +4,9 @@
 //! JSON, and what is neither its text.
 
 use crate::batch::{BATCH_BYTES, decoded_bytes};
-use crate::found::{Found, Told, short};
-use crate::options::{As, Options};
-use crate::rows::{Column, Opened, Rows, column};
+use crate::findings::{Finding, UnreadableRows, short};
+use crate::options::{DeclaredType, Options};
+use crate::rows::{Column, OpenedSource, RowSource, column};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, TimestampMillisecondType};
 use arrow_array::{Array, ArrayRef, RecordBatch, StringArray};
@@ -82,7 +82,7 @@ pub fn columns(schema: &Schema) -> Vec<Column> {
 }
 
 /// What a column loses, and the type that keeps it.
-pub fn found(schema: &Schema, columns: &[Column]) -> Vec<Found> {
+pub fn precision_warnings(schema: &Schema, columns: &[Column]) -> Vec<Finding> {
     let fine = |t: &DataType| {
         matches!(t, DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _))
     };
@@ -91,15 +91,15 @@ pub fn found(schema: &Schema, columns: &[Column]) -> Vec<Found> {
         .iter()
         .zip(columns)
         .filter(|(f, c)| fine(f.data_type()) && c.field.ty == Type::Timestamp);
-    lost.map(|(f, _)| Found::to_the_millisecond(f.name())).collect()
+    lost.map(|(f, _)| Finding::to_the_millisecond(f.name())).collect()
 }
 
 /// The columns of a schema, with the types that options say.
-pub fn told(schema: &Schema, options: &Options) -> Result<Vec<Column>> {
+pub fn declared_columns(schema: &Schema, options: &Options) -> Result<Vec<Column>> {
     let mut columns = columns(schema);
-    for (name, told) in &options.types {
+    for (name, declared) in &options.types {
         let i = column(columns.iter().map(|c| c.field.name.as_str()), name)?;
-        let As::Type(ty) = told else {
+        let DeclaredType::Type(ty) = declared else {
             return Err(Error::invalid_arg(format!(
                 "column \"{name}\": days of a spreadsheet are read from tables of text alone"
             )));
@@ -121,10 +121,10 @@ pub fn convert(array: &ArrayRef, field: &ArrowField, ty: &Type) -> Result<ArrayR
     }
     let nested = *ty == Type::Json
         && !matches!(array.data_type(), DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View);
-    let made = if is_uuid(field) && *ty == Type::String {
+    let converted = if is_uuid(field) && *ty == Type::String {
         Ok(uuids(array))
     } else if nested {
-        Tree::of(array, field).map(|tree| {
+        JsonColumnWriter::of(array, field).map(|tree| {
             // A column without a value has no bits that say so.
             let (mut text, nulls) = (Vec::new(), array.logical_nulls());
             let rows = (0..array.len()).map(|row| {
@@ -141,7 +141,7 @@ pub fn convert(array: &ArrayRef, field: &ArrowField, ty: &Type) -> Result<ArrayR
         cast(array, &ty.arrow())
     };
     let is = array.data_type();
-    made.map_err(|e| {
+    converted.map_err(|e| {
         Error::invalid_arg(format!(
             "column \"{}\" is {is} and does not fit {ty} ({e}): say another type, such as \
              {}=string (type)",
@@ -160,41 +160,41 @@ fn cast(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
 }
 
 /// A column taken apart, so that each of its rows can be written as JSON.
-enum Tree {
+enum JsonColumnWriter {
     Null,
     Leaf(Type, ArrayRef),
-    Struct(ArrayRef, Vec<(String, Tree)>),
-    List(ArrayRef, OffsetBuffer<i32>, Box<Tree>),
+    Struct(ArrayRef, Vec<(String, JsonColumnWriter)>),
+    List(ArrayRef, OffsetBuffer<i32>, Box<JsonColumnWriter>),
     /// The keys are text.
-    Map(ArrayRef, OffsetBuffer<i32>, ArrayRef, Box<Tree>),
+    Map(ArrayRef, OffsetBuffer<i32>, ArrayRef, Box<JsonColumnWriter>),
 }
 
-impl Tree {
-    fn of(array: &ArrayRef, field: &ArrowField) -> Result<Tree, ArrowError> {
+impl JsonColumnWriter {
+    fn of(array: &ArrayRef, field: &ArrowField) -> Result<JsonColumnWriter, ArrowError> {
         let same = |array: &ArrayRef, ty: DataType| {
-            Tree::of(&cast(array, &ty)?, &ArrowField::new("", ty, true))
+            JsonColumnWriter::of(&cast(array, &ty)?, &ArrowField::new("", ty, true))
         };
         Ok(match field.data_type() {
-            _ if is_uuid(field) => Tree::Leaf(Type::String, uuids(array)),
-            DataType::Null => Tree::Null,
+            _ if is_uuid(field) => JsonColumnWriter::Leaf(Type::String, uuids(array)),
+            DataType::Null => JsonColumnWriter::Null,
             DataType::Struct(fields) => {
                 let s = array.as_struct();
                 let members = fields
                     .iter()
                     .zip(s.columns())
-                    .map(|(f, c)| Ok((f.name().clone(), Tree::of(c, f)?)));
-                Tree::Struct(array.clone(), members.collect::<Result<_, ArrowError>>()?)
+                    .map(|(f, c)| Ok((f.name().clone(), JsonColumnWriter::of(c, f)?)));
+                JsonColumnWriter::Struct(array.clone(), members.collect::<Result<_, ArrowError>>()?)
             }
             DataType::Map(entries, _) => {
                 let m = array.as_map();
                 let DataType::Struct(of) = entries.data_type() else {
                     unreachable!("a map's entries are keys and values")
                 };
-                Tree::Map(
+                JsonColumnWriter::Map(
                     array.clone(),
                     m.offsets().clone(),
                     cast(m.keys(), &DataType::Utf8)?,
-                    Box::new(Tree::of(m.values(), &of[1])?),
+                    Box::new(JsonColumnWriter::of(m.values(), &of[1])?),
                 )
             }
             DataType::FixedSizeList(of, _)
@@ -203,7 +203,11 @@ impl Tree {
             | DataType::LargeListView(of) => same(array, DataType::List(of.clone()))?,
             DataType::List(of) => {
                 let l = array.as_list::<i32>();
-                Tree::List(array.clone(), l.offsets().clone(), Box::new(Tree::of(l.values(), of)?))
+                JsonColumnWriter::List(
+                    array.clone(),
+                    l.offsets().clone(),
+                    Box::new(JsonColumnWriter::of(l.values(), of)?),
+                )
             }
             DataType::Dictionary(_, of) => same(array, (**of).clone())?,
             t => {
@@ -213,20 +217,23 @@ impl Tree {
                     }
                     _ => Type::String,
                 };
-                Tree::Leaf(ty.clone(), cast(array, &ty.arrow())?)
+                JsonColumnWriter::Leaf(ty.clone(), cast(array, &ty.arrow())?)
             }
         })
     }
     fn write(&self, row: usize, out: &mut Vec<u8>) {
         match self {
-            Tree::Null => out.extend_from_slice(b"null"),
-            Tree::Leaf(_, a) | Tree::Struct(a, _) | Tree::List(a, ..) | Tree::Map(a, ..)
+            JsonColumnWriter::Null => out.extend_from_slice(b"null"),
+            JsonColumnWriter::Leaf(_, a)
+            | JsonColumnWriter::Struct(a, _)
+            | JsonColumnWriter::List(a, ..)
+            | JsonColumnWriter::Map(a, ..)
                 if a.is_null(row) =>
             {
                 out.extend_from_slice(b"null");
             }
-            Tree::Leaf(ty, a) => leaf(ty, a, row, out),
-            Tree::Struct(_, members) => {
+            JsonColumnWriter::Leaf(ty, a) => leaf(ty, a, row, out),
+            JsonColumnWriter::Struct(_, members) => {
                 out.push(b'{');
                 for (i, (name, member)) in members.iter().enumerate() {
                     if i > 0 {
@@ -238,7 +245,7 @@ impl Tree {
                 }
                 out.push(b'}');
             }
-            Tree::List(_, ends, of) => {
+            JsonColumnWriter::List(_, ends, of) => {
                 out.push(b'[');
                 for i in ends[row]..ends[row + 1] {
                     if i > ends[row] {
@@ -248,7 +255,7 @@ impl Tree {
                 }
                 out.push(b']');
             }
-            Tree::Map(_, ends, keys, of) => {
+            JsonColumnWriter::Map(_, ends, keys, of) => {
                 out.push(b'{');
                 for i in ends[row]..ends[row + 1] {
                     if i > ends[row] {
@@ -291,7 +298,7 @@ fn leaf(ty: &Type, a: &ArrayRef, row: usize, out: &mut Vec<u8>) {
 /// Batches that a program has in memory, or makes one after the other, as if they were a file.
 pub type Table = Box<dyn Iterator<Item = Result<RecordBatch, ArrowError>> + Send>;
 
-struct Batches {
+struct BatchSource {
     from: Table,
     columns: Vec<Column>,
     wanted: Vec<usize>,
@@ -299,23 +306,27 @@ struct Batches {
     rest: Option<RecordBatch>,
 }
 
-pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<Opened> {
-    let columns = told(schema, options)?;
-    let rows = Batches {
+pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<OpenedSource> {
+    let columns = declared_columns(schema, options)?;
+    let rows = BatchSource {
         from,
         wanted: (0..columns.len()).collect(),
         columns: columns.clone(),
         rest: None,
     };
-    Ok(Opened { found: found(schema, &columns), columns, rows: Box::new(rows) })
+    Ok(OpenedSource { found: precision_warnings(schema, &columns), columns, rows: Box::new(rows) })
 }
 
-impl Rows for Batches {
-    fn want(&mut self, columns: &[usize]) -> Result<()> {
+impl RowSource for BatchSource {
+    fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
         Ok(())
     }
-    fn next(&mut self, rows: usize, _: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
+    fn next(
+        &mut self,
+        rows: usize,
+        _: &mut UnreadableRows,
+    ) -> Result<Option<(usize, Vec<ArrayRef>)>> {
         let batch = match self.rest.take() {
             Some(b) => b,
             None => match self.from.next() {
@@ -331,9 +342,9 @@ impl Rows for Batches {
             self.rest = Some(batch.slice(n, batch.num_rows() - n));
         }
         let schema = batch.schema_ref();
-        let made = self.wanted.iter().map(|i| {
+        let converted = self.wanted.iter().map(|i| {
             convert(&batch.column(*i).slice(0, n), schema.field(*i), &self.columns[*i].field.ty)
         });
-        Ok(Some((n, made.collect::<Result<_>>()?)))
+        Ok(Some((n, converted.collect::<Result<_>>()?)))
     }
 }

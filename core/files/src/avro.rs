@@ -1,9 +1,9 @@
 //! Avro container files: blocks of records under one schema, read by the decoder that topics have.
 
-use crate::found::{Found, Told};
-use crate::options::{As, Options};
-use crate::rows::{Column, Opened, Rows, column};
-use crate::source::{Source, plain};
+use crate::findings::{Finding, UnreadableRows};
+use crate::options::{DeclaredType, Options};
+use crate::rows::{Column, OpenedSource, RowSource, column};
+use crate::source::{Source, describe_io_error};
 use arrow_array::ArrayRef;
 use std::io::{self, BufRead, BufReader, Read};
 use wellhead_base::{Code, Error, Result};
@@ -15,7 +15,7 @@ const BLOCK_BYTES_MAX: u64 = 256 << 20;
 /// Entries of the header.
 const ENTRIES_MAX: i64 = 1_000;
 
-struct Avro {
+struct AvroSource {
     from: Box<dyn BufRead + Send>,
     codec: String,
     sync: [u8; 16],
@@ -26,16 +26,16 @@ struct Avro {
     records: u64,
 }
 
-fn broken(why: impl std::fmt::Display) -> Error {
+fn corrupt(why: impl std::fmt::Display) -> Error {
     Error::new(Code::FS, format!("it is a damaged Avro file: {why}"))
 }
-fn cannot(e: io::Error) -> Error {
+fn read_error(e: io::Error) -> Error {
     match e.kind() {
         io::ErrorKind::UnexpectedEof => Error::new(
             Code::FS,
             "it ends in the middle of a block: it was cut off, or is still being written",
         ),
-        _ => Error::new(Code::FS, plain(&e)),
+        _ => Error::new(Code::FS, describe_io_error(&e)),
     }
 }
 
@@ -75,7 +75,7 @@ fn bytes(from: &mut impl Read) -> io::Result<Vec<u8>> {
     Ok(out)
 }
 
-pub fn open(source: Source, options: &Options) -> Result<Opened> {
+pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
     let mut from: Box<dyn BufRead + Send> =
         Box::new(BufReader::with_capacity(64 * 1024, source.content()));
     let (mut schema, mut codec, mut sync) = (String::new(), "null".to_owned(), [0; 16]);
@@ -105,12 +105,12 @@ pub fn open(source: Source, options: &Options) -> Result<Opened> {
         }
         from.read_exact(&mut sync)
     };
-    header().map_err(cannot)?;
+    header().map_err(read_error)?;
     let mut fields = AvroBlocks::columns(&schema)?;
     fields.iter_mut().for_each(|f| objects_as_json(&mut f.ty));
-    for (name, told) in &options.types {
+    for (name, reported) in &options.types {
         let i = column(fields.iter().map(|f| f.name.as_str()), name)?;
-        let As::Type(ty) = told else {
+        let DeclaredType::Type(ty) = reported else {
             return Err(Error::invalid_arg(format!(
                 "column \"{name}\" has no days of a spreadsheet"
             )));
@@ -122,13 +122,13 @@ pub fn open(source: Source, options: &Options) -> Result<Opened> {
     let mut found = if codec == "null" {
         Vec::new()
     } else {
-        vec![Found::sure("packed", codec.clone(), "file_format")]
+        vec![Finding::sure("packed", codec.clone(), "file_format")]
     };
-    found.extend(decoder.shortened().into_iter().map(Found::to_the_millisecond));
-    Ok(Opened {
+    found.extend(decoder.shortened().into_iter().map(Finding::to_the_millisecond));
+    Ok(OpenedSource {
         columns,
         found,
-        rows: Box::new(Avro { from, codec, sync, schema, fields, decoder, records: 0 }),
+        rows: Box::new(AvroSource { from, codec, sync, schema, fields, decoder, records: 0 }),
     })
 }
 
@@ -141,21 +141,21 @@ fn objects_as_json(ty: &mut Type) {
     }
 }
 
-fn unpack(codec: &str, packed: Vec<u8>) -> io::Result<Vec<u8>> {
+fn decompress(codec: &str, compressed: Vec<u8>) -> io::Result<Vec<u8>> {
     let mut out = Vec::new();
     let mut all = |from: &mut dyn Read| from.take(BLOCK_BYTES_MAX + 1).read_to_end(&mut out);
     match codec {
-        "null" => return Ok(packed),
-        "deflate" => all(&mut flate2::read::DeflateDecoder::new(&packed[..]))?,
-        "zstandard" => all(&mut zstd::stream::read::Decoder::new(&packed[..])?)?,
-        "bzip2" => all(&mut bzip2::read::BzDecoder::new(&packed[..]))?,
-        "xz" => all(&mut lzma_rust2::XzReader::new(&packed[..], true))?,
+        "null" => return Ok(compressed),
+        "deflate" => all(&mut flate2::read::DeflateDecoder::new(&compressed[..]))?,
+        "zstandard" => all(&mut zstd::stream::read::Decoder::new(&compressed[..])?)?,
+        "bzip2" => all(&mut bzip2::read::BzDecoder::new(&compressed[..]))?,
+        "xz" => all(&mut lzma_rust2::XzReader::new(&compressed[..], true))?,
         "snappy" => {
             // A check sum of four bytes follows.
-            let body = packed
+            let body = compressed
                 .len()
                 .checked_sub(4)
-                .map(|n| &packed[..n])
+                .map(|n| &compressed[..n])
                 .ok_or(io::ErrorKind::UnexpectedEof)?;
             if snap::raw::decompress_len(body)? as u64 > BLOCK_BYTES_MAX {
                 return Err(block_too_large());
@@ -172,34 +172,38 @@ fn unpack(codec: &str, packed: Vec<u8>) -> io::Result<Vec<u8>> {
     if out.len() as u64 > BLOCK_BYTES_MAX { Err(block_too_large()) } else { Ok(out) }
 }
 
-impl Rows for Avro {
-    fn want(&mut self, columns: &[usize]) -> Result<()> {
+impl RowSource for AvroSource {
+    fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.fields = columns.iter().map(|i| self.fields[*i].clone()).collect();
         self.decoder = AvroBlocks::new(&self.schema, &self.fields)?;
         Ok(())
     }
     /// A block is a batch: it cannot be read by parts, and its writer chose its size.
-    fn next(&mut self, _: usize, told: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
-        if self.from.fill_buf().map_err(cannot)?.is_empty() {
+    fn next(
+        &mut self,
+        _: usize,
+        reported: &mut UnreadableRows,
+    ) -> Result<Option<(usize, Vec<ArrayRef>)>> {
+        if self.from.fill_buf().map_err(read_error)?.is_empty() {
             return Ok(None);
         }
-        let count = long(&mut self.from).map_err(cannot)?;
-        let packed = bytes(&mut self.from).map_err(cannot)?;
+        let count = long(&mut self.from).map_err(read_error)?;
+        let compressed = bytes(&mut self.from).map_err(read_error)?;
         let mut sync = [0; 16];
-        self.from.read_exact(&mut sync).map_err(cannot)?;
+        self.from.read_exact(&mut sync).map_err(read_error)?;
         if sync != self.sync {
-            return Err(broken(format_args!(
+            return Err(corrupt(format_args!(
                 "the block behind record {} does not end with the file's mark",
                 self.records
             )));
         }
-        let block = unpack(&self.codec, packed).map_err(cannot)?;
+        let block = decompress(&self.codec, compressed).map_err(read_error)?;
         let count =
-            usize::try_from(count).map_err(|_| broken("a block of less than no records"))?;
+            usize::try_from(count).map_err(|_| corrupt("a block of less than no records"))?;
         let decoded = self.decoder.decode(&block, count);
         if let Some((row, why)) = decoded.bad {
             let left = count - row;
-            told.bad(
+            reported.record_bad_row(
                 self.records + row as u64 + 1,
                 "",
                 if left == 1 {
@@ -211,7 +215,7 @@ impl Rows for Avro {
                     )
                 },
             )?;
-            told.count += left as u64 - 1;
+            reported.count += left as u64 - 1;
         }
         self.records += count as u64;
         Ok(Some((decoded.rows, decoded.columns)))

@@ -14,56 +14,59 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::sync::{Arc, OnceLock};
 
 /// Bytes that are looked at when a text stops being ASCII.
-const LOOK_BYTES: usize = 64 * 1024;
+const SAMPLE_BYTES: usize = 64 * 1024;
 /// Bytes that a letter fits in, whatever the decoder wants to have free.
-const ROOM: usize = 32;
+const OUTPUT_BYTES_MIN: usize = 32;
 /// So many letters beyond ASCII tell one code page of Latin letters from another.
 const FEW_LETTERS: usize = 10;
 
 /// Why an encoding is taken to be a text's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Why {
-    Told,
-    Marked,
+pub enum Evidence {
+    Declared,
+    ByteOrderMark,
     /// Nothing but ASCII so far.
     Ascii,
     Valid,
     /// UTF-8, but for so many bytes.
-    Strays(usize),
+    InvalidBytes(usize),
     Zeros,
     Guessed,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Found {
+pub struct DetectedEncoding {
     pub encoding: &'static Encoding,
-    pub why: Why,
+    pub evidence: Evidence,
 }
 
 /// Finds the encoding of a text that begins so. Err names one that is not read.
-pub fn find(head: &[u8], told: Option<&'static Encoding>) -> Result<Found, &'static str> {
+pub fn find(
+    head: &[u8],
+    declared: Option<&'static Encoding>,
+) -> Result<DetectedEncoding, &'static str> {
     if head.starts_with(&[0xff, 0xfe, 0, 0]) || head.starts_with(&[0, 0, 0xfe, 0xff]) {
         return Err("it is UTF-32, which is not read: save it as UTF-8");
     }
     if let Some((encoding, _)) = Encoding::for_bom(head) {
-        return Ok(Found { encoding, why: Why::Marked });
+        return Ok(DetectedEncoding { encoding, evidence: Evidence::ByteOrderMark });
     }
-    if let Some(encoding) = told {
-        return Ok(Found { encoding, why: Why::Told });
+    if let Some(encoding) = declared {
+        return Ok(DetectedEncoding { encoding, evidence: Evidence::Declared });
     }
     if let Some(encoding) = zeros(&head[..head.len().min(4096)]) {
-        return Ok(Found { encoding, why: Why::Zeros });
+        return Ok(DetectedEncoding { encoding, evidence: Evidence::Zeros });
     }
     if head.is_ascii() {
-        return Ok(Found { encoding: UTF_8, why: Why::Ascii });
+        return Ok(DetectedEncoding { encoding: UTF_8, evidence: Evidence::Ascii });
     }
     let (valid, strays) = count(head);
     Ok(if strays == 0 {
-        Found { encoding: UTF_8, why: Why::Valid }
+        DetectedEncoding { encoding: UTF_8, evidence: Evidence::Valid }
     } else if valid > strays {
-        Found { encoding: UTF_8, why: Why::Strays(strays) }
+        DetectedEncoding { encoding: UTF_8, evidence: Evidence::InvalidBytes(strays) }
     } else {
-        Found { encoding: guess(head), why: Why::Guessed }
+        DetectedEncoding { encoding: guess(head), evidence: Evidence::Guessed }
     })
 }
 
@@ -159,7 +162,7 @@ enum Mode {
 }
 
 /// A text's bytes as UTF-8, without a byte-order mark.
-pub struct Decode<R> {
+pub struct Utf8Reader<R> {
     from: R,
     mode: Mode,
     /// Read and not passed on yet.
@@ -167,7 +170,7 @@ pub struct Decode<R> {
     at: usize,
     ended: bool,
     /// The last letter was given.
-    over: bool,
+    finished: bool,
     /// Letters that were decoded for a reader that had no room for one.
     small: Vec<u8>,
     /// Line ends of old Macs become those of everybody else.
@@ -176,20 +179,24 @@ pub struct Decode<R> {
     late: Arc<OnceLock<&'static Encoding>>,
 }
 
-impl<R: Read> Decode<R> {
-    pub fn new(from: R, found: Found, late: Arc<OnceLock<&'static Encoding>>) -> Decode<R> {
-        let mode = match found.why {
-            Why::Ascii => Mode::Ascii,
+impl<R: Read> Utf8Reader<R> {
+    pub fn new(
+        from: R,
+        found: DetectedEncoding,
+        late: Arc<OnceLock<&'static Encoding>>,
+    ) -> Utf8Reader<R> {
+        let mode = match found.evidence {
+            Evidence::Ascii => Mode::Ascii,
             _ if found.encoding == UTF_8 => Mode::Utf8,
             _ => Mode::Other(found.encoding.new_decoder_with_bom_removal()),
         };
-        let mut new = Decode {
+        let mut new = Utf8Reader {
             from,
             mode,
             raw: Vec::new(),
             at: 0,
             ended: false,
-            over: false,
+            finished: false,
             small: Vec::new(),
             carriage_returns: false,
             late,
@@ -229,11 +236,11 @@ impl<R: Read> Decode<R> {
     }
     /// As `decode`, for room of any size.
     fn decoded(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        if self.small.is_empty() && out.len() >= ROOM {
+        if self.small.is_empty() && out.len() >= OUTPUT_BYTES_MIN {
             return self.decode(out);
         }
         if self.small.is_empty() {
-            let mut some = [0; ROOM];
+            let mut some = [0; OUTPUT_BYTES_MIN];
             let n = self.decode(&mut some)?;
             self.small.extend_from_slice(&some[..n]);
         }
@@ -243,9 +250,9 @@ impl<R: Read> Decode<R> {
         Ok(n)
     }
     fn decode(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        while !self.over {
+        while !self.finished {
             if self.at == self.raw.len() {
-                self.fill(LOOK_BYTES.min(out.len().max(64)))?;
+                self.fill(SAMPLE_BYTES.min(out.len().max(64)))?;
             }
             let Mode::Other(decoder) = &mut self.mode else {
                 unreachable!("only another encoding is decoded")
@@ -253,7 +260,7 @@ impl<R: Read> Decode<R> {
             let (result, read, written, _) =
                 decoder.decode_to_utf8(&self.raw[self.at..], out, self.ended);
             self.at += read;
-            self.over = self.ended && result == CoderResult::InputEmpty;
+            self.finished = self.ended && result == CoderResult::InputEmpty;
             if written > 0 {
                 return Ok(written);
             }
@@ -263,7 +270,7 @@ impl<R: Read> Decode<R> {
     }
 }
 
-impl<R: Read> Read for Decode<R> {
+impl<R: Read> Read for Utf8Reader<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let n = match self.mode {
             Mode::Other(_) => self.decoded(out)?,
@@ -277,9 +284,9 @@ impl<R: Read> Read for Decode<R> {
                     rest.extend_from_slice(&self.raw[self.at..]);
                     (self.raw, self.at) = (rest, 0);
                     // An error comes again, behind what was read.
-                    let _ = self.fill(LOOK_BYTES);
-                    let found =
-                        find(&self.raw, None).unwrap_or(Found { encoding: UTF_8, why: Why::Valid });
+                    let _ = self.fill(SAMPLE_BYTES);
+                    let found = find(&self.raw, None)
+                        .unwrap_or(DetectedEncoding { encoding: UTF_8, evidence: Evidence::Valid });
                     self.mode = if found.encoding == UTF_8 {
                         Mode::Utf8
                     } else {
@@ -302,16 +309,16 @@ impl<R: Read> Read for Decode<R> {
 
 /// A text without its byte-order mark, in UTF-8 if the mark says UTF-16. Everything else stays as
 /// it is. Waits for the first bytes.
-pub fn unmarked(mut from: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
+pub fn strip_bom(mut from: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
     let head = from.fill_buf()?;
     match Encoding::for_bom(head) {
         None => {}
         Some((encoding, mark)) if encoding == UTF_8 => from.consume(mark),
         Some((encoding, _)) => {
-            let found = Found { encoding, why: Why::Marked };
+            let found = DetectedEncoding { encoding, evidence: Evidence::ByteOrderMark };
             return Ok(Box::new(BufReader::with_capacity(
-                LOOK_BYTES,
-                Decode::new(from, found, Arc::default()),
+                SAMPLE_BYTES,
+                Utf8Reader::new(from, found, Arc::default()),
             )));
         }
     }
@@ -324,19 +331,20 @@ mod tests {
 
     fn read(
         bytes: &[u8],
-        told: Option<&'static Encoding>,
-    ) -> (Why, String, Option<&'static Encoding>) {
-        let found = find(&bytes[..bytes.len().min(1000)], told).expect("an encoding that is read");
+        declared: Option<&'static Encoding>,
+    ) -> (Evidence, String, Option<&'static Encoding>) {
+        let found =
+            find(&bytes[..bytes.len().min(1000)], declared).expect("an encoding that is read");
         let late = Arc::new(OnceLock::new());
         let mut text = Vec::new();
-        let decode = Decode::new(bytes, found, late.clone());
+        let decode = Utf8Reader::new(bytes, found, late.clone());
         // A few bytes at a time, so that letters lie across them.
         let mut decode = decode;
         let mut piece = [0; 3];
         while let n @ 1.. = decode.read(&mut piece).expect("memory can be read") {
             text.extend_from_slice(&piece[..n]);
         }
-        (found.why, String::from_utf8_lossy(&text).into_owned(), late.get().copied())
+        (found.evidence, String::from_utf8_lossy(&text).into_owned(), late.get().copied())
     }
 
     #[test]
@@ -346,11 +354,11 @@ mod tests {
         let latin = WINDOWS_1252.encode(text).0.into_owned();
         let marked = |mark: &[u8], bytes: &[u8]| [mark, bytes].concat();
         for (bytes, why) in [
-            (text.as_bytes().to_vec(), Why::Valid),
-            (marked(&[0xef, 0xbb, 0xbf], text.as_bytes()), Why::Marked),
-            (marked(&[0xff, 0xfe], &utf16), Why::Marked),
-            (utf16, Why::Zeros),
-            (latin, Why::Guessed),
+            (text.as_bytes().to_vec(), Evidence::Valid),
+            (marked(&[0xef, 0xbb, 0xbf], text.as_bytes()), Evidence::ByteOrderMark),
+            (marked(&[0xff, 0xfe], &utf16), Evidence::ByteOrderMark),
+            (utf16, Evidence::Zeros),
+            (latin, Evidence::Guessed),
         ] {
             assert_eq!(read(&bytes, None), (why, text.to_owned(), None));
         }
@@ -376,7 +384,10 @@ mod tests {
     #[test]
     fn a_byte_that_does_not_belong_stays_where_it_is() {
         let (why, text, _) = read(b"Troms\xc3\xb8, \xc3\x86r\xc3\xb8, Malm\xf6\n", None);
-        assert_eq!((why, text.as_str()), (Why::Strays(1), "Tromsø, Ærø, Malm\u{fffd}\n"));
+        assert_eq!(
+            (why, text.as_str()),
+            (Evidence::InvalidBytes(1), "Tromsø, Ærø, Malm\u{fffd}\n")
+        );
     }
 
     #[test]
@@ -384,7 +395,7 @@ mod tests {
         let mut bytes = b"Oslo\n".repeat(300);
         bytes.extend_from_slice(b"Troms\xf8 og \xc5lesund\n");
         let (why, text, late) = read(&bytes, None);
-        assert_eq!((why, late), (Why::Ascii, Some(WINDOWS_1252)));
+        assert_eq!((why, late), (Evidence::Ascii, Some(WINDOWS_1252)));
         assert!(text.ends_with("Oslo\nTromsø og Ålesund\n"), "{}", &text[1490..]);
         let mut bytes = b"Oslo\n".repeat(300);
         bytes.extend_from_slice("Tromsø\n".as_bytes());

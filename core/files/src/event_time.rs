@@ -1,6 +1,6 @@
 //! Numbers as Unix times: their unit, and the checks of a column that becomes the event time.
 
-use crate::found::{Found, short};
+use crate::findings::{Finding, short};
 use arrow_array::ArrayRef;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int64Type, TimestampMillisecondType};
@@ -74,7 +74,7 @@ impl GuessedUnits {
         }
     }
 
-    pub fn finding(&self, column: &str) -> Option<Found> {
+    pub fn finding(&self, column: &str) -> Option<Finding> {
         let names: Vec<&str> = self.units.iter().map(|unit| unit.name()).collect();
         let (text, sure) = match (names.as_slice(), self.implausible) {
             ([], _) => return None,
@@ -86,7 +86,7 @@ impl GuessedUnits {
                 (format!("read as {} since 1970, by each value's size", names.join(" or ")), false)
             }
         };
-        Some(Found { sure, ..Found::sure(short(column), text, "time_unit") })
+        Some(Finding { sure, ..Finding::sure(short(column), text, "time_unit") })
     }
 }
 
@@ -125,13 +125,13 @@ impl EventTime {
         }
     }
 
-    pub fn findings(&self) -> impl Iterator<Item = Found> {
+    pub fn findings(&self) -> impl Iterator<Item = Finding> {
         let missing = self.first_missing_row.map(|row| {
             let text = format!(
                 "empty or 0 in {} of the rows, first in row {row}; they get the time of loading",
                 self.missing_rows
             );
-            Found::open(short(&self.column), text, "time")
+            Finding::open(short(&self.column), text, "time")
         });
         self.guessed.finding(&self.column).into_iter().chain(missing)
     }

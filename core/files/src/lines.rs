@@ -1,10 +1,10 @@
 //! Lines of text, as of a log: one column.
 
 use crate::batch::BATCH_BYTES;
-use crate::found::Told;
+use crate::findings::UnreadableRows;
 use crate::options::Options;
-use crate::rows::{Column, Opened, Rows, Text};
-use crate::source::plain;
+use crate::rows::{Column, OpenedSource, RowSource, Text};
+use crate::source::describe_io_error;
 use arrow_array::{ArrayRef, StringArray};
 use std::io::{BufRead, Read};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use wellhead_streams::Type;
 /// The most bytes of a line.
 const LINE_BYTES_MAX: usize = 64 << 20;
 
-struct Lines {
+struct LineSource {
     from: Text,
     /// Lines that are passed over.
     skip: usize,
@@ -23,22 +23,27 @@ struct Lines {
     failed: Option<Error>,
 }
 
-pub fn open(from: Text, options: &Options) -> Opened {
+pub fn open(from: Text, options: &Options) -> OpenedSource {
     let name = options.names.first().map_or("line", String::as_str);
-    let rows = Lines { from, skip: options.skip.unwrap_or(0), line: 0, wanted: 1, failed: None };
-    Opened {
+    let rows =
+        LineSource { from, skip: options.skip.unwrap_or(0), line: 0, wanted: 1, failed: None };
+    OpenedSource {
         columns: vec![Column::new(name, Type::String)],
         found: Vec::new(),
         rows: Box::new(rows),
     }
 }
 
-impl Rows for Lines {
-    fn want(&mut self, columns: &[usize]) -> Result<()> {
+impl RowSource for LineSource {
+    fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.len();
         Ok(())
     }
-    fn next(&mut self, rows: usize, told: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
+    fn next(
+        &mut self,
+        rows: usize,
+        unreadable: &mut UnreadableRows,
+    ) -> Result<Option<(usize, Vec<ArrayRef>)>> {
         let (mut texts, mut bytes, mut line) = (Vec::new(), 0, Vec::new());
         while texts.len() < rows && bytes < BATCH_BYTES {
             line.clear();
@@ -47,8 +52,10 @@ impl Rows for Lines {
                 Ok(n) if n > 0 && self.failed.is_none() => {}
                 end => {
                     // The rows before an error are given first.
-                    self.failed =
-                        self.failed.take().or(end.err().map(|e| Error::new(Code::FS, plain(&e))));
+                    self.failed = self
+                        .failed
+                        .take()
+                        .or(end.err().map(|e| Error::new(Code::FS, describe_io_error(&e))));
                     if texts.is_empty() {
                         return self.failed.take().map_or(Ok(None), Err);
                     }
@@ -75,7 +82,11 @@ impl Rows for Lines {
                 Ok(text) => texts.push(text.to_owned()),
                 Err(_) => {
                     let text = String::from_utf8_lossy(&line[..end]);
-                    told.bad(self.line, &text, "it is not UTF-8 (option encoding)".to_owned())?;
+                    unreadable.record_bad_row(
+                        self.line,
+                        &text,
+                        "it is not UTF-8 (option encoding)".to_owned(),
+                    )?;
                 }
             }
         }

@@ -37,14 +37,14 @@ const SPACES: &[char] = &[' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '’'];
 
 /// The number in the form that programs take ("-1234.5"); None for what is no number. Costs a look
 /// at each byte where it has that form already.
-pub fn plain(text: &str, decimal: Decimal) -> Option<Cow<'_, str>> {
+pub fn normalize(text: &str, decimal: Decimal) -> Option<Cow<'_, str>> {
     let simple = text
         .bytes()
         .all(|b| b.is_ascii_digit() || b == b'-' || (b == b'.' && decimal == Decimal::Point));
     if simple {
         is_plain(text).then_some(Cow::Borrowed(text))
     } else {
-        dressed(text, decimal).map(Cow::Owned)
+        normalize_formatted(text, decimal).map(Cow::Owned)
     }
 }
 
@@ -56,7 +56,7 @@ fn is_plain(text: &str) -> bool {
     all(whole) && all(fraction) && !(whole.is_empty() && fraction.is_empty())
 }
 
-fn dressed(text: &str, decimal: Decimal) -> Option<String> {
+fn normalize_formatted(text: &str, decimal: Decimal) -> Option<String> {
     // Full-width forms are what an input method for Chinese or Japanese leaves.
     let mut t: String = text
         .chars()
@@ -138,7 +138,7 @@ pub fn is_spaced(text: &str) -> bool {
 
 /// What sampling wants to know of a number in its plain form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Look {
+pub struct NumberFit {
     /// It fits an integer of 64 bits.
     pub int: bool,
     /// A double gives its digits back.
@@ -146,20 +146,20 @@ pub struct Look {
 }
 
 /// None where the digits are a name and no amount, such as 0047.
-pub fn look(plain: &str) -> Option<Look> {
+pub fn classify(plain: &str) -> Option<NumberFit> {
     let digits = plain.strip_prefix('-').unwrap_or(plain);
     if digits.len() > 1 && digits.starts_with('0') && digits.as_bytes()[1].is_ascii_digit() {
         return None;
     }
     let int = plain.parse::<i64>().is_ok();
     if !digits.starts_with(|c: char| c.is_ascii_digit() || c == '.') || digits.contains('e') {
-        return Some(Look { int, float: true });
+        return Some(NumberFit { int, float: true });
     }
     let significant = digits.bytes().filter(u8::is_ascii_digit).skip_while(|b| *b == b'0').count();
     // More than 15 digits are what a program writes of a double, or an amount that a double cannot
     // hold.
     let back = || plain.parse::<f64>().is_ok_and(|x| x.to_string() == plain);
-    Some(Look { int, float: significant <= 15 || back() })
+    Some(NumberFit { int, float: significant <= 15 || back() })
 }
 
 #[cfg(test)]
@@ -203,13 +203,13 @@ mod tests {
             ("e5", Point, None),
             ("ten", Point, None),
         ] {
-            assert_eq!(plain(text, decimal).as_deref(), want, "{text} with {decimal:?}");
+            assert_eq!(normalize(text, decimal).as_deref(), want, "{text} with {decimal:?}");
         }
     }
 
     #[test]
     fn what_a_column_may_be() {
-        let l = |t| look(t).map(|l| (l.int, l.float));
+        let l = |t| classify(t).map(|l| (l.int, l.float));
         assert_eq!(l("12"), Some((true, true)));
         assert_eq!(l("12.50"), Some((false, true)));
         assert_eq!(l("0047"), None, "a code");

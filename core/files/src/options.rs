@@ -49,7 +49,7 @@ impl Format {
 
 /// What a column is said to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum As {
+pub enum DeclaredType {
     Type(Type),
     /// Days since the end of 1899, as spreadsheets store dates.
     Serial,
@@ -70,7 +70,7 @@ pub struct Options {
     /// The columns' names, in place of the header's.
     pub names: Vec<String>,
     /// Types of some columns.
-    pub types: Vec<(String, As)>,
+    pub types: Vec<(String, DeclaredType)>,
     pub dates: Option<Order>,
     /// The array of rows in a file that is one object of JSON, by the names that lead there; empty:
     /// the object is the row.
@@ -116,7 +116,7 @@ impl ReadOptions {
         match name.as_str() {
             "sheet" => self.sheet = Some(value.to_owned()),
             "comment" => self.comment = Some(character(value).ok_or_else(invalid)?),
-            "units" => self.units = Some(yes(value.trim()).ok_or_else(invalid)?),
+            "units" => self.units = Some(parse_bool(value.trim()).ok_or_else(invalid)?),
             "time_unit" => self.time_unit = Some(TimeUnit::parse(value).ok_or_else(invalid)?),
             _ => self.base.set(&name, value)?,
         }
@@ -190,11 +190,11 @@ impl Options {
                 names.join(", ")
             )));
         };
-        self.take(name, value).ok_or_else(|| invalid_value(name, value))?
+        self.apply(name, value).ok_or_else(|| invalid_value(name, value))?
     }
 
     /// None where the value is no good in a way that the list of names explains.
-    fn take(&mut self, name: &str, value: &str) -> Option<Result<()>> {
+    fn apply(&mut self, name: &str, value: &str) -> Option<Result<()>> {
         let trimmed = value.trim();
         match name {
             "file_format" => self.format = Some(Format::of(trimmed)?),
@@ -214,17 +214,17 @@ impl Options {
                     _ => return None,
                 });
             }
-            "header" => self.header = Some(yes(trimmed)?),
+            "header" => self.header = Some(parse_bool(trimmed)?),
             "skip" => self.skip = Some(trimmed.parse().ok()?),
             "names" => self.names = value.split(',').map(|n| n.trim().to_owned()).collect(),
             "type" => {
                 for one in columns(value) {
                     let (column, ty) = one.rsplit_once('=')?;
                     let ty = match ty.trim().to_ascii_lowercase().as_str() {
-                        "serial" | "excel" => As::Serial,
-                        "date" => As::Type(Type::Timestamp),
+                        "serial" | "excel" => DeclaredType::Serial,
+                        "date" => DeclaredType::Type(Type::Timestamp),
                         _ => match Type::parse(ty) {
-                            Ok(t) => As::Type(t),
+                            Ok(t) => DeclaredType::Type(t),
                             Err(e) => return Some(Err(e)),
                         },
                     };
@@ -247,8 +247,8 @@ impl Options {
                 });
             }
             "null" => self.nulls.push(trimmed.to_owned()),
-            "spaces" => self.spaces = yes(trimmed)?,
-            "strict" => self.strict = yes(trimmed)?,
+            "spaces" => self.spaces = parse_bool(trimmed)?,
+            "strict" => self.strict = parse_bool(trimmed)?,
             _ => return Some(Err(Error::invalid_arg(format!("set {name} with ReadOptions::set")))),
         }
         Some(Ok(()))
@@ -273,7 +273,7 @@ fn columns(text: &str) -> Vec<&str> {
     out
 }
 
-fn yes(text: &str) -> Option<bool> {
+fn parse_bool(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "yes" | "true" | "1" | "on" | "" => Some(true),
         "no" | "false" | "0" | "off" | "none" => Some(false),
@@ -343,7 +343,11 @@ mod tests {
             (Some(b'\t'), Some(None), Some(Decimal::Comma), Some(false))
         );
         let list = Type::List(Box::new(Type::String));
-        let want = [("a", As::Type(Type::Int)), ("b", As::Type(list)), ("c", As::Serial)];
+        let want = [
+            ("a", DeclaredType::Type(Type::Int)),
+            ("b", DeclaredType::Type(list)),
+            ("c", DeclaredType::Serial),
+        ];
         assert_eq!(o.types, want.map(|(n, t)| (n.to_owned(), t)));
         assert_eq!(o.dates, Some(Order::DayFirst));
         for (name, value, says) in [

@@ -6,13 +6,13 @@ mod thrift;
 
 pub use footer::footer_needs_repair;
 
-use crate::arrow::{as_uuid, convert, found, told};
+use crate::arrow::{as_uuid, convert, declared_columns, precision_warnings};
 use crate::batch::{BATCH_BYTES, batch_rows};
-use crate::found::{Found, Told};
+use crate::findings::{Finding, UnreadableRows};
 use crate::options::Options;
 use crate::progress::Progress;
-use crate::rows::{Column, Opened, Rows};
-use crate::source::{Source, plain};
+use crate::rows::{Column, OpenedSource, RowSource};
+use crate::source::{Source, describe_io_error};
 use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::{DataType, Field, Schema};
 use parquet::arrow::ProjectionMask;
@@ -28,9 +28,9 @@ use wellhead_base::{Code, Error, Result};
 /// known, and the large ones may be adjacent.
 const LARGE_GROUP_BATCH_ROWS: usize = 1_024;
 
-struct Parquet {
+struct ParquetSource {
     file: File,
-    about: ArrowReaderMetadata,
+    metadata: ArrowReaderMetadata,
     schema: Schema,
     columns: Vec<Column>,
     wanted: Vec<usize>,
@@ -40,7 +40,7 @@ struct Parquet {
     read: u64,
 }
 
-fn broken(e: impl std::fmt::Display) -> Error {
+fn corrupt(e: impl std::fmt::Display) -> Error {
     let text = e.to_string();
     if let Some((_, codec)) = text.split_once("Disabled feature at compile time: ") {
         let why = format!(
@@ -56,8 +56,9 @@ fn broken(e: impl std::fmt::Display) -> Error {
 }
 
 /// The fields of a file, of which Arrow's own reader does not say that they are UUIDs.
-fn marked(about: &ArrowReaderMetadata) -> Schema {
-    let all = about.schema().fields().iter().zip(about.parquet_schema().root_schema().get_fields());
+fn schema_with_uuids(metadata: &ArrowReaderMetadata) -> Schema {
+    let all =
+        metadata.schema().fields().iter().zip(metadata.parquet_schema().root_schema().get_fields());
     Schema::new(all.map(|(f, p)| mark(f, p)).collect::<Vec<_>>())
 }
 fn mark(f: &Field, p: &Type) -> Field {
@@ -83,54 +84,55 @@ fn mark(f: &Field, p: &Type) -> Field {
 }
 
 /// What a Parquet file says of its columns, for engines that read it themselves.
-pub struct About {
+pub struct ParquetInfo {
     pub schema: Schema,
     /// Those that are UUIDs, which Arrow's own reader does not say.
     pub uuids: Vec<String>,
     /// Those whose whole numbers may be too large for 64 bits with a sign.
     pub beyond: Vec<String>,
 }
-pub fn about(path: &std::path::Path) -> Result<About> {
+pub fn parquet_info(path: &std::path::Path) -> Result<ParquetInfo> {
     let file = File::open(path).map_err(|e| {
-        Error::new(Code::FS, format!("cannot read {}: {}", path.display(), plain(&e)))
+        Error::new(Code::FS, format!("cannot read {}: {}", path.display(), describe_io_error(&e)))
     })?;
-    let about = footer::load(&file).map_err(broken)?;
-    let all =
-        || about.schema().fields().iter().zip(about.parquet_schema().root_schema().get_fields());
+    let metadata = footer::load(&file).map_err(corrupt)?;
+    let all = || {
+        metadata.schema().fields().iter().zip(metadata.parquet_schema().root_schema().get_fields())
+    };
     let uuids = all()
         .filter(|(_, p)| p.get_basic_info().logical_type_ref() == Some(&LogicalType::Uuid))
         .map(|(f, _)| f.name().clone());
     let beyond = all()
-        .filter(|(f, _)| *f.data_type() == DataType::UInt64 && !small(&about, f.name()))
+        .filter(|(f, _)| *f.data_type() == DataType::UInt64 && !fits_i64(&metadata, f.name()))
         .map(|(f, _)| f.name().clone());
     let (uuids, beyond) = (uuids.collect(), beyond.collect());
-    Ok(About { schema: Schema::new(about.schema().fields().clone()), uuids, beyond })
+    Ok(ParquetInfo { schema: Schema::new(metadata.schema().fields().clone()), uuids, beyond })
 }
 /// Whether a file says that each number of a column is small enough: its largest one stands for
 /// each group of rows.
-fn small(about: &ArrowReaderMetadata, column: &str) -> bool {
+fn fits_i64(metadata: &ArrowReaderMetadata, column: &str) -> bool {
     let of = |g: &parquet::file::metadata::RowGroupMetaData| {
         let c = g.columns().iter().find(|c| c.column_path().parts() == [column])?;
         let max = c.statistics()?.max_bytes_opt()?;
         Some(i64::try_from(u64::from_le_bytes(max.try_into().ok()?)).is_ok())
     };
-    about.metadata().row_groups().iter().all(|g| of(g) == Some(true))
+    metadata.metadata().row_groups().iter().all(|g| of(g) == Some(true))
 }
 
-pub fn open(source: Source, options: &Options) -> Result<Opened> {
+pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
     let progress = source.progress.clone();
-    let file = source.seekable().map_err(|e| Error::new(Code::FS, plain(&e)))?;
-    let about = footer::load(&file).map_err(broken)?;
-    let schema = marked(&about);
-    let columns = told(&schema, options)?;
-    let (mut found, wanted) = (found(&schema, &columns), (0..columns.len()).collect());
-    if footer::int96_leaves(&about).any(|int96| int96) {
-        found.push(Found::sure("INT96 timestamps", "read to the microsecond", "type"));
+    let file = source.seekable().map_err(|e| Error::new(Code::FS, describe_io_error(&e)))?;
+    let metadata = footer::load(&file).map_err(corrupt)?;
+    let schema = schema_with_uuids(&metadata);
+    let columns = declared_columns(&schema, options)?;
+    let (mut found, wanted) = (precision_warnings(&schema, &columns), (0..columns.len()).collect());
+    if footer::int96_leaves(&metadata).any(|int96| int96) {
+        found.push(Finding::sure("INT96 timestamps", "read to the microsecond", "type"));
     }
     progress.begin();
-    let rows = Parquet {
+    let rows = ParquetSource {
         file,
-        about,
+        metadata,
         schema,
         columns: columns.clone(),
         wanted,
@@ -139,7 +141,7 @@ pub fn open(source: Source, options: &Options) -> Result<Opened> {
         progress,
         read: 0,
     };
-    Ok(Opened { columns, found, rows: Box::new(rows) })
+    Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }
 
 /// The estimated size of a decoded row in a Parquet file's widest row group.
@@ -151,47 +153,52 @@ pub fn parquet_row_bytes(path: &std::path::Path) -> Option<usize> {
     groups.map(|(i, group)| size::row_bytes(group, |_| true, (i == 0).then_some(&file))).max()
 }
 
-impl Parquet {
+impl ParquetSource {
     /// Reads each row group with a batch size that fits the width of its rows.
     fn next_batch(&mut self, rows_max: usize) -> Result<Option<RecordBatch>> {
         loop {
             if let Some(batch) = self.reader.as_mut().and_then(Iterator::next) {
-                return batch.map(Some).map_err(broken);
+                return batch.map(Some).map_err(corrupt);
             }
             self.reader = None;
-            let Some(group) = self.about.metadata().row_groups().get(self.next_group) else {
+            let Some(group) = self.metadata.metadata().row_groups().get(self.next_group) else {
                 return Ok(None);
             };
             let mask =
-                ProjectionMask::roots(self.about.parquet_schema(), self.wanted.iter().copied());
+                ProjectionMask::roots(self.metadata.parquet_schema(), self.wanted.iter().copied());
             let row_bytes =
                 size::row_bytes(group, |leaf| mask.leaf_included(leaf), Some(&self.file));
             let mut rows = batch_rows(row_bytes, rows_max);
             if row_bytes.saturating_mul(group.num_rows() as usize) > BATCH_BYTES {
                 rows = rows.min(LARGE_GROUP_BATCH_ROWS);
             }
-            let file = self.file.try_clone().map_err(|e| Error::new(Code::FS, plain(&e)))?;
+            let file =
+                self.file.try_clone().map_err(|e| Error::new(Code::FS, describe_io_error(&e)))?;
             let builder =
-                ParquetRecordBatchReaderBuilder::new_with_metadata(file, self.about.clone())
+                ParquetRecordBatchReaderBuilder::new_with_metadata(file, self.metadata.clone())
                     .with_row_groups(vec![self.next_group])
                     .with_batch_size(rows)
                     .with_projection(mask);
-            self.reader = Some(builder.build().map_err(broken)?);
+            self.reader = Some(builder.build().map_err(corrupt)?);
             self.next_group += 1;
         }
     }
 }
 
-impl Rows for Parquet {
-    fn want(&mut self, columns: &[usize]) -> Result<()> {
+impl RowSource for ParquetSource {
+    fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
         Ok(())
     }
-    fn next(&mut self, rows: usize, _: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
-        let total = self.about.metadata().file_metadata().num_rows() as u64;
+    fn next(
+        &mut self,
+        rows: usize,
+        _: &mut UnreadableRows,
+    ) -> Result<Option<(usize, Vec<ArrayRef>)>> {
+        let total = self.metadata.metadata().file_metadata().num_rows() as u64;
         let Some(batch) = self.next_batch(rows)? else {
             if self.read != total {
-                return Err(broken(format!("it declares {total} rows and holds {}", self.read)));
+                return Err(corrupt(format!("it declares {total} rows and holds {}", self.read)));
             }
             return Ok(None);
         };

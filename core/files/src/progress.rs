@@ -44,11 +44,11 @@ impl Progress {
 }
 
 /// Adds what is read to a progress.
-pub struct Counted<R> {
+pub struct CountingReader<R> {
     pub from: R,
     pub progress: Progress,
 }
-impl<R: Read> Read for Counted<R> {
+impl<R: Read> Read for CountingReader<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let n = self.from.read(out)?;
         self.progress.add(n as u64);

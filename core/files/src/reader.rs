@@ -4,14 +4,14 @@
 //! from the same head that its rows begin with, so that a pipe is read as a file is.
 
 use crate::batch::{batch_rows, decoded_bytes};
-use crate::encoding::{self, Decode, Why};
+use crate::encoding::{self, Evidence, Utf8Reader};
 use crate::event_time::{EventTime, TimeUnit};
-use crate::found::{Found, Told};
-use crate::options::{As, Format, Options, ReadOptions};
+use crate::findings::{Finding, UnreadableRows};
+use crate::options::{DeclaredType, Format, Options, ReadOptions};
 use crate::progress::Progress;
-use crate::rows::{Column, Opened, Rows, Text, Texts};
-use crate::source::{Source, plain, spool};
-use crate::{arrow, avro, csv, foreign, json, lines, parquet};
+use crate::rows::{Column, OpenedSource, RowSource, Text, Texts};
+use crate::source::{Source, describe_io_error, spool};
+use crate::{arrow, avro, csv, json, lines, parquet, unsupported};
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow_schema::{Schema, SchemaRef};
 use encoding_rs::Encoding;
@@ -33,19 +33,19 @@ pub struct Reader {
     format: Option<Format>,
     columns: Vec<Column>,
     schema: SchemaRef,
-    found: Vec<Found>,
+    found: Vec<Finding>,
     /// How many of `found` were known before the first batch.
     found_at_open: usize,
     event_time: Option<EventTime>,
     time_unit: Option<TimeUnit>,
-    rows: Box<dyn Rows>,
-    told: Told,
+    rows: Box<dyn RowSource>,
+    unreadable: UnreadableRows,
     progress: Progress,
     batch: usize,
     read: u64,
-    late: Arc<OnceLock<&'static Encoding>>,
+    late_encoding: Arc<OnceLock<&'static Encoding>>,
     /// The file as it was when it was opened.
-    stood: Option<(std::path::PathBuf, u64, SystemTime)>,
+    stat_at_open: Option<(std::path::PathBuf, u64, SystemTime)>,
 }
 
 /// Opens a file, whatever it is packed with.
@@ -78,7 +78,7 @@ impl Reader {
             .ok()
             .and_then(|m| Some((path.to_owned(), m.len(), m.modified().ok()?)));
         let mut reader = Reader::of(Source::file(path)?, options)?;
-        reader.stood = stood;
+        reader.stat_at_open = stood;
         Ok(reader)
     }
 
@@ -91,8 +91,9 @@ impl Reader {
         if !options.base.strict {
             return Reader::of(Source::reader(name, Box::new(from))?, options);
         }
-        let cannot =
-            |e: io::Error| Error::new(Code::FS, format!("cannot read {name}: {}", plain(&e)));
+        let cannot = |e: io::Error| {
+            Error::new(Code::FS, format!("cannot read {name}: {}", describe_io_error(&e)))
+        };
         let mut file = spool(from).map_err(cannot)?;
         let again = file.try_clone().map_err(cannot)?;
         Reader::of(Source::reader(name, Box::new(file.try_clone().map_err(cannot)?))?, options)?
@@ -125,14 +126,15 @@ impl Reader {
         let (name, progress, late) = (source.name.clone(), source.progress.clone(), Arc::default());
         let about = |e: Error| Error::new(e.code, format!("{name}: {}", e.message()));
         let mut found = Vec::new();
-        if let Some(packing) = source.packing {
-            found.push(Found::sure(
+        if let Some(packing) = source.compression {
+            found.push(Finding::sure(
                 "packed",
-                format!("{}{}", packing.name(), source.packed),
+                format!("{}{}", packing.name(), source.archive_details),
                 "file_format",
             ));
         }
-        let (format, mut opened) = begin(source, options, &mut found, &late).map_err(about)?;
+        let (format, mut opened) =
+            open_format(source, options, &mut found, &late).map_err(about)?;
         found.append(&mut opened.found);
         opened.found = found;
         Reader::new(name, Some(format), opened, progress, late, options)
@@ -140,9 +142,9 @@ impl Reader {
     fn new(
         name: String,
         format: Option<Format>,
-        opened: Opened,
+        opened: OpenedSource,
         progress: Progress,
-        late: Arc<OnceLock<&'static Encoding>>,
+        late_encoding: Arc<OnceLock<&'static Encoding>>,
         options: &ReadOptions,
     ) -> Result<Reader> {
         check_applicable(options, format, &opened.columns)
@@ -162,19 +164,19 @@ impl Reader {
             schema: Arc::new(Schema::new(fields)),
             found: opened.found,
             rows: opened.rows,
-            told: Told { strict: options.base.strict, ..Told::default() },
+            unreadable: UnreadableRows { strict: options.base.strict, ..UnreadableRows::default() },
             progress,
             batch: if options.base.rows == 0 { ROWS } else { options.base.rows },
             read: 0,
-            late,
-            stood: None,
+            late_encoding,
+            stat_at_open: None,
         };
         reader.refuse_lossy_guess()?;
         Ok(reader)
     }
 
     fn refuse_lossy_guess(&self) -> Result<()> {
-        match self.found.iter().find(|f| self.told.strict && f.is_lossy()) {
+        match self.found.iter().find(|f| self.unreadable.strict && f.is_lossy()) {
             None => Ok(()),
             Some(f) => {
                 let advice = match f.option {
@@ -190,9 +192,9 @@ impl Reader {
     /// Updates the findings that depend on the rows that were read so far.
     fn observe(&mut self, columns: &[ArrayRef]) -> Result<()> {
         self.found.truncate(self.found_at_open);
-        if let Some(encoding) = self.late.get() {
+        if let Some(encoding) = self.late_encoding.get() {
             let text = format!("{}, guessed from its letters", encoding.name());
-            self.found.push(Found::open("encoding further on", text, "encoding"));
+            self.found.push(Finding::open("encoding further on", text, "encoding"));
         }
         if let Some(time) = &mut self.event_time {
             let index = self.columns.iter().position(|c| c.field.name == time.column);
@@ -225,11 +227,11 @@ impl Reader {
     }
     /// What was found out about the file, a line each. Those that are not `sure` are to be shown in
     /// any case.
-    pub fn understood(&self) -> &[Found] {
+    pub fn findings(&self) -> &[Finding] {
         &self.found
     }
     /// The part of [`Reader::understood`] that was not known when the file was opened.
-    pub fn found_while_reading(&self) -> &[Found] {
+    pub fn found_while_reading(&self) -> &[Finding] {
         &self.found[self.found_at_open..]
     }
     /// The units of the numbers that were read from the event time column so far.
@@ -242,7 +244,7 @@ impl Reader {
             self.read == 0 && columns.iter().all(|c| *c < self.columns.len()),
             "columns are chosen among those that there are, before a batch"
         );
-        self.rows.want(columns)?;
+        self.rows.project(columns)?;
         self.columns = columns.iter().map(|i| self.columns[*i].clone()).collect();
         self.schema =
             Arc::new(self.schema.project(columns).map_err(|e| Error::invalid_arg(e.to_string()))?);
@@ -267,8 +269,8 @@ impl Reader {
         self.read
     }
     /// Rows that could not be read so far.
-    pub fn unreadable(&self) -> &Told {
-        &self.told
+    pub fn unreadable(&self) -> &UnreadableRows {
+        &self.unreadable
     }
     /// The texts of the last batch's rows where the file has objects of JSON.
     pub fn texts(&self) -> Option<&Texts> {
@@ -279,7 +281,7 @@ impl Reader {
         loop {
             // A null takes a slot in its column, although it may take no byte of the file.
             let rows_max = batch_rows(self.columns.len() * size_of::<i64>(), self.batch);
-            let next = self.rows.next(rows_max, &mut self.told);
+            let next = self.rows.next(rows_max, &mut self.unreadable);
             let next =
                 next.map_err(|e| Error::new(e.code, format!("{}: {}", self.name, e.message())))?;
             self.observe(next.as_ref().map_or(&[], |(_, columns)| columns))?;
@@ -300,7 +302,7 @@ impl Reader {
     }
     /// The file is another than it was when it was opened: somebody writes to it.
     pub fn changed(&self) -> bool {
-        self.stood.as_ref().is_some_and(|(path, len, at)| {
+        self.stat_at_open.as_ref().is_some_and(|(path, len, at)| {
             std::fs::metadata(path)
                 .map_or(true, |m| m.len() != *len || m.modified().is_ok_and(|now| now != *at))
         })
@@ -326,7 +328,8 @@ fn check_applicable(
     }
     let numeric_time =
         |c: &Column| c.field.ty == Type::Int && options.time.as_ref() == Some(&c.field.name);
-    let declared = csv && options.base.types.iter().any(|(_, t)| *t == As::Type(Type::Timestamp));
+    let declared =
+        csv && options.base.types.iter().any(|(_, t)| *t == DeclaredType::Type(Type::Timestamp));
     if options.time_unit.is_some()
         && !declared
         && !columns.is_empty()
@@ -337,12 +340,12 @@ fn check_applicable(
     Ok(())
 }
 
-fn begin(
+fn open_format(
     source: Source,
     all: &ReadOptions,
-    found: &mut Vec<Found>,
+    found: &mut Vec<Finding>,
     late: &Arc<OnceLock<&'static Encoding>>,
-) -> Result<(Format, Opened)> {
+) -> Result<(Format, OpenedSource)> {
     if source.is_workbook() {
         #[cfg(feature = "xlsx")]
         return Ok((Format::Csv, crate::workbook::open(source, all)?));
@@ -369,52 +372,52 @@ fn begin(
         _ => {}
     }
     let marked = options.encoding.is_some() || encoding::is_wide(&source.head);
-    if let Some(what) = foreign::binary(&source.head).filter(|_| !marked) {
+    if let Some(what) = unsupported::binary(&source.head).filter(|_| !marked) {
         return Err(Error::new(Code::FS, what));
     }
     let encoded =
         encoding::find(&source.head, options.encoding).map_err(|e| Error::new(Code::FS, e))?;
     let head = text(&source.head, encoded);
     let whole = source.whole;
-    if encoded.why != Why::Ascii && encoded.why != Why::Valid {
+    if encoded.evidence != Evidence::Ascii && encoded.evidence != Evidence::Valid {
         let name = encoded.encoding.name();
-        found.push(match encoded.why {
-            Why::Guessed => {
-                Found::open("encoding", format!("{name}, guessed from its letters"), "encoding")
+        found.push(match encoded.evidence {
+            Evidence::Guessed => {
+                Finding::open("encoding", format!("{name}, guessed from its letters"), "encoding")
             }
-            Why::Strays(n) => Found::open(
+            Evidence::InvalidBytes(n) => Finding::open(
                 "encoding",
                 format!("{name}, but for {n} byte{}", if n == 1 { "" } else { "s" }),
                 "encoding",
             ),
-            _ => Found::sure("encoding", name, "encoding"),
+            _ => Finding::sure("encoding", name, "encoding"),
         });
     }
-    if let Some(what) = foreign::text(&head).filter(|_| options.format.is_none()) {
+    if let Some(what) = unsupported::text(&head).filter(|_| options.format.is_none()) {
         return Err(Error::new(Code::FS, what));
     }
     // The name says it, unless the text shows that it is wrong.
-    let named = Format::of(&source.ending);
+    let named = Format::of(&source.extension);
     let format = options.format.or(named.filter(|f| match f {
         Format::Json => json::may_be(&head),
-        Format::Csv => !json::looks_so(&head),
+        Format::Csv => !json::starts_with_value(&head),
         Format::Text => true,
         Format::Parquet | Format::Avro => head.is_empty(),
     }));
     let format = format.unwrap_or_else(|| {
-        let format = if json::looks_so(&head) {
+        let format = if json::starts_with_value(&head) {
             Format::Json
-        } else if all.comment.is_some() || csv::looks_so(&head, whole, options) {
+        } else if all.comment.is_some() || csv::is_table(&head, whole, options) {
             Format::Csv
         } else {
             Format::Text
         };
         let why =
             named.map(|n| format!(", although its name says {}", n.name())).unwrap_or_default();
-        found.push(Found::open("format", format!("{}{why}", format.name()), "file_format"));
+        found.push(Finding::open("format", format!("{}{why}", format.name()), "file_format"));
         format
     });
-    let mut decode = Decode::new(source.content(), encoded, late.clone());
+    let mut decode = Utf8Reader::new(source.content(), encoded, late.clone());
     decode.carriage_returns = head.contains('\r') && !head.contains('\n');
     let head = if decode.carriage_returns { head.replace('\r', "\n") } else { head };
     let from: Text = Box::new(BufReader::with_capacity(64 * 1024, decode));
@@ -427,9 +430,9 @@ fn begin(
 }
 
 /// The head as text. A letter that its end cuts off is left out.
-fn text(head: &[u8], encoded: encoding::Found) -> String {
+fn text(head: &[u8], encoded: encoding::DetectedEncoding) -> String {
     let mut out = Vec::new();
-    let read = BufReader::new(Decode::new(head, encoded, Arc::default())).read_to_end(&mut out);
+    let read = BufReader::new(Utf8Reader::new(head, encoded, Arc::default())).read_to_end(&mut out);
     debug_assert!(read.is_ok(), "memory can be read");
     let cut = match std::str::from_utf8(&out) {
         Err(e) if e.error_len().is_none() => e.valid_up_to(),

@@ -2,7 +2,7 @@
 //!
 //! A format is a `Rows`. It knows nothing of how it was found, nor of the others.
 
-use crate::found::{Found, Told};
+use crate::findings::{Finding, UnreadableRows};
 use arrow_array::ArrayRef;
 use std::io::BufRead;
 use wellhead_base::{Error, Result};
@@ -41,11 +41,15 @@ pub fn column<'a>(names: impl Iterator<Item = &'a str>, name: &str) -> Result<us
 }
 
 /// The rows of a format.
-pub trait Rows: Send {
+pub trait RowSource: Send {
     /// Only these columns are wanted, in this order. Asked before the first batch.
-    fn want(&mut self, columns: &[usize]) -> Result<()>;
+    fn project(&mut self, columns: &[usize]) -> Result<()>;
     /// The next rows, at most so many: their number and the wanted columns. None at the end.
-    fn next(&mut self, rows: usize, told: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>>;
+    fn next(
+        &mut self,
+        rows: usize,
+        told: &mut UnreadableRows,
+    ) -> Result<Option<(usize, Vec<ArrayRef>)>>;
     /// The texts of the last batch's rows, where the file has them as JSON.
     fn texts(&self) -> Option<&Texts> {
         None
@@ -53,26 +57,26 @@ pub trait Rows: Send {
 }
 
 /// What a format gives when it is opened.
-pub struct Opened {
+pub struct OpenedSource {
     pub columns: Vec<Column>,
-    pub found: Vec<Found>,
-    pub rows: Box<dyn Rows>,
+    pub found: Vec<Finding>,
+    pub rows: Box<dyn RowSource>,
 }
-impl Opened {
-    pub fn nothing(columns: Vec<Column>) -> Opened {
-        Opened {
+impl OpenedSource {
+    pub fn empty(columns: Vec<Column>) -> OpenedSource {
+        OpenedSource {
             columns,
-            found: vec![Found::sure("rows", "none, the file is empty", "file_format")],
-            rows: Box::new(Nothing),
+            found: vec![Finding::sure("rows", "none, the file is empty", "file_format")],
+            rows: Box::new(EmptySource),
         }
     }
 }
-struct Nothing;
-impl Rows for Nothing {
-    fn want(&mut self, _: &[usize]) -> Result<()> {
+struct EmptySource;
+impl RowSource for EmptySource {
+    fn project(&mut self, _: &[usize]) -> Result<()> {
         Ok(())
     }
-    fn next(&mut self, _: usize, _: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
+    fn next(&mut self, _: usize, _: &mut UnreadableRows) -> Result<Option<(usize, Vec<ArrayRef>)>> {
         Ok(None)
     }
 }

@@ -5,7 +5,7 @@
 //! is kept for the guesses, then everything streams. What can only be read from its end (Parquet,
 //! zip) and comes from a reader goes through a temporary file.
 
-use crate::progress::{Counted, Progress};
+use crate::progress::{CountingReader, Progress};
 use flate2::bufread::GzDecoder;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, SeekFrom};
@@ -17,31 +17,31 @@ pub const HEAD_BYTES: usize = 8 << 20;
 
 /// How a file is packed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Packing {
+pub enum Compression {
     Gzip,
     Zstd,
     Bzip2,
     Xz,
     Zip,
 }
-impl Packing {
-    fn of(magic: &[u8]) -> Option<Packing> {
-        const MAGIC: &[(&[u8], Packing)] = &[
-            (&[0x1f, 0x8b], Packing::Gzip),
-            (&[0x28, 0xb5, 0x2f, 0xfd], Packing::Zstd),
-            (b"BZh", Packing::Bzip2),
-            (&[0xfd, b'7', b'z', b'X', b'Z', 0], Packing::Xz),
-            (b"PK\x03\x04", Packing::Zip),
+impl Compression {
+    fn of(magic: &[u8]) -> Option<Compression> {
+        const MAGIC: &[(&[u8], Compression)] = &[
+            (&[0x1f, 0x8b], Compression::Gzip),
+            (&[0x28, 0xb5, 0x2f, 0xfd], Compression::Zstd),
+            (b"BZh", Compression::Bzip2),
+            (&[0xfd, b'7', b'z', b'X', b'Z', 0], Compression::Xz),
+            (b"PK\x03\x04", Compression::Zip),
         ];
         MAGIC.iter().find(|(m, _)| magic.starts_with(m)).map(|(_, p)| *p)
     }
     pub fn name(self) -> &'static str {
         match self {
-            Packing::Gzip => "gzip",
-            Packing::Zstd => "zstd",
-            Packing::Bzip2 => "bzip2",
-            Packing::Xz => "xz",
-            Packing::Zip => "zip",
+            Compression::Gzip => "gzip",
+            Compression::Zstd => "zstd",
+            Compression::Bzip2 => "bzip2",
+            Compression::Xz => "xz",
+            Compression::Zip => "zip",
         }
     }
 }
@@ -54,11 +54,11 @@ pub struct Source {
     /// The first bytes of its content, all of them if `whole`.
     pub head: Vec<u8>,
     pub whole: bool,
-    pub packing: Option<Packing>,
+    pub compression: Option<Compression>,
     /// What else is to be said of how it is packed.
-    pub packed: String,
+    pub archive_details: String,
     /// The ending of the name that is left when that of the packing is taken off, in small letters.
-    pub ending: String,
+    pub extension: String,
     pub progress: Progress,
     rest: Rest,
 }
@@ -66,8 +66,9 @@ pub struct Source {
 impl Source {
     pub fn file(path: &Path) -> Result<Source> {
         let name = path.display().to_string();
-        let cannot =
-            |e: io::Error| Error::new(Code::FS, format!("cannot read {name}: {}", plain(&e)));
+        let cannot = |e: io::Error| {
+            Error::new(Code::FS, format!("cannot read {name}: {}", describe_io_error(&e)))
+        };
         let file = File::open(path).map_err(cannot)?;
         let about = file.metadata().map_err(cannot)?;
         if about.is_dir() {
@@ -80,7 +81,7 @@ impl Source {
         Source::new(
             name,
             Some(path.to_owned()),
-            Box::new(Counted { from: file, progress: progress.clone() }),
+            Box::new(CountingReader { from: file, progress: progress.clone() }),
             progress,
         )
     }
@@ -89,7 +90,7 @@ impl Source {
         Source::new(
             name.to_owned(),
             None,
-            Box::new(Counted { from, progress: progress.clone() }),
+            Box::new(CountingReader { from, progress: progress.clone() }),
             progress,
         )
     }
@@ -100,35 +101,38 @@ impl Source {
         mut from: Box<dyn Read + Send>,
         progress: Progress,
     ) -> Result<Source> {
-        let cannot =
-            |e: io::Error| Error::new(Code::FS, format!("cannot read {name}: {}", plain(&e)));
+        let cannot = |e: io::Error| {
+            Error::new(Code::FS, format!("cannot read {name}: {}", describe_io_error(&e)))
+        };
         let mut magic = Vec::new();
         from.by_ref().take(8).read_to_end(&mut magic).map_err(cannot)?;
-        let mut packing = Packing::of(&magic);
+        let mut compression = Compression::of(&magic);
         let raw = Cursor::new(magic).chain(from);
-        let (mut inner, mut packed) = (name.clone(), String::new());
-        let from: Box<dyn Read + Send> = match packing {
+        let (mut inner, mut archive_details) = (name.clone(), String::new());
+        let from: Box<dyn Read + Send> = match compression {
             None => Box::new(raw),
-            Some(Packing::Gzip) => {
+            Some(Compression::Gzip) => {
                 Box::new(Gzip { member: Some(GzDecoder::new(BufReader::new(raw))) })
             }
-            Some(Packing::Zstd) => Box::new(zstd::stream::read::Decoder::new(raw).map_err(cannot)?),
-            Some(Packing::Bzip2) => Box::new(bzip2::read::MultiBzDecoder::new(raw)),
-            Some(Packing::Xz) => Box::new(lzma_rust2::XzReader::new(raw, true)),
-            Some(Packing::Zip) => {
+            Some(Compression::Zstd) => {
+                Box::new(zstd::stream::read::Decoder::new(raw).map_err(cannot)?)
+            }
+            Some(Compression::Bzip2) => Box::new(bzip2::read::MultiBzDecoder::new(raw)),
+            Some(Compression::Xz) => Box::new(lzma_rust2::XzReader::new(raw, true)),
+            Some(Compression::Zip) => {
                 let mut file = match &path {
                     Some(p) => File::open(p).map_err(cannot)?,
                     None => spool(raw).map_err(cannot)?,
                 };
                 if crate::zip::is_workbook(&file) {
-                    packing = None;
+                    compression = None;
                     file.rewind().map_err(cannot)?;
                     Box::new(file)
                 } else {
-                    let (one, beside, from) = crate::zip::only(file, progress.clone())
+                    let (one, beside, from) = crate::zip::open_single_table(file, progress.clone())
                         .map_err(|e| Error::new(Code::FS, format!("cannot read {name}: {e}")))?;
                     if !beside.is_empty() {
-                        packed = format!(", {one}; beside it {beside}");
+                        archive_details = format!(", {one}; beside it {beside}");
                     }
                     inner = one;
                     from
@@ -147,9 +151,9 @@ impl Source {
             path,
             head,
             whole,
-            packing,
-            packed,
-            ending: ending(&inner, packing),
+            compression,
+            archive_details,
+            extension: extension(&inner, compression),
             progress,
             rest,
         })
@@ -157,7 +161,7 @@ impl Source {
 
     /// Whether the content is still a zip archive: any other than a workbook was unpacked.
     pub fn is_workbook(&self) -> bool {
-        Packing::of(&self.head) == Some(Packing::Zip)
+        Compression::of(&self.head) == Some(Compression::Zip)
     }
 
     /// All of its content, from the first byte on.
@@ -168,7 +172,7 @@ impl Source {
     /// A file that can be read in any order: the file itself, or a temporary one with its content.
     pub fn seekable(self) -> io::Result<File> {
         match &self.path {
-            Some(p) if self.packing.is_none() => File::open(p),
+            Some(p) if self.compression.is_none() => File::open(p),
             _ => spool(self.content()),
         }
     }
@@ -245,7 +249,7 @@ pub fn spool(mut from: impl Read) -> io::Result<File> {
     Ok(file)
 }
 
-fn ending(name: &str, packing: Option<Packing>) -> String {
+fn extension(name: &str, packing: Option<Compression>) -> String {
     let lower = name.to_lowercase();
     let mut stem = lower.as_str();
     if packing.is_some() {
@@ -258,7 +262,7 @@ fn ending(name: &str, packing: Option<Packing>) -> String {
 }
 
 /// What went wrong, for people.
-pub fn plain(e: &io::Error) -> String {
+pub fn describe_io_error(e: &io::Error) -> String {
     match e.kind() {
         io::ErrorKind::NotFound => "there is no such file".to_owned(),
         io::ErrorKind::PermissionDenied => "it may not be read by this user".to_owned(),

@@ -19,26 +19,26 @@ pub enum Order {
 
 /// A point in time, and whether the text was a date alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct When {
+pub struct ParsedTime {
     pub ms: i64,
     pub date: bool,
 }
 
-pub fn parse(text: &str, order: Order) -> Option<When> {
+pub fn parse(text: &str, order: Order) -> Option<ParsedTime> {
     // Whatever is no date mostly shows it in its first letters.
     let b = text.as_bytes();
     if b.len() < 6 || b.len() > 40 || !(b[0].is_ascii_digit() || b[0].is_ascii_alphabetic()) {
         return None;
     }
     if b.len() >= 10 && b[4] == b'-' && b[7] == b'-' && b[..4].iter().all(u8::is_ascii_digit) {
-        return calendar::parse(text).map(|ms| When { ms, date: b.len() == 10 });
+        return calendar::parse(text).map(|ms| ParsedTime { ms, date: b.len() == 10 });
     }
     let (date, rest) = date(text, order)?;
     let rest = rest.trim_start_matches([',', 'T']).trim();
     if rest.is_empty() {
-        return Some(When { ms: date, date: true });
+        return Some(ParsedTime { ms: date, date: true });
     }
-    Some(When { ms: date + time(rest)?, date: false })
+    Some(ParsedTime { ms: date + time(rest)?, date: false })
 }
 
 /// The midnight of the date that a text begins with, and what follows it.
@@ -161,9 +161,9 @@ fn time(text: &str) -> Option<i64> {
 
 /// The time of a spreadsheet's day number: whole days since the end of 1899, the time as their
 /// fraction.
-pub fn serial(days: f64) -> Option<When> {
+pub fn serial(days: f64) -> Option<ParsedTime> {
     // 25,569 is 1970-01-01; the year 9999 is the last that spreadsheets have.
-    (1.0..2_958_466.0).contains(&days).then(|| When {
+    (1.0..2_958_466.0).contains(&days).then(|| ParsedTime {
         ms: ((days - 25_569.0) * 86_400_000.0).round() as i64,
         date: days.fract() == 0.0,
     })
@@ -217,6 +217,6 @@ mod tests {
         ] {
             assert_eq!(parse(text, order).map(|w| w.ms), want, "{text} {order:?}");
         }
-        assert_eq!(serial(45_322.5), Some(When { ms: jan31 + DAY / 2, date: false }));
+        assert_eq!(serial(45_322.5), Some(ParsedTime { ms: jan31 + DAY / 2, date: false }));
     }
 }

@@ -4,9 +4,9 @@
 //! do for CSV. The cells' own types override what their texts suggest. Only the workbook's shared
 //! strings are held in memory.
 
-use crate::found::{Found, short};
+use crate::findings::{Finding, short};
 use crate::options::ReadOptions;
-use crate::rows::Opened;
+use crate::rows::OpenedSource;
 use crate::source::{HEAD_BYTES, Source};
 use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx};
 use std::fs::File;
@@ -22,11 +22,11 @@ const DAYS_MAX: f64 = 2_958_466.0;
 
 type Workbook = Xlsx<BufReader<File>>;
 
-pub fn open(source: Source, options: &ReadOptions) -> Result<Opened> {
+pub fn open(source: Source, options: &ReadOptions) -> Result<OpenedSource> {
     let file = source.seekable().map_err(unreadable)?;
     let mut workbook = Xlsx::new(BufReader::new(file)).map_err(unreadable)?;
     let Some((name, choice)) = choose_sheet(&mut workbook, options.sheet.as_deref())? else {
-        return Ok(Opened::nothing(Vec::new()));
+        return Ok(OpenedSource::empty(Vec::new()));
     };
     let sheet = Sheet::read(&mut workbook, &name)?;
     let mut found = vec![choice];
@@ -35,7 +35,7 @@ pub fn open(source: Source, options: &ReadOptions) -> Result<Opened> {
             "those without a stored result are null, first in row {row}; a spreadsheet program \
              stores results when it saves"
         );
-        found.push(Found::open("formulas", text, "null"));
+        found.push(Finding::open("formulas", text, "null"));
     }
     let (mut file, types) = sheet.into_csv().map_err(unreadable)?;
     let mut head = Vec::new();
@@ -58,7 +58,10 @@ fn unreadable(e: impl std::fmt::Display) -> Error {
 }
 
 /// The wanted sheet, by name or by position from 1; otherwise the first visible one with a value.
-fn choose_sheet(workbook: &mut Workbook, wanted: Option<&str>) -> Result<Option<(String, Found)>> {
+fn choose_sheet(
+    workbook: &mut Workbook,
+    wanted: Option<&str>,
+) -> Result<Option<(String, Finding)>> {
     let mut sheets = workbook.sheets_metadata().to_vec();
     sheets.retain(|sheet| sheet.typ == SheetType::WorkSheet);
     let list = |sheets: &[calamine::Sheet]| {
@@ -86,8 +89,8 @@ fn choose_sheet(workbook: &mut Workbook, wanted: Option<&str>) -> Result<Option<
     }
     Ok(candidates.split_at_checked(1).map(|(first, others)| {
         let found = match others {
-            [] => Found::sure("sheet", list(first), "sheet"),
-            _ => Found::open(
+            [] => Finding::sure("sheet", list(first), "sheet"),
+            _ => Finding::open(
                 "sheet",
                 format!("{}; not read: {}", list(first), list(others)),
                 "sheet",

@@ -4,7 +4,7 @@
 //! tables are refused with their names: which one was meant is not guessed.
 
 use crate::options::Format;
-use crate::progress::{Counted, Progress};
+use crate::progress::{CountingReader, Progress};
 use flate2::CrcReader;
 use flate2::read::DeflateDecoder;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
@@ -38,7 +38,7 @@ pub fn is_workbook(file: &File) -> bool {
 }
 
 /// The name and the content of the only table, and the names of what else there is.
-pub fn only(
+pub fn open_single_table(
     file: File,
     progress: Progress,
 ) -> Result<(String, String, Box<dyn Read + Send>), String> {
@@ -95,11 +95,11 @@ pub fn only(
     let (from, to) = archive.get_entry(wayfinder).map_err(broken)?.compressed_data_range();
     let mut file = archive.into_inner().into_inner();
     file.seek(SeekFrom::Start(from)).map_err(|e| e.to_string())?;
-    let packed = Counted { from: file.take(to - from), progress };
+    let packed = CountingReader { from: file.take(to - from), progress };
     let content: Box<dyn Read + Send> = match method {
-        CompressionMethod::STORE => Box::new(Checked { from: CrcReader::new(packed), sum }),
+        CompressionMethod::STORE => Box::new(CrcVerifier { from: CrcReader::new(packed), sum }),
         CompressionMethod::DEFLATE => {
-            Box::new(Checked { from: CrcReader::new(DeflateDecoder::new(packed)), sum })
+            Box::new(CrcVerifier { from: CrcReader::new(DeflateDecoder::new(packed)), sum })
         }
         _ => return Err("the zip is packed in a way that is not read: unpack it first".to_owned()),
     };
@@ -107,11 +107,11 @@ pub fn only(
 }
 
 /// Compares the sum of what was read with that of the zip's directory.
-struct Checked<R> {
+struct CrcVerifier<R> {
     from: CrcReader<R>,
     sum: u32,
 }
-impl<R: Read> Read for Checked<R> {
+impl<R: Read> Read for CrcVerifier<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let n = self.from.read(out)?;
         if n == 0 && !out.is_empty() && self.from.crc().sum() != self.sum {

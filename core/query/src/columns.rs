@@ -36,7 +36,7 @@ pub fn exact_type(f: &ArrowField) -> Option<Type> {
 }
 
 /// The columns in the types that streams have.
-pub fn ours(schema: &Schema, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
+pub fn to_stream_types(schema: &Schema, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
     let one = |(c, f): (&ArrayRef, &Field)| -> Result<ArrayRef> {
         let to = f.ty.arrow();
         if *c.data_type() == to {
@@ -50,7 +50,7 @@ pub fn ours(schema: &Schema, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
             );
         }
         if Type::of_arrow(c.data_type()).is_some() && !is_date(c.data_type()) {
-            return whole(c, &to)
+            return cast_exact(c, &to)
                 .map_err(|e| Error::invalid_arg(format!("column \"{}\": {e}", f.name)));
         }
         let options = FormatOptions::default();
@@ -66,7 +66,7 @@ pub fn ours(schema: &Schema, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
 }
 
 /// A column in another type that has to hold each of its values: none becomes null.
-pub fn whole(c: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, ArrowError> {
+pub fn cast_exact(c: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, ArrowError> {
     cast_with_options(c, to, &CastOptions { safe: false, ..CastOptions::default() })
 }
 

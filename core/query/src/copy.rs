@@ -6,7 +6,7 @@
 
 mod formulas;
 
-use crate::columns::{columns, ours};
+use crate::columns::{columns, to_stream_types};
 use crate::errors::external;
 use datafusion::arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use datafusion::arrow::compute::is_not_null;
@@ -30,7 +30,7 @@ use wellhead_streams::{Chunk, Field, Format, Schema, Type};
 
 /// A file of text.
 #[derive(Clone, Debug)]
-pub struct Text {
+pub struct TextExport {
     path: PathBuf,
     format: Format,
     header: bool,
@@ -39,10 +39,10 @@ pub struct Text {
 }
 
 /// What the engine is asked, and the file of text that becomes of it.
-pub fn asked(
+pub fn plan_copy(
     tree: &Statement,
     escape_formulas: bool,
-) -> wellhead_base::Result<(Parsed, Option<Text>)> {
+) -> wellhead_base::Result<(Parsed, Option<TextExport>)> {
     let Statement::Copy { source, to, target, options, .. } = tree else {
         return Ok((Parsed::Statement(Box::new(tree.clone())), None));
     };
@@ -123,10 +123,10 @@ pub fn asked(
             )));
         }
     };
-    Ok((ask(), Some(Text { path: path.to_owned(), format, header, null, escape_formulas })))
+    Ok((ask(), Some(TextExport { path: path.to_owned(), format, header, null, escape_formulas })))
 }
 
-impl Text {
+impl TextExport {
     /// What a column is written as.
     fn written(&self, ty: &Type) -> Type {
         let csv = matches!(self.format, Format::Csv { .. });
@@ -186,7 +186,7 @@ impl Text {
         fields: &[Field],
         batch: &RecordBatch,
     ) -> wellhead_base::Result<Vec<ArrayRef>> {
-        let made = ours(schema, batch)?;
+        let made = to_stream_types(schema, batch)?;
         let chunk = Chunk::new(schema.clone(), made.clone(), vec![0; batch.num_rows()]);
         let one =
             |((of, to), column): ((&Field, &Field), ArrayRef)| -> wellhead_base::Result<ArrayRef> {

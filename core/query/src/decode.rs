@@ -5,7 +5,7 @@
 //! that the streams engine's decoders make; nothing copies them again.
 
 use crate::scan::{Topic, normal, schema};
-use crate::told::Told;
+use crate::warnings::QueryWarnings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
@@ -35,7 +35,7 @@ enum Origin {
 }
 
 /// Makes the wanted columns of records.
-pub struct Decoding {
+pub struct RecordDecoder {
     topic: Arc<Topic>,
     schema: SchemaRef,
     columns: Vec<Origin>,
@@ -44,8 +44,8 @@ pub struct Decoding {
     value: Option<SourceDecoder>,
     /// The value's column that is the event time.
     time: Option<Origin>,
-    sieve: Option<Sieve>,
-    told: Told,
+    early_filter: Option<FilterEvaluator>,
+    warnings: QueryWarnings,
 }
 
 /// Rows, and which of the records they are; None: all of them.
@@ -57,27 +57,27 @@ pub struct Decoded {
 }
 
 /// Which of some rows are wanted.
-pub type Wanted = dyn Fn(&RecordBatch) -> Result<BooleanArray> + Send + Sync;
+pub type RowPredicate = dyn Fn(&RecordBatch) -> Result<BooleanArray> + Send + Sync;
 
 /// Says of rows whether they are wanted, by columns that are known before a value is parsed
 /// (`Topic::early`).
 #[derive(Clone)]
-pub struct Test {
+pub struct EarlyFilter {
     pub columns: Vec<usize>,
-    pub wanted: Arc<Wanted>,
+    pub wanted: Arc<RowPredicate>,
 }
-impl std::fmt::Debug for Test {
+impl std::fmt::Debug for EarlyFilter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Test({:?})", self.columns)
     }
 }
 
 /// A test and what gives it its columns.
-struct Sieve {
-    test: Test,
-    columns: Box<Decoding>,
+struct FilterEvaluator {
+    test: EarlyFilter,
+    columns: Box<RecordDecoder>,
 }
-impl Sieve {
+impl FilterEvaluator {
     /// The records that are wanted; None: all.
     fn rows(&mut self, set: &RecordSet) -> Result<Option<Vec<u32>>> {
         let (batch, bad) = self.columns.read(set, None, &[])?;
@@ -111,23 +111,32 @@ fn pick<T: Copy>(all: Vec<T>, rows: Option<&[u32]>) -> Vec<T> {
     }
 }
 
-impl Decoding {
+impl RecordDecoder {
     /// `columns` are places among the topic's fields; `test` says which records are wanted at all.
     pub fn new(
         topic: &Arc<Topic>,
         columns: &[usize],
-        test: Option<&Test>,
-        told: Told,
-    ) -> Result<Decoding> {
-        let mut decoding = Decoding::of(topic, columns, true, told)?;
+        test: Option<&EarlyFilter>,
+        warnings: QueryWarnings,
+    ) -> Result<RecordDecoder> {
+        let mut decoding = RecordDecoder::of(topic, columns, true, warnings)?;
         if let Some(test) = test {
-            let columns =
-                Box::new(Decoding::of(topic, &test.columns, false, decoding.told.clone())?);
-            decoding.sieve = Some(Sieve { test: test.clone(), columns });
+            let columns = Box::new(RecordDecoder::of(
+                topic,
+                &test.columns,
+                false,
+                decoding.warnings.clone(),
+            )?);
+            decoding.early_filter = Some(FilterEvaluator { test: test.clone(), columns });
         }
         Ok(decoding)
     }
-    fn of(topic: &Arc<Topic>, columns: &[usize], values: bool, told: Told) -> Result<Decoding> {
+    fn of(
+        topic: &Arc<Topic>,
+        columns: &[usize],
+        values: bool,
+        warnings: QueryWarnings,
+    ) -> Result<RecordDecoder> {
         let s = &topic.source;
         let n = s.key.len();
         let time = s.time.as_ref().and_then(|t| topic.find(t));
@@ -161,23 +170,23 @@ impl Decoding {
                 _ => Origin::Offset,
             }
         };
-        Ok(Decoding {
+        Ok(RecordDecoder {
             schema: schema(columns.iter().map(|c| &topic.fields()[*c])),
             columns: columns.iter().map(|c| from(*c)).collect(),
             time: of_time.map(from),
             key: if keys.is_empty() {
                 None
             } else {
-                Some(SourceDecoder::key(s, &fields(&s.key, &keys), told.input_check())?)
+                Some(SourceDecoder::key(s, &fields(&s.key, &keys), warnings.input_check())?)
             },
             value: if values {
-                Some(SourceDecoder::value(s, &fields(&s.fields, &wanted), told.input_check())?)
+                Some(SourceDecoder::value(s, &fields(&s.fields, &wanted), warnings.input_check())?)
             } else {
                 None
             },
             topic: topic.clone(),
-            sieve: None,
-            told,
+            early_filter: None,
+            warnings,
         })
     }
     pub fn schema(&self) -> &SchemaRef {
@@ -249,7 +258,7 @@ impl Decoding {
     /// key is gone. One that cannot be read is told, or an error where the topic was declared
     /// strict.
     pub fn decode(&mut self, set: &RecordSet) -> Result<Decoded> {
-        let rows = self.sieve.as_mut().map(|s| s.rows(set)).transpose()?.flatten();
+        let rows = self.early_filter.as_mut().map(|s| s.rows(set)).transpose()?.flatten();
         let mut payloads = pick(set.values().collect(), rows.as_deref());
         let (batch, bad) = self.read(set, rows.as_deref(), &payloads)?;
         let record = |i: usize| rows.as_ref().map_or(i as u32, |r| r[i]);
@@ -261,7 +270,7 @@ impl Decoding {
                     format!("{topic}-{} at offset {at}: {why}", set.partition),
                 ));
             }
-            self.told.unreadable(topic, set.partition, at, why, bad.len() as u64);
+            self.warnings.unreadable(topic, set.partition, at, why, bad.len() as u64);
         }
         let deletes = self.value.as_ref().map_or(&[][..], Decoder::deleted);
         deletes.iter().for_each(|i| payloads[*i] = None);

@@ -6,11 +6,11 @@
 //! put on disk where that helps. Nothing of this exists before the first question.
 
 use crate::batches::RowWidth;
-use crate::columns::{columns, ours};
-use crate::copy::{self, Text};
-use crate::errors::{execution_error, missing, plain, said};
+use crate::columns::{columns, to_stream_types};
+use crate::copy::{self, TextExport};
+use crate::errors::{execution_error, message_of, missing, user_error};
 use crate::files::{self, FileTable};
-use crate::functions::{self, Meaning, chain};
+use crate::functions::{self, StreamSemantics, chain};
 use crate::json_order;
 use crate::limits::{MemoryLimit, STACK_BYTES};
 use crate::parquet::{self, is_parquet};
@@ -18,8 +18,8 @@ use crate::rules;
 use crate::scan::{Cluster, Topic};
 use crate::sums;
 use crate::table::TopicTable;
-use crate::told::Told;
-use crate::tree::{self, Known, Ready, SETTINGS};
+use crate::tree::{self, RelationInfo, RewrittenQuery, SETTINGS};
+use crate::warnings::QueryWarnings;
 use crate::windows;
 use datafusion::arrow::array::ArrayRef;
 use datafusion::catalog::TableProvider;
@@ -42,7 +42,7 @@ use wellhead_streams::sql::{Catalog, Question};
 use wellhead_streams::{Field, Schema, Type};
 
 /// How often whoever waits for rows looks whether they are still wanted.
-const LOOK: Duration = Duration::from_millis(100);
+const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Spill files that are merged at once. An unbounded merge takes the whole pool, and starves the
 /// operator or Parquet writer that consumes its rows.
 const MERGE_FAN_IN: usize = 8;
@@ -55,11 +55,11 @@ pub struct Engine {
 }
 
 /// The rows of a question, in pieces.
-pub struct Answer {
+pub struct QueryResult {
     runtime: tokio::runtime::Handle,
     stream: SendableRecordBatchStream,
     schema: Arc<Schema>,
-    told: Told,
+    warnings: QueryWarnings,
     memory: MemoryLimit,
 }
 
@@ -108,12 +108,12 @@ impl Engine {
     }
 
     /// Begins to answer. `catalog` says what topics hold.
-    pub fn ask(&self, q: &Question, catalog: &Catalog) -> Result<Answer> {
-        deep(|| self.begin(q, catalog))
+    pub fn execute(&self, q: &Question, catalog: &Catalog) -> Result<QueryResult> {
+        with_large_stack(|| self.begin(q, catalog))
     }
-    fn begin(&self, q: &Question, catalog: &Catalog) -> Result<Answer> {
-        let told = Told::default();
-        let (context, plan, copy) = self.plan(q, catalog, &told)?;
+    fn begin(&self, q: &Question, catalog: &Catalog) -> Result<QueryResult> {
+        let warnings = QueryWarnings::default();
+        let (context, plan, copy) = self.plan(q, catalog, &warnings)?;
         let names = plan.schema().clone();
         let memory = self.memory;
         let begun = self.runtime.block_on(self.runtime.spawn(async move {
@@ -129,20 +129,20 @@ impl Engine {
             }
             None => (stream, columns(&names)?),
         };
-        Ok(Answer { runtime: self.runtime.handle().clone(), schema, stream, told, memory })
+        Ok(QueryResult { runtime: self.runtime.handle().clone(), schema, stream, warnings, memory })
     }
 
     /// The same over one table.
     #[cfg(test)]
-    pub fn ask_over(
+    pub fn execute_over(
         &self,
         q: &Question,
         name: &str,
         table: Arc<dyn TableProvider>,
-    ) -> Result<Answer> {
+    ) -> Result<QueryResult> {
         let context = self.context(true);
-        context.register_table(TableReference::bare(name), table).map_err(|e| said(&e, q))?;
-        let parsed = Parsed::Statement(Box::new(tree::ready(q, &|_| None)?.tree));
+        context.register_table(TableReference::bare(name), table).map_err(|e| user_error(&e, q))?;
+        let parsed = Parsed::Statement(Box::new(tree::rewrite(q, &|_| None)?.tree));
         let begun = self.runtime.block_on(self.runtime.spawn(async move {
             let plan = json_order::accept_json(context.state())?.statement_to_plan(parsed).await?;
             let plan = sums::exact(json_order::rewrite(plan)?)?;
@@ -153,29 +153,29 @@ impl Engine {
                 execute_stream(plan, context.task_ctx())?,
             ))
         }));
-        let (names, stream) = begun.expect("it is not cancelled").map_err(|e| said(&e, q))?;
-        Ok(Answer {
+        let (names, stream) = begun.expect("it is not cancelled").map_err(|e| user_error(&e, q))?;
+        Ok(QueryResult {
             runtime: self.runtime.handle().clone(),
             schema: columns(&names)?,
             stream,
-            told: Told::default(),
+            warnings: QueryWarnings::default(),
             memory: self.memory,
         })
     }
 
     /// What would run.
     pub fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String> {
-        deep(|| self.shown(q, catalog))
+        with_large_stack(|| self.explain_plan(q, catalog))
     }
-    fn shown(&self, q: &Question, catalog: &Catalog) -> Result<String> {
-        let (context, plan, _) = self.plan(q, catalog, &Told::default())?;
+    fn explain_plan(&self, q: &Question, catalog: &Catalog) -> Result<String> {
+        let (context, plan, _) = self.plan(q, catalog, &QueryWarnings::default())?;
         let memory = self.memory;
         let plan = self.runtime.block_on(
             self.runtime.spawn(async move { physical_plan(&context, &plan, memory).await }),
         );
         let plan = plan
             .map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?
-            .map_err(|e| said(&e, q))?;
+            .map_err(|e| user_error(&e, q))?;
         Ok(displayable(plan.as_ref()).indent(false).to_string())
     }
 
@@ -183,15 +183,15 @@ impl Engine {
         &self,
         q: &Question,
         catalog: &Catalog,
-        told: &Told,
-    ) -> Result<(SessionContext, LogicalPlan, Option<Text>)> {
+        warnings: &QueryWarnings,
+    ) -> Result<(SessionContext, LogicalPlan, Option<TextExport>)> {
         let found = |name: &str| tree::named(catalog, name);
         let known = |name: &str| {
             let (_, source) = found(name)?;
             let table = source.kind != wellhead_streams::plan::SourceKind::Stream;
-            Some(Known { table, key: source.key.iter().map(|f| f.name.clone()).collect() })
+            Some(RelationInfo { table, key: source.key.iter().map(|f| f.name.clone()).collect() })
         };
-        let Ready { mut tree, pseudo, in_order } = tree::ready(q, &known)?;
+        let RewrittenQuery { mut tree, pseudo, in_order } = tree::rewrite(q, &known)?;
         let context = self.context(in_order);
         let is_topic = |name: &str| found(name).is_some();
         tree::check_clauses(q, &mut tree, &|name| context.udf(name).is_ok(), &is_topic)?;
@@ -202,11 +202,11 @@ impl Engine {
                     Arc::new(Topic::new(source)),
                     pseudo,
                     in_order,
-                    told.clone(),
+                    warnings.clone(),
                     self.memory.partitions(),
                 )),
                 None if name.contains(['.', '/']) => {
-                    Self::file(&context, &name, &tree, told).map_err(|e| place.of(&e))?
+                    Self::file(&context, &name, &tree, warnings).map_err(|e| place.of(&e))?
                 }
                 None => {
                     return Err(
@@ -214,7 +214,9 @@ impl Engine {
                     );
                 }
             };
-            context.register_table(TableReference::bare(name), table).map_err(|e| said(&e, q))?;
+            context
+                .register_table(TableReference::bare(name), table)
+                .map_err(|e| user_error(&e, q))?;
         }
         let mut flatten = true;
         loop {
@@ -223,10 +225,10 @@ impl Engine {
             let flattened = flatten && chain::flatten(&mut marked);
             chain::check_depth(&mut marked).map_err(|e| q.place.of(&e))?;
             let (parsed, copy) =
-                copy::asked(&marked, q.escape_formulas).map_err(|e| q.place.of(&e))?;
+                copy::plan_copy(&marked, q.escape_formulas).map_err(|e| q.place.of(&e))?;
             let planned = self.runtime.block_on(self.runtime.spawn(async move {
                 let plan = json_order::accept_json(state)?.statement_to_plan(parsed).await?;
-                sums::exact(json_order::rewrite(windows::place(plan)?)?)
+                sums::exact(json_order::rewrite(windows::assign(plan)?)?)
             }));
             match planned.map_err(|e| {
                 Error::new(Code::FAIL, format!("the question cannot be planned: {e}"))
@@ -236,13 +238,13 @@ impl Engine {
                 Err(e) => match missing(&e).and_then(|(name, valid)| {
                     Some((
                         name.clone(),
-                        tree::but_for_case(&name, valid.iter().map(|c| c.name.as_str()))?,
+                        tree::match_ignoring_case(&name, valid.iter().map(|c| c.name.as_str()))?,
                     ))
                 }) {
                     Some((name, meant)) if tree::rename(&mut tree, &name, &meant) => {}
                     // Only a tree can add to dates, or match a part of itself in GROUP BY.
                     _ if flattened && chain::check_depth(&mut tree).is_ok() => flatten = false,
-                    _ => return Err(said(&e, q)),
+                    _ => return Err(user_error(&e, q)),
                 },
             }
         }
@@ -253,25 +255,27 @@ impl Engine {
         context: &SessionContext,
         name: &str,
         tree: &sqlparser::ast::Statement,
-        told: &Told,
+        warnings: &QueryWarnings,
     ) -> Result<Arc<dyn TableProvider>> {
         let paths = wellhead_files::paths(name)?;
         let options = files::options(tree, name)?;
         // DataFusion's Parquet reader cannot apply the option `type`.
         if !options.base.types.is_empty() || !paths.iter().all(|p| is_parquet(p)) {
-            return Ok(Arc::new(FileTable::open(paths, &options, told.clone())?));
+            return Ok(Arc::new(FileTable::open(paths, &options, warnings.clone())?));
         }
         let cannot = |e: &str| Error::invalid_arg(format!("{name} cannot be read: {e}"));
         let abouts = paths
             .iter()
             .map(|p| {
-                wellhead_files::about(p)
+                wellhead_files::parquet_info(p)
                     .map_err(|e| cannot(&format!("{}: {}", p.display(), e.message())))
             })
             .collect::<Result<Vec<_>>>()?;
         let row_bytes = paths.iter().filter_map(|p| wellhead_files::parquet_row_bytes(p)).max();
         RowWidth::of(&context.copied_config()).report(row_bytes.unwrap_or(0));
-        Ok(parquet::table(context, &paths, &abouts).map_err(|e| cannot(&plain(&e)))?.into_view())
+        Ok(parquet::table(context, &paths, &abouts)
+            .map_err(|e| cannot(&message_of(&e)))?
+            .into_view())
     }
 
     fn context(&self, in_order: bool) -> SessionContext {
@@ -288,11 +292,12 @@ impl Engine {
             .with_config(config)
             .with_runtime_env(self.env.clone())
             .with_default_features();
-        state = state.with_type_planner(Arc::new(Meaning)).with_optimizer_rules(rules::all());
+        state =
+            state.with_type_planner(Arc::new(StreamSemantics)).with_optimizer_rules(rules::all());
         // Ours come first where both know an operator, and last where both have a function of a
         // name.
         if let Some(planners) = state.expr_planners() {
-            planners.insert(0, Arc::new(Meaning));
+            planners.insert(0, Arc::new(StreamSemantics));
         }
         if let Some(all) = state.aggregate_functions() {
             crate::percentile::install(all);
@@ -328,7 +333,7 @@ async fn physical_plan(
 }
 
 /// Runs what walks a question's tree, which may be deep, with a stack that is made for this.
-fn deep<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+fn with_large_stack<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     std::thread::scope(|s| {
         let begun = std::thread::Builder::new()
             .name("wellhead-sql-plan".to_owned())
@@ -348,7 +353,7 @@ fn no_topic(name: &str) -> Error {
     Error::invalid_arg(format!("{name} is no topic that can be read"))
 }
 
-impl Answer {
+impl QueryResult {
     pub fn schema(&self) -> &Arc<Schema> {
         &self.schema
     }
@@ -357,24 +362,24 @@ impl Answer {
     pub fn next(
         &mut self,
         q: &Question,
-        mut go_on: impl FnMut() -> bool,
+        mut keep_waiting: impl FnMut() -> bool,
     ) -> Result<Option<Vec<ArrayRef>>> {
         loop {
-            let next = self
-                .runtime
-                .block_on(async { tokio::time::timeout(LOOK, self.stream.next()).await });
+            let next = self.runtime.block_on(async {
+                tokio::time::timeout(CANCEL_POLL_INTERVAL, self.stream.next()).await
+            });
             match next {
                 Ok(None) => return Ok(None),
                 Ok(Some(Ok(batch))) if batch.num_rows() == 0 => {}
-                Ok(Some(Ok(batch))) => return ours(&self.schema, &batch).map(Some),
+                Ok(Some(Ok(batch))) => return to_stream_types(&self.schema, &batch).map(Some),
                 Ok(Some(Err(e))) => return Err(execution_error(&e, q, self.memory)),
-                Err(_) if !go_on() => return Ok(None),
+                Err(_) if !keep_waiting() => return Ok(None),
                 Err(_) => {}
             }
         }
     }
     /// What could not be read; whole behind the last rows.
-    pub fn told(&self) -> &Told {
-        &self.told
+    pub fn warnings(&self) -> &QueryWarnings {
+        &self.warnings
     }
 }

@@ -26,7 +26,7 @@ pub fn missing(e: &DataFusionError) -> Option<(String, Vec<Column>)> {
 }
 
 /// What the engine says, without the words that nobody typed.
-pub fn plain(e: &DataFusionError) -> String {
+pub fn message_of(e: &DataFusionError) -> String {
     const HEADS: [&str; 5] = [
         "Error during planning: ",
         "This feature is not implemented: ",
@@ -41,7 +41,7 @@ pub fn plain(e: &DataFusionError) -> String {
 
 /// Like [`said`], for an error of a running query.
 pub fn execution_error(e: &DataFusionError, q: &Question, limit: MemoryLimit) -> Error {
-    let DataFusionError::ResourcesExhausted(why) = e.find_root() else { return said(e, q) };
+    let DataFusionError::ResourcesExhausted(why) = e.find_root() else { return user_error(e, q) };
     if why.contains("disk space") {
         return Error::new(Code::FAIL, format!("the query cannot spill more to disk: {why}"));
     }
@@ -53,7 +53,7 @@ pub fn execution_error(e: &DataFusionError, q: &Question, limit: MemoryLimit) ->
 }
 
 /// An error in the words of this house, with its place where it has one.
-pub fn said(e: &DataFusionError, q: &Question) -> Error {
+pub fn user_error(e: &DataFusionError, q: &Question) -> Error {
     if let Some((name, valid)) = missing(e) {
         let names: Vec<&str> =
             valid.iter().map(|c| c.name.as_str()).filter(|n| !n.starts_with("wellhead_")).collect();
@@ -62,7 +62,7 @@ pub fn said(e: &DataFusionError, q: &Question) -> Error {
             .unwrap_or_default();
         let among =
             if names.is_empty() { String::new() } else { format!(" among {}", names.join(", ")) };
-        return tree::place(q, &name)
+        return tree::position_of(q, &name)
             .of(&Error::invalid_arg(format!("there is no column \"{name}\"{among}{near}")));
     }
     match e.find_root() {
@@ -84,7 +84,7 @@ pub fn said(e: &DataFusionError, q: &Question) -> Error {
                            (PARTITION BY ... ORDER BY ...), and join";
                 return q.place.of(&Error::invalid_arg(why));
             }
-            let text = plain(root);
+            let text = message_of(root);
             if text.contains("Physical plan does not support logical expression") {
                 let why = "a subquery that goes by the rows around it compares them by = alone, \
                            and stands in WHERE or as a value: join what it reads";
@@ -95,7 +95,7 @@ pub fn said(e: &DataFusionError, q: &Question) -> Error {
             let place = text
                 .strip_prefix("Invalid function '")
                 .and_then(|t| t.split('\'').next())
-                .map_or(q.place, |n| tree::place(q, n));
+                .map_or(q.place, |n| tree::position_of(q, n));
             place.of(&Error::invalid_arg(text))
         }
     }

@@ -7,8 +7,8 @@
 use crate::batches::{RowWidth, split};
 use crate::errors::external;
 use crate::scan::schema;
-use crate::told::Told;
-use crate::walk::{Look, walk};
+use crate::walk::{AstVisitor, walk};
+use crate::warnings::QueryWarnings;
 use async_trait::async_trait;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
@@ -23,14 +23,14 @@ use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
 use std::sync::Arc;
 use wellhead_base::Error;
-use wellhead_files::{Found, ReadOptions, Reader, Together};
+use wellhead_files::{FileSet, Finding, ReadOptions, Reader};
 
 /// One file, or several as one table.
 #[derive(Debug)]
 pub struct FileTable {
-    files: Arc<Together>,
+    files: Arc<FileSet>,
     schema: SchemaRef,
-    told: Told,
+    warnings: QueryWarnings,
 }
 
 impl FileTable {
@@ -38,31 +38,31 @@ impl FileTable {
     pub fn open(
         paths: Vec<PathBuf>,
         given: &ReadOptions,
-        told: Told,
+        warnings: QueryWarnings,
     ) -> wellhead_base::Result<FileTable> {
-        let files = Together::open_with(paths, given)?;
-        for (path, found) in files.understood() {
-            report_guess(&told, &path.to_string_lossy(), found);
+        let files = FileSet::open_with(paths, given)?;
+        for (path, found) in files.findings() {
+            report_guess(&warnings, &path.to_string_lossy(), found);
         }
-        Ok(FileTable { schema: schema(files.fields().iter()), files: Arc::new(files), told })
+        Ok(FileTable { schema: schema(files.fields().iter()), files: Arc::new(files), warnings })
     }
 }
 
-fn report_guess(told: &Told, file: &str, found: &Found) {
+fn report_guess(warnings: &QueryWarnings, file: &str, found: &Finding) {
     if !found.sure {
         let option = found.option;
-        told.note(format!(
+        warnings.note(format!(
             "{file}: {found}; WITH ({option} = '...') behind its name says otherwise"
         ));
     }
 }
 
 /// Reports guesses, and the unreadable rows beyond the first `reported`.
-fn report_progress(told: &Told, reader: &Reader, reported: &mut u64) {
-    reader.found_while_reading().iter().for_each(|f| report_guess(told, reader.name(), f));
+fn report_progress(warnings: &QueryWarnings, reader: &Reader, reported: &mut u64) {
+    reader.found_while_reading().iter().for_each(|f| report_guess(warnings, reader.name(), f));
     let bad = reader.unreadable();
     if let Some(first) = bad.first.first() {
-        told.line(reader.name(), first.line, &first.why, bad.count - *reported);
+        warnings.line(reader.name(), first.line, &first.why, bad.count - *reported);
         *reported = bad.count;
     }
 }
@@ -91,12 +91,12 @@ impl TableProvider for FileTable {
         let each = self.files.files().div_ceil(s.config().target_partitions().max(1)).max(1);
         let lane = |from: usize| -> Arc<dyn PartitionStream> {
             let part = from..(from + each).min(self.files.files());
-            Arc::new(Lane {
+            Arc::new(FilePartition {
                 files: self.files.clone(),
                 part,
                 columns: columns.clone(),
                 schema: schema.clone(),
-                told: self.told.clone(),
+                warnings: self.warnings.clone(),
             })
         };
         let lanes = (0..self.files.files()).step_by(each).map(lane).collect();
@@ -106,26 +106,26 @@ impl TableProvider for FileTable {
 
 /// Files that are read one after the other.
 #[derive(Debug)]
-struct Lane {
-    files: Arc<Together>,
+struct FilePartition {
+    files: Arc<FileSet>,
     part: Range<usize>,
     columns: Vec<usize>,
     schema: SchemaRef,
-    told: Told,
+    warnings: QueryWarnings,
 }
-impl PartitionStream for Lane {
+impl PartitionStream for FilePartition {
     fn schema(&self) -> &SchemaRef {
         &self.schema
     }
     fn execute(&self, ctx: Arc<TaskContext>) -> SendableRecordBatchStream {
         let batch_rows = ctx.session_config().batch_size();
         let mut stream = RecordBatchReceiverStreamBuilder::new(self.schema.clone(), 2);
-        let (tx, files, columns, schema, told) = (
+        let (tx, files, columns, schema, warnings) = (
             stream.tx(),
             self.files.clone(),
             self.columns.clone(),
             self.schema.clone(),
-            self.told.clone(),
+            self.warnings.clone(),
         );
         let all = self.part.clone();
         stream.spawn_blocking(move || {
@@ -134,7 +134,7 @@ impl PartitionStream for Lane {
                 let mut reported = 0;
                 while let Some(batch) = part.next_batch().map_err(external)? {
                     // A LIMIT may end the query with this batch.
-                    report_progress(&told, &part.reader, &mut reported);
+                    report_progress(&warnings, &part.reader, &mut reported);
                     // The same columns with what engines are told of them, as that a text is JSON.
                     let batch = batch.with_schema(schema.clone())?;
                     if split(batch, batch_rows).any(|part| tx.blocking_send(part).is_err()) {
@@ -143,13 +143,13 @@ impl PartitionStream for Lane {
                 }
                 let (name, bad) = (part.reader.name().to_owned(), part.reader.unreadable());
                 if bad.endless > 0 {
-                    told.note(format!(
+                    warnings.note(format!(
                         "{} numbers of {name} are infinite, which JSON does not have: they are \
                          null",
                         bad.endless
                     ));
                 }
-                report_progress(&told, &part.reader, &mut reported);
+                report_progress(&warnings, &part.reader, &mut reported);
             }
             Ok(())
         });
@@ -160,7 +160,7 @@ impl PartitionStream for Lane {
 /// What is said behind a file's name: `FROM 'orders.csv' WITH (dates = 'dmy')`.
 pub fn options(tree: &Statement, file: &str) -> wellhead_base::Result<ReadOptions> {
     struct Hints<'a>(&'a str, Vec<sqlparser::ast::Expr>);
-    impl Look for Hints<'_> {
+    impl AstVisitor for Hints<'_> {
         fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
             match t {
                 TableFactor::Table { name, with_hints, .. }

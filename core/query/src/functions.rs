@@ -8,7 +8,7 @@
 
 pub mod chain;
 
-use crate::columns::{exact_type, is_date, type_of_field, whole};
+use crate::columns::{cast_exact, exact_type, is_date, type_of_field};
 use crate::errors::external;
 use crate::scan::normal;
 use crate::tree::CAST;
@@ -33,7 +33,7 @@ use wellhead_streams::{Chunk, Field, Schema, Type};
 
 /// A function or an operator of the streams engine.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Ours {
+struct StreamFunction {
     name: &'static str,
     aliases: Vec<String>,
     signature: Signature,
@@ -41,7 +41,7 @@ struct Ours {
 
 /// One of them by its name, operators too.
 pub fn call(name: &'static str, args: Vec<Expr>) -> Expr {
-    ScalarUDF::new_from_impl(Ours::new(name, &[])).call(args)
+    ScalarUDF::new_from_impl(StreamFunction::new(name, &[])).call(args)
 }
 
 /// All that have a name, as they are found by a question. An operator may have one beside its sign,
@@ -50,9 +50,12 @@ pub fn all() -> Vec<Arc<ScalarUDF>> {
     let word = |n: &&str| n.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let named = functions::all().filter_map(|f| {
         let name = if word(&f.name) { f.name } else { f.aliases.iter().copied().find(word)? };
-        Some(Ours::new(name, f.aliases))
+        Some(StreamFunction::new(name, f.aliases))
     });
-    named.chain([Ours::new(CAST, &[])]).map(|f| Arc::new(ScalarUDF::new_from_impl(f))).collect()
+    named
+        .chain([StreamFunction::new(CAST, &[])])
+        .map(|f| Arc::new(ScalarUDF::new_from_impl(f)))
+        .collect()
 }
 
 fn constant(v: &ScalarValue, ty: &Type) -> Option<Scalar> {
@@ -78,8 +81,8 @@ struct Prepared {
     columns: Vec<usize>,
 }
 
-impl Ours {
-    fn new(name: &'static str, aliases: &[&str]) -> Ours {
+impl StreamFunction {
+    fn new(name: &'static str, aliases: &[&str]) -> StreamFunction {
         let aliases = aliases
             .iter()
             .filter(|a| **a != name && a.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))
@@ -87,7 +90,7 @@ impl Ours {
         // What SQL's TRIM(BOTH ...) is called.
         let more = (name == "trim").then(|| "btrim".to_owned());
         let any = TypeSignature::OneOf(vec![TypeSignature::VariadicAny, TypeSignature::Nullary]);
-        Ours {
+        StreamFunction {
             name,
             aliases: aliases.chain(more).collect(),
             signature: Signature::new(any, Volatility::Immutable),
@@ -142,7 +145,7 @@ impl Ours {
     }
 }
 
-impl ScalarUDFImpl for Ours {
+impl ScalarUDFImpl for StreamFunction {
     fn name(&self) -> &str {
         self.name
     }
@@ -169,7 +172,7 @@ impl ScalarUDFImpl for Ours {
         let column = |(i, f): (&usize, &Field)| -> Result<ArrayRef> {
             let a = args.args[*i].to_array(rows)?;
             let to = f.ty.arrow();
-            if *a.data_type() == to { Ok(a) } else { Ok(whole(&a, &to)?) }
+            if *a.data_type() == to { Ok(a) } else { Ok(cast_exact(&a, &to)?) }
         };
         let columns =
             p.columns.iter().zip(p.schema.fields()).map(column).collect::<Result<Vec<_>>>()?;
@@ -209,7 +212,7 @@ fn arithmetic(op: &B) -> Option<&'static str> {
 
 /// Operators and types as the streams engine has them.
 #[derive(Debug)]
-pub struct Meaning;
+pub struct StreamSemantics;
 
 /// A length of time that is a constant, in milliseconds; None for months, which have none.
 fn millis(v: &ScalarValue) -> Option<i64> {
@@ -261,7 +264,7 @@ fn days(e: &RawBinaryExpr, schema: &DFSchema) -> Result<Option<Expr>> {
     })
 }
 
-impl ExprPlanner for Meaning {
+impl ExprPlanner for StreamSemantics {
     fn plan_binary_op(
         &self,
         mut e: RawBinaryExpr,
@@ -317,9 +320,11 @@ impl ExprPlanner for Meaning {
         let list = matches!(left, Some(Type::List(_))) || matches!(right, Some(Type::List(_)));
         let name = match &e.op {
             B::StringConcat if list => return Ok(PlannerResult::Original(e)),
-            B::Arrow => return Ok(PlannerResult::Planned(look(e.left, &e.right, "json_get")?)),
+            B::Arrow => {
+                return Ok(PlannerResult::Planned(json_access(e.left, &e.right, "json_get")?));
+            }
             B::LongArrow => {
-                return Ok(PlannerResult::Planned(look(e.left, &e.right, "json_value")?));
+                return Ok(PlannerResult::Planned(json_access(e.left, &e.right, "json_value")?));
             }
             B::Eq if json => "=",
             B::NotEq if json => "!=",
@@ -344,7 +349,7 @@ impl ExprPlanner for Meaning {
             (
                 Some(Type::Json | Type::String | Type::Map(..)),
                 GetFieldAccess::NamedStructField { name },
-            ) => Ok(PlannerResult::Planned(look(e.expr, &lit(name.clone()), "json_get")?)),
+            ) => Ok(PlannerResult::Planned(json_access(e.expr, &lit(name.clone()), "json_get")?)),
             (
                 Some(Type::Json | Type::List(_) | Type::Map(..)),
                 GetFieldAccess::ListIndex { key },
@@ -414,7 +419,7 @@ fn step(name: &str) -> String {
 }
 
 /// `json -> 'name'`, `json -> 0`, `json -> '$.a.b'`.
-fn look(json: Expr, at: &Expr, function: &'static str) -> Result<Expr> {
+fn json_access(json: Expr, at: &Expr, function: &'static str) -> Result<Expr> {
     let path = match at {
         Expr::Literal(ScalarValue::Utf8(Some(s)) | ScalarValue::Utf8View(Some(s)), _)
             if s.starts_with('$') =>
@@ -434,7 +439,7 @@ fn look(json: Expr, at: &Expr, function: &'static str) -> Result<Expr> {
     Ok(call(function, vec![json, lit(path)]))
 }
 
-impl TypePlanner for Meaning {
+impl TypePlanner for StreamSemantics {
     fn plan_type_field(&self, t: &ast::DataType) -> Result<Option<FieldRef>> {
         Ok(type_of(t).ok().map(|ty| Arc::new(crate::scan::arrow_field(&Field::new("", ty)))))
     }

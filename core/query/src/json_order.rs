@@ -6,7 +6,7 @@
 
 pub mod case;
 
-use crate::columns::{type_of_field, whole};
+use crate::columns::{cast_exact, type_of_field};
 use crate::functions::{call, string_as_time};
 use crate::tree::CAST;
 use datafusion::arrow::array::ArrayRef;
@@ -232,7 +232,8 @@ impl Accumulator for JsonAccumulator {
     }
     fn evaluate(&mut self) -> Result<ScalarValue> {
         let value = self.inner.evaluate()?.to_array()?;
-        let value = if self.collects { whole(&value, &json_list())? } else { without_keys(&value) };
+        let value =
+            if self.collects { cast_exact(&value, &json_list())? } else { without_keys(&value) };
         ScalarValue::try_from_array(&value, 0)
     }
     fn state(&mut self) -> Result<Vec<ScalarValue>> {

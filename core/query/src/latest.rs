@@ -32,22 +32,22 @@ fn picked(batches: &[RecordBatch], rows: &[(usize, usize)]) -> Result<RecordBatc
 }
 
 /// A partition and a key of it.
-type Place = (i32, Box<[u8]>);
+type PartitionKey = (i32, Box<[u8]>);
 
 #[derive(Default)]
-pub struct Latest {
+pub struct LatestByKey {
     batches: Vec<RecordBatch>,
     rows: usize,
     bytes: usize,
     key_bytes: usize,
     /// By partition and key: where the row lies.
-    at: HashMap<Place, (usize, usize)>,
+    at: HashMap<PartitionKey, (usize, usize)>,
     /// Of a table without a key, which is one row.
-    one: bool,
+    keyless: bool,
 }
-impl Latest {
-    pub fn of(source: &Source) -> Latest {
-        Latest { one: source.key.is_empty(), ..Latest::default() }
+impl LatestByKey {
+    pub fn of(source: &Source) -> LatestByKey {
+        LatestByKey { keyless: source.key.is_empty(), ..LatestByKey::default() }
     }
     pub fn take(&mut self, set: &RecordSet, decoded: Decoded) -> Result<()> {
         let batch = self.batches.len();
@@ -57,7 +57,7 @@ impl Latest {
                 None => Some(i),
                 Some(rows) => rows.next_if(|(_, record)| *record as usize == i).map(|(row, _)| row),
             };
-            let Some(key) = key.or(self.one.then_some(&[][..])) else { continue };
+            let Some(key) = key.or(self.keyless.then_some(&[][..])) else { continue };
             let place = (set.partition, Box::from(key));
             // What cannot be read says nothing of its key; what has no value says that it is gone.
             if let Some(row) = row {

@@ -15,6 +15,7 @@ mod columns;
 #[cfg(feature = "sql")]
 mod copy;
 pub mod decode;
+mod dialects;
 #[cfg(feature = "sql")]
 mod engine;
 #[cfg(feature = "sql")]
@@ -25,15 +26,11 @@ mod files;
 mod functions;
 #[cfg(feature = "sql")]
 mod generators;
-mod habits;
 #[cfg(feature = "sql")]
 mod json_order;
 pub mod latest;
 pub mod limits;
-#[cfg(all(test, feature = "sql"))]
-mod meaning_tests;
 mod nodes;
-pub mod panes;
 #[cfg(feature = "sql")]
 mod parquet;
 #[cfg(feature = "sql")]
@@ -41,16 +38,19 @@ mod percentile;
 #[cfg(feature = "sql")]
 mod rules;
 pub mod scan;
+#[cfg(all(test, feature = "sql"))]
+mod semantics_tests;
 #[cfg(feature = "sql")]
 mod sums;
 #[cfg(feature = "sql")]
 mod table;
-pub mod told;
 pub mod tree;
 mod using;
 pub mod walk;
+pub mod warnings;
+pub mod window_bounds;
 #[cfg(feature = "sql")]
 mod windows;
 
 #[cfg(feature = "sql")]
-pub use engine::{Answer, Engine};
+pub use engine::{Engine, QueryResult};

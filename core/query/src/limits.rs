@@ -1,7 +1,7 @@
 //! The limits of a one-off query, and the checks that refuse a query before it is planned.
 
 use crate::nodes::{args, called};
-use crate::walk::{Each, Look, walk};
+use crate::walk::{AstVisitor, ExprVisitor, walk};
 use sqlparser::ast::{Expr, GroupByExpr, Select, Statement};
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
@@ -15,7 +15,7 @@ const GROUPING_SETS_MAX: usize = 4_096;
 const BETWEEN_DEPTH_MAX: usize = 8;
 
 /// The default memory limit, without regard to the environment variable.
-pub fn question_bytes_max() -> usize {
+pub fn default_memory_bytes() -> usize {
     MemoryLimit::of_system(std::path::Path::new("/")).bytes()
 }
 
@@ -28,7 +28,7 @@ struct Expansion {
     between_depth: usize,
 }
 
-impl Look for Expansion {
+impl AstVisitor for Expansion {
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
         let sets = |group: &Expr| match group {
             Expr::Cube(of) => 2usize.saturating_pow(of.len() as u32),
@@ -77,7 +77,7 @@ pub fn check_literal_ranges(tree: &mut Statement, limit: MemoryLimit) -> Result<
             checked = check_list(&name, range_bytes(&bounds), limit);
         }
     };
-    let _ = walk(tree, &mut Each(check));
+    let _ = walk(tree, &mut ExprVisitor(check));
     checked
 }
 

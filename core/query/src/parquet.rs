@@ -16,7 +16,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use wellhead_files::{About, Folders};
+use wellhead_files::{HivePartitioning, ParquetInfo};
 
 /// Whether it is read by the engine itself. A name alone does not make a file one.
 pub fn is_parquet(path: &Path) -> bool {
@@ -32,13 +32,17 @@ pub fn is_parquet(path: &Path) -> bool {
 }
 
 /// The largest whole number without a sign has 20 digits.
-const BEYOND: DataType = DataType::Decimal128(20, 0);
+const UINT64_DECIMAL: DataType = DataType::Decimal128(20, 0);
 
 /// Files as one table; `abouts` says what each is. Of a folder nothing is read but the files that
 /// were asked for.
-pub fn table(context: &SessionContext, paths: &[PathBuf], abouts: &[About]) -> Result<DataFrame> {
-    let folders = Folders::of(paths.iter().map(PathBuf::as_path));
-    let schema = Arc::new(common(paths, abouts, &folders)?);
+pub fn table(
+    context: &SessionContext,
+    paths: &[PathBuf],
+    infos: &[ParquetInfo],
+) -> Result<DataFrame> {
+    let folders = HivePartitioning::of(paths.iter().map(PathBuf::as_path));
+    let schema = Arc::new(common(paths, infos, &folders)?);
     let mut table_options = context.copied_table_options();
     // As in `abouts`: nanoseconds overflow before 1677 and after 2262.
     table_options.parquet.global.coerce_int96 = Some("us".parse()?);
@@ -48,18 +52,18 @@ pub fn table(context: &SessionContext, paths: &[PathBuf], abouts: &[About]) -> R
     // Those whose folders say the same.
     let mut groups: BTreeMap<Vec<Option<String>>, Vec<ListingTableUrl>> = BTreeMap::new();
     for p in paths {
-        let said =
+        let values =
             folders.columns.iter().map(|(name, _)| folders.value(p, name).flatten()).collect();
-        groups.entry(said).or_default().push(ListingTableUrl::parse(p.to_string_lossy())?);
+        groups.entry(values).or_default().push(ListingTableUrl::parse(p.to_string_lossy())?);
     }
     let mut all: Option<DataFrame> = None;
-    for (said, urls) in groups {
+    for (values, urls) in groups {
         let config = ListingTableConfig::new_with_multi_paths(urls)
             .with_listing_options(options.clone())
             .with_schema(schema.clone());
         let mut part =
-            with_uuids(context.read_table(Arc::new(ListingTable::try_new(config)?))?, abouts)?;
-        for ((name, ty), value) in folders.columns.iter().zip(said) {
+            with_uuids(context.read_table(Arc::new(ListingTable::try_new(config)?))?, infos)?;
+        for ((name, ty), value) in folders.columns.iter().zip(values) {
             let ty = ty.arrow();
             let value = value.map_or_else(
                 || ScalarValue::try_from(&ty),
@@ -80,16 +84,17 @@ fn column(name: &str) -> Expr {
 }
 
 /// One type for each column that holds what every file has there.
-fn common(paths: &[PathBuf], abouts: &[About], folders: &Folders) -> Result<Schema> {
+fn common(paths: &[PathBuf], infos: &[ParquetInfo], folders: &HivePartitioning) -> Result<Schema> {
     let mut fields: Vec<(Field, usize)> = Vec::new();
-    for (i, about) in abouts.iter().enumerate() {
-        for f in about
+    for (i, info) in infos.iter().enumerate() {
+        for f in info
             .schema
             .fields()
             .iter()
             .filter(|f| folders.columns.iter().all(|(name, _)| name != f.name()))
         {
-            let ty = if about.beyond.contains(f.name()) { BEYOND } else { f.data_type().clone() };
+            let ty =
+                if info.beyond.contains(f.name()) { UINT64_DECIMAL } else { f.data_type().clone() };
             let Some((known, first)) = fields.iter_mut().find(|(k, _)| k.name() == f.name()) else {
                 fields.push((f.as_ref().clone().with_data_type(ty).with_nullable(true), i));
                 continue;
@@ -119,10 +124,10 @@ fn common(paths: &[PathBuf], abouts: &[About], folders: &Folders) -> Result<Sche
 }
 
 /// UUIDs as texts; the engine knows 16 bytes.
-fn with_uuids(table: DataFrame, abouts: &[About]) -> Result<DataFrame> {
+fn with_uuids(table: DataFrame, infos: &[ParquetInfo]) -> Result<DataFrame> {
     let is_uuid = |f: &Field| {
         *f.data_type() == DataType::FixedSizeBinary(16)
-            && abouts.iter().any(|a| a.uuids.contains(f.name()))
+            && infos.iter().any(|a| a.uuids.contains(f.name()))
     };
     if !table.schema().fields().iter().any(|f| is_uuid(f)) {
         return Ok(table);

@@ -18,11 +18,11 @@ pub fn all() -> Vec<Rule> {
         match rule.name() {
             // It makes conditions of a join its keys.
             "extract_equijoin_predicate" => {
-                Arc::new(Careful { rule, applies: |plan| !by_nulls(plan) })
+                Arc::new(GuardedRule { rule, applies: |plan| !by_nulls(plan) })
             }
             // It makes one list of the keys of all joins below it, and looks at them by itself.
             "eliminate_cross_join" => {
-                Arc::new(Careful { rule, applies: |plan| !any_by_nulls(plan) })
+                Arc::new(GuardedRule { rule, applies: |plan| !any_by_nulls(plan) })
             }
             _ => rule,
         }
@@ -90,11 +90,11 @@ fn any_by_nulls(plan: &LogicalPlan) -> bool {
 
 /// A rule that is left out where it does not apply.
 #[derive(Debug)]
-struct Careful {
+struct GuardedRule {
     rule: Rule,
     applies: fn(&LogicalPlan) -> bool,
 }
-impl OptimizerRule for Careful {
+impl OptimizerRule for GuardedRule {
     fn name(&self) -> &str {
         self.rule.name()
     }

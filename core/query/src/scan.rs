@@ -20,7 +20,7 @@ use wellhead_streams::{Field, Type};
 
 /// What a reader has whoever asks, over what was given: nothing is committed, and what no
 /// transaction has ended is not there.
-const READER: [(&str, &str); 5] = [
+const CONSUMER_OVERRIDES: [(&str, &str); 5] = [
     ("enable.auto.commit", "false"),
     ("auto.offset.reset", "earliest"),
     ("enable.partition.eof", "true"),
@@ -29,9 +29,9 @@ const READER: [(&str, &str); 5] = [
 ];
 /// How much of what was fetched waits to be parsed, where nobody says otherwise: parsing is slower
 /// than fetching.
-const WAITS: (&str, &str) = ("queued.max.messages.kbytes", "16384");
+const PREFETCH_DEFAULT: (&str, &str) = ("queued.max.messages.kbytes", "16384");
 /// How often a reader that waits looks whether it is still wanted.
-const LOOK: Duration = Duration::from_millis(100);
+const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The most records that are decoded in one piece.
 const ROWS_MAX: usize = 16_384;
 
@@ -69,7 +69,7 @@ impl Topic {
     /// Whether a column is known before a record's value is parsed, and a record that it rules out
     /// may be passed over. Of a table an older row does not hold where the latest one is ruled out,
     /// so that only what all rows of a key share may do it.
-    pub fn early(&self, column: usize) -> bool {
+    pub fn is_known_before_parsing(&self, column: usize) -> bool {
         let of_stream = self.source.kind == SourceKind::Stream;
         match self.fields[column].name.as_str() {
             _ if column < self.source.key.len() => true,
@@ -99,7 +99,7 @@ impl Default for Range {
 
 /// What is read of a partition: offsets from `from` to below `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct PartitionRange {
     pub partition: i32,
     pub from: i64,
     pub end: i64,
@@ -120,15 +120,16 @@ impl std::fmt::Debug for Cluster {
 impl Cluster {
     /// `properties` are librdkafka's names for the connection.
     pub fn new(properties: &[(String, String)], timeout: Duration) -> Result<Cluster> {
-        let ours = |k: &str| k == "group.id" || READER.iter().any(|(o, _)| *o == k);
+        let ours = |k: &str| k == "group.id" || CONSUMER_OVERRIDES.iter().any(|(o, _)| *o == k);
         let given = properties.iter().filter(|(k, _)| !ours(k)).cloned();
-        let waits = Some(WAITS).filter(|(w, _)| !properties.iter().any(|(k, _)| k == w));
-        let set = READER.into_iter().chain(waits).map(|(k, v)| (k.to_owned(), v.to_owned()));
+        let waits = Some(PREFETCH_DEFAULT).filter(|(w, _)| !properties.iter().any(|(k, _)| k == w));
+        let set =
+            CONSUMER_OVERRIDES.into_iter().chain(waits).map(|(k, v)| (k.to_owned(), v.to_owned()));
         let properties: Vec<(String, String)> = given.chain(set).collect();
         Ok(Cluster { admin: Admin::new(properties.iter().cloned())?, properties, timeout })
     }
     /// What there is to read of a topic at this moment. Blocks for an answer of the brokers.
-    pub fn parts(&self, topic: &str, range: &Range) -> Result<Vec<Part>> {
+    pub fn parts(&self, topic: &str, range: &Range) -> Result<Vec<PartitionRange>> {
         let meta = self.admin.metadata(Some(topic), self.timeout)?;
         let Some(t) = meta.topics.into_iter().find(|t| *t.name == *topic) else {
             return Err(Error::new(
@@ -162,7 +163,7 @@ impl Cluster {
             // No record is that late: there is none to read.
             let since = since.as_ref().map_or(0, |s| if s[i] < 0 { i64::MAX } else { s[i] });
             let (from, to) = range.offsets;
-            Part { partition, from: first[i].max(from).max(since), end: end[i].min(to) }
+            PartitionRange { partition, from: first[i].max(from).max(since), end: end[i].min(to) }
         };
         Ok(partitions.into_iter().enumerate().map(part).filter(|p| p.from < p.end).collect())
     }
@@ -172,11 +173,11 @@ impl Cluster {
 pub struct Reader {
     topic: Arc<Topic>,
     consumer: Consumer,
-    left: BTreeMap<i32, Part>,
+    left: BTreeMap<i32, PartitionRange>,
     ready: VecDeque<RecordSet>,
 }
 impl Reader {
-    pub fn open(cluster: &Cluster, topic: &Arc<Topic>, parts: &[Part]) -> Result<Reader> {
+    pub fn open(cluster: &Cluster, topic: &Arc<Topic>, parts: &[PartitionRange]) -> Result<Reader> {
         let consumer = Consumer::new(cluster.properties.iter().cloned())?;
         let name: Arc<str> = topic.source.topic.as_str().into();
         consumer.assign(
@@ -194,7 +195,7 @@ impl Reader {
     }
     /// The next records; None behind the last. `go_on` is asked while it waits, and a no ends the
     /// reading.
-    pub fn next(&mut self, mut go_on: impl FnMut() -> bool) -> Result<Option<RecordSet>> {
+    pub fn next(&mut self, mut keep_waiting: impl FnMut() -> bool) -> Result<Option<RecordSet>> {
         loop {
             if let Some(mut set) = self.ready.pop_front() {
                 if set.len() > ROWS_MAX {
@@ -210,10 +211,10 @@ impl Reader {
                 if !set.is_empty() {
                     return Ok(Some(set));
                 }
-            } else if self.left.is_empty() || !go_on() {
+            } else if self.left.is_empty() || !keep_waiting() {
                 return Ok(None);
             } else {
-                for e in self.consumer.poll(50_000, LOOK)? {
+                for e in self.consumer.poll(50_000, CANCEL_POLL_INTERVAL)? {
                     match e {
                         Event::Records(set) => self.ready.push_back(set),
                         // Markers and compaction leave offsets without a record, so that the end

@@ -5,11 +5,11 @@
 //! the latest row of each key. What is read is what the topic holds when the question is planned.
 
 use crate::batches::{RowWidth, split};
-use crate::decode::{Decoding, Test};
+use crate::decode::{EarlyFilter, RecordDecoder};
 use crate::errors::external;
-use crate::latest::Latest;
-use crate::scan::{Cluster, Part, Range, Reader, Topic, schema};
-use crate::told::Told;
+use crate::latest::LatestByKey;
+use crate::scan::{Cluster, PartitionRange, Range, Reader, Topic, schema};
+use crate::warnings::QueryWarnings;
 use async_trait::async_trait;
 use datafusion::arrow::array::{AsArray, RecordBatch};
 use datafusion::arrow::datatypes::SchemaRef;
@@ -31,7 +31,7 @@ use wellhead_streams::plan::SourceKind;
 
 /// Batches of a thread that wait for whoever works on them; a reader that is ahead by so many
 /// stands still.
-const WAITING: usize = 2;
+const QUEUED_BATCHES_MAX: usize = 2;
 /// A scan of fewer records is not sampled for the width of its rows.
 const SAMPLED_RECORDS_MIN: i64 = 64;
 /// How often the sample polls for records before it gives up.
@@ -41,7 +41,7 @@ const SAMPLE_POLLS: usize = 20;
 pub struct TopicTable {
     cluster: Cluster,
     topic: Arc<Topic>,
-    told: Told,
+    warnings: QueryWarnings,
     /// The columns that every record has are among the table's.
     schema: SchemaRef,
     threads: usize,
@@ -56,7 +56,7 @@ impl TopicTable {
         topic: Arc<Topic>,
         pseudo: bool,
         in_order: bool,
-        told: Told,
+        warnings: QueryWarnings,
         threads: usize,
     ) -> TopicTable {
         let n = if pseudo { topic.fields().len() } else { topic.declared() };
@@ -64,14 +64,14 @@ impl TopicTable {
             schema: schema(topic.fields()[..n].iter()),
             cluster,
             topic,
-            told,
+            warnings,
             threads,
             in_order,
             row_bytes: OnceLock::new(),
         }
     }
     /// Whether a filter can be asked before a record's value is parsed.
-    fn early(&self, e: &Expr) -> bool {
+    fn is_early_filter(&self, e: &Expr) -> bool {
         let alone = |e: &Expr| {
             let other = matches!(
                 e,
@@ -82,12 +82,14 @@ impl TopicTable {
             );
             Ok::<bool, DataFusionError>(other || e.is_volatile_node())
         };
-        let known = |name: &str| self.topic.find(name).is_some_and(|at| self.topic.early(at));
+        let known = |name: &str| {
+            self.topic.find(name).is_some_and(|at| self.topic.is_known_before_parsing(at))
+        };
         !e.exists(alone).unwrap_or(true) && e.column_refs().iter().all(|c| known(&c.name))
     }
     /// These filters as one test.
-    fn test(&self, session: &dyn Session, filters: &[Expr]) -> Option<Test> {
-        let e = conjunction(filters.iter().filter(|e| self.early(e)).cloned())?;
+    fn test(&self, session: &dyn Session, filters: &[Expr]) -> Option<EarlyFilter> {
+        let e = conjunction(filters.iter().filter(|e| self.is_early_filter(e)).cloned())?;
         let mut columns: Vec<usize> =
             e.column_refs().iter().filter_map(|c| self.topic.find(&c.name)).collect();
         columns.sort_unstable();
@@ -106,16 +108,16 @@ impl TopicTable {
                 ))
             })
         };
-        Some(Test { columns, wanted: Arc::new(wanted) })
+        Some(EarlyFilter { columns, wanted: Arc::new(wanted) })
     }
     /// What a filter says of places in the log.
     fn bounds(&self, e: &Expr) -> Vec<Bound> {
         // A declared column of that name is no place in the log, and of a table only the partition
         // says something of all rows of a key.
         let ours = |name: &str| {
-            self.topic
-                .find(name)
-                .is_some_and(|at| at >= self.topic.declared() && self.topic.early(at))
+            self.topic.find(name).is_some_and(|at| {
+                at >= self.topic.declared() && self.topic.is_known_before_parsing(at)
+            })
         };
         match e {
             Expr::BinaryExpr(b) if b.op == Operator::And => {
@@ -223,7 +225,7 @@ impl TableProvider for TopicTable {
         filters: &[&Expr],
     ) -> Result<Vec<TableProviderFilterPushDown>> {
         let one = |e: &&Expr| {
-            if self.early(e) {
+            if self.is_early_filter(e) {
                 TableProviderFilterPushDown::Inexact
             } else {
                 TableProviderFilterPushDown::Unsupported
@@ -256,14 +258,14 @@ impl TableProvider for TopicTable {
                 RowWidth::of(session.config()).report(*self.row_bytes.get_or_init(|| bytes));
             }
         }
-        let lane = |reads: Reads| -> Arc<dyn PartitionStream> {
-            Arc::new(Lane {
+        let lane = |reads: ReadMode| -> Arc<dyn PartitionStream> {
+            Arc::new(TopicPartitionStream {
                 cluster: self.cluster.clone(),
                 topic: self.topic.clone(),
                 columns: columns.clone(),
                 test: test.clone(),
                 schema: schema.clone(),
-                told: self.told.clone(),
+                warnings: self.warnings.clone(),
                 reads,
                 runs: AtomicUsize::new(0),
                 limit,
@@ -271,22 +273,26 @@ impl TableProvider for TopicTable {
         };
         let apart = self.in_order || self.topic.source.kind != SourceKind::Stream;
         let lanes: Vec<_> = if parts.is_empty() {
-            vec![lane(Reads::Alone(parts))]
+            vec![lane(ReadMode::Exclusive(parts))]
         } else if apart {
-            let mut of: Vec<Vec<Part>> = vec![Vec::new(); parts.len().min(self.threads)];
+            let mut of: Vec<Vec<PartitionRange>> = vec![Vec::new(); parts.len().min(self.threads)];
             let lanes = of.len();
             parts.into_iter().enumerate().for_each(|(i, p)| of[i % lanes].push(p));
-            of.into_iter().map(|parts| lane(Reads::Alone(parts))).collect()
+            of.into_iter().map(|parts| lane(ReadMode::Exclusive(parts))).collect()
         } else {
             let shared = Arc::new(Shared { parts, runs: Mutex::default() });
-            (0..self.threads).map(|_| lane(Reads::Shared(shared.clone()))).collect()
+            (0..self.threads).map(|_| lane(ReadMode::Shared(shared.clone()))).collect()
         };
         Ok(Arc::new(StreamingTableExec::try_new(schema.clone(), lanes, None, None, false, limit)?))
     }
 }
 
 /// The mean size of the first records of the longest partition. Errors are left to the scan.
-fn sample_row_bytes(cluster: &Cluster, topic: &Arc<Topic>, parts: &[Part]) -> Option<usize> {
+fn sample_row_bytes(
+    cluster: &Cluster,
+    topic: &Arc<Topic>,
+    parts: &[PartitionRange],
+) -> Option<usize> {
     if parts.iter().map(|p| p.end - p.from).sum::<i64>() < SAMPLED_RECORDS_MIN {
         return None;
     }
@@ -299,16 +305,16 @@ fn sample_row_bytes(cluster: &Cluster, topic: &Arc<Topic>, parts: &[Part]) -> Op
 
 /// What a thread reads.
 #[derive(Debug)]
-enum Reads {
+enum ReadMode {
     /// Partitions that nobody else reads, so that their rows stay in order.
-    Alone(Vec<Part>),
+    Exclusive(Vec<PartitionRange>),
     /// What comes next, whoever takes it: a topic of one partition is parsed by all threads.
     Shared(Arc<Shared>),
 }
 
 /// Partitions that several threads read together.
 struct Shared {
-    parts: Vec<Part>,
+    parts: Vec<PartitionRange>,
     /// A plan may run more than once, and each run reads everything.
     runs: Mutex<Vec<Arc<Mutex<Source>>>>,
 }
@@ -329,8 +335,8 @@ impl Source {
         &mut self,
         cluster: &Cluster,
         topic: &Arc<Topic>,
-        parts: &[Part],
-        go_on: impl FnMut() -> bool,
+        parts: &[PartitionRange],
+        keep_waiting: impl FnMut() -> bool,
     ) -> Result<Option<RecordSet>> {
         if let Source::New = self {
             *self = if parts.is_empty() {
@@ -340,7 +346,7 @@ impl Source {
             };
         }
         let Source::Open(reader) = self else { return Ok(None) };
-        let next = reader.next(go_on).map_err(external)?;
+        let next = reader.next(keep_waiting).map_err(external)?;
         if next.is_none() {
             *self = Source::Ended;
         }
@@ -350,24 +356,24 @@ impl Source {
 
 /// A thread that reads and parses.
 #[derive(Debug)]
-struct Lane {
+struct TopicPartitionStream {
     cluster: Cluster,
     topic: Arc<Topic>,
     columns: Vec<usize>,
-    test: Option<Test>,
+    test: Option<EarlyFilter>,
     schema: SchemaRef,
-    told: Told,
-    reads: Reads,
+    warnings: QueryWarnings,
+    reads: ReadMode,
     runs: AtomicUsize,
     limit: Option<usize>,
 }
-impl Lane {
+impl TopicPartitionStream {
     /// Where this run's records come from.
-    fn source(&self) -> (Vec<Part>, Arc<Mutex<Source>>) {
+    fn source(&self) -> (Vec<PartitionRange>, Arc<Mutex<Source>>) {
         let run = self.runs.fetch_add(1, Ordering::Relaxed);
         match &self.reads {
-            Reads::Alone(parts) => (parts.clone(), Arc::default()),
-            Reads::Shared(s) => {
+            ReadMode::Exclusive(parts) => (parts.clone(), Arc::default()),
+            ReadMode::Shared(s) => {
                 let mut runs = s.runs.lock().unwrap_or_else(PoisonError::into_inner);
                 if runs.len() <= run {
                     runs.resize_with(run + 1, Arc::default);
@@ -377,18 +383,23 @@ impl Lane {
         }
     }
 }
-impl PartitionStream for Lane {
+impl PartitionStream for TopicPartitionStream {
     fn schema(&self) -> &SchemaRef {
         &self.schema
     }
     fn execute(&self, ctx: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let mut stream = RecordBatchReceiverStreamBuilder::new(self.schema.clone(), WAITING);
+        let mut stream =
+            RecordBatchReceiverStreamBuilder::new(self.schema.clone(), QUEUED_BATCHES_MAX);
         let tx = stream.tx();
         let batch_rows = ctx.session_config().batch_size();
         let (cluster, topic, limit) = (self.cluster.clone(), self.topic.clone(), self.limit);
         let (parts, source) = self.source();
-        let decoding =
-            Decoding::new(&self.topic, &self.columns, self.test.as_ref(), self.told.clone());
+        let decoding = RecordDecoder::new(
+            &self.topic,
+            &self.columns,
+            self.test.as_ref(),
+            self.warnings.clone(),
+        );
         stream.spawn_blocking(move || {
             let mut decoding = decoding.map_err(external)?;
             let next = || {
@@ -400,7 +411,7 @@ impl PartitionStream for Lane {
                 let held =
                     MemoryConsumer::new(format!("the latest rows of {}", topic.source.topic))
                         .register(&ctx.runtime_env().memory_pool);
-                let mut latest = Latest::of(&topic.source);
+                let mut latest = LatestByKey::of(&topic.source);
                 while let Some(set) = next()? {
                     let decoded = decoding.decode(&set).map_err(external)?;
                     latest.take(&set, decoded).map_err(external)?;

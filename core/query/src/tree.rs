@@ -10,18 +10,18 @@ mod clauses;
 mod from;
 mod lookup;
 mod names;
-mod stars;
+mod wildcards;
 mod window;
 
 pub use clauses::check_clauses;
-pub use from::Known;
-pub use lookup::{but_for_case, named, place, relations_of, rename};
+pub use from::RelationInfo;
+pub use lookup::{match_ignoring_case, named, position_of, relations_of, rename};
 pub use window::WINDOW;
 
-use crate::habits;
+use crate::dialects;
 use crate::nodes::{binary, call, called, number, text};
 use crate::using;
-use crate::walk::{Each, Look, walk, walk_expr, walk_items};
+use crate::walk::{AstVisitor, ExprVisitor, walk, walk_expr, walk_items};
 use from::{Relation, relation, relations};
 use names::names;
 use sqlparser::ast::{
@@ -29,19 +29,19 @@ use sqlparser::ast::{
     OrderByExpr, OrderByKind, OrderByOptions, Query, Select, SelectItem, SetExpr, Statement,
     TableWithJoins, UnaryOperator,
 };
-use stars::Stars;
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
 use wellhead_streams::expr::{PSEUDO, functions};
 use wellhead_streams::sql::names::ordinal;
 use wellhead_streams::sql::{Place, Question, WINDOWS, like_pattern, type_of};
+use wildcards::WildcardExpander;
 
 /// What stands for CAST, by `functions`: its second argument is the name of the type.
 pub const CAST: &str = "wellhead_cast";
 
 /// A tree that is ready to be planned.
 #[derive(Debug)]
-pub struct Ready {
+pub struct RewrittenQuery {
     pub tree: Statement,
     /// It names columns that every record has: `_timestamp` and so on.
     pub pseudo: bool,
@@ -50,15 +50,18 @@ pub struct Ready {
 }
 
 /// `known` says what a name in FROM is; None: no topic.
-pub fn ready(q: &Question, known: &dyn Fn(&str) -> Option<Known>) -> Result<Ready> {
+pub fn rewrite(
+    q: &Question,
+    known: &dyn Fn(&str) -> Option<RelationInfo>,
+) -> Result<RewrittenQuery> {
     let mut tree = match &*q.tree {
         Statement::Explain { statement, .. } => (**statement).clone(),
         other => other.clone(),
     };
-    habits::settle(&mut tree).map_err(|e| q.place.of(&e))?;
+    dialects::normalize(&mut tree).map_err(|e| q.place.of(&e))?;
     crate::limits::check_expansion(&mut tree).map_err(|e| q.place.of(&e))?;
     check_clauses(q, &mut tree, &|_| false, &|_| false)?;
-    let mut w = Writer {
+    let mut w = QueryRewriter {
         known,
         within: q.within.clone(),
         ctes: Vec::new(),
@@ -79,13 +82,13 @@ pub fn ready(q: &Question, known: &dyn Fn(&str) -> Option<Known>) -> Result<Read
     let (pseudo, in_order, ctes) = (w.pseudo, w.in_order, w.ctes);
     if pseudo {
         // They are among the columns now, and `*` means the others.
-        let _ = walk(&mut tree, &mut Stars { known, ctes: &ctes });
+        let _ = walk(&mut tree, &mut WildcardExpander { known, ctes: &ctes });
     }
-    Ok(Ready { tree, pseudo, in_order })
+    Ok(RewrittenQuery { tree, pseudo, in_order })
 }
 
-struct Writer<'a> {
-    known: &'a dyn Fn(&str) -> Option<Known>,
+struct QueryRewriter<'a> {
+    known: &'a dyn Fn(&str) -> Option<RelationInfo>,
     /// The WITHIN clauses that have not been applied yet.
     within: Vec<(Place, (i64, i64))>,
     ctes: Vec<String>,
@@ -96,7 +99,7 @@ struct Writer<'a> {
     pseudo: bool,
 }
 
-impl Look for Writer<'_> {
+impl AstVisitor for QueryRewriter<'_> {
     fn pre_visit_query(&mut self, q: &mut Query) -> ControlFlow<Error> {
         if let Some(with) = &q.with {
             self.ctes.extend(with.cte_tables.iter().map(|c| c.alias.name.value.clone()));
@@ -123,7 +126,8 @@ impl Look for Writer<'_> {
     fn pre_visit_select(&mut self, s: &mut Select) -> ControlFlow<Error> {
         let first = relations(s, self.known, &self.ctes).into_iter().next();
         if let Some(time) = self.times.last_mut() {
-            *time = first.filter(|r| r.known.as_ref().is_some_and(|k| !k.table)).map(|r| r.shown);
+            *time =
+                first.filter(|r| r.known.as_ref().is_some_and(|k| !k.table)).map(|r| r.qualifier);
         }
         ControlFlow::Continue(())
     }
@@ -140,7 +144,7 @@ impl Look for Writer<'_> {
     }
 }
 
-impl Writer<'_> {
+impl QueryRewriter<'_> {
     /// The operands of UNION, INTERSECT and EXCEPT.
     fn sets(&mut self, body: &mut SetExpr) -> Result<()> {
         match body {
@@ -164,8 +168,8 @@ impl Writer<'_> {
         outermost: bool,
     ) -> Result<()> {
         let times: Vec<_> = s.from.iter_mut().map(|from| self.joins(from)).collect();
-        let sides: Vec<Ident> = relations.iter().map(|r| r.shown.clone()).collect();
-        using::settle(s, order, &sides)?;
+        let sides: Vec<Ident> = relations.iter().map(|r| r.qualifier.clone()).collect();
+        using::merge_columns(s, order, &sides)?;
         let GroupByExpr::Expressions(groups, _) = &s.group_by else {
             names(s, relations);
             return Ok(());
@@ -198,7 +202,7 @@ impl Writer<'_> {
     /// rows which, as in a continuous query, is the latest of the streams joined WITHIN a time.
     fn joins(&mut self, from: &mut TableWithJoins) -> Option<Expr> {
         let time_of =
-            |r: Relation| Expr::CompoundIdentifier(vec![r.shown, Ident::new(PSEUDO[0].0)]);
+            |r: Relation| Expr::CompoundIdentifier(vec![r.qualifier, Ident::new(PSEUDO[0].0)]);
         let mut time = time_of(relation(&from.relation, self.known, &self.ctes)?);
         for j in &mut from.joins {
             if let JoinOperator::Join(c)
@@ -264,8 +268,9 @@ impl Writer<'_> {
                     })
                 };
                 let (mut named, mut other) = (groups.clone(), false);
-                let mut look =
-                    Each(|e: &mut Expr| other |= matches!(e, Expr::Identifier(i) if taken(i)));
+                let mut look = ExprVisitor(|e: &mut Expr| {
+                    other |= matches!(e, Expr::Identifier(i) if taken(i))
+                });
                 for e in &mut named {
                     let _ = walk_expr(e, &mut look);
                 }
@@ -273,11 +278,11 @@ impl Writer<'_> {
                 if simple && (alone || !other) { by(groups.clone()) } else { None }
             }
             _ => match relations {
-                [Relation { shown, known: Some(k), .. }] if k.table && plain(s) => by(k
+                [Relation { qualifier, known: Some(k), .. }] if k.table && plain(s) => by(k
                     .key
                     .iter()
                     .map(|c| {
-                        Expr::CompoundIdentifier(vec![shown.clone(), Ident::with_quote('"', c)])
+                        Expr::CompoundIdentifier(vec![qualifier.clone(), Ident::with_quote('"', c)])
                     })
                     .collect()),
                 _ => None,
@@ -314,7 +319,7 @@ impl Writer<'_> {
                 }
             }
             // As two comparisons, which say what stands beside a time, a decimal or JSON.
-            Expr::Between { expr, negated, low, high } if same_each_time(expr) => {
+            Expr::Between { expr, negated, low, high } if is_deterministic(expr) => {
                 let side = |op, with: &Expr| binary((**expr).clone(), op, with.clone());
                 let within = binary(
                     side(BinaryOperator::GtEq, low),
@@ -343,14 +348,14 @@ impl Writer<'_> {
 }
 
 /// Whether an expression may be written twice.
-fn same_each_time(e: &Expr) -> bool {
+fn is_deterministic(e: &Expr) -> bool {
     let mut draws = false;
     let one = |e: &mut Expr| {
         if let Expr::Function(f) = e {
             draws |= called(f).is_some_and(|n| functions::of_questions(&n).is_some());
         }
     };
-    let _ = walk_expr(&mut e.clone(), &mut Each(one));
+    let _ = walk_expr(&mut e.clone(), &mut ExprVisitor(one));
     !draws
 }
 
@@ -368,7 +373,7 @@ fn plain(s: &Select) -> bool {
             aggregated |= called(f).is_none_or(|n| functions::lookup(&n).is_none() && n != CAST);
         }
     };
-    let _ = walk_items(&mut items, &mut Each(one));
+    let _ = walk_items(&mut items, &mut ExprVisitor(one));
     !grouped
         && !aggregated
         && s.distinct.is_none()

@@ -4,7 +4,7 @@
 //! column for it.
 
 use crate::nodes::call;
-use crate::walk::{Look, walk_expr, walk_items};
+use crate::walk::{AstVisitor, walk_expr, walk_items};
 use sqlparser::ast::{
     ExcludeSelectItem, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, ObjectName, OrderBy,
     OrderByKind, Query, Select, SelectItem, SelectItemQualifiedWildcardKind,
@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
 
 /// `sides` are the names of what FROM reads, in their order.
-pub fn settle(s: &mut Select, order: &mut Option<OrderBy>, sides: &[Ident]) -> Result<()> {
+pub fn merge_columns(s: &mut Select, order: &mut Option<OrderBy>, sides: &[Ident]) -> Result<()> {
     let shared = shared(s, sides)?;
     if shared.is_empty() {
         return Ok(());
@@ -145,7 +145,7 @@ struct Names<'a> {
     shared: &'a [(Ident, Expr)],
     depth: usize,
 }
-impl Look for Names<'_> {
+impl AstVisitor for Names<'_> {
     fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
         self.depth += 1;
         ControlFlow::Continue(())

@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 use wellhead_base::Error;
 
 /// Whoever looks at a tree, and may change it.
-pub trait Look {
+pub trait AstVisitor {
     fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
         ControlFlow::Continue(())
     }
@@ -31,7 +31,7 @@ pub trait Look {
     }
 }
 
-struct Walk<'a>(&'a mut dyn Look);
+struct Walk<'a>(&'a mut dyn AstVisitor);
 impl VisitorMut for Walk<'_> {
     type Break = Error;
 
@@ -55,19 +55,19 @@ impl VisitorMut for Walk<'_> {
     }
 }
 
-pub fn walk(tree: &mut Statement, look: &mut dyn Look) -> ControlFlow<Error> {
-    tree.visit(&mut Walk(look))
+pub fn walk(tree: &mut Statement, visitor: &mut dyn AstVisitor) -> ControlFlow<Error> {
+    tree.visit(&mut Walk(visitor))
 }
-pub fn walk_expr(e: &mut Expr, look: &mut dyn Look) -> ControlFlow<Error> {
-    e.visit(&mut Walk(look))
+pub fn walk_expr(e: &mut Expr, visitor: &mut dyn AstVisitor) -> ControlFlow<Error> {
+    e.visit(&mut Walk(visitor))
 }
-pub fn walk_items(items: &mut Vec<SelectItem>, look: &mut dyn Look) -> ControlFlow<Error> {
-    items.visit(&mut Walk(look))
+pub fn walk_items(items: &mut Vec<SelectItem>, visitor: &mut dyn AstVisitor) -> ControlFlow<Error> {
+    items.visit(&mut Walk(visitor))
 }
 
 /// Looks at expressions alone, the inner ones first.
-pub struct Each<F>(pub F);
-impl<F: FnMut(&mut Expr)> Look for Each<F> {
+pub struct ExprVisitor<F>(pub F);
+impl<F: FnMut(&mut Expr)> AstVisitor for ExprVisitor<F> {
     fn post_visit_expr(&mut self, e: &mut Expr) -> ControlFlow<Error> {
         (self.0)(e);
         ControlFlow::Continue(())

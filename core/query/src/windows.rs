@@ -8,7 +8,7 @@
 //! the question ends.
 
 use crate::errors::external;
-use crate::panes::{hop, hops, sessions, slides, within};
+use crate::window_bounds::{hop, hops, sessions, slides, within};
 use datafusion::arrow::array::{
     ArrayRef, AsArray, ListBuilder, TimestampMillisecondArray, TimestampMillisecondBuilder,
 };
@@ -92,12 +92,12 @@ enum Kind {
     Slide,
 }
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Panes {
+struct GroupWindows {
     kind: Kind,
     size: i64,
     signature: Signature,
 }
-impl WindowUDFImpl for Panes {
+impl WindowUDFImpl for GroupWindows {
     fn name(&self) -> &'static str {
         "wellhead_panes"
     }
@@ -140,7 +140,7 @@ impl PartitionEvaluator for Evaluator {
 }
 
 /// Puts the starts of windows below the aggregates that group by them.
-pub fn place(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub fn assign(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(plan
         .transform_up_with_subqueries(|node| match node {
             LogicalPlan::Aggregate(a) => match a.group_expr.iter().position(is_start) {
@@ -186,7 +186,7 @@ fn below(a: Aggregate, at: usize) -> Result<LogicalPlan> {
             .unnest_column_with_options(column.clone(), list)?
     } else {
         let kind = if kind.contains("SESSION") { Kind::Session } else { Kind::Slide };
-        let panes = WindowUDF::new_from_impl(Panes {
+        let panes = WindowUDF::new_from_impl(GroupWindows {
             kind,
             size,
             signature: Signature::any(1, Volatility::Immutable),

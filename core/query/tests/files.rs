@@ -40,7 +40,7 @@ impl Desk {
         else {
             panic!("{text}: no question")
         };
-        let mut answer = self.engine.ask(&q, &catalog).map_err(|e| e.message().to_owned())?;
+        let mut answer = self.engine.execute(&q, &catalog).map_err(|e| e.message().to_owned())?;
         let schema = answer.schema().clone();
         let mut lines = Vec::new();
         while let Some(columns) = answer.next(&q, || true).map_err(|e| e.message().to_owned())? {
@@ -57,7 +57,7 @@ impl Desk {
                 String::from_utf8_lossy(&out[std::mem::replace(&mut from, *e)..*e]).into_owned()
             }));
         }
-        Ok((lines, answer.told().lines()))
+        Ok((lines, answer.warnings().lines()))
     }
     fn rows(&self, text: &str) -> Vec<String> {
         self.ask(text).unwrap_or_else(|e| panic!("{text}: {e}")).0

@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 use wellhead::streams::Type;
 use wellhead::streams::expr::json_order::argument_type;
 use wellhead_base::Error;
-use wellhead_query::walk::{Look, walk};
+use wellhead_query::walk::{AstVisitor, walk};
 
 /// Separates a sort key from its value. It is a Unicode noncharacter.
 const SEPARATOR: &str = "\u{fdd0}";
@@ -20,7 +20,7 @@ const SEPARATOR: &str = "\u{fdd0}";
 /// The aliased select items of a statement.
 struct Aliases(Vec<(String, Expr)>);
 
-impl Look for Aliases {
+impl AstVisitor for Aliases {
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
         for item in &select.projection {
             if let SelectItem::ExprWithAlias { expr, alias } = item {

@@ -2,13 +2,13 @@
 //! once it is stopped. Where the controller cannot decommission, the command plans the moves
 //! itself.
 
-use super::moving::{self, POLL_INTERVAL};
 use super::plan::Layout;
+use super::reassignment::{self, POLL_INTERVAL};
 use super::some_of;
 use crate::connect::Cluster;
-use crate::fail::{Done, Failure, Result};
+use crate::fail::{CommandResult, Failure, Result};
 use crate::output::Out;
-use crate::tell::{note, progress};
+use crate::stderr::{note, progress};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -37,7 +37,7 @@ struct Offline {
 }
 
 impl Leave<'_> {
-    pub fn run(&self, out: &mut Out, accept_data_loss: bool) -> Done {
+    pub fn run(&self, out: &mut Out, accept_data_loss: bool) -> CommandResult {
         let Self { cluster, admin, node } = *self;
         let layout = self.layout()?;
         if layout.placer(&layout.decommissioning()).available().iter().all(|id| *id == node) {
@@ -57,7 +57,7 @@ impl Leave<'_> {
             ));
         }
         if !recorded {
-            moving::start(cluster, admin, &self.layout()?.drain(node).0, false)?;
+            reassignment::start(cluster, admin, &self.layout()?.drain(node).0, false)?;
         }
         let gone = !self.wait_until_drained(recorded)?.is_up(node);
         if gone {
@@ -77,7 +77,7 @@ impl Leave<'_> {
         }
     }
 
-    pub fn cancel(&self, out: &mut Out) -> Done {
+    pub fn cancel(&self, out: &mut Out) -> CommandResult {
         let Self { cluster, admin, node } = *self;
         if !self.layout()?.decommissioning().contains(&node) {
             return Err(Failure::new(format!("Node {node} is not being decommissioned"))
@@ -109,7 +109,7 @@ impl Leave<'_> {
     }
 
     /// A partition without a leader cannot be moved: elects one, or explains the choices.
-    fn restore_leaders(&self, accept_data_loss: bool, recorded: bool) -> Done {
+    fn restore_leaders(&self, accept_data_loss: bool, recorded: bool) -> CommandResult {
         let Self { cluster, admin, node } = *self;
         let began = Instant::now();
         let (layout, offline) = loop {
@@ -134,8 +134,8 @@ impl Leave<'_> {
         }
         let (mut replacements, _) = layout.drain(node);
         replacements.retain(|(partition, _)| offline.lost.contains(partition));
-        moving::start(cluster, admin, &replacements, false)?;
-        moving::elect(cluster, admin, true, &[offline.electable, offline.lost].concat())
+        reassignment::start(cluster, admin, &replacements, false)?;
+        reassignment::elect(cluster, admin, true, &[offline.electable, offline.lost].concat())
     }
 
     /// Waits as long as copying takes, but fails if nothing can proceed for the command's timeout.

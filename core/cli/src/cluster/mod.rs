@@ -1,36 +1,37 @@
 //! `wellhead cluster ...`: nodes that are one cluster, and how safe its records are.
 
 mod leave;
-pub mod moving;
 mod plan;
+pub mod reassignment;
 mod recover;
 mod status;
 mod token;
 
 use crate::access;
-use crate::args::{Cluster as Asked, Own};
+use crate::args::{Cluster as Asked, OwnerArgs};
 use crate::connect::Cluster;
-use crate::fail::Done;
+use crate::fail::CommandResult;
 use crate::global::Global;
 use crate::output::Out;
 
 /// Items that a message names where there are more.
 const NAMED_MAX: usize = 10;
 
-pub fn run(global: &Global, command: Asked) -> Done {
+pub fn run(global: &Global, command: Asked) -> CommandResult {
     let mut out = Out::stdout(global.json);
     match command {
         Asked::Token(args) => token::run(&mut out, args)?,
         Asked::NewCa { dir } => {
             wellhead::Broker::new_cluster_ca(&dir)?;
-            crate::tell::note(format!(
+            crate::stderr::note(format!(
                 "Wrote a new CA to {}. See docs/guides/tls.md.",
                 dir.display()
             ));
         }
         Asked::Recover(args) => recover::run(&mut out, args)?,
         Asked::Status { data: Some(dir) } => {
-            let (cluster, admin) = access::reach(global, &Own { data: Some(dir) })?;
+            let (cluster, admin) =
+                access::connect_as_owner(global, &OwnerArgs { data: Some(dir) })?;
             status::run(&cluster, &admin, &mut out)?;
         }
         Asked::Status { data: None } => {
@@ -39,7 +40,7 @@ pub fn run(global: &Global, command: Asked) -> Done {
         }
         Asked::Rebalance { execute } => {
             let cluster = Cluster::new(global);
-            moving::rebalance(&cluster, &cluster.admin()?, &mut out, execute)?;
+            reassignment::rebalance(&cluster, &cluster.admin()?, &mut out, execute)?;
         }
         Asked::Leave { node, cancel, accept_data_loss } => {
             let cluster = Cluster::new(global);

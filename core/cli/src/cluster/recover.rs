@@ -2,7 +2,7 @@
 
 use crate::args::Doctor;
 use crate::args::recover::Recover;
-use crate::fail::{Done, Failure};
+use crate::fail::{CommandResult, Failure};
 use crate::output::Out;
 use crate::serve::{self, Plan};
 use serde_json::json;
@@ -14,7 +14,7 @@ use wellhead::streams::calendar;
 const NAMED_MAX: usize = 20;
 const DRY_RUN: &str = "Nothing was changed; add --execute to do it.";
 
-pub fn run(out: &mut Out, args: Recover) -> Done {
+pub fn run(out: &mut Out, args: Recover) -> CommandResult {
     let Recover { data, config, broker_property, keep, new_cluster, rejoin, execute } = args;
     let plan =
         serve::plan(&Doctor { data, config, broker_property, ..Doctor::default() }.as_serve())?;
@@ -62,7 +62,7 @@ pub fn run(out: &mut Out, args: Recover) -> Done {
     out.line("Start this node, then let the other nodes join it (docs/guides/recovery.md).")
 }
 
-fn run_rejoin(out: &mut Out, plan: &Plan, execute: bool) -> Done {
+fn run_rejoin(out: &mut Out, plan: &Plan, execute: bool) -> CommandResult {
     let token = std::env::var("WELLHEAD_TOKEN").map_err(|_| {
         Failure::new("--rejoin needs the recovered cluster's token in WELLHEAD_TOKEN")
             .hint("`wellhead cluster token --data DIR` prints it on the recovered node.")
@@ -82,7 +82,7 @@ fn run_rejoin(out: &mut Out, plan: &Plan, execute: bool) -> Done {
     })
 }
 
-fn describe(out: &mut Out, report: &RecoveryReport) -> Done {
+fn describe(out: &mut Out, report: &RecoveryReport) -> CommandResult {
     let mut written = Vec::new();
     calendar::write(report.metadata_timestamp_ms, &mut written);
     out.line(&format!(

@@ -3,7 +3,7 @@
 use super::plan::Layout;
 use super::some_of;
 use crate::connect::Cluster;
-use crate::fail::{Done, Failure};
+use crate::fail::{CommandResult, Failure};
 use crate::output::Out;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,17 +11,17 @@ use std::time::Duration;
 use wellhead::{Admin, Code, Metadata, TopicMetadata};
 
 /// Bounds each request to the controller: without a majority there is none.
-const VOTERS_WITHIN: Duration = Duration::from_secs(5);
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> Done {
+pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> CommandResult {
     let metadata = admin.metadata(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
-    let keepers = match admin.keepers(cluster.timeout.min(VOTERS_WITHIN)) {
+    let quorum = match admin.keepers(cluster.timeout.min(CONTROLLER_TIMEOUT)) {
         // Nodes of Apache Kafka that do nothing but decide are no brokers, and nobody here
         // knows whether they are up.
         Ok((voters, _)) if voters.iter().all(|v| metadata.brokers.iter().all(|b| b.id != *v)) => {
             Some(Default::default())
         }
-        Ok(keepers) => Some(keepers),
+        Ok(quorum) => Some(quorum),
         // A cluster that is too old to say it.
         Err(e) if e.code == Code::UNSUPPORTED_FEATURE => Some(Default::default()),
         // The controller is there, and this client cannot get in.
@@ -31,21 +31,21 @@ pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> Done {
         Err(_) => None,
     };
     let mut layout = Layout { metadata, ..Layout::default() };
-    if !headless(&layout.metadata, keepers.as_ref().map(|(voters, _)| voters.as_slice())) {
+    if !lacks_quorum(&layout.metadata, quorum.as_ref().map(|(voters, _)| voters.as_slice())) {
         // The rest of the report holds without these, which need further ACLs.
-        let timeout = cluster.timeout.min(VOTERS_WITHIN);
+        let timeout = cluster.timeout.min(CONTROLLER_TIMEOUT);
         layout.wanted = admin.wanted_state(timeout).unwrap_or_default();
         let moves = admin.moves(timeout).unwrap_or_default();
         layout.moving = moves.into_iter().map(|m| (m.partition.clone(), m)).collect();
     }
-    status(out, &layout, keepers.as_ref())
+    status(out, &layout, quorum.as_ref())
 }
 
-fn status(out: &mut Out, layout: &Layout, keepers: Option<&(Vec<i32>, Vec<i32>)>) -> Done {
-    let voters = keepers.map(|(voters, _)| voters.as_slice());
+fn status(out: &mut Out, layout: &Layout, quorum: Option<&(Vec<i32>, Vec<i32>)>) -> CommandResult {
+    let voters = quorum.map(|(voters, _)| voters.as_slice());
     let (metadata, leaving) = (&layout.metadata, layout.decommissioning());
-    let (safety, pending) = (Safety::of(metadata), Pending::of(layout));
-    let held = held(layout, keepers);
+    let (safety, pending) = (ReplicationHealth::of(metadata), Pending::of(layout));
+    let counts = replica_counts(layout, quorum);
     let racks = layout.nodes();
     let rack = |id: &i32| racks.get(id).cloned().flatten();
     let address = |id: i32| {
@@ -63,15 +63,15 @@ fn status(out: &mut Out, layout: &Layout, keepers: Option<&(Vec<i32>, Vec<i32>)>
                 "decommissioning": leaving.contains(id),
             })
         };
-        let nodes: Vec<Value> = held.iter().map(node).collect();
+        let nodes: Vec<Value> = counts.iter().map(node).collect();
         out.value(&json!({
             "cluster": metadata.cluster_id,
             "controller": metadata.controller_id,
             "nodes": nodes,
             "voters": voters,
             "partitions": safety.partitions,
-            "one_copy": safety.one_copy,
-            "behind": safety.behind,
+            "one_copy": safety.single_isr,
+            "behind": safety.under_replicated,
             "without_leader": safety.leaderless,
             "reassigning": pending.reassigning,
             "missing_replicas": pending.missing_replicas,
@@ -79,13 +79,13 @@ fn status(out: &mut Out, layout: &Layout, keepers: Option<&(Vec<i32>, Vec<i32>)>
         }))?;
         out.flush()?;
         // As for a reader, the exit code says whether the cluster works.
-        let works = !headless(metadata, voters) && safety.leaderless == 0;
-        return if works { Ok(()) } else { Err(Failure::told(1)) };
+        let works = !lacks_quorum(metadata, voters) && safety.leaderless == 0;
+        return if works { Ok(()) } else { Err(Failure::already_reported(1)) };
     }
     let nodes = metadata.brokers.len();
     let id = metadata.cluster_id.as_deref().unwrap_or("?");
-    let headless = headless(metadata, voters);
-    let leads = if headless {
+    let no_quorum = lacks_quorum(metadata, voters);
+    let leads = if no_quorum {
         "nobody leads its metadata".to_owned()
     } else {
         format!("node {} leads its metadata", metadata.controller_id)
@@ -105,10 +105,10 @@ fn status(out: &mut Out, layout: &Layout, keepers: Option<&(Vec<i32>, Vec<i32>)>
             if voters.is_some() { format!("{role}{state}") } else { "?".to_owned() },
         ]
     };
-    let rows: Vec<Vec<String>> = held.iter().map(row).collect();
+    let rows: Vec<Vec<String>> = counts.iter().map(row).collect();
     out.table(&["NODE", "ADDRESS", "LEADS", "REPLICAS", "BEHIND", "RACK", "ROLE"], &rows)?;
-    if headless {
-        let down: Vec<String> = held
+    if no_quorum {
+        let down: Vec<String> = counts
             .keys()
             .filter(|id| metadata.brokers.iter().all(|b| b.id != **id))
             .map(i32::to_string)
@@ -128,9 +128,12 @@ fn status(out: &mut Out, layout: &Layout, keepers: Option<&(Vec<i32>, Vec<i32>)>
              --data DIR` (docs/guides/recovery.md)."
         )));
     }
-    let alone = voters.filter(|v| v.len() == 1 && held.len() == 2).map(|v| v[0]);
-    for line in
-        safety.say(alone).into_iter().chain(pending.lines()).chain(say_voters(metadata, voters))
+    let alone = voters.filter(|v| v.len() == 1 && counts.len() == 2).map(|v| v[0]);
+    for line in safety
+        .summary(alone)
+        .into_iter()
+        .chain(pending.lines())
+        .chain(quorum_warning(metadata, voters))
     {
         out.line(&line)?;
     }
@@ -141,7 +144,7 @@ fn status(out: &mut Out, layout: &Layout, keepers: Option<&(Vec<i32>, Vec<i32>)>
             safety.leaderless,
             some_of(offline)
         ))
-        .hint(if held.keys().all(|id| layout.is_up(*id)) {
+        .hint(if counts.keys().all(|id| layout.is_up(*id)) {
             "All nodes are up; the logs of the replicas' nodes say why none can lead."
         } else {
             "Start the nodes that are down. If one is lost for good, `wellhead cluster leave \
@@ -185,26 +188,29 @@ impl Pending {
 }
 
 /// For each node: how many partitions it leads, has, and has without being in sync.
-fn held(layout: &Layout, keepers: Option<&(Vec<i32>, Vec<i32>)>) -> BTreeMap<i32, [usize; 3]> {
+fn replica_counts(
+    layout: &Layout,
+    quorum: Option<&(Vec<i32>, Vec<i32>)>,
+) -> BTreeMap<i32, [usize; 3]> {
     // Also who is down and holds nothing.
-    let members = keepers.iter().flat_map(|(voters, others)| voters.iter().chain(others)).copied();
-    let mut held: BTreeMap<i32, [usize; 3]> =
+    let members = quorum.iter().flat_map(|(voters, others)| voters.iter().chain(others)).copied();
+    let mut counts: BTreeMap<i32, [usize; 3]> =
         layout.nodes().into_keys().chain(members).map(|id| (id, [0; 3])).collect();
     for (_, p) in layout.partitions() {
-        let count = |held: &mut BTreeMap<i32, [usize; 3]>, id: i32, what: usize| {
-            held.entry(id).or_default()[what] += 1;
+        let count = |counts: &mut BTreeMap<i32, [usize; 3]>, id: i32, what: usize| {
+            counts.entry(id).or_default()[what] += 1;
         };
         if p.leader >= 0 {
-            count(&mut held, p.leader, 0);
+            count(&mut counts, p.leader, 0);
         }
-        p.replicas.iter().for_each(|b| count(&mut held, *b, 1));
-        p.replicas.iter().filter(|b| !p.isr.contains(b)).for_each(|b| count(&mut held, *b, 2));
+        p.replicas.iter().for_each(|b| count(&mut counts, *b, 1));
+        p.replicas.iter().filter(|b| !p.isr.contains(b)).for_each(|b| count(&mut counts, *b, 2));
     }
-    held
+    counts
 }
 
 /// Whether nobody can decide anything: too few of the voters are up.
-fn headless(metadata: &Metadata, voters: Option<&[i32]>) -> bool {
+fn lacks_quorum(metadata: &Metadata, voters: Option<&[i32]>) -> bool {
     let up =
         |all: &[i32]| all.iter().filter(|v| metadata.brokers.iter().any(|b| b.id == **v)).count();
     metadata.controller_id < 0
@@ -212,7 +218,7 @@ fn headless(metadata: &Metadata, voters: Option<&[i32]>) -> bool {
 }
 
 /// Who decides about topics and leaders, where that is in danger.
-fn say_voters(metadata: &Metadata, voters: Option<&[i32]>) -> Option<String> {
+fn quorum_warning(metadata: &Metadata, voters: Option<&[i32]>) -> Option<String> {
     let voters = voters?;
     let down: Vec<String> = voters
         .iter()
@@ -244,27 +250,27 @@ fn say_voters(metadata: &Metadata, voters: Option<&[i32]>) -> Option<String> {
 
 /// What hangs on how many nodes.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Safety {
+struct ReplicationHealth {
     partitions: usize,
     /// Whose only copy in sync is on one node, though there may be others that lag.
-    one_copy: usize,
+    single_isr: usize,
     /// Of those, the topics that have one replica by their settings.
     topics: BTreeSet<String>,
     /// Some replica lags or is down.
-    behind: usize,
+    under_replicated: usize,
     leaderless: usize,
 }
 
-impl Safety {
-    fn of(metadata: &Metadata) -> Safety {
-        let mut all = Safety::default();
+impl ReplicationHealth {
+    fn of(metadata: &Metadata) -> ReplicationHealth {
+        let mut all = ReplicationHealth::default();
         for TopicMetadata { name, partitions, .. } in &metadata.topics {
             for p in partitions {
                 all.partitions += 1;
                 all.leaderless += usize::from(p.leader < 0);
-                all.behind += usize::from(p.isr.len() < p.replicas.len());
+                all.under_replicated += usize::from(p.isr.len() < p.replicas.len());
                 if p.isr.len() <= 1 && p.leader >= 0 {
-                    all.one_copy += 1;
+                    all.single_isr += 1;
                     if p.replicas.len() == 1 {
                         all.topics.insert(name.to_string());
                     }
@@ -275,38 +281,38 @@ impl Safety {
     }
 
     /// For a person. `alone`: who decides alone, where there are two nodes.
-    fn say(&self, alone: Option<i32>) -> Vec<String> {
-        let mut said = Vec::new();
-        match (self.one_copy, self.partitions) {
-            (_, 0) => said.push("There are no records yet.".to_owned()),
+    fn summary(&self, alone: Option<i32>) -> Vec<String> {
+        let mut lines = Vec::new();
+        match (self.single_isr, self.partitions) {
+            (_, 0) => lines.push("There are no records yet.".to_owned()),
             (0, _) if self.leaderless > 0 => {}
-            (0, n) => said.push(format!(
+            (0, n) => lines.push(format!(
                 "If one more node died, nothing would be lost: all {n} partition(s) have further \
                  copies in sync."
             )),
             (one, n) => {
-                said.push(format!(
+                lines.push(format!(
                     "If one more node died, up to {one} of {n} partition(s) would be lost with it: \
                      they have one copy in sync."
                 ));
             }
         }
         if !self.topics.is_empty() {
-            said.push(format!("Topics with one replica: {}.", some_of(&self.topics)));
+            lines.push(format!("Topics with one replica: {}.", some_of(&self.topics)));
         }
-        if self.behind > 0 {
-            said.push(format!(
+        if self.under_replicated > 0 {
+            lines.push(format!(
                 "{} partition(s) wait for a replica that is down or catching up.",
-                self.behind
+                self.under_replicated
             ));
         }
         if let Some(first) = alone {
-            said.push(format!(
+            lines.push(format!(
                 "With two nodes the cluster takes no changes while node {first} is down; a third \
                  node ends that."
             ));
         }
-        said
+        lines
     }
 }
 
@@ -341,52 +347,54 @@ mod tests {
             brokers: ids.iter().map(|id| broker(*id)).collect(),
             ..Metadata::default()
         };
-        assert_eq!(say_voters(&up(&[1, 2, 3]), Some(&[1, 2, 3])), None);
-        assert_eq!(say_voters(&up(&[1]), Some(&[1])), None);
-        let said = say_voters(&up(&[1, 2, 3]), Some(&[1])).unwrap();
-        assert!(said.contains("node 1 alone decides"), "{said}");
-        let said = say_voters(&up(&[1, 3, 4]), Some(&[1, 2, 3])).unwrap();
+        assert_eq!(quorum_warning(&up(&[1, 2, 3]), Some(&[1, 2, 3])), None);
+        assert_eq!(quorum_warning(&up(&[1]), Some(&[1])), None);
+        let lines = quorum_warning(&up(&[1, 2, 3]), Some(&[1])).unwrap();
+        assert!(lines.contains("node 1 alone decides"), "{lines}");
+        let lines = quorum_warning(&up(&[1, 3, 4]), Some(&[1, 2, 3])).unwrap();
         assert!(
-            said.contains("2 of the 3")
-                && said.contains("node 2 is down")
-                && said.contains("If one more"),
-            "{said}"
+            lines.contains("2 of the 3")
+                && lines.contains("node 2 is down")
+                && lines.contains("If one more"),
+            "{lines}"
         );
-        let said = say_voters(&up(&[1, 2, 3, 4]), Some(&[1, 2, 3, 4, 5])).unwrap();
-        assert!(said.contains("1 more of them may die"), "{said}");
+        let lines = quorum_warning(&up(&[1, 2, 3, 4]), Some(&[1, 2, 3, 4, 5])).unwrap();
+        assert!(lines.contains("1 more of them may die"), "{lines}");
         assert!(
-            headless(&up(&[1]), None)
-                && headless(&up(&[1]), Some(&[1, 2, 3]))
-                && headless(&Metadata { controller_id: -1, ..up(&[1, 2, 3]) }, Some(&[1]))
+            lacks_quorum(&up(&[1]), None)
+                && lacks_quorum(&up(&[1]), Some(&[1, 2, 3]))
+                && lacks_quorum(&Metadata { controller_id: -1, ..up(&[1, 2, 3]) }, Some(&[1]))
         );
-        assert!(!headless(&up(&[1, 2]), Some(&[1, 2, 3])) && !headless(&up(&[1]), Some(&[])));
+        assert!(
+            !lacks_quorum(&up(&[1, 2]), Some(&[1, 2, 3])) && !lacks_quorum(&up(&[1]), Some(&[]))
+        );
     }
 
     #[test]
     fn it_says_what_hangs_on_one_node() {
         let safe = topic("safe", &[(1, &[1, 2, 3], &[1, 2, 3])]);
         let metadata = |topics: Vec<TopicMetadata>| Metadata { topics, ..Metadata::default() };
-        let said = Safety::of(&metadata(vec![safe.clone()])).say(None).join(" ");
-        assert!(said.contains("nothing would be lost"), "{said}");
+        let lines = ReplicationHealth::of(&metadata(vec![safe.clone()])).summary(None).join(" ");
+        assert!(lines.contains("nothing would be lost"), "{lines}");
         let offline = vec![safe.clone(), topic("offline", &[(-1, &[1, 2, 3], &[])])];
-        let said = Safety::of(&metadata(offline)).say(None).join(" ");
-        assert!(!said.contains("nothing would be lost"), "{said}");
+        let lines = ReplicationHealth::of(&metadata(offline)).summary(None).join(" ");
+        assert!(!lines.contains("nothing would be lost"), "{lines}");
         let all = vec![
             safe,
             topic("lone", &[(2, &[2], &[2])]),
             topic("late", &[(1, &[1, 3], &[1]), (-1, &[3], &[])]),
         ];
-        let safety = Safety::of(&metadata(all));
+        let safety = ReplicationHealth::of(&metadata(all));
         assert_eq!(
-            (safety.partitions, safety.one_copy, safety.behind, safety.leaderless),
+            (safety.partitions, safety.single_isr, safety.under_replicated, safety.leaderless),
             (4, 2, 2, 1)
         );
-        let said = safety.say(Some(1)).join(" ");
+        let lines = safety.summary(Some(1)).join(" ");
         assert!(
-            said.contains("2 of 4")
-                && said.contains("Topics with one replica: lone.")
-                && said.contains("third node"),
-            "{said}"
+            lines.contains("2 of 4")
+                && lines.contains("Topics with one replica: lone.")
+                && lines.contains("third node"),
+            "{lines}"
         );
     }
 }

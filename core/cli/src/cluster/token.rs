@@ -1,16 +1,16 @@
 //! `wellhead cluster token`: the secret with which nodes join a cluster.
 
 use crate::args::token::Token;
-use crate::connect::DATA;
-use crate::fail::Done;
+use crate::connect::DEFAULT_DATA_DIR;
+use crate::fail::CommandResult;
 use crate::output::Out;
-use crate::tell::note;
+use crate::stderr::note;
 use serde_json::json;
 use std::path::PathBuf;
 use wellhead::Broker;
 
-pub fn run(out: &mut Out, Token { data, new, rotate, skip }: Token) -> Done {
-    let data = data.unwrap_or_else(|| PathBuf::from(DATA));
+pub fn run(out: &mut Out, Token { data, new, rotate, skip }: Token) -> CommandResult {
+    let data = data.unwrap_or_else(|| PathBuf::from(DEFAULT_DATA_DIR));
     if rotate {
         let (token, nodes) = Broker::rotate_cluster_secret(&data, &skip)?;
         note(format!(

@@ -22,8 +22,8 @@ pub fn check(found: &mut Findings, plan: &Plan, quick: bool) {
     if in_use.is_empty() {
         let mut refused = String::new();
         match Broker::inspect(&plan.data, &plan.properties) {
-            Ok(said) => {
-                said.into_iter().for_each(|what| found.add(Level::Problem, ABOUT, what, None));
+            Ok(problems) => {
+                problems.into_iter().for_each(|what| found.add(Level::Problem, ABOUT, what, None));
             }
             Err(e) => {
                 e.message().clone_into(&mut refused);
@@ -50,7 +50,7 @@ pub fn check(found: &mut Findings, plan: &Plan, quick: bool) {
         found.ok(ABOUT, format!("{} is in use by a running broker", dir.display()));
     }
     for dir in &dirs {
-        place(found, dir, dirs.len() > 1);
+        check_directory(found, dir, dirs.len() > 1);
     }
 }
 
@@ -72,7 +72,7 @@ fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
     let all = care::findings(dir, !quick);
     let new =
         |f: &Finding| known.is_empty() || !(known.contains(&f.what) || f.what.contains(known));
-    let (mended, wrong): (Vec<_>, Vec<_>) =
+    let (repairable, wrong): (Vec<_>, Vec<_>) =
         all.into_iter().filter(new).partition(|f| f.severity == Severity::Mended);
     let partitions = wrong
         .iter()
@@ -99,7 +99,7 @@ fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
     for f in wrong {
         found.add(Level::Problem, about(&f), &f.what, Some(advice(&f, dir, partitions == 1)));
     }
-    for f in mended {
+    for f in repairable {
         found.add(Level::Ok, about(&f), format!("{}; the next start mends it", f.what), None);
     }
 }
@@ -144,7 +144,7 @@ fn advice(f: &Finding, dir: &Path, one: bool) -> String {
 }
 
 /// The directory itself, and what is under it.
-fn place(found: &mut Findings, dir: &Path, several: bool) {
+fn check_directory(found: &mut Findings, dir: &Path, several: bool) {
     let shown = dir.display();
     match fs::metadata(dir) {
         Ok(m) if !m.is_dir() => {

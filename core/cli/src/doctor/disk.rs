@@ -39,21 +39,21 @@ fn file_system(kind: i64) -> Option<(Level, &'static str, &'static str)> {
 /// `place` is there: the data directory, or the nearest one above it. It is named where there are
 /// `several`.
 pub fn check(found: &mut Findings, place: &Path, several: bool) {
-    let told = |what: String| if several { format!("{}: {what}", place.display()) } else { what };
+    let label = |what: String| if several { format!("{}: {what}", place.display()) } else { what };
     if let Ok(s) = statfs(place) {
         match file_system(s.f_type) {
             Some((level, name, advice)) => {
-                found.add(level, "file system", told(name.to_owned()), Some(advice.to_owned()));
+                found.add(level, "file system", label(name.to_owned()), Some(advice.to_owned()));
             }
-            None => found.ok("file system", told("on a disk".to_owned())),
+            None => found.ok("file system", label("on a disk".to_owned())),
         }
         let free = s.f_bavail.saturating_mul(s.f_bsize as u64);
         if free < FREE_MIN {
             let advice = "A full disk refuses records until there is room again. Make some, or \
                           bound topics with retention.bytes.";
-            found.warning("free space", told(format!("{} MB", free >> 20)), advice);
+            found.warning("free space", label(format!("{} MB", free >> 20)), advice);
         } else {
-            found.ok("free space", told(format!("{} GB", free >> 30)));
+            found.ok("free space", label(format!("{} GB", free >> 30)));
         }
     }
     match sync_speed(place) {
@@ -67,16 +67,16 @@ pub fn check(found: &mut Findings, place: &Path, several: bool) {
         Ok(median) if median < SYNC_TOO_QUICK => {
             let advice = "No disk is that quick without a battery: somebody between may answer \
                           before the data is safe (a virtual machine's cache mode, a memory disk).";
-            found.warning("sync", told(format!("{} us", median.as_micros())), advice);
+            found.warning("sync", label(format!("{} us", median.as_micros())), advice);
         }
         Ok(median) if median > SYNC_SLOW => {
             let advice = "Every acks=all of class fsync waits that long; many producers share one \
                           sync. An SSD takes a tenth of it.";
-            found.warning("sync", told(format!("{} ms", median.as_millis())), advice);
+            found.warning("sync", label(format!("{} ms", median.as_millis())), advice);
         }
         Ok(median) => found.ok(
             "sync",
-            told(format!(
+            label(format!(
                 "{:.1} ms until a small record is on the disk",
                 median.as_secs_f64() * 1e3
             )),

@@ -7,21 +7,21 @@
 
 mod data;
 mod disk;
-mod give_up;
 mod machine;
 mod network;
 mod report;
+mod skip_corrupt;
 
 use crate::args::Doctor;
-use crate::fail::{Done, Failure};
+use crate::fail::{CommandResult, Failure};
 use crate::global::Global;
 use crate::serve;
 use report::{Findings, Level};
 
-pub fn run(global: &Global, args: &Doctor) -> Done {
+pub fn run(global: &Global, args: &Doctor) -> CommandResult {
     let plan = serve::plan(&args.as_serve())?;
     if let Some(partition) = &args.give_up {
-        return give_up::run(global, &plan, partition, args.execute);
+        return skip_corrupt::run(global, &plan, partition, args.execute);
     }
     let mut found = Findings::default();
     machine::check(&mut found);
@@ -37,7 +37,7 @@ pub fn run(global: &Global, args: &Doctor) -> Done {
         network::listeners(&mut found, &plan.listen, of("advertised.listeners"), &plan.properties);
     }
     network::cluster(&mut found, global);
-    found.say(global)?;
+    found.print(global)?;
     let (problems, warnings) = (found.count(Level::Problem), found.count(Level::Warning));
     if problems > 0 {
         Err(Failure::new(format!("{problems} problem(s), {warnings} warning(s)")))

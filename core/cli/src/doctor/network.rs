@@ -1,7 +1,7 @@
 //! Where a broker listens, and a cluster as its clients see it.
 
 use super::report::Findings;
-use crate::address::{host, is_anywhere, is_loopback, try_connect};
+use crate::address::{host, is_loopback, is_wildcard, try_connect};
 use crate::connect::Cluster;
 use crate::global::Global;
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ pub fn listeners(
         Err(e) => found.warning("listeners", e.to_string(), "Correct this to have them checked."),
     }
     for a in advertised.into_iter().flat_map(|a| a.split(',')).map(str::trim) {
-        if is_anywhere(host(a)) {
+        if is_wildcard(host(a)) {
             found.problem(
                 "advertised.listeners",
                 format!("{a} is no address that a client could connect to"),
@@ -53,7 +53,7 @@ pub fn cluster(found: &mut Findings, global: &Global) {
     const ABOUT: &str = "broker";
     let cluster = Cluster::new(global);
     let asked = global.bootstrap.is_some() || std::env::var_os("WELLHEAD_BOOTSTRAP").is_some();
-    if let Err(e) = cluster.reach() {
+    if let Err(e) = cluster.check_reachable() {
         return if asked {
             found.problem(ABOUT, e.to_string(), "Is it running, and is this its address?");
         } else {
@@ -129,10 +129,10 @@ fn advertised(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: 
         .bootstrap
         .split(',')
         .all(|a| is_loopback(host(a.trim())) || a.trim().starts_with("embedded:"));
-    let patience = cluster.timeout.min(Duration::from_secs(5));
+    let timeout = cluster.timeout.min(Duration::from_secs(5));
     for b in metadata.brokers.iter().filter(|b| b.port > 0) {
         let address = format!("{}:{}", b.host, b.port);
-        if is_anywhere(&b.host) || (far && is_loopback(&b.host)) {
+        if is_wildcard(&b.host) || (far && is_loopback(&b.host)) {
             let advice = "It sends every client there after the first answer: set \
                           advertised.listeners to the host as clients reach it.";
             found.problem(
@@ -140,7 +140,7 @@ fn advertised(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: 
                 format!("broker {} says that it is at {address}", b.id),
                 advice,
             );
-        } else if let Err(e) = try_connect(&address, patience) {
+        } else if let Err(e) = try_connect(&address, timeout) {
             let unknown = (b.host.as_str(), b.port as u16).to_socket_addrs().is_err();
             let advice = if unknown {
                 "That name is not known here: advertised.listeners must be a name that clients \
@@ -153,7 +153,7 @@ fn advertised(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: 
                 format!("broker {} says that it is at {address}, and from here: {e}", b.id),
                 advice,
             );
-        } else if let Some(e) = unanswered(admin, b.id, patience) {
+        } else if let Some(e) = probe_broker(admin, b.id, timeout) {
             found.problem(
                 "advertised address",
                 format!("broker {} takes connections at {address}, and gives no answer: {e}", b.id),
@@ -166,10 +166,10 @@ fn advertised(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: 
 }
 
 /// Why this very broker gives no answer. A refusal for want of a right is one.
-fn unanswered(admin: &Admin, broker: i32, patience: Duration) -> Option<Error> {
+fn probe_broker(admin: &Admin, broker: i32, timeout: Duration) -> Option<Error> {
     let resource = ConfigResource { kind: ResourceType::Broker, name: broker.to_string() };
-    let told = admin.describe_configs(&[resource], patience);
-    let why = told.map_or_else(Some, |mut all| all.pop()?.1.err())?;
+    let response = admin.describe_configs(&[resource], timeout);
+    let why = response.map_or_else(Some, |mut all| all.pop()?.1.err())?;
     let silent = [Code::TIMED_OUT, Code::UNKNOWN_BROKER, Code::SSL, Code::AUTHENTICATION];
     silent.contains(&why.code).then_some(why)
 }

@@ -1,6 +1,6 @@
 //! What the checks found, and how it is told.
 
-use crate::fail::Done;
+use crate::fail::CommandResult;
 use crate::global::Global;
 use crate::output;
 use serde_json::json;
@@ -29,8 +29,8 @@ impl Level {
 #[derive(Debug)]
 pub struct Finding {
     pub level: Level,
-    pub about: Cow<'static, str>,
-    pub seen: String,
+    pub subject: Cow<'static, str>,
+    pub observation: String,
     pub advice: Option<String>,
 }
 
@@ -45,7 +45,7 @@ impl Findings {
         seen: impl Into<String>,
         advice: Option<String>,
     ) {
-        self.0.push(Finding { level, about: about.into(), seen: seen.into(), advice });
+        self.0.push(Finding { level, subject: about.into(), observation: seen.into(), advice });
     }
     pub fn ok(&mut self, about: &'static str, seen: impl Into<String>) {
         self.add(Level::Ok, about, seen, None);
@@ -70,14 +70,14 @@ impl Findings {
         self.0.iter().filter(|f| f.level == level).count()
     }
 
-    pub fn say(&self, global: &Global) -> Done {
+    pub fn print(&self, global: &Global) -> CommandResult {
         let mut out = output::Out::stdout(global.json);
         if out.json {
             let row = |f: &Finding| {
                 json!({
                     "level": f.level.name(),
-                    "about": f.about,
-                    "seen": f.seen,
+                    "about": f.subject,
+                    "seen": f.observation,
                     "advice": f.advice,
                 })
             };
@@ -92,7 +92,7 @@ impl Findings {
             };
             alike = if i > 0 && same(self.0.get(i - 1)) { alike + 1 } else { 0 };
             if alike < SHOWN_MAX || f.level == Level::Ok {
-                out.line(&format!("{:<8} {}: {}", f.level.name(), f.about, f.seen))?;
+                out.line(&format!("{:<8} {}: {}", f.level.name(), f.subject, f.observation))?;
             }
             if same(self.0.get(i + 1)) {
                 continue;
@@ -117,6 +117,6 @@ impl Findings {
     /// The levels of what was said about one thing.
     #[cfg(test)]
     pub fn levels(&self, about: &str) -> Vec<Level> {
-        self.0.iter().filter(|f| f.about == about).map(|f| f.level).collect()
+        self.0.iter().filter(|f| f.subject == about).map(|f| f.level).collect()
     }
 }

@@ -5,8 +5,8 @@
 //! rows of a file go in its order. A job that is begun again after it was interrupted goes on
 //! behind what is there (`again`).
 
-use super::again::{Book, Checkpoint, FileId, History, Sent, checksum};
-use super::records::{Maker, Shape};
+use super::checkpoint::{Checkpoint, CheckpointStore, DeliveredRecords, FileId, History, checksum};
+use super::records::{RecordEncoder, Shape};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -14,15 +14,15 @@ use wellhead::admin::NewTopic;
 use wellhead::streams::sql::{Column as SqlColumn, Kind, Statement};
 use wellhead::streams::{Field, Format, Scalar, Type};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
-use wellhead_files::{BadRow, Column, Found, ReadOptions, Reader, TimeUnit, Told};
+use wellhead_files::{BadRow, Column, Finding, ReadOptions, Reader, TimeUnit, UnreadableRows};
 
 /// Rows between two moments at which all that was sent is acknowledged, and what a later job looks
 /// at again at most.
 const ROWS_PER_COMMIT: u64 = 100_000;
 /// Rows between two looks at the reports.
-const ROWS_PER_LOOK: u64 = 1_000;
+const ROWS_PER_POLL: u64 = 1_000;
 /// How long nothing may be heard of records that are on their way.
-const SILENCE: Duration = Duration::from_secs(5);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What is to be done.
 #[derive(Clone, Debug, Default)]
@@ -43,7 +43,7 @@ pub struct Job {
 
 impl Job {
     /// What is made of a file's rows, as a part of its mark. A registry has several addresses.
-    fn made_of_rows(&self) -> String {
+    fn fingerprint(&self) -> String {
         let mut shape = self.shape.clone();
         if let Some(Format::Registered(r)) = &mut shape.format {
             r.registry.clear();
@@ -52,17 +52,22 @@ impl Job {
     }
 
     /// Whether the file still begins with the rows that were loaded up to the checkpoint.
-    fn extends(&self, path: &Path, checkpoint: &Checkpoint, watch: &mut dyn Watch) -> Result<bool> {
+    fn extends(
+        &self,
+        path: &Path,
+        checkpoint: &Checkpoint,
+        observer: &mut dyn LoadObserver,
+    ) -> Result<bool> {
         let mut reader = Reader::open(path, &self.options)?;
-        let mut maker = Maker::new(&mut reader, &self.shape, self.options.time_unit)?;
+        let mut encoder = RecordEncoder::new(&mut reader, &self.shape, self.options.time_unit)?;
         let (mut sum, mut left) = (checksum(), checkpoint.rows as usize);
         while left > 0
             && let Some(batch) = reader.next_batch()?
         {
-            let records = maker.records(&batch, reader.texts())?;
+            let records = encoder.records(&batch, reader.texts())?;
             (0..records.len().min(left)).for_each(|i| records.hash(i, &mut sum));
             left = left.saturating_sub(records.len());
-            if !watch.goes_on(None) {
+            if !observer.should_continue(None) {
                 return Err(stopped());
             }
         }
@@ -77,47 +82,47 @@ pub enum Input {
 }
 
 /// Who runs a job.
-pub trait Watch {
+pub trait LoadObserver {
     /// A file was opened and is understood so.
     fn opened(&mut self, reader: &Reader);
     /// It goes on, with the reader's next rows or, without it, with waiting for the broker; false
     /// asks it to end.
-    fn goes_on(&mut self, reader: Option<&Reader>) -> bool;
+    fn should_continue(&mut self, reader: Option<&Reader>) -> bool;
 }
 
 /// What became of one file.
 #[derive(Debug, Default)]
-pub struct Done {
+pub struct FileOutcome {
     pub name: String,
     /// Rows that were written and acknowledged.
     pub rows: u64,
     /// Rows that were in the topic already.
-    pub there: u64,
+    pub already_present: u64,
     /// Rows that could not be read.
-    pub unreadable: Told,
+    pub unreadable: UnreadableRows,
     /// Rows that the topic does not take, such as those that are too long.
-    pub refused: Told,
+    pub refused: UnreadableRows,
     /// Rows that were sent and never acknowledged.
     pub lost: u64,
     pub why: Option<Error>,
     /// It was whole in the topic before, and nothing was done.
-    pub known: bool,
+    pub already_loaded: bool,
     /// Somebody wrote to the file meanwhile.
     pub changed: bool,
     /// Numbers without an end, which JSON does not have.
-    pub endless: u64,
+    pub infinite_numbers: u64,
     /// The rows end before the file does.
     pub stopped: bool,
     /// Findings that were not known when the file was opened.
-    pub found: Vec<Found>,
+    pub found: Vec<Finding>,
     /// How the file differs, or may differ, from an earlier load of it.
     pub warning: Option<String>,
 }
 
 #[derive(Debug, Default)]
 pub struct Outcome {
-    pub made: bool,
-    pub files: Vec<Done>,
+    pub topic_created: bool,
+    pub files: Vec<FileOutcome>,
     columns: Vec<Column>,
     /// Of a numeric time column, over all files.
     time_units: BTreeSet<TimeUnit>,
@@ -140,7 +145,7 @@ impl Outcome {
         let text = |t: &str| Scalar::String(t.to_owned());
         let mut with = vec![("format".to_owned(), text(format))];
         if let Some(Format::Registered(r)) = &self.format {
-            let shown: Vec<String> = r.registry.split(',').map(without_login).collect();
+            let shown: Vec<String> = r.registry.split(',').map(without_credentials).collect();
             with.push(("registry".to_owned(), text(&shown.join(","))));
         }
         if self.columns.iter().any(key) {
@@ -237,7 +242,7 @@ fn topic(admin: &Admin, job: &Job) -> Result<(String, usize, bool)> {
     }
 }
 
-pub fn run(job: &Job, inputs: Vec<Input>, watch: &mut dyn Watch) -> Result<Outcome> {
+pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Result<Outcome> {
     if job.options.base.strict {
         for input in &inputs {
             if let Input::File(path) = input {
@@ -261,65 +266,65 @@ pub fn run(job: &Job, inputs: Vec<Input>, watch: &mut dyn Watch) -> Result<Outco
                 // What became of the files before it is told as well.
                 Err(e) => {
                     let name = path.display().to_string();
-                    outcome.files.push(Done {
+                    outcome.files.push(FileOutcome {
                         name,
                         why: Some(e),
                         stopped: true,
-                        ..Done::default()
+                        ..FileOutcome::default()
                     });
                     break;
                 }
             },
         };
-        watch.opened(&reader);
+        observer.opened(&reader);
         outcome.columns(reader.columns());
-        let mut maker = Maker::new(&mut reader, &job.shape, job.options.time_unit)?;
-        outcome.format.get_or_insert_with(|| maker.format.clone());
+        let mut encoder = RecordEncoder::new(&mut reader, &job.shape, job.options.time_unit)?;
+        outcome.format.get_or_insert_with(|| encoder.format.clone());
         // Made only now: a file that cannot be read leaves no topic behind.
         if about.is_none() {
             about = Some(topic(&admin, job)?);
         }
         let (id, partitions, made) = about.as_ref().expect("it was asked for just now");
-        outcome.made = *made;
-        let shape = job.made_of_rows();
+        outcome.topic_created = *made;
+        let shape = job.fingerprint();
         // Without its offsets a load is one that cannot go on later, and no failure.
-        let (book, history) = path
+        let (checkpoints, history) = path
             .as_deref()
             .and_then(|p| FileId::of(p, &shape))
             .and_then(|file| {
-                Book::open(&admin, &job.topic, id, *partitions, file, job.timeout).ok()
+                CheckpointStore::open(&admin, &job.topic, id, *partitions, file, job.timeout).ok()
             })
             .unzip();
-        let (done, sent) = (Done::default(), Sent::default());
-        let mut sending = Sending {
+        let (done, sent) = (FileOutcome::default(), DeliveredRecords::default());
+        let mut sending = FileSender {
             job,
             producer: &producer,
-            watch: &mut *watch,
-            book,
+            observer: &mut *observer,
+            checkpoints,
             sent,
             rows: 0,
             checksum: checksum(),
             done,
-            heard: Instant::now(),
+            last_report_at: Instant::now(),
         };
         let skip = match path.zip(history) {
             Some((path, history)) => sending.resume(&path, history),
             None => Ok(0),
         };
-        let failed = skip.and_then(|skip| sending.file(&mut reader, &mut maker, skip)).err();
+        let failed = skip.and_then(|skip| sending.file(&mut reader, &mut encoder, skip)).err();
         if failed.is_some() {
             // What was sent before it is on its way.
-            let _ = sending.settle();
+            let _ = sending.await_acknowledgements();
         }
         let mut done = sending.done;
         reader.name().clone_into(&mut done.name);
         done.unreadable = reader.unreadable().clone();
         done.changed = reader.changed();
-        if !done.known {
+        if !done.already_loaded {
             done.found = reader.found_while_reading().to_vec();
         }
         outcome.time_units.extend(reader.time_units());
-        done.endless = maker.endless + done.unreadable.endless;
+        done.infinite_numbers = encoder.infinite_numbers + done.unreadable.endless;
         done.stopped |= failed.is_some();
         done.why = failed.or(done.why);
         let over = done.stopped;
@@ -336,22 +341,22 @@ fn stopped() -> Error {
     Error::new(Code::DESTROY, "it was asked to end")
 }
 
-struct Sending<'a> {
+struct FileSender<'a> {
     job: &'a Job,
     producer: &'a Producer,
-    watch: &'a mut dyn Watch,
-    book: Option<Book<'a>>,
+    observer: &'a mut dyn LoadObserver,
+    checkpoints: Option<CheckpointStore<'a>>,
     /// What an earlier load sent after its last commit.
-    sent: Sent,
+    sent: DeliveredRecords,
     /// Rows of the file so far.
     rows: u64,
     /// Of their records.
     checksum: crc_fast::Digest,
-    done: Done,
-    heard: Instant,
+    done: FileOutcome,
+    last_report_at: Instant,
 }
 
-impl Sending<'_> {
+impl FileSender<'_> {
     /// The checkpoint to continue from. Sets `known` if nothing is left to load.
     fn starting_point(&mut self, path: &Path, history: History) -> Result<Option<Checkpoint>> {
         let (file, topic) = (path.display(), &self.job.topic);
@@ -364,7 +369,7 @@ impl Sending<'_> {
         };
         let same_file = match (same_content.filter(|c| !overwritten(c)), same_path, same_ends) {
             (Some(checkpoint), ..) => checkpoint,
-            (None, Some(last), _) if self.job.extends(path, &last, self.watch)? => {
+            (None, Some(last), _) if self.job.extends(path, &last, self.observer)? => {
                 return Ok(Some(last));
             }
             (None, Some(last), _) => {
@@ -384,7 +389,7 @@ impl Sending<'_> {
             }
             (None, None, None) => return Ok(None),
         };
-        self.done.known = same_file.complete;
+        self.done.already_loaded = same_file.complete;
         Ok(Some(same_file))
     }
 
@@ -392,8 +397,8 @@ impl Sending<'_> {
     fn resume(&mut self, path: &Path, history: History) -> Result<u64> {
         let start = if self.job.again { None } else { self.starting_point(path, history)? };
         let rows = start.as_ref().map_or(0, |c| c.rows);
-        match (&mut self.book, start) {
-            _ if self.done.known => {}
+        match (&mut self.checkpoints, start) {
+            _ if self.done.already_loaded => {}
             (Some(book), Some(start)) if !start.complete => {
                 self.sent = book.since(&start, &self.job.properties)?;
             }
@@ -406,35 +411,37 @@ impl Sending<'_> {
     }
 
     fn commit(&mut self, rows: u64, complete: bool, checksum: u64) {
-        self.book.take_if(|book| book.commit(rows, complete, checksum).is_err());
+        self.checkpoints.take_if(|book| book.commit(rows, complete, checksum).is_err());
     }
 
     /// Waits for all acknowledgements, then commits the rows so far.
     fn checkpoint(&mut self, complete: bool) -> Result<()> {
-        self.settle()?;
+        self.await_acknowledgements()?;
         self.commit(self.rows, complete, self.checksum.finalize());
         Ok(())
     }
 
-    fn file(&mut self, reader: &mut Reader, maker: &mut Maker, skip: u64) -> Result<()> {
-        if self.done.known {
-            self.done.there = skip;
+    fn file(&mut self, reader: &mut Reader, encoder: &mut RecordEncoder, skip: u64) -> Result<()> {
+        if self.done.already_loaded {
+            self.done.already_present = skip;
             // The printed statement needs the unit of a numeric time.
             let numeric = |c: &Column| {
                 c.field.ty == Type::Int && self.job.shape.time.as_ref() == Some(&c.field.name)
             };
             if reader.columns().iter().any(numeric) {
-                while reader.next_batch()?.is_some() && self.watch.goes_on(Some(reader)) {}
+                while reader.next_batch()?.is_some() && self.observer.should_continue(Some(reader))
+                {
+                }
             }
             return Ok(());
         }
         while let Some(batch) = reader.next_batch()? {
-            let records = maker.records(&batch, reader.texts())?;
+            let records = encoder.records(&batch, reader.texts())?;
             for i in 0..records.len() {
                 self.rows += 1;
                 records.hash(i, &mut self.checksum);
                 if self.rows <= skip || self.sent.has(records.key(i), records.value(i)) {
-                    self.done.there += 1;
+                    self.done.already_present += 1;
                 } else {
                     let record = ProducerRecord {
                         key: records.key(i),
@@ -445,18 +452,18 @@ impl Sending<'_> {
                     };
                     self.send(&record)?;
                 }
-                if self.rows.is_multiple_of(ROWS_PER_LOOK) {
-                    self.look(Duration::ZERO);
-                    if !self.watch.goes_on(Some(reader)) {
+                if self.rows.is_multiple_of(ROWS_PER_POLL) {
+                    self.poll_reports(Duration::ZERO);
+                    if !self.observer.should_continue(Some(reader)) {
                         self.done.stopped = true;
-                        return self.settle();
+                        return self.await_acknowledgements();
                     }
                 }
                 if self.rows.is_multiple_of(ROWS_PER_COMMIT) && self.rows > skip {
                     self.checkpoint(false)?;
                 }
             }
-            self.watch.goes_on(Some(reader));
+            self.observer.should_continue(Some(reader));
         }
         self.checkpoint(true)
     }
@@ -466,7 +473,9 @@ impl Sending<'_> {
             match self.producer.send(record) {
                 Ok(()) => return Ok(()),
                 // It waits for room.
-                Err(e) if e.code == Code::QUEUE_FULL => self.look(Duration::from_millis(100)),
+                Err(e) if e.code == Code::QUEUE_FULL => {
+                    self.poll_reports(Duration::from_millis(100))
+                }
                 Err(e) if matches!(e.code, Code::MSG_SIZE_TOO_LARGE | Code::INVALID_MSG_SIZE) => {
                     let text = String::from_utf8_lossy(record.value.unwrap_or_default());
                     self.done.refused.add(BadRow {
@@ -481,20 +490,22 @@ impl Sending<'_> {
             if let Some(e) = self.producer.fatal_error().or(self.done.why.clone()) {
                 return Err(e);
             }
-            if !self.watch.goes_on(None) {
+            if !self.observer.should_continue(None) {
                 return Err(stopped());
             }
         }
     }
 
-    fn look(&mut self, wait: Duration) {
+    fn poll_reports(&mut self, wait: Duration) {
         for report in self.producer.poll_reports(1_024, wait) {
             let n = report.tokens.len() as u64;
-            self.heard = Instant::now();
+            self.last_report_at = Instant::now();
             match report.error {
                 None => {
                     self.done.rows += n;
-                    if let Some(book) = self.book.as_mut().filter(|_| report.base_offset >= 0) {
+                    if let Some(book) =
+                        self.checkpoints.as_mut().filter(|_| report.base_offset >= 0)
+                    {
                         book.delivered(report.partition, report.base_offset + n as i64);
                     }
                 }
@@ -513,27 +524,29 @@ impl Sending<'_> {
     }
 
     /// Waits until everything is acknowledged or lost.
-    fn settle(&mut self) -> Result<()> {
-        self.heard = Instant::now();
+    fn await_acknowledgements(&mut self) -> Result<()> {
+        self.last_report_at = Instant::now();
         while self.producer.outstanding() > 0 || self.producer.reports_waiting() > 0 {
             let _ = self.producer.flush(Duration::from_millis(100));
-            self.look(Duration::from_millis(10));
-            if self.producer.outstanding() == 0 && self.heard.elapsed() > SILENCE {
+            self.poll_reports(Duration::from_millis(10));
+            if self.producer.outstanding() == 0 && self.last_report_at.elapsed() > REPORT_TIMEOUT {
                 break;
             }
             // Who asks again does not want to wait for a broker that is away.
-            if !self.watch.goes_on(None) && self.heard.elapsed() > SILENCE {
+            if !self.observer.should_continue(None)
+                && self.last_report_at.elapsed() > REPORT_TIMEOUT
+            {
                 self.done.lost = self.producer.outstanding() as u64;
                 return Err(stopped());
             }
         }
-        self.look(Duration::ZERO);
+        self.poll_reports(Duration::ZERO);
         self.done.why.take().map_or(Ok(()), Err)
     }
 }
 
 /// An address for everybody to see.
-fn without_login(url: &str) -> String {
+fn without_credentials(url: &str) -> String {
     match url.split_once("://") {
         Some((scheme, rest)) => {
             let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));

@@ -4,21 +4,21 @@
 //! `records` makes records of rows, `again` knows what is in the topic already, `args` what may be
 //! typed.
 
-mod again;
 mod args;
+mod checkpoint;
 mod job;
 mod records;
 
 pub use args::{File, Load};
-pub use job::{Done as FileDone, Input, Job, Outcome, Watch, run as run_job};
+pub use job::{FileOutcome as FileDone, Input, Job, LoadObserver, Outcome, run as run_job};
 pub use records::Shape;
 
 use crate::connect::Cluster;
-use crate::fail::{Done, Failure, Result};
+use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
 use crate::output::{Out, escape, grouped};
+use crate::stderr::{note, print_status};
 use crate::stop::{self, Stop};
-use crate::tell::{note, say};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::{Value, json};
 use std::io::{IsTerminal, stderr, stdin};
@@ -27,7 +27,7 @@ use wellhead::Code;
 use wellhead::streams::Format;
 use wellhead::streams::arrow::arrow_cast::display::{ArrayFormatter, FormatOptions};
 use wellhead::streams::format::Registered;
-use wellhead_files::{Found, ReadOptions, Reader, Told};
+use wellhead_files::{Finding, ReadOptions, Reader, UnreadableRows};
 
 /// Rows that a dry run shows.
 const ROWS_SHOWN: usize = 5;
@@ -40,7 +40,7 @@ const COLUMNS_SHOWN: usize = 12;
 const NAMED: usize = 60;
 
 /// How a file is understood, a line each; the last word of a line corrects it.
-fn understood(reader: &Reader) -> Vec<String> {
+fn describe_file(reader: &Reader) -> Vec<String> {
     let mut lines = Vec::new();
     let columns: Vec<String> = reader
         .columns()
@@ -52,39 +52,39 @@ fn understood(reader: &Reader) -> Vec<String> {
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     let format = reader.format_name().unwrap_or_default();
     lines.push(format!("{} ({format}): {}{more}", reader.name(), columns.join(", ")));
-    lines.extend(reader.understood().iter().map(finding));
+    lines.extend(reader.findings().iter().map(finding));
     lines
 }
 
-fn finding(f: &Found) -> String {
+fn finding(f: &Finding) -> String {
     format!("{} {f}  [--{}]", if f.sure { ' ' } else { '?' }, f.option.replace('_', "-"))
 }
 
 /// With `--json`, only guesses are printed, on standard error.
-fn report_guesses(file: &str, found: &[Found]) {
+fn report_guesses(file: &str, found: &[Finding]) {
     found.iter().filter(|f| !f.sure).for_each(|f| note(format_args!("{file}: {}", finding(f))));
 }
 
-struct Person {
+struct TerminalObserver {
     bar: ProgressBar,
     stop: Stop,
     quiet: bool,
 }
-impl Watch for Person {
+impl LoadObserver for TerminalObserver {
     fn opened(&mut self, reader: &Reader) {
         if self.quiet {
-            self.bar.suspend(|| report_guesses(reader.name(), reader.understood()));
+            self.bar.suspend(|| report_guesses(reader.name(), reader.findings()));
         } else {
-            self.bar.suspend(|| understood(reader).iter().for_each(say));
+            self.bar.suspend(|| describe_file(reader).iter().for_each(print_status));
         }
         self.bar.set_length(reader.progress().total().unwrap_or(0));
         self.bar.set_position(0);
     }
-    fn goes_on(&mut self, reader: Option<&Reader>) -> bool {
+    fn should_continue(&mut self, reader: Option<&Reader>) -> bool {
         if let Some(r) = reader {
             self.bar.set_position(r.progress().read());
         }
-        !self.stop.asked()
+        !self.stop.requested()
     }
 }
 
@@ -133,13 +133,13 @@ fn failure(e: wellhead::Error) -> Failure {
     Failure::new(text)
 }
 
-pub fn run(global: &Global, args: &Load) -> Done {
+pub fn run(global: &Global, args: &Load) -> CommandResult {
     let mut options = args.file.options()?;
     options.base.strict = args.strict;
     options.time.clone_from(&args.time);
     let inputs = inputs(args, &options)?;
     if args.dry_run {
-        return dry(global, &options, inputs);
+        return dry_run(global, &options, inputs);
     }
     let first = args.files.iter().find(|f| f.as_os_str() != "-");
     let topic = args.topic.clone().or_else(|| first.and_then(|f| topic_of(f)));
@@ -148,7 +148,7 @@ pub fn run(global: &Global, args: &Load) -> Done {
             .hint("--topic NAME says where the rows go."));
     };
     let cluster = Cluster::new(global);
-    cluster.reach()?;
+    cluster.check_reachable()?;
     let mut producer = vec![("message.timeout.ms".to_owned(), "30000".to_owned())];
     if let Some(codec) = &args.codec {
         producer.push(("compression.codec".to_owned(), codec.clone()));
@@ -179,9 +179,9 @@ pub fn run(global: &Global, args: &Load) -> Done {
         timeout: cluster.timeout,
     };
     let stop = stop::listen(|_| {})?;
-    let mut person = Person { bar: bar(), stop: stop.clone(), quiet: global.json };
-    let outcome = run_job(&job, inputs, &mut person);
-    person.bar.finish_and_clear();
+    let mut observer = TerminalObserver { bar: bar(), stop: stop.clone(), quiet: global.json };
+    let outcome = run_job(&job, inputs, &mut observer);
+    observer.bar.finish_and_clear();
     let outcome = outcome.map_err(|e| {
         if matches!(e.code, Code::FS | Code::INVALID_ARG) {
             failure(e)
@@ -189,52 +189,52 @@ pub fn run(global: &Global, args: &Load) -> Done {
             cluster.failure(&e)
         }
     })?;
-    tell(global, &job, &outcome, &stop)
+    print_outcome(global, &job, &outcome, &stop)
 }
 
 /// How many, and the first of them.
-fn left_out(told: &Told, file: &str, what: &str, row: &str) {
-    for bad in &told.first {
+fn print_skipped(skipped: &UnreadableRows, file: &str, what: &str, row: &str) {
+    for bad in &skipped.first {
         let text = if bad.text.is_empty() { String::new() } else { format!(": {}", bad.text) };
         note(format_args!("{row} {} of {file} {what}: {}{text}", grouped(bad.line), bad.why));
     }
-    let more = told.count - told.first.len() as u64;
+    let more = skipped.count - skipped.first.len() as u64;
     if more > 0 {
         note(format_args!("{} more of {file} {what}.", grouped(more)));
     }
 }
 
-fn counted(told: &Told) -> Value {
-    let first: Vec<Value> = told
+fn counted(skipped: &UnreadableRows) -> Value {
+    let first: Vec<Value> = skipped
         .first
         .iter()
         .map(|b| json!({ "line": b.line, "text": b.text, "reason": b.why }))
         .collect();
-    json!({ "rows": told.count, "first": first })
+    json!({ "rows": skipped.count, "first": first })
 }
 
 fn rows(n: u64) -> String {
     format!("{} row{}", grouped(n), if n == 1 { "" } else { "s" })
 }
 
-fn tell(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> Done {
+fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> CommandResult {
     let topic = &job.topic;
     let mut failures = Vec::new();
     for f in &outcome.files {
         if global.json {
             report_guesses(&f.name, &f.found);
         } else {
-            f.found.iter().map(finding).for_each(say);
+            f.found.iter().map(finding).for_each(print_status);
         }
         if let Some(warning) = &f.warning {
             note(format_args!("{warning}."));
         }
-        left_out(&f.unreadable, &f.name, "is left out", "Line");
-        left_out(&f.refused, &f.name, "is left out", "Row");
-        if f.endless > 0 {
+        print_skipped(&f.unreadable, &f.name, "is left out", "Line");
+        print_skipped(&f.refused, &f.name, "is left out", "Row");
+        if f.infinite_numbers > 0 {
             note(format_args!(
                 "{} of {} are infinite, which JSON does not have: they are null.",
-                grouped(f.endless),
+                grouped(f.infinite_numbers),
                 f.name
             ));
         }
@@ -255,19 +255,20 @@ fn tell(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> Done {
             let text = format!(
                 "{} is not whole in {topic}: {} are there{lost} ({why})",
                 f.name,
-                rows(f.rows + f.there)
+                rows(f.rows + f.already_present)
             );
             failures.push(Failure::new(text).hint("The same command goes on behind them."));
         } else if !global.json {
-            let known = if f.known { " already; --again loads them once more" } else { "" };
-            let there = if f.there > 0 && !f.known {
-                format!(", {} were there", grouped(f.there))
+            let known =
+                if f.already_loaded { " already; --again loads them once more" } else { "" };
+            let there = if f.already_present > 0 && !f.already_loaded {
+                format!(", {} were there", grouped(f.already_present))
             } else {
                 String::new()
             };
-            say(format_args!(
+            print_status(format_args!(
                 "{topic} has {} of {}{known}{there}.",
-                rows(f.rows + f.there),
+                rows(f.rows + f.already_present),
                 f.name
             ));
         }
@@ -282,7 +283,7 @@ fn tell(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> Done {
                 json!({
                     "file": f.name,
                     "rows": f.rows,
-                    "already_there": f.there,
+                    "already_there": f.already_present,
                     "unreadable": counted(&f.unreadable),
                     "refused": counted(&f.refused),
                     "lost": f.lost,
@@ -290,23 +291,23 @@ fn tell(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> Done {
             })
             .collect();
         out.value(
-            &json!({ "topic": topic, "created": outcome.made, "files": files, "sql": statement }),
+            &json!({ "topic": topic, "created": outcome.topic_created, "files": files, "sql": statement }),
         )?;
     } else if let (Some(s), true) = (&statement, failures.is_empty()) {
         out.line(&escape::sql(s))?;
     }
     out.flush()?;
-    if stop.asked() {
+    if stop.requested() {
         let _ = Failure::each(failures).map_err(|f| f.report());
         return stop.early();
     }
     Failure::each(failures)?;
     let refused: u64 = outcome.files.iter().map(|f| f.refused.count).sum();
-    if refused > 0 { Err(Failure::told(1)) } else { Ok(()) }
+    if refused > 0 { Err(Failure::already_reported(1)) } else { Ok(()) }
 }
 
 /// Shows what would be loaded: how each file is understood, and its first rows.
-fn dry(global: &Global, options: &ReadOptions, inputs: Vec<Input>) -> Done {
+fn dry_run(global: &Global, options: &ReadOptions, inputs: Vec<Input>) -> CommandResult {
     let mut out = Out::stdout(global.json);
     for input in inputs {
         let mut options = options.clone();
@@ -324,7 +325,7 @@ fn dry(global: &Global, options: &ReadOptions, inputs: Vec<Input>) -> Done {
                 .map(|c| json!({ "name": c.field.name, "type": c.field.ty.to_string() }))
                 .collect();
             let found: Vec<Value> = reader
-                .understood()
+                .findings()
                 .iter()
                 .map(|f| {
                     json!({
@@ -344,10 +345,10 @@ fn dry(global: &Global, options: &ReadOptions, inputs: Vec<Input>) -> Done {
             }))?;
             continue;
         }
-        understood(&reader).iter().for_each(say);
-        left_out(reader.unreadable(), reader.name(), "would be left out", "Line");
+        describe_file(&reader).iter().for_each(print_status);
+        print_skipped(reader.unreadable(), reader.name(), "would be left out", "Line");
         let more = if reader.rows() < ROWS_CHECKED { "" } else { "more than " };
-        say(format_args!("{more}{}", rows(reader.rows())));
+        print_status(format_args!("{more}{}", rows(reader.rows())));
         let Some(batch) = first else { continue };
         let shown = COLUMNS_SHOWN.min(batch.num_columns());
         let style = FormatOptions::default();

@@ -72,7 +72,7 @@ enum Value {
 }
 
 /// Makes records of one file's batches.
-pub struct Maker {
+pub struct RecordEncoder {
     key: Option<(usize, Box<dyn Encoder>)>,
     time: Option<usize>,
     /// None: guessed from the size of each number.
@@ -80,12 +80,16 @@ pub struct Maker {
     value: Value,
     pub format: Format,
     /// Numbers that JSON does not have, written as null.
-    pub endless: u64,
+    pub infinite_numbers: u64,
 }
 
-impl Maker {
+impl RecordEncoder {
     /// The columns of `reader` are chosen here: it must not have given a batch yet.
-    pub fn new(reader: &mut Reader, shape: &Shape, time_unit: Option<TimeUnit>) -> Result<Maker> {
+    pub fn new(
+        reader: &mut Reader,
+        shape: &Shape,
+        time_unit: Option<TimeUnit>,
+    ) -> Result<RecordEncoder> {
         let columns: Vec<Column> = reader.columns().to_vec();
         let find = |name: &Option<String>| {
             name.as_ref()
@@ -134,7 +138,7 @@ impl Maker {
             Some(k) => Some((k, Format::Text.encoder(&[reader.columns()[k].field.clone()])?)),
             None => None,
         };
-        Ok(Maker { key, time, time_unit, value, format, endless: 0 })
+        Ok(RecordEncoder { key, time, time_unit, value, format, infinite_numbers: 0 })
     }
 
     pub fn records(&mut self, batch: &RecordBatch, texts: Option<&Texts>) -> Result<Records> {
@@ -155,7 +159,7 @@ impl Maker {
                 let made: Vec<ArrayRef> = made.collect();
                 if self.format == Format::Json {
                     let floats = made.iter().filter_map(|c| c.as_primitive_opt::<Float64Type>());
-                    self.endless += floats
+                    self.infinite_numbers += floats
                         .map(|c| c.iter().flatten().filter(|x| x.is_infinite()).count() as u64)
                         .sum::<u64>();
                 }
@@ -230,7 +234,7 @@ mod tests {
             &wellhead_files::Options::default(),
         )
         .expect("a table");
-        let mut maker = Maker::new(&mut reader, shape, None).expect("a shape that fits");
+        let mut maker = RecordEncoder::new(&mut reader, shape, None).expect("a shape that fits");
         let batch = reader.next_batch().expect("rows").expect("a batch");
         let r = maker.records(&batch, reader.texts()).expect("records");
         let text = |b: &[u8]| String::from_utf8(b.to_vec()).expect("text");

@@ -1,6 +1,6 @@
 //! INSERT INTO ... VALUES: rows by hand, which are there when the statement ends.
 
-use super::mistake::{Mistake, Outcome};
+use super::error::{Outcome, StatementError};
 use crate::connect::Cluster;
 use crate::fail::Failure;
 use std::time::{Duration, Instant};
@@ -49,7 +49,7 @@ pub fn values(
     let left = producer.flush(cluster.timeout);
     while producer.reports_waiting() > 0 && reports(Duration::ZERO) {}
     if let Some(e) = failed {
-        return Err(Mistake::Other(cluster.topic_failure(admin, &topic, &e)));
+        return Err(StatementError::Other(cluster.topic_failure(admin, &topic, &e)));
     }
     if left > 0 {
         return Err(Failure::new(format!(

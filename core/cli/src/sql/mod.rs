@@ -3,24 +3,24 @@
 //! Owns: where statements come from, and how a session ends. What statements do is `session`'s,
 //! what a SELECT gives is `answer`'s, how rows look is `print`'s.
 
-mod answer;
-mod habits;
+mod error;
 mod history;
 mod insert;
-mod mistake;
+mod meta_commands;
 mod print;
 mod prompt;
 mod queries;
+mod select;
 mod session;
 mod signals;
 
-pub use answer::{Answers, Engine, Maker, answer_by};
+pub use select::{Engine, EngineFactory, ResultStream, set_engine_factory};
 
 use crate::args::Sql;
 use crate::connect::Cluster;
-use crate::fail::{Done, Failure, Result};
+use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
-use crate::tell::say;
+use crate::stderr::print_status;
 use session::Session;
 use signals::Signals;
 use std::io::{IsTerminal, Read, stdin, stdout};
@@ -33,7 +33,7 @@ use wellhead::streams::sql::memory::MemoryLimit;
 /// end.
 const SCRIPT_BYTES_MAX: u64 = 16_000_000;
 
-pub fn run(global: &Global, args: &Sql) -> Done {
+pub fn run(global: &Global, args: &Sql) -> CommandResult {
     let memory_limit = args.memory_limit.as_deref().map(MemoryLimit::parse).transpose()?;
     let script = script(args)?;
     let ours =
@@ -50,13 +50,13 @@ pub fn run(global: &Global, args: &Sql) -> Done {
         .or_else(|| embedded.as_ref().and_then(Broker::registry_url));
     let mut session = Session::new(cluster, json, signals.clone(), args.state_dir.clone())?;
     session.catalog.registry = registry;
-    session.questions.memory_limit = memory_limit;
+    session.selects.memory_limit = memory_limit;
     session.queries.replicas = args.replication_factor.unwrap_or(-1);
     let done = match script {
         None => {
             // Files can be asked without a broker.
-            if let Err(e) = session.reach() {
-                say(e);
+            if let Err(e) = session.check_reachable() {
+                print_status(e);
             }
             prompt::run(&mut session)
         }
@@ -107,9 +107,9 @@ fn read_file(path: &Path) -> Result<String> {
 
 /// What a script started has worked on everything that was there when the script ended, or goes on
 /// until it is told to stop.
-fn finish(session: &mut Session, keep_running: bool, signals: &Signals) -> Done {
+fn finish(session: &mut Session, keep_running: bool, signals: &Signals) -> CommandResult {
     if !keep_running {
-        return if signals.asked_to_end() || signals.interrupts() > 0 {
+        return if signals.shutdown_requested() || signals.interrupts() > 0 {
             Ok(())
         } else {
             session.queries.catch_up()
@@ -119,7 +119,7 @@ fn finish(session: &mut Session, keep_running: bool, signals: &Signals) -> Done 
         return Err(Failure::new("There is no query to keep running")
             .hint("CREATE STREAM or TABLE ... AS SELECT, and INSERT INTO ... SELECT, begin one."));
     }
-    let go_on = signals.go_on();
+    let go_on = signals.not_interrupted();
     while go_on() {
         session.queries.failed()?;
         // A signal comes on another thread; nobody waits longer than this for it.

@@ -1,7 +1,7 @@
 //! Rows on a terminal, as a table that grows, or as lines of JSON. Rows go out as they come: what
 //! is held is the few by which the first columns get their widths.
 
-use crate::fail::Done;
+use crate::fail::CommandResult;
 use crate::output::{Out, escape};
 use serde_json::Value;
 use std::io::{IsTerminal, stdout};
@@ -50,7 +50,7 @@ impl Rows {
         })
     }
     /// Rows that came; at most `limit` of all.
-    pub fn more(&mut self, chunk: &Chunk, limit: u64) -> Done {
+    pub fn more(&mut self, chunk: &Chunk, limit: u64) -> CommandResult {
         let room = usize::try_from(limit.saturating_sub(self.printed)).unwrap_or(usize::MAX);
         let chunk = if chunk.len() > room { &chunk.slice(0, room) } else { chunk };
         self.printed += chunk.len() as u64;
@@ -73,7 +73,7 @@ impl Rows {
         }
         Ok(())
     }
-    fn json(&mut self, chunk: &Chunk) -> Done {
+    fn json(&mut self, chunk: &Chunk) -> CommandResult {
         let (mut bytes, mut ends) = (Vec::new(), Vec::new());
         self.lines.encode(&chunk.columns, &mut bytes, &mut ends)?;
         let (mut gone, mut gone_ends) = (Vec::new(), Vec::new());
@@ -102,14 +102,14 @@ impl Rows {
         Ok(())
     }
     /// What came is to be seen now, as the next rows may take long.
-    pub fn flush(&mut self) -> Done {
+    pub fn flush(&mut self) -> CommandResult {
         if !self.waiting.is_empty() {
             self.rows()?;
         }
         self.out.flush()
     }
     /// The answer is whole.
-    pub fn finish(mut self) -> Done {
+    pub fn finish(mut self) -> CommandResult {
         if !self.out.json {
             self.rows()?;
             self.out.line(&format!(
@@ -121,7 +121,7 @@ impl Rows {
         self.out.flush()
     }
     /// Prints the rows of a table that wait, below the head.
-    fn rows(&mut self) -> Done {
+    fn rows(&mut self) -> CommandResult {
         let width = |s: &str| s.chars().count();
         let rows = std::mem::take(&mut self.waiting);
         if self.widths.is_empty() {
@@ -183,7 +183,7 @@ fn object<'a>(members: impl Iterator<Item = (&'a str, &'a Value)>) -> String {
 }
 
 /// What SHOW and DESCRIBE list.
-pub fn list(json: bool, head: &[&str], rows: &[Vec<String>]) -> Done {
+pub fn list(json: bool, head: &[&str], rows: &[Vec<String>]) -> CommandResult {
     let mut out = Out::stdout(json);
     if json {
         for row in rows {
@@ -206,7 +206,7 @@ pub fn list(json: bool, head: &[&str], rows: &[Vec<String>]) -> Done {
 }
 
 /// What EXPLAIN gives.
-pub fn plan(json: bool, text: &str) -> Done {
+pub fn plan(json: bool, text: &str) -> CommandResult {
     let mut out = Out::stdout(json);
     if json {
         out.value(&serde_json::json!({ "plan": text }))?;

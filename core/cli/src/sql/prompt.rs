@@ -1,12 +1,12 @@
 //! The prompt: lines until a semicolon, with history and editing. They are read on a thread of
 //! their own, so that a session that is asked to end does not wait for the next key.
 
-use super::habits::{Asked, asked};
 use super::history::History;
+use super::meta_commands::{MetaCommand, parse_meta_command};
 use super::read_file;
 use super::session::Session;
-use crate::fail::{Done, Failure};
-use crate::tell::say;
+use crate::fail::{CommandResult, Failure};
+use crate::stderr::print_status;
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
@@ -78,11 +78,11 @@ const WORDS: [&str; 38] = [
     "KEY",
 ];
 
-struct Lines {
+struct EditorHelper {
     /// Streams, tables and queries.
     names: Vec<String>,
 }
-impl Validator for Lines {
+impl Validator for EditorHelper {
     fn validate(&self, cx: &mut ValidationContext<'_>) -> rustyline::Result<ValidationResult> {
         Ok(if complete(cx.input()) {
             ValidationResult::Valid(None)
@@ -91,7 +91,7 @@ impl Validator for Lines {
         })
     }
 }
-impl Completer for Lines {
+impl Completer for EditorHelper {
     type Candidate = String;
     fn complete(
         &self,
@@ -116,8 +116,8 @@ impl Completer for Lines {
     }
 }
 /// What is said behind a text that goes on, until the next key.
-struct Remark(&'static str);
-impl Hint for Remark {
+struct ContinuationHint(&'static str);
+impl Hint for ContinuationHint {
     fn display(&self) -> &str {
         self.0
     }
@@ -125,31 +125,31 @@ impl Hint for Remark {
         None
     }
 }
-impl Hinter for Lines {
-    type Hint = Remark;
-    fn hint(&self, line: &str, pos: usize, _: &Context<'_>) -> Option<Remark> {
+impl Hinter for EditorHelper {
+    type Hint = ContinuationHint;
+    fn hint(&self, line: &str, pos: usize, _: &Context<'_>) -> Option<ContinuationHint> {
         (pos == line.len() && line.ends_with('\n') && !complete(line))
-            .then_some(Remark("  (a ; ends the statement)"))
+            .then_some(ContinuationHint("  (a ; ends the statement)"))
     }
 }
-impl Highlighter for Lines {}
-impl Helper for Lines {}
+impl Highlighter for EditorHelper {}
+impl Helper for EditorHelper {}
 
 /// Whether a text can be run: it is a word for the prompt itself, nothing at all, or ends with a
 /// semicolon that ends a statement.
 fn complete(text: &str) -> bool {
-    text.trim().is_empty() || asked(text).is_some() || ended(text)
+    text.trim().is_empty() || parse_meta_command(text).is_some() || ended(text)
 }
 
 /// To the terminal; one that was closed meanwhile ends the session when the next line is read.
-fn tell(line: impl std::fmt::Display) {
+fn print_line(line: impl std::fmt::Display) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
 /// How often a session that waits for a line looks whether it shall end.
-const LOOK: Duration = Duration::from_millis(200);
+const SHUTDOWN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-fn editor() -> rustyline::Result<Editor<Lines, FileHistory>> {
+fn editor() -> rustyline::Result<Editor<EditorHelper, FileHistory>> {
     let config = Config::builder().auto_add_history(true).max_history_size(10_000)?.build();
     Editor::with_config(config)
 }
@@ -165,7 +165,7 @@ fn read_lines(asks: Receiver<Vec<String>>, lines: &Sender<rustyline::Result<Stri
         let _ = editor.load_history(f);
     }
     for names in asks {
-        editor.set_helper(Some(Lines { names }));
+        editor.set_helper(Some(EditorHelper { names }));
         let line = editor.readline("wellhead> ");
         // At once: a terminal may be closed at any time.
         if line.is_ok()
@@ -180,22 +180,22 @@ fn read_lines(asks: Receiver<Vec<String>>, lines: &Sender<rustyline::Result<Stri
 }
 
 /// The terminal as it was before a line was begun, which nobody will finish.
-fn give_back(terminal: Option<&Termios>) {
+fn restore_terminal(terminal: Option<&Termios>) {
     if let Some(t) = terminal {
         let _ = tcsetattr(std::io::stdin(), OptionalActions::Now, t);
         // Pasted text comes plain again.
-        tell("\x1b[?2004l");
+        print_line("\x1b[?2004l");
     }
 }
 
-pub fn run(session: &mut Session) -> Done {
+pub fn run(session: &mut Session) -> CommandResult {
     let terminal = tcgetattr(std::io::stdin()).ok();
     let ((ask, asks), (lines, typed)) = (mpsc::channel(), mpsc::channel());
     let reader = std::thread::Builder::new().name("prompt".into());
     reader
         .spawn(move || read_lines(asks, &lines))
         .map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
-    tell(format_args!(
+    print_line(format_args!(
         "wellhead sql {} at {}. Statements end with ; and help shows them.",
         wellhead::VERSION_AND_COMMIT,
         session.bootstrap()
@@ -204,48 +204,48 @@ pub fn run(session: &mut Session) -> Done {
         // The thread ends when the terminal cannot be read, and has said so.
         let _ = ask.send(session.names());
         let line = loop {
-            match typed.recv_timeout(LOOK) {
-                Err(mpsc::RecvTimeoutError::Timeout) if !session.asked_to_end() => {}
+            match typed.recv_timeout(SHUTDOWN_POLL_INTERVAL) {
+                Err(mpsc::RecvTimeoutError::Timeout) if !session.shutdown_requested() => {}
                 other => break other,
             }
         };
         match line {
             Ok(Ok(text)) => {
                 // A mistake ends a statement and not the session.
-                let done = match asked(&text) {
-                    Some(Asked::Exit) => break,
-                    Some(Asked::Help) => {
-                        tell(HELP);
+                let done = match parse_meta_command(&text) {
+                    Some(MetaCommand::Exit) => break,
+                    Some(MetaCommand::Help) => {
+                        print_line(HELP);
                         Ok(())
                     }
-                    Some(Asked::Statements(same)) => session.script(&same),
-                    Some(Asked::File(path)) => {
+                    Some(MetaCommand::Statements(same)) => session.script(&same),
+                    Some(MetaCommand::File(path)) => {
                         read_file(path.as_ref()).and_then(|text| session.script(&text))
                     }
-                    Some(Asked::No(instead)) => Err(Failure::new(instead)),
+                    Some(MetaCommand::Unsupported(instead)) => Err(Failure::new(instead)),
                     None => session.script(&text),
                 };
                 if let Err(e) = done {
-                    say(e);
+                    print_status(e);
                 }
             }
             Ok(Err(ReadlineError::Interrupted)) => {}
             Ok(Err(ReadlineError::Eof)) => break,
             // A terminal that was closed is none any more, and its session ends in order.
-            Ok(Err(_)) if session.asked_to_end() || !std::io::stdin().is_terminal() => break,
+            Ok(Err(_)) if session.shutdown_requested() || !std::io::stdin().is_terminal() => break,
             Ok(Err(e)) => return Err(Failure::new(format!("The terminal cannot be read: {e}"))),
             Err(_) => {
-                give_back(terminal.as_ref());
+                restore_terminal(terminal.as_ref());
                 break;
             }
         }
-        session.queries.tell_failed();
-        if session.asked_to_end() {
+        session.queries.report_failures();
+        if session.shutdown_requested() {
             break;
         }
     }
     if session.queries.count() > 0 {
-        tell(format_args!(
+        print_line(format_args!(
             "Ending {} queries; the same statements go on where they stopped.",
             session.queries.count()
         ));
@@ -283,7 +283,7 @@ mod tests {
 
     #[test]
     fn the_tab_key_knows_names_and_words() {
-        let lines = Lines { names: vec!["orders".into(), "Offers".into()] };
+        let lines = EditorHelper { names: vec!["orders".into(), "Offers".into()] };
         let history = DefaultHistory::new();
         let of = |line: &str| lines.complete(line, line.len(), &Context::new(&history)).unwrap();
         assert_eq!(of("SELECT * FROM o"), (14, vec!["orders".to_owned(), "Offers".to_owned()]));

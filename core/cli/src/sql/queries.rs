@@ -3,10 +3,10 @@
 //! Owns: how a CREATE ... AS or an INSERT INTO ... SELECT begins and ends, and what goes with it
 //! when it is replaced. What it makes is read from its topic, as by anybody else.
 
-use super::mistake::{Mistake, Outcome};
+use super::error::{Outcome, StatementError};
 use crate::connect::Cluster;
-use crate::fail::{Done, Failure};
-use crate::tell::say;
+use crate::fail::{CommandResult, Failure};
+use crate::stderr::print_status;
 use std::collections::BTreeSet;
 use std::hash::Hasher;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ use wellhead_base::props::nearest;
 pub const PREFIX: &str = "wellhead-sql-";
 
 /// The queries that run, in the order in which they were begun.
-pub struct Queries {
+pub struct ContinuousQueries {
     cluster: Cluster,
     state_dir: Option<PathBuf>,
     /// Of the topics that the session makes; -1: the broker's default.
@@ -35,34 +35,34 @@ struct Running {
     id: String,
     text: String,
     /// The stream or table that it made; None for INSERT.
-    made: Option<String>,
+    creates: Option<String>,
     into: String,
     reads: BTreeSet<String>,
     app: App,
     /// Its failure was told.
-    told: bool,
+    failure_reported: bool,
     /// The rows that are in none of its answers, as far as they were told.
-    left_out: Told,
+    dropped: Told,
 }
 impl Running {
     /// What its rows came to that are in no answer. Nothing where it does not run.
-    fn left_out(&self) -> Told {
+    fn dropped(&self) -> Told {
         let wait = Duration::from_secs(1);
         if self.app.state() == State::Running {
             self.app.told(wait).unwrap_or_default()
         } else {
-            self.left_out.clone()
+            self.dropped.clone()
         }
     }
     /// Says so: whatever is new, at the end with the last counts.
-    fn tell(&mut self, ends: bool) {
-        let now = self.left_out();
+    fn report_dropped(&mut self, ends: bool) {
+        let now = self.dropped();
         for e in now.entries().iter().filter(|e| {
-            if ends { !self.left_out.entries().contains(e) } else { !self.left_out.has(e) }
+            if ends { !self.dropped.entries().contains(e) } else { !self.dropped.has(e) }
         }) {
-            say(format_args!("{}: {e}", self.id));
+            print_status(format_args!("{}: {e}", self.id));
         }
-        self.left_out = now;
+        self.dropped = now;
     }
 }
 
@@ -82,9 +82,9 @@ fn sink(plan: &Plan) -> String {
     sink.expect("a query that runs writes to a topic")
 }
 
-impl Queries {
-    pub fn new(cluster: Cluster, state_dir: Option<PathBuf>) -> Queries {
-        Queries { cluster, state_dir, replicas: -1, running: Vec::new() }
+impl ContinuousQueries {
+    pub fn new(cluster: Cluster, state_dir: Option<PathBuf>) -> ContinuousQueries {
+        ContinuousQueries { cluster, state_dir, replicas: -1, running: Vec::new() }
     }
     pub fn count(&self) -> usize {
         self.running.len()
@@ -101,7 +101,7 @@ impl Queries {
             State::Stopped => "stopped".to_owned(),
             State::Failed(e) => format!("failed: {}", e.message()),
         };
-        let left_out = |q: &Running| q.left_out().to_string().replace('\n', "; ");
+        let left_out = |q: &Running| q.dropped().to_string().replace('\n', "; ");
         self.running
             .iter()
             .map(|q| vec![q.id.clone(), state(q), q.text.clone(), left_out(q)])
@@ -120,7 +120,7 @@ impl Queries {
         if let Some(q) = self.running.iter().find(|q| q.text == text) {
             return Err(Error::invalid_arg(format!("{} does that already", q.id)).into());
         }
-        let made = match s {
+        let creates = match s {
             Statement::CreateAs { name, .. } => Some(name.as_str()),
             _ => None,
         };
@@ -134,7 +134,7 @@ impl Queries {
         // The same statement over the same topics is the same program, with its state and its place
         // in them.
         let mut config =
-            Config::new(format!("{PREFIX}{:016x}", mark(&identity.json_for_naming())), "");
+            Config::new(format!("{PREFIX}{:016x}", plan_hash(&identity.json_for_naming())), "");
         config.client = self.cluster.properties(&[]);
         config.state_dir.clone_from(&self.state_dir);
         // Rows are to be seen soon, and nobody waits for them in masses here.
@@ -149,9 +149,9 @@ impl Queries {
                             takes another topic.";
                 return Err(Failure::new(e.message()).hint(ways).into());
             }
-            return Err(Mistake::Other(self.cluster.failure(&e)));
+            return Err(StatementError::Other(self.cluster.failure(&e)));
         }
-        let word = if made.is_some() { "made" } else { "insert" };
+        let word = if creates.is_some() { "made" } else { "insert" };
         let base = format!("{word}_{into}").replace(['.', '-'], "_");
         // One more than there are queries is enough to have one free.
         let id = (1..=self.running.len() + 1)
@@ -160,41 +160,37 @@ impl Queries {
         let id = id.unwrap_or(base);
         next.detach();
         *catalog = next;
-        let what = made.map_or_else(|| format!("rows go into {into}"), |m| format!("{m} is made"));
+        let what =
+            creates.map_or_else(|| format!("rows go into {into}"), |m| format!("{m} is made"));
         let line = format!("{what}, by the query {id}");
-        let made = made.map(str::to_owned);
+        let creates = creates.map(str::to_owned);
         self.running.push(Running {
             id,
             text,
-            made,
+            creates,
             into,
             reads: sources(&plan),
             app,
-            told: false,
-            left_out: Told::default(),
+            failure_reported: false,
+            dropped: Told::default(),
         });
         Ok(line)
     }
 
     /// CREATE OR REPLACE ... AS: the rows and the state of the former query go, and it begins anew.
-    pub fn begin_anew(
-        &mut self,
-        catalog: &mut Catalog,
-        s: &Statement,
-        name: &str,
-    ) -> Outcome<String> {
+    pub fn replace(&mut self, catalog: &mut Catalog, s: &Statement, name: &str) -> Outcome<String> {
         // A statement that is wrong replaces nothing.
         let mut plan = Plan::default();
         catalog.clone().execute(&mut plan, &Statement::Replace(Box::new(s.clone())))?;
         crate::topic::protect_registry(&sink(&plan))?;
-        self.end_made(name, &sink(&plan))?;
+        self.stop_creators(name, &sink(&plan))?;
         catalog.forget(name);
         self.begin(catalog, s, Former::Replaced)
     }
 
     /// Ends the queries that made a stream or table; an error where others use its topic.
-    pub fn end_made(&mut self, name: &str, topic: &str) -> Outcome {
-        let of_it = |q: &Running| q.made.as_deref() == Some(name);
+    pub fn stop_creators(&mut self, name: &str, topic: &str) -> Outcome {
+        let of_it = |q: &Running| q.creates.as_deref() == Some(name);
         if let Some(q) =
             self.running.iter().find(|q| !of_it(q) && (q.into == topic || q.reads.contains(topic)))
         {
@@ -212,7 +208,7 @@ impl Queries {
 
     /// Waits until the session's queries that feed these topics have worked on everything that was
     /// there.
-    pub fn settle(&self, reads: &BTreeSet<String>) -> Done {
+    pub fn catch_up_upstream(&self, reads: &BTreeSet<String>) -> CommandResult {
         let mut wanted = reads.clone();
         let mut feeding: Vec<&Running> = Vec::new();
         // One feeds another only where it was begun first.
@@ -230,7 +226,7 @@ impl Queries {
         Ok(())
     }
     /// The same for every query.
-    pub fn catch_up(&self) -> Done {
+    pub fn catch_up(&self) -> CommandResult {
         for q in &self.running {
             q.app
                 .catch_up(self.cluster.timeout)
@@ -249,34 +245,36 @@ impl Queries {
         };
         Ok(self.end(at)?)
     }
-    fn end(&mut self, at: usize) -> Done {
+    fn end(&mut self, at: usize) -> CommandResult {
         let mut q = self.running.remove(at);
-        q.tell(true);
+        q.report_dropped(true);
         match q.app.stop(self.cluster.timeout) {
-            Err(e) if !q.told => Err(Failure::new(format!("{} had failed: {}", q.id, e.message()))),
+            Err(e) if !q.failure_reported => {
+                Err(Failure::new(format!("{} had failed: {}", q.id, e.message())))
+            }
             _ => Ok(()),
         }
     }
 
     /// The first query that failed.
-    pub fn failed(&mut self) -> Done {
+    pub fn failed(&mut self) -> CommandResult {
         for q in &mut self.running {
-            if let (State::Failed(e), false) = (q.app.state(), q.told) {
-                q.told = true;
+            if let (State::Failed(e), false) = (q.app.state(), q.failure_reported) {
+                q.failure_reported = true;
                 return Err(Failure::new(format!("The query {} failed: {}", q.id, e.message())));
             }
         }
         Ok(())
     }
     /// What went wrong in the queries since it was last told.
-    pub fn tell_failed(&mut self) {
-        self.running.iter_mut().for_each(|q| q.tell(false));
+    pub fn report_failures(&mut self) {
+        self.running.iter_mut().for_each(|q| q.report_dropped(false));
         while let Err(e) = self.failed() {
-            say(e);
+            print_status(e);
         }
     }
     /// Ends all queries, the last first. They commit, so that the same statements go on there.
-    pub fn stop(&mut self) -> Done {
+    pub fn stop(&mut self) -> CommandResult {
         let mut outcome = Ok(());
         while !self.running.is_empty() {
             outcome = outcome.and(self.end(self.running.len() - 1));
@@ -286,7 +284,7 @@ impl Queries {
 }
 
 /// The name of a program's group outlives versions of this one.
-fn mark(plan: &str) -> u64 {
+fn plan_hash(plan: &str) -> u64 {
     let mut hash = Fnv::default();
     // A registry is the same at each of its addresses.
     let mut rest = plan;

@@ -3,14 +3,14 @@
 //! Owns: the names that statements gave, and the topics that they stand for. Queries that run are
 //! `queries`', what a SELECT gives is `answer`'s, rows by hand are `insert`'s.
 
-use super::answer::Questions;
-use super::mistake::{Mistake, Outcome};
-use super::queries::{PREFIX, Queries};
+use super::error::{Outcome, StatementError};
+use super::queries::{ContinuousQueries, PREFIX};
+use super::select::SelectRunner;
 use super::signals::Signals;
 use super::{insert, print};
 use crate::connect::Cluster;
-use crate::fail::{Done, Failure, Result};
-use crate::tell::say;
+use crate::fail::{CommandResult, Failure, Result};
+use crate::stderr::print_status;
 use std::path::PathBuf;
 use wellhead::admin::NewTopic;
 use wellhead::streams::plan::{Plan, SourceKind};
@@ -23,8 +23,8 @@ pub struct Session {
     cluster: Cluster,
     admin: Admin,
     pub catalog: Catalog,
-    pub queries: Queries,
-    pub questions: Questions,
+    pub queries: ContinuousQueries,
+    pub selects: SelectRunner,
     json: bool,
     /// Nothing is said of what was done, as nobody looks.
     pub quiet: bool,
@@ -42,14 +42,14 @@ impl Session {
         state_dir: Option<PathBuf>,
     ) -> Result<Session> {
         let admin = Admin::new(cluster.properties(&[]))?;
-        let queries = Queries::new(cluster.clone(), state_dir);
-        let questions = Questions::new(cluster.clone(), json, signals.clone());
+        let queries = ContinuousQueries::new(cluster.clone(), state_dir);
+        let selects = SelectRunner::new(cluster.clone(), json, signals.clone());
         Ok(Session {
             cluster,
             admin,
             catalog: Catalog::new(),
             queries,
-            questions,
+            selects,
             json,
             quiet: false,
             signals,
@@ -57,9 +57,9 @@ impl Session {
         })
     }
     /// Fails at once where no broker is.
-    pub fn reach(&mut self) -> Done {
+    pub fn check_reachable(&mut self) -> CommandResult {
         if !self.reached {
-            self.cluster.reach()?;
+            self.cluster.check_reachable()?;
             self.reached = true;
         }
         Ok(())
@@ -70,26 +70,26 @@ impl Session {
     pub fn names(&self) -> Vec<String> {
         self.catalog.entries().map(|e| e.name.clone()).chain(self.queries.ids().cloned()).collect()
     }
-    pub fn asked_to_end(&self) -> bool {
-        self.signals.asked_to_end()
+    pub fn shutdown_requested(&self) -> bool {
+        self.signals.shutdown_requested()
     }
     fn say(&self, line: &str) {
         if !self.quiet {
-            say(line);
+            print_status(line);
         }
     }
 
     /// Runs all statements of a text, which is read whole before the first is run. The first that
     /// fails ends it.
-    pub fn script(&mut self, text: &str) -> Done {
-        let go_on = self.signals.go_on();
+    pub fn script(&mut self, text: &str) -> CommandResult {
+        let go_on = self.signals.not_interrupted();
         for (statement, place) in sql::parse_script(text)? {
             if !go_on() {
                 break;
             }
             self.run(&statement).map_err(|e| match e {
-                Mistake::Sql(e) => Failure::new(place.of(&e).message()),
-                Mistake::Other(f) => f,
+                StatementError::Sql(e) => Failure::new(place.of(&e).message()),
+                StatementError::Other(f) => f,
             })?;
         }
         Ok(())
@@ -97,7 +97,7 @@ impl Session {
 
     fn run(&mut self, s: &Statement) -> Outcome {
         if !matches!(s, Statement::Ask(q) if q.topics(&self.catalog).is_empty()) {
-            self.reach()?;
+            self.check_reachable()?;
         }
         match s {
             Statement::Create { name, .. } => self.create(s, name),
@@ -114,7 +114,7 @@ impl Session {
             }
             Statement::Replace(new) => match &**new {
                 Statement::CreateAs { name, .. } => {
-                    let line = self.queries.begin_anew(&mut self.catalog, new, name)?;
+                    let line = self.queries.replace(&mut self.catalog, new, name)?;
                     self.say(&line);
                     Ok(())
                 }
@@ -133,8 +133,8 @@ impl Session {
                 )?);
                 Ok(())
             }
-            Statement::Select(q) => self.questions.select(q, &self.catalog, &mut self.queries),
-            Statement::Ask(q) => self.questions.ask(q, &self.catalog, &mut self.queries),
+            Statement::Select(q) => self.selects.select(q, &self.catalog, &mut self.queries),
+            Statement::Ask(q) => self.selects.execute(q, &self.catalog, &mut self.queries),
             Statement::Explain(_) => {
                 let Answer::Text(text) = self.catalog.clone().execute(&mut Plan::default(), s)?
                 else {
@@ -177,7 +177,7 @@ impl Session {
             if delete_topic {
                 crate::topic::protect_registry(&topic)?;
             }
-            self.queries.end_made(&e.name, &topic)?;
+            self.queries.stop_creators(&e.name, &topic)?;
             if delete_topic && !topic.is_empty() {
                 for (_, outcome) in self
                     .admin
@@ -293,7 +293,12 @@ impl Session {
             .find(|t| *t.name == *topic && (t.error.is_none() || !t.partitions.is_empty()));
         Ok(there.map(|t| t.partitions.len() as i32))
     }
-    fn make_topic(&self, name: &str, partitions: i32, configs: Vec<(String, String)>) -> Done {
+    fn make_topic(
+        &self,
+        name: &str,
+        partitions: i32,
+        configs: Vec<(String, String)>,
+    ) -> CommandResult {
         let new = NewTopic {
             name: name.to_owned(),
             partitions,

@@ -16,7 +16,7 @@ pub struct Signals {
 impl Signals {
     pub fn listen() -> Result<Signals> {
         let signals = Signals { interrupts: Arc::default(), terminated: Arc::default() };
-        let told = signals.clone();
+        let shared = signals.clone();
         let runtime =
             wellhead::runtime().map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
         let _in = runtime.enter();
@@ -26,9 +26,9 @@ impl Signals {
             loop {
                 let number = std::future::poll_fn(|cx| all.poll(cx)).await;
                 if stop::Signals::is_interrupt(number) {
-                    told.interrupts.fetch_add(1, Ordering::Relaxed);
+                    shared.interrupts.fetch_add(1, Ordering::Relaxed);
                 } else {
-                    told.terminated.store(true, Ordering::Relaxed);
+                    shared.terminated.store(true, Ordering::Relaxed);
                 }
                 if stop::Signals::is_hangup(number) {
                     continue;
@@ -45,12 +45,12 @@ impl Signals {
     pub fn interrupts(&self) -> u32 {
         self.interrupts.load(Ordering::Relaxed)
     }
-    pub fn asked_to_end(&self) -> bool {
+    pub fn shutdown_requested(&self) -> bool {
         self.terminated.load(Ordering::Relaxed)
     }
     /// Says whether to go on with what begins now: until the next Ctrl-C, or the session's end.
-    pub fn go_on(&self) -> impl Fn() -> bool + use<> {
+    pub fn not_interrupted(&self) -> impl Fn() -> bool + use<> {
         let (begun, signals) = (self.interrupts(), self.clone());
-        move || signals.interrupts() == begun && !signals.asked_to_end()
+        move || signals.interrupts() == begun && !signals.shutdown_requested()
     }
 }

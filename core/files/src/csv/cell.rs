@@ -1,9 +1,9 @@
 //! One value of a table of text, read as its column says.
 
-use super::guess::{Meaning, is_null};
+use super::inference::{InferredType, is_null};
 use super::trimmed;
 use crate::event_time::TimeUnit;
-use crate::found::short;
+use crate::findings::short;
 use crate::number::{self, Decimal};
 use crate::options::Options;
 use crate::time::{self, Order};
@@ -13,7 +13,7 @@ use wellhead_streams::format::Column;
 
 /// How the values of a column are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cell {
+pub enum CellParser {
     Text,
     Json,
     Bool,
@@ -28,17 +28,22 @@ pub enum Cell {
     Serial,
 }
 
-impl Cell {
+impl CellParser {
     /// `told`: somebody said the type.
-    pub fn of(name: &str, m: &Meaning, told: bool, unit: Option<TimeUnit>) -> Result<Cell> {
+    pub fn of(
+        name: &str,
+        m: &InferredType,
+        declared: bool,
+        unit: Option<TimeUnit>,
+    ) -> Result<CellParser> {
         Ok(match &m.ty {
-            Type::Bool => Cell::Bool,
-            Type::Int => Cell::Int(m.decimal, told),
-            Type::Float => Cell::Float(m.decimal),
-            Type::Decimal { .. } => Cell::Exact(m.decimal),
-            Type::Timestamp => Cell::Time(m.order, unit),
-            Type::String => Cell::Text,
-            Type::Json => Cell::Json,
+            Type::Bool => CellParser::Bool,
+            Type::Int => CellParser::Int(m.decimal, declared),
+            Type::Float => CellParser::Float(m.decimal),
+            Type::Decimal { .. } => CellParser::Exact(m.decimal),
+            Type::Timestamp => CellParser::Time(m.order, unit),
+            Type::String => CellParser::Text,
+            Type::Json => CellParser::Json,
             other => {
                 return Err(Error::invalid_arg(format!(
                     "column \"{name}\" cannot be {other}: a field of text holds no such value"
@@ -49,12 +54,12 @@ impl Cell {
 
     /// Appends a value; the reason why it is none of this column.
     pub fn read(self, text: &str, column: &mut Column, options: &Options) -> Result<(), String> {
-        let value = if options.spaces && self == Cell::Text { text } else { trimmed(text) };
+        let value = if options.spaces && self == CellParser::Text { text } else { trimmed(text) };
         if value.is_empty() || value == "\\N" || options.nulls.iter().any(|n| n == value) {
             column.null();
             return Ok(());
         }
-        if self == Cell::Text {
+        if self == CellParser::Text {
             return Ok(column.bytes(value.as_bytes())?);
         }
         if is_null(value) {
@@ -63,26 +68,27 @@ impl Cell {
         }
         let not = |what: &str| format!("\"{}\" is not {what}", short(value));
         match self {
-            Cell::Text => unreachable!("text was taken above"),
-            Cell::Json => {
+            CellParser::Text => unreachable!("text was taken above"),
+            CellParser::Json => {
                 serde_json::from_str::<serde::de::IgnoredAny>(value)
                     .map_err(|e| format!("not JSON: {e}"))?;
                 column.bytes(value.as_bytes())?;
             }
-            Cell::Bool
+            CellParser::Bool
                 if ["true", "yes", "1", "t", "y"].iter().any(|t| value.eq_ignore_ascii_case(t)) =>
             {
                 column.bool(true);
             }
-            Cell::Bool
+            CellParser::Bool
                 if ["false", "no", "0", "f", "n"].iter().any(|t| value.eq_ignore_ascii_case(t)) =>
             {
                 column.bool(false);
             }
-            Cell::Bool => return Err(not("true or false")),
-            Cell::Int(decimal, told) => {
-                let plain = number::plain(value, decimal).ok_or_else(|| not("a whole number"))?;
-                if !told && number::look(&plain).is_none() {
+            CellParser::Bool => return Err(not("true or false")),
+            CellParser::Int(decimal, declared) => {
+                let plain =
+                    number::normalize(value, decimal).ok_or_else(|| not("a whole number"))?;
+                if !declared && number::classify(&plain).is_none() {
                     return Err(format!("\"{}\" would lose its zeros as a number", short(value)));
                 }
                 // "12.0" is 12: programs that hold whole numbers as floats write it so.
@@ -92,22 +98,22 @@ impl Cell {
                     .map_or(&*plain, |(w, _)| w);
                 column.int(whole.parse().map_err(|_| not("a whole number of 64 bits"))?);
             }
-            Cell::Float(decimal) => {
-                let plain = number::plain(value, decimal).ok_or_else(|| not("a number"))?;
+            CellParser::Float(decimal) => {
+                let plain = number::normalize(value, decimal).ok_or_else(|| not("a number"))?;
                 column.float(plain.parse().map_err(|_| not("a number"))?);
             }
-            Cell::Exact(decimal) => {
-                let plain = number::plain(value, decimal).ok_or_else(|| not("a number"))?;
+            CellParser::Exact(decimal) => {
+                let plain = number::normalize(value, decimal).ok_or_else(|| not("a number"))?;
                 column.decimal_text(plain.as_bytes())?;
             }
-            Cell::Time(order, unit) => {
+            CellParser::Time(order, unit) => {
                 let millis = |n| unit.unwrap_or(TimeUnit::guess(n)).millis(n);
                 let when = time::parse(value, order)
                     .map(|w| w.ms)
                     .or_else(|| value.parse().ok().map(millis));
                 column.int(when.ok_or_else(|| not("a date or a time"))?);
             }
-            Cell::Serial => {
+            CellParser::Serial => {
                 let when = value.parse().ok().and_then(time::serial);
                 column.int(when.ok_or_else(|| not("a day's number"))?.ms);
             }

@@ -4,23 +4,23 @@
 //! Looks at the first rows and decides by their shape; what the columns hold is for `guess`. Pure:
 //! text in, `Dialect` out.
 
-use super::guess::Guess;
+use super::inference::ColumnStats;
 use crate::options::{Options, ReadOptions};
 use csv::{ByteRecord, ReaderBuilder};
 
 /// The separators that are detected.
 pub const SEPARATORS: &[u8] = b",;\t|";
 /// Rows that the shape is found from.
-const ROWS: usize = 1_000;
+const SAMPLE_ROWS: usize = 1_000;
 /// Rows above a header at most: a longer preface is a table itself.
-const ABOVE_MAX: usize = 50;
+const PREAMBLE_ROWS_MAX: usize = 50;
 /// The limit of columns. Detection reads one more, so that the caller can refuse a wider table.
 pub const COLUMNS_MAX: usize = 16_384;
 
 /// What a field may be enclosed in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quote {
-    pub by: u8,
+    pub character: u8,
     /// Within a field a backslash stands before such a sign, as Spark and MySQL write it. Two of
     /// them are one in any case.
     pub escaped: bool,
@@ -31,7 +31,7 @@ pub struct Dialect {
     pub separator: u8,
     pub quote: Option<Quote>,
     /// Rows above the header, or above the first row of values.
-    pub above: usize,
+    pub skipped_rows: usize,
     /// The text of the first skipped row that has values.
     pub first_skipped: Option<String>,
     /// The header lacks the first column's name, so its names were moved right by one.
@@ -40,7 +40,7 @@ pub struct Dialect {
     pub min_fields: usize,
     pub header: bool,
     /// Whether a header could also be a row of values.
-    pub header_sure: bool,
+    pub header_certain: bool,
     /// A row of units stands below the header.
     pub units: bool,
     /// The names of the columns, made up where there is no header.
@@ -53,8 +53,8 @@ pub struct Dialect {
 
 impl Dialect {
     /// Rows before the first one of values.
-    pub fn before(&self) -> usize {
-        self.above + usize::from(self.header) + usize::from(self.units)
+    pub fn leading_rows(&self) -> usize {
+        self.skipped_rows + usize::from(self.header) + usize::from(self.units)
     }
 }
 
@@ -66,7 +66,7 @@ pub fn reader<R: std::io::Read>(from: R, separator: u8, quote: Option<Quote>) ->
         .flexible(true)
         .delimiter(separator)
         .quoting(quote.is_some())
-        .quote(quote.map_or(b'"', |q| q.by))
+        .quote(quote.map_or(b'"', |q| q.character))
         .escape(quote.filter(|q| q.escaped).map(|_| b'\\'))
         .buffer_capacity(64 * 1024)
         .from_reader(from)
@@ -76,7 +76,7 @@ pub fn reader<R: std::io::Read>(from: R, separator: u8, quote: Option<Quote>) ->
 fn rows(text: &str, whole: bool, separator: u8, quote: Option<Quote>) -> Vec<Row> {
     let mut reader = reader(text.as_bytes(), separator, quote);
     let (mut out, mut record): (Vec<Row>, _) = (Vec::new(), ByteRecord::new());
-    while out.len() < ROWS && reader.read_byte_record(&mut record).unwrap_or(false) {
+    while out.len() < SAMPLE_ROWS && reader.read_byte_record(&mut record).unwrap_or(false) {
         out.push(
             record
                 .iter()
@@ -127,7 +127,7 @@ struct Shape {
     /// Of a thousand rows, those that have it.
     share: usize,
     /// Rows before the first that has it.
-    above: usize,
+    skipped_rows: usize,
 }
 
 fn shape(rows: &[Row]) -> Shape {
@@ -144,7 +144,7 @@ fn shape(rows: &[Row]) -> Shape {
     Shape {
         width,
         share: most * 1000 / full.len().max(1),
-        above: full.iter().position(|w| *w == width).unwrap_or(0),
+        skipped_rows: full.iter().position(|w| *w == width).unwrap_or(0),
     }
 }
 
@@ -160,16 +160,16 @@ fn in_apostrophes(text: &str, separators: &[u8]) -> bool {
 }
 
 /// The separator and the quote that make the most even table.
-fn cut(text: &str, whole: bool, options: &Options) -> (u8, Option<Quote>, Vec<Row>) {
+fn detect_separator(text: &str, whole: bool, options: &Options) -> (u8, Option<Quote>, Vec<Row>) {
     let separators: Vec<u8> = options.separator.map_or_else(|| SEPARATORS.to_vec(), |s| vec![s]);
     let quotes: Vec<Option<u8>> = match options.quote {
         Some(q) => vec![q],
         None if in_apostrophes(text, &separators) => vec![Some(b'\'')],
         None => vec![Some(b'"'), None],
     };
-    let quotes = quotes
-        .into_iter()
-        .map(|q| q.map(|by| Quote { by, escaped: escaped(text, by, &separators) }));
+    let quotes = quotes.into_iter().map(|q| {
+        q.map(|character| Quote { character, escaped: escaped(text, character, &separators) })
+    });
     let mut best: Option<(Shape, u8, Option<Quote>, Vec<Row>)> = None;
     for quote in quotes {
         for separator in &separators {
@@ -193,7 +193,7 @@ fn cut(text: &str, whole: bool, options: &Options) -> (u8, Option<Quote>, Vec<Ro
                     shape.share > b.share
                 }
                 Some((b, ..)) if shape.share.abs_diff(b.share) > 150 => shape.share > b.share,
-                Some((b, ..)) => (b.above, shape.width) > (shape.above, b.width),
+                Some((b, ..)) => (b.skipped_rows, shape.width) > (shape.skipped_rows, b.width),
             };
             if better {
                 best = Some((shape, *separator, quote, rows));
@@ -204,7 +204,7 @@ fn cut(text: &str, whole: bool, options: &Options) -> (u8, Option<Quote>, Vec<Ro
     // A name above, and a comma with a space behind it in every row: one column of text ("Smith,
     // John").
     let prose = shape.width == 2
-        && shape.above == 1
+        && shape.skipped_rows == 1
         && options.separator.is_none()
         && found.first().is_some_and(|r| !r[0].contains(' '))
         && text
@@ -215,17 +215,21 @@ fn cut(text: &str, whole: bool, options: &Options) -> (u8, Option<Quote>, Vec<Ro
             .all(|l| l.contains(&format!("{} ", char::from(separator))));
     // A separator in one late row alone is text too.
     let stray = options.separator.is_none()
-        && shape.above > 1
+        && shape.skipped_rows > 1
         && found.iter().filter(|r| r.len() > 1).count() == 1;
     if prose || stray {
-        return cut(text, whole, &Options { separator: Some(b'\t'), ..options.clone() });
+        return detect_separator(
+            text,
+            whole,
+            &Options { separator: Some(b'\t'), ..options.clone() },
+        );
     }
     (separator, quote, found)
 }
 
 /// Whether nearly all rows have the same several columns.
 pub fn is_table(text: &str, whole: bool, options: &Options) -> bool {
-    let (_, _, rows) = cut(text, whole, options);
+    let (_, _, rows) = detect_separator(text, whole, options);
     let shape = shape(&rows);
     rows.len() > 1 && shape.width > 1 && shape.share >= 900
 }
@@ -235,14 +239,18 @@ pub fn find(text: &str, whole: bool, all: &ReadOptions) -> Option<Dialect> {
     let mut options = all.base.clone();
     // What Excel is told: "sep=;".
     let first = text.lines().next().unwrap_or("").trim();
-    let said = first.to_ascii_lowercase().strip_prefix("sep=").map(|s| s.as_bytes().to_vec());
+    let sep_hint = first.to_ascii_lowercase().strip_prefix("sep=").map(|s| s.as_bytes().to_vec());
     let fenced = first.starts_with("```");
-    let mut above = usize::from(said.is_some() || fenced);
-    if let Some([s]) = said.as_deref() {
+    let mut skipped_rows = usize::from(sep_hint.is_some() || fenced);
+    if let Some([s]) = sep_hint.as_deref() {
         options.separator.get_or_insert(*s);
     }
-    let (separator, quote, rows) = cut(
-        if above > 0 { &text[text.find('\n').map_or(text.len(), |i| i + 1)..] } else { text },
+    let (separator, quote, rows) = detect_separator(
+        if skipped_rows > 0 {
+            &text[text.find('\n').map_or(text.len(), |i| i + 1)..]
+        } else {
+            text
+        },
         whole,
         &options,
     );
@@ -251,8 +259,11 @@ pub fn find(text: &str, whole: bool, all: &ReadOptions) -> Option<Dialect> {
     rows.iter().find(|r| filled(r) > 0)?;
     let mut rows = rows;
     let detect = options.skip.is_none();
-    let mut start =
-        if detect { another(text, above, separator, quote, &rows).unwrap_or(0) } else { 0 };
+    let mut start = if detect {
+        second_table_start(text, skipped_rows, separator, quote, &rows).unwrap_or(0)
+    } else {
+        0
+    };
     let width = shape(&rows[start..]).width;
     let mut shifted = false;
     if detect {
@@ -264,14 +275,14 @@ pub fn find(text: &str, whole: bool, all: &ReadOptions) -> Option<Dialect> {
     }
     let first_skipped =
         rows[..start].iter().find(|r| filled(r) > 0).map(|r| r.join(" ").trim().to_owned());
-    above += start;
+    skipped_rows += start;
     let rows = &rows[start..];
 
     let body = |from: usize| guesses(&rows[from..], width, &options);
     let below = body(1);
     let head = &rows[0];
-    let (header, header_sure) = match options.header {
-        Some(told) => (told, true),
+    let (header, header_certain) = match options.header {
+        Some(declared) => (declared, true),
         None => is_header(head, rows, &below),
     };
     // Without the row below the header a column of numbers would be one; columns of text have
@@ -304,12 +315,12 @@ pub fn find(text: &str, whole: bool, all: &ReadOptions) -> Option<Dialect> {
     Some(Dialect {
         separator,
         quote,
-        above,
+        skipped_rows,
         first_skipped,
         shifted,
         min_fields,
         header,
-        header_sure,
+        header_certain,
         units,
         names,
         renamed,
@@ -321,11 +332,11 @@ fn is_comment(row: &[String], width: usize) -> bool {
     row[0].starts_with('#') && row.len() != width
 }
 
-fn guesses(rows: &[Row], width: usize, options: &Options) -> Vec<Guess> {
-    let mut columns = vec![Guess::default(); width];
+fn guesses(rows: &[Row], width: usize, options: &Options) -> Vec<ColumnStats> {
+    let mut columns = vec![ColumnStats::default(); width];
     for row in rows.iter().filter(|r| !is_comment(r, width)) {
         for (cell, column) in row.iter().zip(&mut columns) {
-            column.look(cell, 0, options);
+            column.observe(cell, 0, options);
         }
     }
     columns
@@ -334,7 +345,7 @@ fn guesses(rows: &[Row], width: usize, options: &Options) -> Vec<Guess> {
 /// The index of the table's first row. Short or sparse rows at the top are not a title if their
 /// values fit the columns below them, as when a program began to write another field.
 fn first_row(rows: &[Row], width: usize, options: &Options) -> usize {
-    let title = title(rows, width);
+    let title = title_rows(rows, width);
     if title == 0 {
         return 0;
     }
@@ -347,7 +358,7 @@ fn first_row(rows: &[Row], width: usize, options: &Options) -> usize {
     };
     let below = guesses(&rows[title + 1..], width, options);
     let (header, sure) = is_header(&rows[title], &rows[title..], &below);
-    let typed = columns.iter().any(Guess::typed);
+    let typed = columns.iter().any(ColumnStats::typed);
     if header && (sure || typed) {
         return title;
     }
@@ -374,7 +385,7 @@ fn has_row_names(rows: &[Row], width: usize) -> bool {
 
 /// Rows until another table begins, which is the longer one: behind an empty line, with another
 /// number of columns.
-fn another(
+fn second_table_start(
     text: &str,
     lines: usize,
     separator: u8,
@@ -382,7 +393,7 @@ fn another(
     rows: &[Row],
 ) -> Option<usize> {
     let mut at = 0;
-    for (i, line) in text.split_inclusive('\n').enumerate().take(ABOVE_MAX) {
+    for (i, line) in text.split_inclusive('\n').enumerate().take(PREAMBLE_ROWS_MAX) {
         if i >= lines && line.trim().is_empty() {
             let begin: usize = text.split_inclusive('\n').take(lines).map(str::len).sum();
             let n = self::rows(&text[begin..at], true, separator, quote).len();
@@ -403,7 +414,7 @@ fn another(
 }
 
 /// Rows above the table: a title, an empty line, remarks, names of groups of columns.
-fn title(rows: &[Row], width: usize) -> usize {
+fn title_rows(rows: &[Row], width: usize) -> usize {
     let mut full: Vec<usize> =
         rows.iter().filter(|r| r.len() == width).map(|r| filled(r)).filter(|n| *n > 0).collect();
     full.sort_unstable();
@@ -416,11 +427,11 @@ fn title(rows: &[Row], width: usize) -> usize {
         let index = row.len() == width && row[0].is_empty() && (n + 1 == width || n * 2 >= typical);
         !remark && n > 0 && (row.len() >= width || n >= width) && (n * 2 > typical || index)
     };
-    rows.iter().take(ABOVE_MAX).position(|r| begins(r)).unwrap_or(0)
+    rows.iter().take(PREAMBLE_ROWS_MAX).position(|r| begins(r)).unwrap_or(0)
 }
 
 /// Whether the first row names the columns, and whether that is sure.
-fn is_header(head: &[String], rows: &[Row], below: &[Guess]) -> (bool, bool) {
+fn is_header(head: &[String], rows: &[Row], below: &[ColumnStats]) -> (bool, bool) {
     if rows.len() == 1 {
         return (head.iter().all(|c| !c.starts_with(|c: char| c.is_ascii_digit())), false);
     }
@@ -496,7 +507,7 @@ mod tests {
     }
     fn names(text: &str) -> String {
         let d = of(text);
-        format!("{} {}{}", d.above, if d.header { "" } else { "none " }, d.names.join(","))
+        format!("{} {}{}", d.skipped_rows, if d.header { "" } else { "none " }, d.names.join(","))
     }
 
     #[test]
@@ -512,7 +523,7 @@ mod tests {
             ("size\tname\n\"5 inch\tx\n6\ty\n7\tz\n\"8 inch\tw\n9\tv\n", b'\t', None),
         ] {
             let d = of(text);
-            assert_eq!((d.separator, d.quote.map(|q| q.by)), (separator, quote), "{text}");
+            assert_eq!((d.separator, d.quote.map(|q| q.character)), (separator, quote), "{text}");
         }
     }
 

@@ -5,25 +5,25 @@
 
 mod cell;
 mod dialect;
-mod guess;
+mod inference;
 mod prepare;
 mod read;
 
 use crate::event_time::GuessedUnits;
-use crate::found::{Found, short};
+use crate::findings::{Finding, short};
 use crate::number::Decimal;
-use crate::options::{As, Options, ReadOptions};
-use crate::rows::{Column, Opened, Text, column};
-use cell::Cell;
+use crate::options::{DeclaredType, Options, ReadOptions};
+use crate::rows::{Column, OpenedSource, Text, column};
+use cell::CellParser;
 use csv::ByteRecord;
 use dialect::Dialect;
-use guess::{Guess, Meaning, Open};
+use inference::{Ambiguity, ColumnStats, InferredType};
 use std::io::{self, BufRead};
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::{Field, Type};
 
 /// Names of columns that are told one by one.
-const RENAMED_TOLD: usize = 5;
+const RENAMES_REPORTED_MAX: usize = 5;
 
 /// A value without the spaces around it, or what fixed widths leave.
 fn trimmed(text: &str) -> &str {
@@ -38,14 +38,14 @@ pub fn open(
     mut text: Text,
     all: &ReadOptions,
     cell_types: &[Option<Type>],
-) -> Result<Opened> {
+) -> Result<OpenedSource> {
     let options = &all.base;
     let skipped = skip(&mut text, options.skip.unwrap_or(0))
         .map_err(|e| Error::new(Code::FS, e.to_string()))?;
     let head = &head[head.split_inclusive('\n').take(skipped).map(str::len).sum::<usize>()..];
     let (head, text) = prepare::prepare(head, whole, text, all);
     let Some(dialect) = dialect::find(&head, whole, all) else {
-        return Ok(Opened::nothing(
+        return Ok(OpenedSource::empty(
             options.names.iter().map(|n| Column::new(n, Type::String)).collect(),
         ));
     };
@@ -54,12 +54,12 @@ pub fn open(
         return Err(Error::new(Code::FS, why));
     }
     let guesses = sample(&head, whole, skipped as u64, &dialect, all);
-    let house = guess::house(&guesses, dialect.separator, options);
-    let mut meanings: Vec<Meaning> = guesses.iter().map(|g| g.meaning(house)).collect();
-    for (m, cells) in meanings.iter_mut().zip(cell_types) {
+    let locale = inference::file_locale(&guesses, dialect.separator, options);
+    let mut inferred: Vec<InferredType> = guesses.iter().map(|g| g.infer(locale)).collect();
+    for (m, cells) in inferred.iter_mut().zip(cell_types) {
         match (cells, &m.ty) {
             (Some(Type::String), Type::Int | Type::Float) => {
-                (m.ty, m.open) = (Type::String, Some(Open::TextCells));
+                (m.ty, m.ambiguity) = (Type::String, Some(Ambiguity::TextCells));
             }
             (Some(Type::Float), Type::Int | Type::Float) => {
                 (m.ty, m.decimal) = (Type::Float, Decimal::Point);
@@ -68,16 +68,16 @@ pub fn open(
         }
     }
     let mut cells = Vec::new();
-    for (name, told) in &options.types {
-        let m = &mut meanings[column(dialect.names.iter().map(String::as_str), name)?];
-        m.ty = if let As::Type(t) = told { t.clone() } else { Type::Timestamp };
+    for (name, declared) in &options.types {
+        let m = &mut inferred[column(dialect.names.iter().map(String::as_str), name)?];
+        m.ty = if let DeclaredType::Type(t) = declared { t.clone() } else { Type::Timestamp };
         // A type alone does not say what is open.
-        let open = match (m.open.take(), &m.ty, told) {
-            (_, _, As::Serial) => None,
-            (Some(Open::Date(d)), Type::Timestamp, _) => {
+        let open = match (m.ambiguity.take(), &m.ty, declared) {
+            (_, _, DeclaredType::Serial) => None,
+            (Some(Ambiguity::Date(d)), Type::Timestamp, _) => {
                 Some(format!("\"{d}\" may begin with the day or with the month: say which (dates)"))
             }
-            (Some(Open::Number(n)), Type::Int | Type::Float | Type::Decimal { .. }, _) => {
+            (Some(Ambiguity::Number(n)), Type::Int | Type::Float | Type::Decimal { .. }, _) => {
                 Some(format!(
                     "\"{n}\" has a sign before its fraction or between thousands: say which \
                      (decimal)"
@@ -89,29 +89,29 @@ pub fn open(
             return Err(Error::invalid_arg(format!("column \"{name}\": {why}")));
         }
     }
-    for (name, m) in dialect.names.iter().zip(&meanings) {
-        let told = options.types.iter().rfind(|(n, _)| n == name).map(|(_, told)| told);
-        cells.push(if told == Some(&As::Serial) {
-            Cell::Serial
+    for (name, m) in dialect.names.iter().zip(&inferred) {
+        let declared = options.types.iter().rfind(|(n, _)| n == name).map(|(_, declared)| declared);
+        cells.push(if declared == Some(&DeclaredType::Serial) {
+            CellParser::Serial
         } else {
-            Cell::of(name, m, told.is_some(), all.time_unit)?
+            CellParser::of(name, m, declared.is_some(), all.time_unit)?
         });
     }
     let fields: Vec<Field> =
-        dialect.names.iter().zip(&meanings).map(|(n, m)| Field::new(n, m.ty.clone())).collect();
+        dialect.names.iter().zip(&inferred).map(|(n, m)| Field::new(n, m.ty.clone())).collect();
     let columns = fields
         .iter()
-        .zip(&meanings)
+        .zip(&inferred)
         .map(|(f, m)| Column { field: f.clone(), date: m.ty == Type::Timestamp && m.date })
         .collect();
     let mut found = layout_guesses(&head, &dialect, all);
-    found.extend(self::found(&dialect, &guesses, &meanings, options));
-    let rows = read::Csv::new(text, skipped as u64, dialect, fields, cells, options)?;
-    Ok(Opened { columns, found, rows: Box::new(rows) })
+    found.extend(self::table_findings(&dialect, &guesses, &inferred, options));
+    let rows = read::CsvSource::new(text, skipped as u64, dialect, fields, cells, options)?;
+    Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }
 
 /// Whether a text of unknown format is a table.
-pub fn looks_so(head: &str, whole: bool, options: &Options) -> bool {
+pub fn is_table(head: &str, whole: bool, options: &Options) -> bool {
     dialect::is_table(head, whole, options)
 }
 
@@ -132,11 +132,11 @@ fn sample(
     before: u64,
     dialect: &Dialect,
     all: &ReadOptions,
-) -> Vec<Guess> {
+) -> Vec<ColumnStats> {
     let options = &all.base;
-    let mut guesses = vec![Guess::default(); dialect.names.len()];
+    let mut guesses = vec![ColumnStats::default(); dialect.names.len()];
     for (name, guess) in dialect.names.iter().zip(&mut guesses) {
-        let declared = options.types.contains(&(name.clone(), As::Type(Type::Timestamp)));
+        let declared = options.types.contains(&(name.clone(), DeclaredType::Type(Type::Timestamp)));
         guess.time_units = (declared && all.time_unit.is_none()).then(GuessedUnits::default);
     }
     let mut look = |line: u64, record: &ByteRecord| {
@@ -147,7 +147,7 @@ fn sample(
             return;
         }
         for (cell, guess) in record.iter().zip(&mut guesses) {
-            guess.look(trimmed(&String::from_utf8_lossy(cell)), line, options);
+            guess.observe(trimmed(&String::from_utf8_lossy(cell)), line, options);
         }
     };
     let mut reader = dialect::reader(head.as_bytes(), dialect.separator, dialect.quote);
@@ -156,7 +156,7 @@ fn sample(
     // The last row waits: it may be cut off, or sum up the others.
     while reader.read_byte_record(&mut record).unwrap_or(false) {
         rows += 1;
-        if rows <= dialect.before()
+        if rows <= dialect.leading_rows()
             || (dialect.fenced && record.get(0).is_some_and(|c| c.starts_with(b"```")))
         {
             continue;
@@ -174,7 +174,7 @@ fn sample(
             );
         std::mem::swap(&mut last, &mut record);
     }
-    if whole && !(rows > dialect.before() + 2 && is_total(&last)) {
+    if whole && !(rows > dialect.leading_rows() + 2 && is_total(&last)) {
         look(last_line, &last);
     }
     guesses
@@ -210,33 +210,33 @@ fn named_as_time(name: &str) -> bool {
 }
 
 /// The guesses that drop or move values. Each is reported until its option is given.
-fn layout_guesses(head: &str, dialect: &Dialect, options: &ReadOptions) -> Vec<Found> {
+fn layout_guesses(head: &str, dialect: &Dialect, options: &ReadOptions) -> Vec<Finding> {
     let mut out = Vec::new();
     if let Some(first) = &dialect.first_skipped {
         let text = format!(
             "{} row{}, left out, from \"{}\" on (skip {})",
-            dialect.above,
-            if dialect.above == 1 { "" } else { "s" },
+            dialect.skipped_rows,
+            if dialect.skipped_rows == 1 { "" } else { "s" },
             short(first),
             lines_above(head, dialect),
         );
-        out.push(Found::open("above the table", text, "skip"));
+        out.push(Finding::open("above the table", text, "skip"));
     }
     if dialect.units {
-        let found = Found::sure("units", "the row below the header is left out", "units");
-        out.push(Found { sure: options.units.is_some(), ..found });
+        let found = Finding::sure("units", "the row below the header is left out", "units");
+        out.push(Finding { sure: options.units.is_some(), ..found });
     }
     let (fields, columns) = (dialect.min_fields, dialect.names.len());
     if options.base.names.len() < columns {
         if dialect.shifted {
             let text = "one field shorter than the rows, so its names are moved right by one";
-            out.push(Found::open("header", text, "names"));
+            out.push(Finding::open("header", text, "names"));
         } else if fields < columns {
             let text = format!(
                 "the first row has {fields} fields and later rows {columns}; missing fields at the \
                  end of a row are null"
             );
-            out.push(Found::open("columns", text, "names"));
+            out.push(Finding::open("columns", text, "names"));
         }
     }
     out
@@ -245,12 +245,12 @@ fn layout_guesses(head: &str, dialect: &Dialect, options: &ReadOptions) -> Vec<F
 /// The value of `skip` that skips the same rows. It counts empty lines too.
 fn lines_above(head: &str, dialect: &Dialect) -> usize {
     let mut reader = dialect::reader(head.as_bytes(), dialect.separator, dialect.quote);
-    reader.byte_records().take(dialect.above).for_each(drop);
+    reader.byte_records().take(dialect.skipped_rows).for_each(drop);
     head.get(..reader.position().byte() as usize).map_or(0, |above| above.lines().count())
 }
 
 /// What is said of how the table is written.
-fn found_of_dialect(dialect: &Dialect, options: &Options) -> Vec<Found> {
+fn dialect_findings(dialect: &Dialect, options: &Options) -> Vec<Finding> {
     let mut out = Vec::new();
     if dialect.names.len() > 1 {
         let name = match dialect.separator {
@@ -261,75 +261,79 @@ fn found_of_dialect(dialect: &Dialect, options: &Options) -> Vec<Found> {
             b' ' => "space",
             other => &format!("{:?}", char::from(other)),
         };
-        out.push(Found::sure("separator", name, "separator"));
+        out.push(Finding::sure("separator", name, "separator"));
     }
     if dialect.quote.is_none() && options.quote.is_none() {
-        out.push(Found::open("quotes", "part of the text", "quote"));
+        out.push(Finding::open("quotes", "part of the text", "quote"));
     }
     if dialect.quote.is_some_and(|q| q.escaped) {
-        out.push(Found::open("quotes", "a backslash stands before those within a value", "quote"));
+        out.push(Finding::open(
+            "quotes",
+            "a backslash stands before those within a value",
+            "quote",
+        ));
     }
     let header = if dialect.header {
         "the first row names the columns"
     } else {
         "none, the columns are numbered"
     };
-    out.push(Found { sure: dialect.header_sure, ..Found::sure("header", header, "header") });
-    for (was, is) in dialect.renamed.iter().take(RENAMED_TOLD) {
+    out.push(Finding { sure: dialect.header_certain, ..Finding::sure("header", header, "header") });
+    for (was, is) in dialect.renamed.iter().take(RENAMES_REPORTED_MAX) {
         let was = if was.is_empty() {
             "a column without a name".to_owned()
         } else {
             format!("another \"{}\"", short(was))
         };
-        out.push(Found::sure("names", format!("{was} is \"{is}\""), "names"));
+        out.push(Finding::sure("names", format!("{was} is \"{is}\""), "names"));
     }
     out
 }
 
 /// All that is said of a table: how it is written, then what its columns hold.
-fn found(
+fn table_findings(
     dialect: &Dialect,
-    guesses: &[Guess],
-    meanings: &[Meaning],
+    guesses: &[ColumnStats],
+    inferred: &[InferredType],
     options: &Options,
-) -> Vec<Found> {
-    let mut out = found_of_dialect(dialect, options);
-    if meanings.iter().any(|m| m.ty == Type::Float && m.decimal == Decimal::Comma) {
-        out.push(Found::sure("decimal sign", "comma", "decimal"));
+) -> Vec<Finding> {
+    let mut out = dialect_findings(dialect, options);
+    if inferred.iter().any(|m| m.ty == Type::Float && m.decimal == Decimal::Comma) {
+        out.push(Finding::sure("decimal sign", "comma", "decimal"));
     }
-    for ((full, m), g) in dialect.names.iter().zip(meanings).zip(guesses) {
+    for ((full, m), g) in dialect.names.iter().zip(inferred).zip(guesses) {
         let name = short(full);
         let text =
-            |why: String, option| Found::open(name.clone(), format!("text, since {why}"), option);
-        match &m.open {
-            Some(Open::Number(n)) => {
+            |why: String, option| Finding::open(name.clone(), format!("text, since {why}"), option);
+        match &m.ambiguity {
+            Some(Ambiguity::Number(n)) => {
                 let (whole, part) = (n.replace(['.', ','], ""), n.replace(',', "."));
                 out.push(text(format!("\"{n}\" may be {whole} or {part}"), "decimal"));
             }
-            Some(Open::Date(d)) => {
+            Some(Ambiguity::Date(d)) => {
                 out.push(text(
                     format!("\"{d}\" may begin with the day or with the month"),
                     "dates",
                 ));
             }
-            Some(Open::Name(n)) => out.push(text(
+            Some(Ambiguity::Identifier(n)) => out.push(text(
                 format!("\"{n}\" may be a number or a name, such as a phone's"),
                 "type",
             )),
-            Some(Open::Odd(line, value)) => {
+            Some(Ambiguity::Unparsed(line, value)) => {
                 out.push(text(format!("line {line} has \"{}\"", short(value)), "type"));
             }
-            Some(Open::Mistake(line, value)) => {
+            Some(Ambiguity::Outlier(line, value)) => {
                 let what = format!("{}, but line {line} has \"{}\"", m.ty, short(value));
-                out.push(Found::open(name.clone(), what, "type"));
+                out.push(Finding::open(name.clone(), what, "type"));
             }
-            Some(Open::Currencies(a, b)) => {
+            Some(Ambiguity::Currencies(a, b)) => {
                 out.push(text(format!("it has amounts in {a} and in {b}"), "type"));
             }
-            Some(Open::TextCells) => {
+            Some(Ambiguity::TextCells) => {
                 out.push(text("its numbers are stored as text".to_owned(), "type"));
             }
-            Some(Open::Long) => {
+            Some(Ambiguity::PrecisionLoss) => {
                 out.push(text("a float would lose some of its digits".to_owned(), "type"));
             }
             None => {}
@@ -338,26 +342,30 @@ fn found(
             continue;
         }
         out.extend(g.time_units.as_ref().and_then(|units| units.finding(full)));
-        let told = options.types.iter().any(|(n, _)| n == full);
-        if m.ty == Type::Float && g.whole() && !told {
-            out.push(Found::sure(
+        let declared = options.types.iter().any(|(n, _)| n == full);
+        if m.ty == Type::Float && g.whole() && !declared {
+            out.push(Finding::sure(
                 name.clone(),
                 "float, since they have a point; all are whole",
                 "type",
             ));
         }
-        if m.ty == Type::Int && g.days() && !told && named_as_time(full) {
-            out.push(Found::open(
+        if m.ty == Type::Int && g.days() && !declared && named_as_time(full) {
+            out.push(Finding::open(
                 name.clone(),
                 "int; a spreadsheet's day numbers? (excel)",
                 "type",
             ));
         }
         if let Some(null) = &g.null {
-            out.push(Found::sure(name.clone(), format!("\"{null}\" stands for no value"), "type"));
+            out.push(Finding::sure(
+                name.clone(),
+                format!("\"{null}\" stands for no value"),
+                "type",
+            ));
         }
         if let Some(sign) = g.currency {
-            out.push(Found::sure(name.clone(), format!("the sign {sign} is left out"), "type"));
+            out.push(Finding::sure(name.clone(), format!("the sign {sign} is left out"), "type"));
         }
     }
     out

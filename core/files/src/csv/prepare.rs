@@ -46,7 +46,7 @@ pub fn prepare<'a>(
             Filter { separators: vec![separator], quote, unpad: true, ..Filter::default() };
         let unpadded = filter.clone().apply(&head);
         let confirms =
-            |d: dialect::Dialect| d.separator == separator && d.quote.map(|q| q.by) == quote;
+            |d: dialect::Dialect| d.separator == separator && d.quote.map(|q| q.character) == quote;
         if (expected || unpadded != head)
             && dialect::find(&unpadded, whole, options).is_some_and(confirms)
         {

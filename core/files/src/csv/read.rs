@@ -4,13 +4,13 @@
 //! value is none. Memory is a batch and a row, and a row has a limit, so that a quote that is never
 //! closed does not take in the whole file.
 
-use super::cell::Cell;
+use super::cell::CellParser;
 use super::dialect::{self, Dialect};
 use crate::batch::BATCH_BYTES;
-use crate::found::{Told, short};
+use crate::findings::{UnreadableRows, short};
 use crate::options::Options;
-use crate::rows::{Rows, Text};
-use crate::source::plain;
+use crate::rows::{RowSource, Text};
+use crate::source::describe_io_error;
 use arrow_array::ArrayRef;
 use csv::ByteRecord;
 use std::io::{self, Read};
@@ -25,7 +25,7 @@ pub const ROW_BYTES_MAX: u64 = 64 << 20;
 
 /// Looks at what the table reads: gives an error when a row takes more than it may, and knows the
 /// last bytes.
-pub struct Watched {
+pub struct RowLimitReader {
     from: Text,
     /// Bytes until then, and what is there of them.
     end: u64,
@@ -33,7 +33,7 @@ pub struct Watched {
     /// Where a row must have ended.
     limit: Arc<AtomicU64>,
 }
-impl Read for Watched {
+impl Read for RowLimitReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         if self.end >= self.limit.load(Ordering::Relaxed) {
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, "a row is too long"));
@@ -47,7 +47,7 @@ impl Read for Watched {
         Ok(n)
     }
 }
-impl Watched {
+impl RowLimitReader {
     fn byte_before(&self, at: u64) -> Option<u8> {
         let from_end = usize::try_from(self.end.checked_sub(at)?).ok()?;
         self.last.get(self.last.len().checked_sub(from_end + 1)?).copied()
@@ -61,14 +61,14 @@ pub fn line(end: &csv::Position, last: Option<u8>, record: &ByteRecord) -> u64 {
     end.line().saturating_sub(within + u64::from(last == Some(b'\n'))).max(1)
 }
 
-pub struct Csv {
-    reader: csv::Reader<Watched>,
+pub struct CsvSource {
+    reader: csv::Reader<RowLimitReader>,
     limit: Arc<AtomicU64>,
     dialect: Dialect,
     /// Lines before the reader's first one.
     lines_before: u64,
     fields: Vec<Field>,
-    cells: Vec<Cell>,
+    cells: Vec<CellParser>,
     /// The columns that are wanted.
     wanted: Vec<usize>,
     options: Options,
@@ -77,22 +77,22 @@ pub struct Csv {
     failed: Option<Error>,
 }
 
-impl Csv {
+impl CsvSource {
     /// `text` is behind the lines that were skipped, and before everything else.
     pub fn new(
         text: Text,
         lines_before: u64,
         dialect: Dialect,
         fields: Vec<Field>,
-        cells: Vec<Cell>,
+        cells: Vec<CellParser>,
         options: &Options,
-    ) -> Result<Csv> {
+    ) -> Result<CsvSource> {
         let limit = Arc::new(AtomicU64::new(ROW_BYTES_MAX));
-        let watched = Watched { from: text, end: 0, last: Vec::new(), limit: limit.clone() };
+        let watched = RowLimitReader { from: text, end: 0, last: Vec::new(), limit: limit.clone() };
         let reader = dialect::reader(watched, dialect.separator, dialect.quote);
-        let (wanted, before) = ((0..fields.len()).collect(), dialect.before());
+        let (wanted, before) = ((0..fields.len()).collect(), dialect.leading_rows());
         let (options, record) = (options.clone(), ByteRecord::new());
-        let mut new = Csv {
+        let mut new = CsvSource {
             reader,
             limit,
             dialect,
@@ -142,7 +142,7 @@ impl Csv {
                             ROW_BYTES_MAX >> 20
                         )
                     }
-                    csv::ErrorKind::Io(io) => plain(io),
+                    csv::ErrorKind::Io(io) => describe_io_error(io),
                     _ => e.to_string(),
                 };
                 Err(Error::new(Code::FS, why))
@@ -206,12 +206,16 @@ impl Csv {
     }
 }
 
-impl Rows for Csv {
-    fn want(&mut self, columns: &[usize]) -> Result<()> {
+impl RowSource for CsvSource {
+    fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
         Ok(())
     }
-    fn next(&mut self, rows: usize, told: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
+    fn next(
+        &mut self,
+        rows: usize,
+        unreadable: &mut UnreadableRows,
+    ) -> Result<Option<(usize, Vec<ArrayRef>)>> {
         let mut columns: Vec<Column> =
             self.wanted.iter().map(|i| Column::new(&self.fields[*i].ty, rows)).collect();
         let (mut n, mut bytes) = (0, 0);
@@ -236,7 +240,7 @@ impl Rows for Csv {
                     let separator = char::from(self.dialect.separator).to_string();
                     let text: Vec<_> =
                         self.record.iter().take(20).map(String::from_utf8_lossy).collect();
-                    told.bad(line, &text.join(&separator), why)?;
+                    unreadable.record_bad_row(line, &text.join(&separator), why)?;
                 }
             }
         }

@@ -4,65 +4,80 @@
 //! are read by the decoder of topics, so that a file and a topic mean the same. Each row also keeps
 //! its text, as it may be wanted whole.
 
-mod endless;
-mod kinds;
+mod inference;
+mod non_finite;
+mod row_array;
 mod values;
-mod within;
 
 use crate::batch::BATCH_BYTES;
-use crate::found::{Found, Told, short};
-use crate::options::{As, Options};
-use crate::rows::{Column, Opened, Rows, Text, Texts, column};
-use crate::source::plain;
+use crate::findings::{Finding, UnreadableRows, short};
+use crate::options::{DeclaredType, Options};
+use crate::rows::{Column, OpenedSource, RowSource, Text, Texts, column};
+use crate::source::describe_io_error;
 use arrow_array::{ArrayRef, StringArray};
-use kinds::{Columns, Kind};
+use inference::{InferredColumns, JsonKind};
 use std::io::{self, Read};
 use std::sync::Arc;
-use values::{Layout, Values};
+use values::{Layout, ValueSplitter};
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::format::{Decoded, Decoder};
 use wellhead_streams::{Field, Format, Type};
 
 /// Columns of which it is told why they are JSON.
-const MIXED_TOLD: usize = 10;
+const MIXED_REPORTED_MAX: usize = 10;
 
 /// Whether a text of unknown format begins as JSON does.
-pub fn looks_so(head: &str) -> bool {
-    let mut values =
-        Values::new(Box::new(io::Cursor::new(head.as_bytes().to_vec())), values::layout(head));
+pub fn starts_with_value(head: &str) -> bool {
+    let mut values = ValueSplitter::new(
+        Box::new(io::Cursor::new(head.as_bytes().to_vec())),
+        values::layout(head),
+    );
     let mut first = Vec::new();
     head.trim_start().starts_with(['{', '['])
         && values.next(&mut first).is_ok()
-        && kinds::read::<Kind>(&first).is_some()
+        && inference::read::<JsonKind>(&first).is_some()
 }
 
 /// Whether a text that is named so may be JSON, perhaps with mistakes in it.
 pub fn may_be(head: &str) -> bool {
-    let first = head.lines().map(str::trim).find(|l| !l.is_empty() && !values::aside(l.as_bytes()));
+    let first =
+        head.lines().map(str::trim).find(|l| !l.is_empty() && !values::is_comment(l.as_bytes()));
     first.is_none_or(|l| {
         l.starts_with(['{', '[']) || serde_json::from_str::<serde::de::IgnoredAny>(l).is_ok()
     })
 }
 
-pub fn open(mut head: &str, whole: bool, mut text: Text, options: &Options) -> Result<Opened> {
+pub fn open(
+    mut head: &str,
+    whole: bool,
+    mut text: Text,
+    options: &Options,
+) -> Result<OpenedSource> {
     let mut layout = values::layout(head);
-    let told = options.member.as_deref();
-    let within =
-        if layout == Layout::Array || told == Some("") { None } else { within::find(head, told) };
+    let reported = options.member.as_deref();
+    let within = if layout == Layout::Array || reported == Some("") {
+        None
+    } else {
+        row_array::find(head, reported)
+    };
     let mut line = 1;
     if let Some(w) = &within {
         io::copy(&mut text.by_ref().take(w.at as u64), &mut io::sink())
-            .map_err(|e| Error::new(Code::FS, plain(&e)))?;
+            .map_err(|e| Error::new(Code::FS, describe_io_error(&e)))?;
         line += head.bytes().take(w.at).filter(|b| *b == b'\n').count() as u64;
         head = &head[w.at..];
         layout = Layout::Array;
-    } else if let Some(name) = told.filter(|t| !t.is_empty()) {
+    } else if let Some(name) = reported.filter(|t| !t.is_empty()) {
         return Err(Error::invalid_arg(format!(
             "there is no array \"{name}\" in an object that is the whole file (member)"
         )));
     }
     let values = |text: Text| {
-        if within.is_some() { Values::within(text, line) } else { Values::new(text, layout) }
+        if within.is_some() {
+            ValueSplitter::within(text, line)
+        } else {
+            ValueSplitter::new(text, layout)
+        }
     };
     let (columns, objects, others) =
         sample(values(Box::new(io::Cursor::new(head.as_bytes().to_vec()))));
@@ -73,13 +88,13 @@ pub fn open(mut head: &str, whole: bool, mut text: Text, options: &Options) -> R
         Layout::Stream => "values over several lines",
         Layout::Array => "an array",
     };
-    let mut found = vec![Found::sure("layout", layout_name, "file_format")];
+    let mut found = vec![Finding::sure("layout", layout_name, "file_format")];
     if let Some(w) = &within {
         let what = format!("those of \"{}\"; what else the file says is left out", short(&w.path));
-        found.push(Found { sure: told.is_some(), ..Found::sure("rows", what, "member") });
+        found.push(Finding { sure: reported.is_some(), ..Finding::sure("rows", what, "member") });
     }
     if columns.more {
-        found.push(Found::open(
+        found.push(Finding::open(
             "columns",
             format!(
                 "the first {} members; the others are in the text alone",
@@ -91,14 +106,14 @@ pub fn open(mut head: &str, whole: bool, mut text: Text, options: &Options) -> R
     if others > objects {
         // No table, but rows all the same.
         let fields = vec![Field::new("value", Type::Json)];
-        let rows = Json {
+        let rows = JsonSource {
             values: values(text),
             fields: fields.clone(),
             decoder: None,
             texts: Texts::default(),
             failed: None,
         };
-        return Ok(Opened {
+        return Ok(OpenedSource {
             columns: vec![Column::new("value", Type::Json)],
             found,
             rows: Box::new(rows),
@@ -108,19 +123,19 @@ pub fn open(mut head: &str, whole: bool, mut text: Text, options: &Options) -> R
     let fields: Vec<Field> = out.iter().map(|c| c.field.clone()).collect();
     let decoder = Some(Format::Json.decoder(&fields)?);
     let rows =
-        Json { values: values(text), fields, decoder, texts: Texts::default(), failed: None };
-    Ok(Opened { columns: out, found, rows: Box::new(rows) })
+        JsonSource { values: values(text), fields, decoder, texts: Texts::default(), failed: None };
+    Ok(OpenedSource { columns: out, found, rows: Box::new(rows) })
 }
 
 /// Looks at the values of the head: the members of its objects, how many objects there are, and how
 /// many other values.
-fn sample(mut values: Values) -> (Columns, u64, u64) {
+fn sample(mut values: ValueSplitter) -> (InferredColumns, u64, u64) {
     let (mut columns, mut value, mut objects, mut others) =
-        (Columns::default(), Vec::new(), 0u64, 0u64);
+        (InferredColumns::default(), Vec::new(), 0u64, 0u64);
     while let Ok(Some(line)) = values.next(&mut value) {
         // The last one may be cut off; it is passed over like any that is broken.
         if value.trim_ascii_start().starts_with(b"{") {
-            columns.look(&value, line);
+            columns.observe(&value, line);
             objects += 1;
         } else {
             others += 1;
@@ -132,37 +147,43 @@ fn sample(mut values: Values) -> (Columns, u64, u64) {
 
 /// The columns with the types that were found or that options say. What is to be said of them is
 /// added to `found`.
-fn typed(columns: &Columns, options: &Options, found: &mut Vec<Found>) -> Result<Vec<Column>> {
+fn typed(
+    columns: &InferredColumns,
+    options: &Options,
+    found: &mut Vec<Finding>,
+) -> Result<Vec<Column>> {
     let mut out: Vec<Column> = Vec::new();
     for (i, (name, kind)) in columns.columns.iter().enumerate() {
         out.push(Column {
             field: Field::new(name, kind.ty()),
-            date: matches!(kind, Kind::Time(true)),
+            date: matches!(kind, JsonKind::Time(true)),
         });
         match kind {
-            Kind::Date => found.push(Found::sure(
+            JsonKind::Date => found.push(Finding::sure(
                 short(name),
                 "text, since its dates are not written as 2024-01-31",
                 "type",
             )),
-            Kind::Whole => found.push(Found::sure(
+            JsonKind::Whole => found.push(Finding::sure(
                 short(name),
                 "float, since they have a point; all are whole",
                 "type",
             )),
             _ => {}
         }
-        if let Some((line, what)) = columns.mixed.get(&i).filter(|_| found.len() < MIXED_TOLD) {
-            found.push(Found::open(
+        if let Some((line, what)) =
+            columns.mixed.get(&i).filter(|_| found.len() < MIXED_REPORTED_MAX)
+        {
+            found.push(Finding::open(
                 short(name),
                 format!("json, since line {line} has {what}"),
                 "type",
             ));
         }
     }
-    for (name, told) in &options.types {
+    for (name, reported) in &options.types {
         let i = column(out.iter().map(|c| c.field.name.as_str()), name)?;
-        let As::Type(ty) = told else {
+        let DeclaredType::Type(ty) = reported else {
             return Err(Error::invalid_arg(format!(
                 "column \"{name}\": days of a spreadsheet are read from tables of text alone"
             )));
@@ -173,8 +194,8 @@ fn typed(columns: &Columns, options: &Options, found: &mut Vec<Found>) -> Result
     Ok(out)
 }
 
-struct Json {
-    values: Values,
+struct JsonSource {
+    values: ValueSplitter,
     fields: Vec<Field>,
     /// None where values are no objects: the text is the only column.
     decoder: Option<Box<dyn Decoder>>,
@@ -182,8 +203,8 @@ struct Json {
     failed: Option<Error>,
 }
 
-impl Rows for Json {
-    fn want(&mut self, columns: &[usize]) -> Result<()> {
+impl RowSource for JsonSource {
+    fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.fields = columns.iter().map(|i| self.fields[*i].clone()).collect();
         if self.decoder.is_some() {
             self.decoder = Some(Format::Json.decoder(&self.fields)?);
@@ -193,7 +214,11 @@ impl Rows for Json {
     fn texts(&self) -> Option<&Texts> {
         Some(&self.texts)
     }
-    fn next(&mut self, rows: usize, told: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
+    fn next(
+        &mut self,
+        rows: usize,
+        reported: &mut UnreadableRows,
+    ) -> Result<Option<(usize, Vec<ArrayRef>)>> {
         self.texts.clear();
         let mut lines = Vec::new();
         while lines.len() < rows && self.texts.bytes.len() < BATCH_BYTES {
@@ -202,8 +227,10 @@ impl Rows for Json {
                 end => {
                     // The rows before an error are given first.
                     self.texts.bytes.truncate(self.texts.ends.last().copied().unwrap_or(0));
-                    self.failed =
-                        self.failed.take().or(end.err().map(|e| Error::new(Code::FS, plain(&e))));
+                    self.failed = self
+                        .failed
+                        .take()
+                        .or(end.err().map(|e| Error::new(Code::FS, describe_io_error(&e))));
                     break;
                 }
             };
@@ -213,15 +240,15 @@ impl Rows for Json {
         if lines.is_empty() {
             return self.failed.take().map_or(Ok(None), Err);
         }
-        let Some(decoder) = &mut self.decoder else { return self.whole(&lines, told) };
+        let Some(decoder) = &mut self.decoder else { return self.whole(&lines, reported) };
         let payloads: Vec<Option<&[u8]>> =
             (0..lines.len()).map(|r| Some(self.texts.get(r))).collect();
         let mut decoded = decoder.decode(&payloads);
         if !decoded.bad.is_empty() {
             bad_rows(&mut decoded);
             let rows: Vec<usize> = decoded.bad.iter().map(|(row, _)| *row).collect();
-            if let Some(infinite) = without_endless(&mut self.texts, &rows) {
-                told.endless += infinite;
+            if let Some(infinite) = replace_non_finite(&mut self.texts, &rows) {
+                reported.endless += infinite;
                 let payloads: Vec<Option<&[u8]>> =
                     (0..lines.len()).map(|r| Some(self.texts.get(r))).collect();
                 decoded = decoder.decode(&payloads);
@@ -236,7 +263,7 @@ impl Rows for Json {
                 } else {
                     why.clone()
                 };
-                told.bad(lines[*row], &String::from_utf8_lossy(text), why)?;
+                reported.record_bad_row(lines[*row], &String::from_utf8_lossy(text), why)?;
             }
             let bad: Vec<usize> = decoded.bad.iter().map(|(row, _)| *row).collect();
             self.texts.without(&bad);
@@ -250,11 +277,15 @@ impl Rows for Json {
 
 /// Puts null where some rows, whose numbers rise, have numbers that JSON does not have. How many
 /// were infinite; None: there is none.
-fn without_endless(texts: &mut Texts, rows: &[usize]) -> Option<u64> {
+fn replace_non_finite(texts: &mut Texts, rows: &[usize]) -> Option<u64> {
     let (mut bytes, mut ends, mut found) =
         (Vec::with_capacity(texts.bytes.len()), Vec::with_capacity(texts.ends.len()), None);
     for row in 0..texts.len() {
-        match rows.binary_search(&row).ok().and_then(|_| endless::none(texts.get(row))) {
+        match rows
+            .binary_search(&row)
+            .ok()
+            .and_then(|_| non_finite::replace_with_null(texts.get(row)))
+        {
             Some((text, infinite)) => {
                 bytes.extend_from_slice(&text);
                 *found.get_or_insert(0) += infinite;
@@ -274,19 +305,27 @@ fn bad_rows(decoded: &mut Decoded) {
     decoded.bad.dedup_by_key(|(row, _)| *row);
 }
 
-impl Json {
+impl JsonSource {
     /// The values themselves as the one column.
-    fn whole(&mut self, lines: &[u64], told: &mut Told) -> Result<Option<(usize, Vec<ArrayRef>)>> {
+    fn whole(
+        &mut self,
+        lines: &[u64],
+        reported: &mut UnreadableRows,
+    ) -> Result<Option<(usize, Vec<ArrayRef>)>> {
         let broken = |r: &usize| {
             serde_json::from_slice::<serde::de::IgnoredAny>(self.texts.get(*r)).is_err()
         };
         let rows: Vec<usize> = (0..lines.len()).filter(broken).collect();
-        told.endless += without_endless(&mut self.texts, &rows).unwrap_or(0);
+        reported.endless += replace_non_finite(&mut self.texts, &rows).unwrap_or(0);
         let mut bad = Vec::new();
         for row in rows {
             let text = self.texts.get(row);
             if let Err(e) = serde_json::from_slice::<serde::de::IgnoredAny>(text) {
-                told.bad(lines[row], &String::from_utf8_lossy(text), format!("not JSON: {e}"))?;
+                reported.record_bad_row(
+                    lines[row],
+                    &String::from_utf8_lossy(text),
+                    format!("not JSON: {e}"),
+                )?;
                 bad.push(row);
             }
         }

@@ -62,12 +62,13 @@ impl Nesting {
 }
 
 /// A line that holds no value: a remark, or the fence around code.
-pub fn aside(line: &[u8]) -> bool {
+pub fn is_comment(line: &[u8]) -> bool {
     line.starts_with(b"//") || line.starts_with(b"```") || line.starts_with(b"#")
 }
 
 pub fn layout(head: &str) -> Layout {
-    let mut lines = head.lines().map(str::trim).filter(|l| !l.is_empty() && !aside(l.as_bytes()));
+    let mut lines =
+        head.lines().map(str::trim).filter(|l| !l.is_empty() && !is_comment(l.as_bytes()));
     let first = lines.next().unwrap_or("");
     let next = lines.next();
     let whole = Nesting::whole(first.trim_end_matches(',').as_bytes());
@@ -80,7 +81,7 @@ pub fn layout(head: &str) -> Layout {
     }
 }
 
-pub struct Values {
+pub struct ValueSplitter {
     from: Text,
     layout: Layout,
     /// The line that comes next.
@@ -92,14 +93,14 @@ pub struct Values {
     ended: bool,
 }
 
-impl Values {
-    pub fn new(from: Text, layout: Layout) -> Values {
-        Values { from, layout, line: 1, open: false, alone: false, ended: false }
+impl ValueSplitter {
+    pub fn new(from: Text, layout: Layout) -> ValueSplitter {
+        ValueSplitter { from, layout, line: 1, open: false, alone: false, ended: false }
     }
     /// The elements of an array that begins here, in this line of a larger text, and nothing behind
     /// them.
-    pub fn within(from: Text, line: u64) -> Values {
-        Values { line, alone: true, ..Values::new(from, Layout::Array) }
+    pub fn within(from: Text, line: u64) -> ValueSplitter {
+        ValueSplitter { line, alone: true, ..ValueSplitter::new(from, Layout::Array) }
     }
 
     /// Appends the next value's text to `out` and gives the line in which it begins. None at the
@@ -126,7 +127,7 @@ impl Values {
                 out.pop();
             }
             let text = out[begin..].trim_ascii_start();
-            if !text.is_empty() && !aside(text) {
+            if !text.is_empty() && !is_comment(text) {
                 return Ok(Some(line));
             }
         }
@@ -134,7 +135,7 @@ impl Values {
 
     fn next_nested(&mut self, out: &mut Vec<u8>) -> io::Result<Option<u64>> {
         let (begin, mut first, mut n) = (out.len(), 0, Nesting::default());
-        let mut remark = false;
+        let mut comment = false;
         while !self.ended {
             let buffer = match self.from.fill_buf() {
                 Ok(b) => b,
@@ -156,8 +157,8 @@ impl Values {
             for b in buffer {
                 used += 1;
                 self.line += u64::from(*b == b'\n');
-                if remark {
-                    remark = *b != b'\n';
+                if comment {
+                    comment = *b != b'\n';
                 } else if out.len() > begin {
                     // A number or a word ends where something else begins.
                     let bare = n.depth == 0 && !n.text;
@@ -179,7 +180,7 @@ impl Values {
                         break;
                     }
                 } else if matches!(b, b'/' | b'`' | b'#') {
-                    remark = true;
+                    comment = true;
                 } else if !b.is_ascii_whitespace() && *b != b',' {
                     first = self.line;
                     out.push(*b);
@@ -218,7 +219,7 @@ mod tests {
         let mut runs = [1, 7, 1000].map(|capacity| {
             let from = io::BufReader::with_capacity(capacity, io::Cursor::new(text.to_owned()));
             let (mut values, mut got, mut out) =
-                (Values::new(Box::new(from), layout), Vec::new(), Vec::new());
+                (ValueSplitter::new(Box::new(from), layout), Vec::new(), Vec::new());
             while let Some(line) = values.next(&mut out).expect("memory can be read") {
                 got.push((line, String::from_utf8(std::mem::take(&mut out)).expect("text")));
             }

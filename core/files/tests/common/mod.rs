@@ -33,7 +33,7 @@ fn all(mut reader: Reader) -> (String, Vec<String>, String) {
     let columns: Vec<String> =
         reader.columns().iter().map(|c| format!("{} {}", c.field.name, c.field.ty)).collect();
     let said = reader
-        .understood()
+        .findings()
         .iter()
         .map(|f| format!("{f}\n"))
         .chain(reader.unreadable().first.iter().map(|b| format!("{b}\n")));

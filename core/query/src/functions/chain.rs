@@ -4,9 +4,9 @@
 //! least quadratic. Arithmetic is not associative, so the tree cannot be balanced like a chain of
 //! ANDs. The call `wellhead_chain('+ -', a, b, c)` applies the same operators from left to right.
 
-use super::{Ours, arithmetic};
+use super::{StreamFunction, arithmetic};
 use crate::nodes;
-use crate::walk::{Look, walk};
+use crate::walk::{AstVisitor, walk};
 use datafusion::arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::{Result, ScalarValue, internal_err, plan_err};
 use datafusion::logical_expr::{
@@ -44,7 +44,7 @@ struct Flatten {
     changed: bool,
 }
 
-impl Look for Flatten {
+impl AstVisitor for Flatten {
     fn pre_visit_expr(&mut self, e: &mut Expr) -> ControlFlow<Error> {
         let (mut operators, mut first) = (Vec::new(), &*e);
         loop {
@@ -82,7 +82,7 @@ impl Look for Flatten {
 
 struct Depth(usize);
 
-impl Look for Depth {
+impl AstVisitor for Depth {
     fn pre_visit_expr(&mut self, _: &mut Expr) -> ControlFlow<Error> {
         self.0 += 1;
         if self.0 > DEPTH_MAX {
@@ -103,7 +103,10 @@ impl Look for Depth {
 struct Chain(Signature);
 
 /// Each operator with its result's field. Operator `i` takes argument `i + 2` on its right.
-fn steps(fields: &[FieldRef], constants: &[Option<&ScalarValue>]) -> Result<Vec<(Ours, FieldRef)>> {
+fn steps(
+    fields: &[FieldRef],
+    constants: &[Option<&ScalarValue>],
+) -> Result<Vec<(StreamFunction, FieldRef)>> {
     let names = constants.first().and_then(|names| (*names)?.try_as_str()?).unwrap_or_default();
     let operators: Vec<_> = names.split(' ').filter_map(lookup).collect();
     if operators.is_empty() || operators.len() + 2 != fields.len() {
@@ -116,7 +119,7 @@ fn steps(fields: &[FieldRef], constants: &[Option<&ScalarValue>]) -> Result<Vec<
     let (mut left, mut left_constant) = (fields[1].clone(), constants[1]);
     let mut steps = Vec::with_capacity(operators.len());
     for (right, operator) in (2..).zip(operators) {
-        let operator = Ours::new(operator.name, &[]);
+        let operator = StreamFunction::new(operator.name, &[]);
         left = operator.return_field_from_args(ReturnFieldArgs {
             arg_fields: &[left, fields[right].clone()],
             scalar_arguments: &[left_constant.take(), constants[right]],

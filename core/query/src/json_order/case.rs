@@ -5,7 +5,7 @@
 
 use super::is_json;
 use crate::columns::type_of_field;
-use crate::walk::{Each, walk};
+use crate::walk::{ExprVisitor, walk};
 use crate::{functions, nodes, tree};
 use datafusion::arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::{DFSchema, Result, internal_err};
@@ -41,7 +41,7 @@ pub fn mark(statement: &ast::Statement) -> ast::Statement {
         args.push(else_result.take().map_or(ast::Expr::value(ast::Value::Null), |e| *e));
         *e = nodes::call(NAME, args);
     };
-    let _ = walk(&mut statement, &mut Each(each));
+    let _ = walk(&mut statement, &mut ExprVisitor(each));
     statement
 }
 

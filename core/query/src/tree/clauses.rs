@@ -2,7 +2,7 @@
 //! several of these clauses.
 
 use crate::nodes::called;
-use crate::walk::{Look, walk};
+use crate::walk::{AstVisitor, walk};
 use sqlparser::ast::{Expr, Query, Select, Statement, TableFactor};
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
@@ -32,7 +32,7 @@ impl Check<'_> {
     }
 }
 
-impl Look for Check<'_> {
+impl AstVisitor for Check<'_> {
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
         self.report(OneOff.query(query))
     }

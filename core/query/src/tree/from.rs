@@ -5,7 +5,7 @@ use wellhead_streams::sql::Place;
 
 /// A stream or table that a name stands for.
 #[derive(Clone, Debug, Default)]
-pub struct Known {
+pub struct RelationInfo {
     /// It has a row for each key.
     pub table: bool,
     pub key: Vec<String>,
@@ -13,14 +13,14 @@ pub struct Known {
 
 /// What is read in a FROM, by the name that stands before the dot.
 pub struct Relation {
-    pub shown: Ident,
-    pub known: Option<Known>,
+    pub qualifier: Ident,
+    pub known: Option<RelationInfo>,
     pub place: Place,
 }
 
 pub fn relation(
     t: &TableFactor,
-    known: &dyn Fn(&str) -> Option<Known>,
+    known: &dyn Fn(&str) -> Option<RelationInfo>,
     ctes: &[String],
 ) -> Option<Relation> {
     match t {
@@ -32,18 +32,18 @@ pub fn relation(
             } else {
                 None
             };
-            let shown = alias.as_ref().map_or(last, |a| a.name.clone());
-            Some(Relation { shown, known, place: Place { line: at.line, column: at.column } })
+            let qualifier = alias.as_ref().map_or(last, |a| a.name.clone());
+            Some(Relation { qualifier, known, place: Place { line: at.line, column: at.column } })
         }
         TableFactor::Derived { alias: Some(a), .. } => {
-            Some(Relation { shown: a.name.clone(), known: None, place: Place::default() })
+            Some(Relation { qualifier: a.name.clone(), known: None, place: Place::default() })
         }
         _ => None,
     }
 }
 pub fn relations(
     s: &Select,
-    known: &dyn Fn(&str) -> Option<Known>,
+    known: &dyn Fn(&str) -> Option<RelationInfo>,
     ctes: &[String],
 ) -> Vec<Relation> {
     let factors = s

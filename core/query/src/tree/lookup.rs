@@ -1,7 +1,7 @@
 //! Names that a question has: what they stand for, where they stand, and how they may have been
 //! meant.
 
-use crate::walk::{Each, Look, walk};
+use crate::walk::{AstVisitor, ExprVisitor, walk};
 use sqlparser::ast::{Expr, Ident, Query, Statement, TableFactor};
 use std::ops::ControlFlow;
 use wellhead_base::Error;
@@ -15,7 +15,7 @@ pub fn named(catalog: &Catalog, name: &str) -> Option<(String, Source)> {
     Some((entry.name.clone(), entry.source.clone()?))
 }
 /// The only one of `names` that is equal but for case.
-pub fn but_for_case<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Option<String> {
+pub fn match_ignoring_case<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Option<String> {
     let mut others: Vec<&str> = names.filter(|n| *n != name).collect();
     others.sort_unstable();
     others.dedup();
@@ -25,7 +25,7 @@ pub fn but_for_case<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Opt
 /// The names in FROM that are no subquery's, each once, and where they stand.
 pub fn relations_of(tree: &Statement) -> Vec<(String, Place)> {
     struct Names(Vec<String>, Vec<(String, Place)>);
-    impl Look for Names {
+    impl AstVisitor for Names {
         fn pre_visit_query(&mut self, q: &mut Query) -> ControlFlow<Error> {
             self.0.extend(
                 q.with.iter().flat_map(|w| w.cte_tables.iter().map(|c| c.alias.name.value.clone())),
@@ -66,12 +66,12 @@ pub fn rename(tree: &mut Statement, name: &str, to: &str) -> bool {
         Expr::CompoundIdentifier(parts) => parts.iter_mut().for_each(&mut one),
         _ => {}
     };
-    let _ = walk(tree, &mut Each(each));
+    let _ = walk(tree, &mut ExprVisitor(each));
     found
 }
 
 /// Where the name of a column or function stands in a question.
-pub fn place(q: &Question, name: &str) -> Place {
+pub fn position_of(q: &Question, name: &str) -> Place {
     let mut at = None;
     let one = |e: &mut Expr| {
         let part = match e {
@@ -89,6 +89,6 @@ pub fn place(q: &Question, name: &str) -> Place {
             at.get_or_insert(Place { line: i.span.start.line, column: i.span.start.column });
         }
     };
-    let _ = walk(&mut (*q.tree).clone(), &mut Each(one));
+    let _ = walk(&mut (*q.tree).clone(), &mut ExprVisitor(one));
     at.unwrap_or(q.place)
 }

@@ -50,7 +50,8 @@ fn default_name(e: &Expr, place: usize, relations: &[Relation]) -> Option<String
     match e {
         Expr::Identifier(_) => None,
         Expr::CompoundIdentifier(parts)
-            if parts.len() == 2 && relations.iter().any(|r| r.shown.value == parts[0].value) =>
+            if parts.len() == 2
+                && relations.iter().any(|r| r.qualifier.value == parts[0].value) =>
         {
             None
         }

@@ -3,7 +3,7 @@
 use super::from::Relation;
 use super::names::names;
 use crate::nodes::{args, binary, call, called, ident, text};
-use crate::walk::{Each, walk_expr, walk_items};
+use crate::walk::{ExprVisitor, walk_expr, walk_items};
 use sqlparser::ast::{
     BinaryOperator, Expr, GroupByExpr, Ident, OrderBy, OrderByKind, Select, SelectItem, Value,
 };
@@ -97,7 +97,7 @@ fn resolve_ordinal(e: &mut Expr, items: &[SelectItem]) -> Result<()> {
 
 /// Puts what they stand for in the place of `window_start` and `window_end`.
 fn bounds(s: &mut Select, order: &mut Option<OrderBy>, start: &Expr, end: &Expr) {
-    let mut bounds = Each(|e: &mut Expr| {
+    let mut bounds = ExprVisitor(|e: &mut Expr| {
         let name = match e {
             Expr::Identifier(i) => i.value.as_str(),
             Expr::CompoundIdentifier(parts) => parts.last().map_or("", |p| p.value.as_str()),

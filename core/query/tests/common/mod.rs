@@ -93,7 +93,7 @@ impl Session {
         self.admin.create_topics(&[new], WAIT, false).expect("an answer");
     }
     pub fn ask(&self, q: &wellhead_streams::sql::Question) -> wellhead_base::Result<Vec<String>> {
-        let mut answer = self.engine.ask(q, &self.catalog)?;
+        let mut answer = self.engine.execute(q, &self.catalog)?;
         let schema = answer.schema().clone();
         let mut lines = Vec::new();
         while let Some(columns) = answer.next(q, || true)? {
@@ -107,7 +107,7 @@ impl Session {
                 from = end;
             }
         }
-        for u in answer.told().all() {
+        for u in answer.warnings().all() {
             lines.push(format!(
                 "{} of {} at {}-{}: {}",
                 u.count, u.topic, u.partition, u.offset, u.why

@@ -104,9 +104,9 @@ fn a_misspelt_column_and_seconds_give_warnings() {
     let (Statement::Ask(q), _) = parse_script("SELECT * FROM t").unwrap().remove(0) else {
         panic!("a query")
     };
-    let mut answer = s.engine.ask(&q, &s.catalog).unwrap();
+    let mut answer = s.engine.execute(&q, &s.catalog).unwrap();
     while answer.next(&q, || true).unwrap().is_some() {}
-    let warnings = answer.told().lines();
+    let warnings = answer.warnings().lines();
     assert!(warnings[0].contains("in seconds") && warnings[1].contains("userId"), "{warnings:?}");
     s.is("CREATE STREAM fixed (at timestamp) WITH (topic = 't', timestamp_unit = 'at=s')", &[]);
     assert_eq!(xs(&mut s, "SELECT year(at) x FROM fixed"), "2023");

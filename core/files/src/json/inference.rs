@@ -1,6 +1,6 @@
 //! What the members of objects hold, found from a sample of them.
 
-use super::endless;
+use super::non_finite;
 use crate::time::{self, Order};
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use std::collections::HashMap;
@@ -12,7 +12,7 @@ const COLUMNS_MAX: usize = 4_096;
 
 /// What a value is, and what several are together.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Kind {
+pub enum JsonKind {
     Null,
     Bool,
     Int,
@@ -24,14 +24,14 @@ pub enum Kind {
     /// A text that is a time in ISO 8601; whether it has no time of day.
     Time(bool),
     Text,
-    List(Box<Kind>),
+    List(Box<JsonKind>),
     Object,
     /// Several that have no type of their own together.
     Mixed,
 }
-impl Kind {
-    fn and(self, other: Kind) -> Kind {
-        use Kind::{Date, Float, Int, List, Mixed, Null, Text, Time, Whole};
+impl JsonKind {
+    fn and(self, other: JsonKind) -> JsonKind {
+        use JsonKind::{Date, Float, Int, List, Mixed, Null, Text, Time, Whole};
         match (self, other) {
             (a, b) if a == b => a,
             (Null, x) | (x, Null) => x,
@@ -45,54 +45,56 @@ impl Kind {
     }
     pub fn ty(&self) -> Type {
         match self {
-            Kind::Bool => Type::Bool,
-            Kind::Int => Type::Int,
-            Kind::Float | Kind::Whole => Type::Float,
-            Kind::Time(_) => Type::Timestamp,
-            Kind::Text | Kind::Date => Type::String,
-            Kind::List(of) if !matches!(**of, Kind::List(_)) => Type::List(Box::new(of.ty())),
+            JsonKind::Bool => Type::Bool,
+            JsonKind::Int => Type::Int,
+            JsonKind::Float | JsonKind::Whole => Type::Float,
+            JsonKind::Time(_) => Type::Timestamp,
+            JsonKind::Text | JsonKind::Date => Type::String,
+            JsonKind::List(of) if !matches!(**of, JsonKind::List(_)) => {
+                Type::List(Box::new(of.ty()))
+            }
             // Whatever comes later fits.
-            Kind::Null | Kind::List(_) | Kind::Object | Kind::Mixed => Type::Json,
+            JsonKind::Null | JsonKind::List(_) | JsonKind::Object | JsonKind::Mixed => Type::Json,
         }
     }
     /// How people call it.
     pub fn name(&self) -> &'static str {
         match self {
-            Kind::Null => "null",
-            Kind::Bool => "true or false",
-            Kind::Int | Kind::Float | Kind::Whole => "a number",
-            Kind::Time(_) | Kind::Text | Kind::Date => "a text",
-            Kind::List(_) => "an array",
-            Kind::Object => "an object",
-            Kind::Mixed => "several kinds",
+            JsonKind::Null => "null",
+            JsonKind::Bool => "true or false",
+            JsonKind::Int | JsonKind::Float | JsonKind::Whole => "a number",
+            JsonKind::Time(_) | JsonKind::Text | JsonKind::Date => "a text",
+            JsonKind::List(_) => "an array",
+            JsonKind::Object => "an object",
+            JsonKind::Mixed => "several kinds",
         }
     }
 }
 
-impl<'de> Deserialize<'de> for Kind {
-    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Kind, D::Error> {
-        struct Look;
-        impl<'de> Visitor<'de> for Look {
-            type Value = Kind;
+impl<'de> Deserialize<'de> for JsonKind {
+    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<JsonKind, D::Error> {
+        struct KindVisitor;
+        impl<'de> Visitor<'de> for KindVisitor {
+            type Value = JsonKind;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a value")
             }
-            fn visit_unit<E>(self) -> Result<Kind, E> {
-                Ok(Kind::Null)
+            fn visit_unit<E>(self) -> Result<JsonKind, E> {
+                Ok(JsonKind::Null)
             }
-            fn visit_bool<E>(self, _: bool) -> Result<Kind, E> {
-                Ok(Kind::Bool)
+            fn visit_bool<E>(self, _: bool) -> Result<JsonKind, E> {
+                Ok(JsonKind::Bool)
             }
-            fn visit_i64<E>(self, _: i64) -> Result<Kind, E> {
-                Ok(Kind::Int)
+            fn visit_i64<E>(self, _: i64) -> Result<JsonKind, E> {
+                Ok(JsonKind::Int)
             }
-            fn visit_u64<E>(self, x: u64) -> Result<Kind, E> {
-                Ok(if i64::try_from(x).is_ok() { Kind::Int } else { Kind::Mixed })
+            fn visit_u64<E>(self, x: u64) -> Result<JsonKind, E> {
+                Ok(if i64::try_from(x).is_ok() { JsonKind::Int } else { JsonKind::Mixed })
             }
-            fn visit_f64<E>(self, x: f64) -> Result<Kind, E> {
-                Ok(if x.fract() == 0.0 { Kind::Whole } else { Kind::Float })
+            fn visit_f64<E>(self, x: f64) -> Result<JsonKind, E> {
+                Ok(if x.fract() == 0.0 { JsonKind::Whole } else { JsonKind::Float })
             }
-            fn visit_str<E>(self, text: &str) -> Result<Kind, E> {
+            fn visit_str<E>(self, text: &str) -> Result<JsonKind, E> {
                 let iso = text.len() >= 10
                     && text.as_bytes()[0].is_ascii_digit()
                     && calendar::parse(text).is_some();
@@ -102,26 +104,26 @@ impl<'de> Deserialize<'de> for Kind {
                         .any(|o| time::parse(text, o).is_some())
                 };
                 Ok(if iso {
-                    Kind::Time(text.trim().len() == 10)
+                    JsonKind::Time(text.trim().len() == 10)
                 } else if date() {
-                    Kind::Date
+                    JsonKind::Date
                 } else {
-                    Kind::Text
+                    JsonKind::Text
                 })
             }
-            fn visit_seq<A: SeqAccess<'de>>(self, mut a: A) -> Result<Kind, A::Error> {
-                let mut of = Kind::Null;
-                while let Some(next) = a.next_element::<Kind>()? {
+            fn visit_seq<A: SeqAccess<'de>>(self, mut a: A) -> Result<JsonKind, A::Error> {
+                let mut of = JsonKind::Null;
+                while let Some(next) = a.next_element::<JsonKind>()? {
                     of = of.and(next);
                 }
-                Ok(Kind::List(Box::new(of)))
+                Ok(JsonKind::List(Box::new(of)))
             }
-            fn visit_map<A: MapAccess<'de>>(self, mut a: A) -> Result<Kind, A::Error> {
+            fn visit_map<A: MapAccess<'de>>(self, mut a: A) -> Result<JsonKind, A::Error> {
                 while a.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
-                Ok(Kind::Object)
+                Ok(JsonKind::Object)
             }
         }
-        d.deserialize_any(Look)
+        d.deserialize_any(KindVisitor)
     }
 }
 
@@ -129,59 +131,59 @@ impl<'de> Deserialize<'de> for Kind {
 pub fn read<T: serde::de::DeserializeOwned>(json: &[u8]) -> Option<T> {
     serde_json::from_slice(json)
         .ok()
-        .or_else(|| serde_json::from_slice(&endless::none(json)?.0).ok())
+        .or_else(|| serde_json::from_slice(&non_finite::replace_with_null(json)?.0).ok())
 }
 
 /// The members of one object, in their order.
-struct Members(Vec<(String, Kind)>);
-impl<'de> Deserialize<'de> for Members {
-    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Members, D::Error> {
-        struct Look;
-        impl<'de> Visitor<'de> for Look {
-            type Value = Members;
+struct ObjectFields(Vec<(String, JsonKind)>);
+impl<'de> Deserialize<'de> for ObjectFields {
+    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<ObjectFields, D::Error> {
+        struct KindVisitor;
+        impl<'de> Visitor<'de> for KindVisitor {
+            type Value = ObjectFields;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("an object")
             }
-            fn visit_map<A: MapAccess<'de>>(self, mut a: A) -> Result<Members, A::Error> {
+            fn visit_map<A: MapAccess<'de>>(self, mut a: A) -> Result<ObjectFields, A::Error> {
                 let mut out = Vec::new();
                 while let Some(entry) = a.next_entry()? {
                     out.push(entry);
                 }
-                Ok(Members(out))
+                Ok(ObjectFields(out))
             }
         }
-        d.deserialize_map(Look)
+        d.deserialize_map(KindVisitor)
     }
 }
 
 /// The columns that a sample of objects has.
 #[derive(Default)]
-pub struct Columns {
-    pub columns: Vec<(String, Kind)>,
-    places: HashMap<String, usize>,
+pub struct InferredColumns {
+    pub columns: Vec<(String, JsonKind)>,
+    indexes: HashMap<String, usize>,
     /// The line in which a column was first of another kind, and that kind.
     pub mixed: HashMap<usize, (u64, &'static str)>,
     /// Objects have more members than are looked at.
     pub more: bool,
 }
-impl Columns {
+impl InferredColumns {
     /// Looks at an object; a text that is none is passed over.
-    pub fn look(&mut self, object: &[u8], line: u64) {
-        let Some(Members(members)) = read(object) else { return };
+    pub fn observe(&mut self, object: &[u8], line: u64) {
+        let Some(ObjectFields(members)) = read(object) else { return };
         for (name, kind) in members {
-            let Some(i) = self.places.get(&name).copied() else {
+            let Some(i) = self.indexes.get(&name).copied() else {
                 if self.columns.len() == COLUMNS_MAX {
                     self.more = true;
                     continue;
                 }
-                self.places.insert(name.clone(), self.columns.len());
+                self.indexes.insert(name.clone(), self.columns.len());
                 self.columns.push((name, kind));
                 continue;
             };
-            let before = std::mem::replace(&mut self.columns[i].1, Kind::Null);
+            let before = std::mem::replace(&mut self.columns[i].1, JsonKind::Null);
             let (was, word) = (before.clone(), kind.name());
             let after = before.and(kind);
-            if after == Kind::Mixed && was != Kind::Mixed {
+            if after == JsonKind::Mixed && was != JsonKind::Mixed {
                 self.mixed.insert(i, (line, word));
             }
             self.columns[i].1 = after;
@@ -195,7 +197,7 @@ mod tests {
 
     #[test]
     fn members_become_columns() {
-        let mut c = Columns::default();
+        let mut c = InferredColumns::default();
         for (i, line) in [
             r#"{"id":1,"at":"2024-01-01","x":1,"tags":["a"],"o":{"p":1},"m":1}"#,
             r#"{"id":2,"at":"2024-01-01T10:00:00Z","x":1.5,"tags":[],"new":null,"m":"n/a"}"#,
@@ -205,7 +207,7 @@ mod tests {
         .iter()
         .enumerate()
         {
-            c.look(line.as_bytes(), i as u64 + 1);
+            c.observe(line.as_bytes(), i as u64 + 1);
         }
         let list = Type::List(Box::new(Type::String));
         let want = [

@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use wellhead_streams::Type;
 
 /// What stands for null.
-const NOTHING: &str = "__HIVE_DEFAULT_PARTITION__";
+const NULL_PARTITION: &str = "__HIVE_DEFAULT_PARTITION__";
 
 #[derive(Clone, Debug, Default)]
-pub struct Folders {
+pub struct HivePartitioning {
     /// The folder that has them.
     pub root: PathBuf,
     pub columns: Vec<(String, Type)>,
@@ -30,28 +30,29 @@ fn split(path: &Path) -> (PathBuf, Vec<(String, String)>) {
     let first = (0..parts.len()).find(|i| text(*i).is_some()).unwrap_or(parts.len());
     let value =
         |v: &str| percent_decode_str(v).decode_utf8().map_or_else(|_| v.to_owned(), String::from);
-    let said =
+    let values =
         (first..parts.len()).map_while(text).map(|(n, v)| (n.to_owned(), value(v))).collect();
-    (parts[..first].iter().collect(), said)
+    (parts[..first].iter().collect(), values)
 }
 
-impl Folders {
+impl HivePartitioning {
     /// Of files that lie below one folder and have the same columns in their folders' names;
     /// nothing of others.
-    pub fn of<'a>(paths: impl Iterator<Item = &'a Path>) -> Folders {
+    pub fn of<'a>(paths: impl Iterator<Item = &'a Path>) -> HivePartitioning {
         let all: Vec<_> = paths.map(split).collect();
-        let Some((root, first)) = all.first() else { return Folders::default() };
+        let Some((root, first)) = all.first() else { return HivePartitioning::default() };
         let names =
-            |said: &[(String, String)]| said.iter().map(|(n, _)| n.clone()).collect::<Vec<_>>();
-        if first.is_empty() || all.iter().any(|(r, said)| r != root || names(said) != names(first))
+            |values: &[(String, String)]| values.iter().map(|(n, _)| n.clone()).collect::<Vec<_>>();
+        if first.is_empty()
+            || all.iter().any(|(r, values)| r != root || names(values) != names(first))
         {
-            return Folders::default();
+            return HivePartitioning::default();
         }
         let ty = |i: usize| {
-            let whole = |v: &str| v == NOTHING || v.parse::<i64>().is_ok();
-            if all.iter().all(|(_, said)| whole(&said[i].1)) { Type::Int } else { Type::String }
+            let whole = |v: &str| v == NULL_PARTITION || v.parse::<i64>().is_ok();
+            if all.iter().all(|(_, values)| whole(&values[i].1)) { Type::Int } else { Type::String }
         };
-        Folders {
+        HivePartitioning {
             root: root.clone(),
             columns: names(first).into_iter().enumerate().map(|(i, n)| (n, ty(i))).collect(),
         }
@@ -59,7 +60,10 @@ impl Folders {
     /// What a file's folders say of a column, where that is one of them. None within: null.
     pub fn value(&self, path: &Path, column: &str) -> Option<Option<String>> {
         let text = split(path).1.into_iter().find(|(n, _)| n == column)?.1;
-        self.columns.iter().any(|(n, _)| n == column).then_some(Some(text).filter(|t| t != NOTHING))
+        self.columns
+            .iter()
+            .any(|(n, _)| n == column)
+            .then_some(Some(text).filter(|t| t != NULL_PARTITION))
     }
 }
 
@@ -69,7 +73,7 @@ mod tests {
 
     #[test]
     fn names_of_folders_are_columns() {
-        let of = |paths: &[&str]| Folders::of(paths.iter().map(Path::new));
+        let of = |paths: &[&str]| HivePartitioning::of(paths.iter().map(Path::new));
         let f = of(&[
             "s/year=2024/land=C%C3%B4te/a.csv",
             "s/year=2023/land=__HIVE_DEFAULT_PARTITION__/b.csv",

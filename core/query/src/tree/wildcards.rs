@@ -1,7 +1,7 @@
 //! `*` in a question that also names the columns that every record has.
 
-use super::from::{Known, Relation, relations};
-use crate::walk::Look;
+use super::from::{Relation, RelationInfo, relations};
+use crate::walk::AstVisitor;
 use sqlparser::ast::{
     ExcludeSelectItem, Ident, ObjectName, Select, SelectItem, SelectItemQualifiedWildcardKind,
     WildcardAdditionalOptions,
@@ -11,11 +11,11 @@ use wellhead_base::Error;
 use wellhead_streams::expr::PSEUDO;
 
 /// Makes `*` mean the declared columns, where those of every record are there too.
-pub struct Stars<'a> {
-    pub known: &'a dyn Fn(&str) -> Option<Known>,
+pub struct WildcardExpander<'a> {
+    pub known: &'a dyn Fn(&str) -> Option<RelationInfo>,
     pub ctes: &'a [String],
 }
-impl Look for Stars<'_> {
+impl AstVisitor for WildcardExpander<'_> {
     fn pre_visit_select(&mut self, s: &mut Select) -> ControlFlow<Error> {
         let relations = relations(s, self.known, self.ctes);
         let tables: usize = s.from.iter().map(|from| 1 + from.joins.len()).sum();
@@ -39,7 +39,8 @@ impl Look for Stars<'_> {
                     options,
                 ) => {
                     let of = of.0.last().and_then(|part| part.as_ident()).map(|i| &i.value);
-                    if relations.iter().any(|r| r.known.is_some() && Some(&r.shown.value) == of) {
+                    if relations.iter().any(|r| r.known.is_some() && Some(&r.qualifier.value) == of)
+                    {
                         exclude_metadata(options);
                     }
                 }
@@ -52,7 +53,7 @@ impl Look for Stars<'_> {
 }
 
 fn all_of(relation: &Relation) -> SelectItem {
-    let name = ObjectName::from(vec![relation.shown.clone()]);
+    let name = ObjectName::from(vec![relation.qualifier.clone()]);
     SelectItem::QualifiedWildcard(
         SelectItemQualifiedWildcardKind::ObjectName(name),
         WildcardAdditionalOptions::default(),

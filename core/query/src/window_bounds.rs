@@ -7,7 +7,7 @@
 
 use crate::nodes::{args, called, text_of};
 use crate::tree::WINDOW;
-use crate::walk::{Each, Look, walk, walk_expr, walk_items};
+use crate::walk::{AstVisitor, ExprVisitor, walk, walk_expr, walk_items};
 use sqlparser::ast::{
     Expr, GroupByExpr, Ident, OrderByKind, Query, Select, SelectItem, SetExpr, Statement,
     TableAlias, TableFactor, TableWithJoins, Value,
@@ -19,22 +19,24 @@ use wellhead_base::{Error, Result};
 
 /// The kind of a window, with its lengths in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Pane {
+pub enum WindowKind {
     Hop { size: i64, advance: i64 },
     Session { gap: i64 },
     Slide { size: i64 },
 }
 
-impl Pane {
+impl WindowKind {
     /// Of each row the starts of its windows. `times` are those of a group and rise; a hopping
     /// window asks neither.
     pub fn starts(self, times: &[i64]) -> Vec<Vec<i64>> {
         match self {
-            Pane::Hop { size, advance } => {
+            WindowKind::Hop { size, advance } => {
                 times.iter().map(|t| hops(*t, size, advance).collect()).collect()
             }
-            Pane::Session { gap } => sessions(times, gap).into_iter().map(|s| vec![s]).collect(),
-            Pane::Slide { size } => {
+            WindowKind::Session { gap } => {
+                sessions(times, gap).into_iter().map(|s| vec![s]).collect()
+            }
+            WindowKind::Slide { size } => {
                 let starts = slides(times, size);
                 times.iter().map(|t| within(&starts, *t, size).to_vec()).collect()
             }
@@ -91,23 +93,23 @@ pub const START: &str = "wellhead_start";
 
 /// Puts the windows of a question below what it groups. Gives the functions that it calls then,
 /// each with its name: of the times of a group, in their order, the lists of their windows' starts.
-pub fn below(tree: &mut Statement) -> Result<Vec<(String, Pane)>> {
-    let mut below = Below(Vec::new());
+pub fn assign_windows(tree: &mut Statement) -> Result<Vec<(String, WindowKind)>> {
+    let mut below = WindowAssigner(Vec::new());
     match walk(tree, &mut below) {
         ControlFlow::Break(e) => Err(e),
         ControlFlow::Continue(()) => Ok(below.0),
     }
 }
 
-struct Below(Vec<(String, Pane)>);
-impl Look for Below {
+struct WindowAssigner(Vec<(String, WindowKind)>);
+impl AstVisitor for WindowAssigner {
     fn post_visit_query(&mut self, q: &mut Query) -> ControlFlow<Error> {
         let SetExpr::Select(s) = &mut *q.body else { return ControlFlow::Continue(()) };
         let Some(start) = start(s) else { return ControlFlow::Continue(()) };
         if let Err(e) = self.place(s, &start) {
             return ControlFlow::Break(e);
         }
-        let mut column = Each(|e: &mut Expr| {
+        let mut column = ExprVisitor(|e: &mut Expr| {
             if *e == start {
                 *e = Expr::Identifier(Ident::with_quote('"', START));
             }
@@ -136,7 +138,7 @@ fn start(s: &Select) -> Option<Expr> {
         .cloned()
 }
 
-impl Below {
+impl WindowAssigner {
     /// Makes what a SELECT reads one that also has each row's windows.
     fn place(&mut self, s: &mut Select, start: &Expr) -> Result<()> {
         let Expr::Function(f) = start else { return Ok(()) };
@@ -157,8 +159,8 @@ impl Below {
         let size = ms(2).ok_or_else(wrong)?;
         let pane = match kind.as_str() {
             "HOP" => hop(size, ms(3).ok_or_else(wrong)?)?,
-            "SESSION" => Pane::Session { gap: size },
-            _ => Pane::Slide { size },
+            "SESSION" => WindowKind::Session { gap: size },
+            _ => WindowKind::Slide { size },
         };
         let [TableWithJoins { relation, joins }] = s.from.as_slice() else {
             return Err(one_table(&kind));
@@ -197,7 +199,7 @@ impl Below {
         let groups = groups.collect::<Vec<_>>().join(", ");
         let time = format!("arrow_cast({time}, 'Timestamp(Millisecond, None)')");
         let over = match pane {
-            Pane::Hop { .. } => String::new(),
+            WindowKind::Hop { .. } => String::new(),
             _ if groups.is_empty() => format!(" OVER (ORDER BY {time})"),
             _ => format!(" OVER (PARTITION BY {groups} ORDER BY {time})"),
         };
@@ -227,7 +229,7 @@ fn one_table(kind: &str) -> Error {
 }
 
 /// A hopping window with the limits and words of a query that goes on.
-pub fn hop(size: i64, advance: i64) -> Result<Pane> {
+pub fn hop(size: i64, advance: i64) -> Result<WindowKind> {
     if advance < 1 || advance > size {
         return Err(Error::invalid_arg(format!(
             "a hopping window of {size} ms advances by 1 to {size} ms, not by {advance}"
@@ -240,7 +242,7 @@ pub fn hop(size: i64, advance: i64) -> Result<Pane> {
             "each row would be in {windows} windows; {most} are the most"
         )));
     }
-    Ok(Pane::Hop { size, advance })
+    Ok(WindowKind::Hop { size, advance })
 }
 
 #[cfg(test)]
@@ -271,7 +273,7 @@ mod tests {
     fn windows_for_others_stand_below_the_groups() {
         let text = |sql: &str| {
             let mut tree = Parser::parse_sql(&GenericDialect {}, sql).expect("SQL").remove(0);
-            below(&mut tree).map(|panes| (tree.to_string(), panes))
+            assign_windows(&mut tree).map(|panes| (tree.to_string(), panes))
         };
         let start = "wellhead_window('SESSION', at, 5000)";
         let (sql, panes) = text(&format!(
@@ -279,7 +281,7 @@ mod tests {
              HAVING {start} > 0"
         ))
         .expect("one table");
-        assert_eq!(panes, [("wellhead_panes_0".to_owned(), Pane::Session { gap: 5000 })]);
+        assert_eq!(panes, [("wellhead_panes_0".to_owned(), WindowKind::Session { gap: 5000 })]);
         assert_eq!(
             sql,
             "SELECT k AS a, \"wellhead_start\" AS s, count(*) FROM (SELECT *, \

@@ -81,7 +81,7 @@ pub struct History {
 }
 
 /// The place in a group where a load says how far it is.
-pub struct Book<'a> {
+pub struct CheckpointStore<'a> {
     admin: &'a Admin,
     file: FileId,
     topic: String,
@@ -99,7 +99,7 @@ fn key_of(key: Option<&[u8]>, value: &[u8]) -> (u64, usize) {
     (h.finish(), value.len())
 }
 
-impl<'a> Book<'a> {
+impl<'a> CheckpointStore<'a> {
     /// Reads what was committed for this file and topic.
     pub fn open(
         admin: &'a Admin,
@@ -108,8 +108,8 @@ impl<'a> Book<'a> {
         partitions: usize,
         file: FileId,
         timeout: Duration,
-    ) -> Result<(Book<'a>, History)> {
-        let mut book = Book {
+    ) -> Result<(CheckpointStore<'a>, History)> {
+        let mut store = CheckpointStore {
             admin,
             file,
             topic: topic.to_owned(),
@@ -119,14 +119,14 @@ impl<'a> Book<'a> {
         };
         let all: Vec<TopicPartition> =
             (0..partitions).map(|p| TopicPartition::new(topic, p as i32)).collect();
-        book.ends = book.offsets(&all, OffsetSpec::Latest)?;
+        store.ends = store.offsets(&all, OffsetSpec::Latest)?;
         // A topic that was emptied takes the file again.
-        if book.offsets(&all, OffsetSpec::Earliest)? == book.ends {
-            return Ok((book, History::default()));
+        if store.offsets(&all, OffsetSpec::Earliest)? == store.ends {
+            return Ok((store, History::default()));
         }
         let read = |hash| -> Result<Option<Checkpoint>> {
-            Ok(book.parse(&admin.list_group_offsets(
-                &book.group(hash),
+            Ok(store.parse(&admin.list_group_offsets(
+                &store.group(hash),
                 Some(&all),
                 false,
                 timeout,
@@ -137,7 +137,7 @@ impl<'a> Book<'a> {
             same_path: read(file.path)?,
             same_ends: if file.ends == file.content { None } else { read(file.ends)? },
         };
-        Ok((book, history))
+        Ok((store, history))
     }
     fn group(&self, hash: u64) -> String {
         format!("wellhead-load-{}-{hash:016x}", self.topic)
@@ -196,7 +196,7 @@ impl<'a> Book<'a> {
         &mut self,
         checkpoint: &Checkpoint,
         properties: &[(String, String)],
-    ) -> Result<Sent> {
+    ) -> Result<DeliveredRecords> {
         self.ends.clone_from(&checkpoint.end_offsets);
         let all: Vec<TopicPartition> = (0..self.ends.len())
             .map(|p| TopicPartition::new(self.topic.as_str(), p as i32))
@@ -207,7 +207,8 @@ impl<'a> Book<'a> {
             .filter(|(_, (a, b))| a < b)
             .map(|(p, (_, b))| (p, *b))
             .collect();
-        let (mut sent, ends) = (Sent::default(), std::mem::replace(&mut self.ends, last));
+        let (mut sent, ends) =
+            (DeliveredRecords::default(), std::mem::replace(&mut self.ends, last));
         if open.is_empty() {
             return Ok(sent);
         }
@@ -247,8 +248,8 @@ impl<'a> Book<'a> {
 
 /// Records that are there already, each as often as it is.
 #[derive(Debug, Default)]
-pub struct Sent(HashMap<(u64, usize), u32>);
-impl Sent {
+pub struct DeliveredRecords(HashMap<(u64, usize), u32>);
+impl DeliveredRecords {
     /// Whether this record is one of them, which is one less then.
     pub fn has(&mut self, key: Option<&[u8]>, value: &[u8]) -> bool {
         if self.0.is_empty() {

@@ -4,9 +4,9 @@
 //! holds what all of them have there. A file that lacks a column has nulls in it. What the names of
 //! folders say are columns too. Each file is opened anew for its rows, one at a time.
 
-use crate::folders::Folders;
-use crate::found::Found;
-use crate::options::{As, Format, Options, ReadOptions};
+use crate::findings::Finding;
+use crate::options::{DeclaredType, Format, Options, ReadOptions};
+use crate::partitioning::HivePartitioning;
 use crate::reader::Reader;
 use arrow_array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, StringArray, new_null_array};
 use arrow_cast::{CastOptions, cast_with_options};
@@ -18,11 +18,11 @@ use wellhead_streams::{Field, Type};
 
 /// One file or several, and their columns. Nothing is open.
 #[derive(Clone, Debug)]
-pub struct Together {
+pub struct FileSet {
     files: Vec<(PathBuf, ReadOptions)>,
     fields: Vec<Field>,
-    folders: Folders,
-    found: Vec<(PathBuf, Found)>,
+    folders: HivePartitioning,
+    found: Vec<(PathBuf, Finding)>,
     row_bytes: usize,
 }
 
@@ -35,18 +35,18 @@ fn common(a: &Type, b: &Type) -> Type {
     }
 }
 
-impl Together {
+impl FileSet {
     /// `given` corrects what is found out of each.
-    pub fn open(paths: Vec<PathBuf>, given: &Options) -> Result<Together> {
-        Together::open_with(paths, &given.into())
+    pub fn open(paths: Vec<PathBuf>, given: &Options) -> Result<FileSet> {
+        FileSet::open_with(paths, &given.into())
     }
     /// Like [`Together::open`], with all options.
-    pub fn open_with(paths: Vec<PathBuf>, given: &ReadOptions) -> Result<Together> {
+    pub fn open_with(paths: Vec<PathBuf>, given: &ReadOptions) -> Result<FileSet> {
         let (mut fields, mut files, mut found): (Vec<Field>, Vec<_>, Vec<_>) = Default::default();
         let mut row_bytes = 0;
         for path in paths {
             let reader = Reader::open(&path, given)?;
-            found.extend(reader.understood().iter().map(|f| (path.clone(), f.clone())));
+            found.extend(reader.findings().iter().map(|f| (path.clone(), f.clone())));
             for c in reader.columns() {
                 match fields.iter_mut().find(|f| f.name == c.field.name) {
                     Some(f) => f.ty = common(&f.ty, &c.field.ty),
@@ -64,16 +64,18 @@ impl Together {
                     fields.iter().find(|f| f.name == c.field.name && f.ty != c.field.ty)
                 };
                 options.base.types.extend(
-                    own.iter().filter_map(meant).map(|f| (f.name.clone(), As::Type(f.ty.clone()))),
+                    own.iter()
+                        .filter_map(meant)
+                        .map(|f| (f.name.clone(), DeclaredType::Type(f.ty.clone()))),
                 );
             }
             (path, options)
         });
         let files: Vec<(PathBuf, ReadOptions)> = files.collect();
-        let folders = Folders::of(files.iter().map(|(path, _)| path.as_path()));
+        let folders = HivePartitioning::of(files.iter().map(|(path, _)| path.as_path()));
         fields.retain(|f| folders.columns.iter().all(|(name, _)| *name != f.name));
         fields.extend(folders.columns.iter().map(|(name, ty)| Field::new(name, ty.clone())));
-        Ok(Together { files, fields, folders, found, row_bytes })
+        Ok(FileSet { files, fields, folders, found, row_bytes })
     }
     /// The estimated size of a decoded row, in the file with the widest rows.
     pub fn row_bytes(&self) -> usize {
@@ -83,7 +85,7 @@ impl Together {
         &self.fields
     }
     /// What was found out about each file.
-    pub fn understood(&self) -> &[(PathBuf, Found)] {
+    pub fn findings(&self) -> &[(PathBuf, Finding)] {
         &self.found
     }
     /// How many files there are.
@@ -188,7 +190,7 @@ mod tests {
             std::fs::write(dir.path().join(name), text).expect("a file");
         }
         let paths = ["a.csv", "b.csv", "c.json"].map(|n| dir.path().join(n)).to_vec();
-        let table = Together::open(paths, &Options::default()).expect("a table");
+        let table = FileSet::open(paths, &Options::default()).expect("a table");
         let types: Vec<String> =
             table.fields().iter().map(|f| format!("{} {}", f.name, f.ty)).collect();
         assert_eq!(types, ["id int", "v float", "t string", "more int"]);

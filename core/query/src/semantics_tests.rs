@@ -56,7 +56,7 @@ fn asked(engine: &Engine, rows: &Chunk, e: &str) -> Result<Vec<String>, String> 
     let columns = rows.columns.iter().map(crate::scan::normal).collect();
     let batch = RecordBatch::try_new(arrow.clone(), columns).unwrap();
     let table = Arc::new(MemTable::try_new(arrow, vec![vec![batch]]).unwrap());
-    let mut answer = engine.ask_over(&q, "t", table).map_err(said)?;
+    let mut answer = engine.execute_over(&q, "t", table).map_err(said)?;
     let ty = answer.schema().fields()[0].ty.clone();
     let mut out = vec![ty.to_string()];
     while let Some(columns) = answer.next(&q, || true).map_err(said)? {

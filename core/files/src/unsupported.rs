@@ -41,13 +41,13 @@ const WEB_PAGE: &str = "it is a web page and no data: perhaps one that asks for 
 /// Where an archive of tar says that it is one.
 const TAR_MARK: usize = 257;
 /// Bytes that are looked at.
-const LOOK: usize = 4096;
+const SAMPLE_BYTES: usize = 4096;
 /// One of so many bytes may be one that no text has: columns of fixed width are filled with zeros.
 const CONTROL_OF: usize = 10;
 
 /// What a file is that begins so, unless it is text in some encoding or a format that is read.
 pub fn binary(head: &[u8]) -> Option<&'static str> {
-    let look = &head[..head.len().min(LOOK)];
+    let look = &head[..head.len().min(SAMPLE_BYTES)];
     let control = look.iter().filter(|b| **b < 9 || (14..27).contains(*b)).count();
     if control == 0 {
         return None;

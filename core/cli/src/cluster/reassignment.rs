@@ -3,9 +3,9 @@
 
 use super::plan::{Layout, Moves};
 use crate::connect::Cluster;
-use crate::fail::{Done, Failure};
+use crate::fail::{CommandResult, Failure};
 use crate::output::Out;
-use crate::tell::{note, progress};
+use crate::stderr::{note, progress};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const SHOWN_MAX: usize = 20;
 
 /// Partitions that another node leads than the one that is to, which could.
-fn astray(known: &Metadata) -> Vec<TopicPartition> {
+fn non_preferred_leaders(known: &Metadata) -> Vec<TopicPartition> {
     let all = known.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
     let could = all.filter(|(_, p)| {
         p.leader >= 0 && p.replicas.first().is_some_and(|r| *r != p.leader && p.isr.contains(r))
@@ -32,7 +32,7 @@ pub fn replicate(
     out: &mut Out,
     topic: &str,
     factor: usize,
-) -> Done {
+) -> CommandResult {
     let moves = Layout::read(cluster, admin)?.replicate(topic, factor).map_err(|nodes| {
         Failure::new(format!(
             "{factor} copies need {factor} nodes, and the cluster has {nodes} available"
@@ -42,16 +42,17 @@ pub fn replicate(
     run(cluster, admin, out, &moves, false)
 }
 
-pub fn rebalance(cluster: &Cluster, admin: &Admin, out: &mut Out, execute: bool) -> Done {
+pub fn rebalance(cluster: &Cluster, admin: &Admin, out: &mut Out, execute: bool) -> CommandResult {
     let layout = Layout::read(cluster, admin)?;
-    let ((moves, skipped), astray) = (layout.balance(), astray(&layout.metadata));
+    let ((moves, skipped), non_preferred) =
+        (layout.balance(), non_preferred_leaders(&layout.metadata));
     if skipped > 0 {
         note(format_args!(
             "{skipped} partition(s) are left out: they are moving, or depend on a node that is \
              down or leaving. Run this again afterwards."
         ));
     }
-    if moves.is_empty() && astray.is_empty() {
+    if moves.is_empty() && non_preferred.is_empty() {
         return if out.json {
             out.value(&json!([]))
         } else if skipped > 0 {
@@ -63,11 +64,11 @@ pub fn rebalance(cluster: &Cluster, admin: &Admin, out: &mut Out, execute: bool)
     if out.json || !moves.is_empty() {
         show(out, &moves)?;
     }
-    if !astray.is_empty() {
+    if !non_preferred.is_empty() {
         note(format_args!(
             "{} partition(s) are led by another node than the first of their replicas. The first \
              one leads again with --execute.",
-            astray.len()
+            non_preferred.len()
         ));
     }
     if !execute {
@@ -76,7 +77,8 @@ pub fn rebalance(cluster: &Cluster, admin: &Admin, out: &mut Out, execute: bool)
     }
     run(cluster, admin, out, &moves, true)?;
     // Where only the order has changed nothing moved, and the new first one is to lead.
-    let moved: BTreeSet<TopicPartition> = moves.into_iter().map(|m| m.0).chain(astray).collect();
+    let moved: BTreeSet<TopicPartition> =
+        moves.into_iter().map(|m| m.0).chain(non_preferred).collect();
     elect(cluster, admin, false, &Vec::from_iter(moved))
 }
 
@@ -86,7 +88,7 @@ pub(super) fn elect(
     admin: &Admin,
     unclean: bool,
     partitions: &[TopicPartition],
-) -> Done {
+) -> CommandResult {
     let elected = admin
         .elect_leaders(unclean, Some(partitions), cluster.timeout)
         .map_err(|e| cluster.failure(&e))?;
@@ -104,7 +106,7 @@ pub(super) fn elect(
     }
 }
 
-fn show(out: &mut Out, moves: &Moves) -> Done {
+fn show(out: &mut Out, moves: &Moves) -> CommandResult {
     let list = |replicas: &Option<Vec<i32>>| {
         replicas.iter().flatten().map(i32::to_string).collect::<Vec<_>>().join(",")
     };
@@ -128,7 +130,12 @@ fn show(out: &mut Out, moves: &Moves) -> Done {
 }
 
 /// Starts the moves. Unless `keep_factor`, their lengths become the replication factors.
-pub(super) fn start(cluster: &Cluster, admin: &Admin, moves: &Moves, keep_factor: bool) -> Done {
+pub(super) fn start(
+    cluster: &Cluster,
+    admin: &Admin,
+    moves: &Moves,
+    keep_factor: bool,
+) -> CommandResult {
     if moves.is_empty() {
         return Ok(());
     }
@@ -142,7 +149,13 @@ pub(super) fn start(cluster: &Cluster, admin: &Admin, moves: &Moves, keep_factor
 }
 
 /// Starts the moves and waits for their end, however long the records take.
-fn run(cluster: &Cluster, admin: &Admin, out: &mut Out, moves: &Moves, keep_factor: bool) -> Done {
+fn run(
+    cluster: &Cluster,
+    admin: &Admin,
+    out: &mut Out,
+    moves: &Moves,
+    keep_factor: bool,
+) -> CommandResult {
     out.flush()?;
     start(cluster, admin, moves, keep_factor)?;
     let bar = progress("partitions", Some(moves.len() as u64));

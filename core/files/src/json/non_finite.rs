@@ -4,7 +4,7 @@
 const WORDS: [&[u8]; 3] = [b"-Infinity", b"Infinity", b"NaN"];
 
 /// The value with null in their place, and how many of them were infinite. None: it has none.
-pub fn none(json: &[u8]) -> Option<(Vec<u8>, u64)> {
+pub fn replace_with_null(json: &[u8]) -> Option<(Vec<u8>, u64)> {
     let (mut out, mut infinite) = (Vec::new(), 0);
     let (mut text, mut escape, mut from, mut at) = (false, false, 0, 0);
     while let Some(b) = json.get(at) {
@@ -29,7 +29,7 @@ pub fn none(json: &[u8]) -> Option<(Vec<u8>, u64)> {
 
 #[cfg(test)]
 mod tests {
-    use super::none;
+    use super::replace_with_null;
 
     #[test]
     fn words_that_are_no_numbers_are_null() {
@@ -38,8 +38,12 @@ mod tests {
             (r#"{"\"NaN":[-Infinity, Infinity]}"#, r#"{"\"NaN":[null, null]}"#, 2),
             ("NaN", "null", 0),
         ] {
-            assert_eq!(none(json.as_bytes()), Some((want.as_bytes().to_vec(), infinite)), "{json}");
+            assert_eq!(
+                replace_with_null(json.as_bytes()),
+                Some((want.as_bytes().to_vec(), infinite)),
+                "{json}"
+            );
         }
-        assert_eq!(none(br#"{"a":"Infinity\\","b":1}"#), None);
+        assert_eq!(replace_with_null(br#"{"a":"Infinity\\","b":1}"#), None);
     }
 }

@@ -17,10 +17,10 @@ const NULLS: &[&str] = &[
     "#value!", "#ref!", "#name?", "#num!", "#null!", "..", "...", "…", ":", "n.a.", "<na>",
 ];
 /// Values that may be mistakes at most, and one of how many: few enough to be named one by one.
-const MISTAKES_MAX: u64 = 10;
-const MISTAKE_OF: u64 = 1_000;
+const OUTLIERS_MAX: u64 = 10;
+const VALUES_PER_OUTLIER: u64 = 1_000;
 /// After so many values without any reading a column is text.
-const HOPELESS: u64 = 200;
+const TEXT_THRESHOLD: u64 = 200;
 
 pub fn is_null(text: &str) -> bool {
     text.len() <= 8 && NULLS.iter().any(|n| n.eq_ignore_ascii_case(text))
@@ -28,7 +28,7 @@ pub fn is_null(text: &str) -> bool {
 
 /// How a value can be read.
 #[derive(Clone, Copy, Debug, Default)]
-struct Readings {
+struct Interpretations {
     bool: bool,
     point: bool,
     comma: bool,
@@ -37,7 +37,7 @@ struct Readings {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Numbers {
+struct NumberStats {
     /// Values that are numbers with this decimal sign.
     fit: u64,
     not_int: bool,
@@ -48,11 +48,11 @@ struct Numbers {
     /// They may be the days of this century's first half, as spreadsheets count them.
     not_days: bool,
 }
-impl Numbers {
+impl NumberStats {
     /// The number's plain form.
-    fn look(&mut self, text: &str, decimal: Decimal) -> Option<String> {
-        let plain = number::plain(text, decimal)?;
-        let look = number::look(&plain)?;
+    fn observe(&mut self, text: &str, decimal: Decimal) -> Option<String> {
+        let plain = number::normalize(text, decimal)?;
+        let look = number::classify(&plain)?;
         self.fit += 1;
         self.not_int |= !look.int;
         self.long |= !look.float;
@@ -65,11 +65,11 @@ impl Numbers {
 
 /// What was seen of a column so far.
 #[derive(Clone, Debug, Default)]
-pub struct Guess {
+pub struct ColumnStats {
     values: u64,
     bools: u64,
-    point: Numbers,
-    comma: Numbers,
+    point: NumberStats,
+    comma: NumberStats,
     day_first: u64,
     month_first: u64,
     /// A value that is another number with the other sign.
@@ -82,8 +82,8 @@ pub struct Guess {
     /// A date had a time of day.
     clock: bool,
     /// The first value without any reading, with its line.
-    odd: Option<(u64, String)>,
-    odds: u64,
+    first_unparsed: Option<(u64, String)>,
+    unparsed_count: u64,
     /// Digits that are a name, such as 0047: a number would lose some.
     code: bool,
     /// A value that stands for none.
@@ -98,42 +98,42 @@ pub struct Guess {
 
 /// What the whole file says about what is open in one column.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct House {
+pub struct FileLocale {
     pub decimal: Option<Decimal>,
     pub order: Option<Order>,
 }
 
 /// What a column is, and what a person should hear about it.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Meaning {
+pub struct InferredType {
     pub ty: Type,
     pub decimal: Decimal,
     pub order: Order,
     /// Dates without a time of day.
     pub date: bool,
-    pub open: Option<Open>,
+    pub ambiguity: Option<Ambiguity>,
 }
 
 /// What a person should hear of a column: mostly why it is text although it looks otherwise.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Open {
+pub enum Ambiguity {
     Number(String),
     Date(String),
     /// Digits that may be a phone's.
-    Name(String),
-    Odd(u64, String),
+    Identifier(String),
+    Unparsed(u64, String),
     /// It is no text: this value is a mistake.
-    Mistake(u64, String),
+    Outlier(u64, String),
     /// Amounts in two currencies, which numbers could not tell apart.
     Currencies(char, char),
     /// Numbers in a workbook's text cells.
     TextCells,
-    Long,
+    PrecisionLoss,
 }
 
-impl Guess {
+impl ColumnStats {
     /// Takes in one value, without the spaces around it.
-    pub fn look(&mut self, text: &str, line: u64, options: &Options) {
+    pub fn observe(&mut self, text: &str, line: u64, options: &Options) {
         if text.is_empty() || text == "\\N" || options.nulls.iter().any(|n| n == text) {
             return;
         }
@@ -147,8 +147,8 @@ impl Guess {
         {
             units.observe(n);
         }
-        if self.odds > HOPELESS && self.odds == self.values - 1 {
-            self.odds += 1;
+        if self.unparsed_count > TEXT_THRESHOLD && self.unparsed_count == self.values - 1 {
+            self.unparsed_count += 1;
             return;
         }
         let r = self.read(text);
@@ -156,19 +156,19 @@ impl Guess {
         self.day_first += u64::from(r.day_first);
         self.month_first += u64::from(r.month_first);
         if !(r.bool || r.point || r.comma || r.day_first || r.month_first) {
-            self.odds += 1;
+            self.unparsed_count += 1;
             self.code |= text.starts_with('0') && text.bytes().all(|b| b.is_ascii_digit());
-            self.odd.get_or_insert_with(|| (line, text.chars().take(60).collect()));
+            self.first_unparsed.get_or_insert_with(|| (line, text.chars().take(60).collect()));
         }
     }
 
-    fn read(&mut self, text: &str) -> Readings {
-        let mut r = Readings {
+    fn read(&mut self, text: &str) -> Interpretations {
+        let mut r = Interpretations {
             bool: text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false"),
-            ..Readings::default()
+            ..Interpretations::default()
         };
         let (point, comma) =
-            (self.point.look(text, Decimal::Point), self.comma.look(text, Decimal::Comma));
+            (self.point.observe(text, Decimal::Point), self.comma.observe(text, Decimal::Comma));
         (r.point, r.comma) = (point.is_some(), comma.is_some());
         if r.point || r.comma {
             if r.point && r.comma && point != comma {
@@ -199,17 +199,19 @@ impl Guess {
 
     /// All values have a reading, but for a few mistakes.
     fn all(&self, n: u64) -> bool {
-        let mistakes =
-            if self.odds <= MISTAKES_MAX && self.odds * MISTAKE_OF <= self.values && !self.code {
-                self.odds
-            } else {
-                0
-            };
+        let mistakes = if self.unparsed_count <= OUTLIERS_MAX
+            && self.unparsed_count * VALUES_PER_OUTLIER <= self.values
+            && !self.code
+        {
+            self.unparsed_count
+        } else {
+            0
+        };
         n > 0 && n == self.values - mistakes
     }
     /// It is something else than text, without any mistake.
     pub fn typed(&self) -> bool {
-        self.odds == 0
+        self.unparsed_count == 0
             && [self.bools, self.point.fit, self.comma.fit, self.day_first, self.month_first]
                 .iter()
                 .any(|n| self.all(*n))
@@ -225,14 +227,14 @@ impl Guess {
     /// Whether a value could be one of this column's.
     pub fn fits(&self, text: &str) -> bool {
         let mut with = self.clone();
-        with.look(text, 0, &Options::default());
+        with.observe(text, 0, &Options::default());
         with.typed()
     }
 
     /// What this column alone says about the file's numbers and dates.
-    fn votes(&self) -> House {
+    fn votes(&self) -> FileLocale {
         let one = |a: u64, b: u64| self.all(a) != self.all(b);
-        House {
+        FileLocale {
             decimal: one(self.point.fit, self.comma.fit)
                 .then(|| if self.all(self.comma.fit) { Decimal::Comma } else { Decimal::Point }),
             order: one(self.day_first, self.month_first).then(|| {
@@ -241,34 +243,38 @@ impl Guess {
         }
     }
 
-    pub fn meaning(&self, house: House) -> Meaning {
+    pub fn infer(&self, locale: FileLocale) -> InferredType {
         let own = self.votes();
-        let decimal = own.decimal.or(house.decimal);
-        let order = own.order.or(house.order);
-        let mut m = Meaning {
+        let decimal = own.decimal.or(locale.decimal);
+        let order = own.order.or(locale.order);
+        let mut m = InferredType {
             ty: Type::String,
             decimal: decimal.unwrap_or_default(),
             order: order.unwrap_or_default(),
             date: !self.clock,
-            open: None,
+            ambiguity: None,
         };
         if self.all(self.bools) {
             m.ty = Type::Bool;
         } else if self.all(self.point.fit) || self.all(self.comma.fit) {
             match &self.number_differs {
-                Some(text) if decimal.is_none() => m.open = Some(Open::Number(text.clone())),
+                Some(text) if decimal.is_none() => {
+                    m.ambiguity = Some(Ambiguity::Number(text.clone()))
+                }
                 _ if self.other_currency.is_some() => {
-                    m.open =
-                        self.currency.zip(self.other_currency).map(|(a, b)| Open::Currencies(a, b));
+                    m.ambiguity = self
+                        .currency
+                        .zip(self.other_currency)
+                        .map(|(a, b)| Ambiguity::Currencies(a, b));
                 }
                 // Numbers differ in length, and the phones of a country do not.
                 _ if self.spaced.is_some()
                     && self.digits.is_some_and(|(least, most)| least == most) =>
                 {
-                    m.open = self.spaced.clone().map(Open::Name);
+                    m.ambiguity = self.spaced.clone().map(Ambiguity::Identifier);
                 }
                 _ => {
-                    (m.ty, m.open) = number_type(if m.decimal == Decimal::Comma {
+                    (m.ty, m.ambiguity) = number_type(if m.decimal == Decimal::Comma {
                         &self.comma
                     } else {
                         &self.point
@@ -277,45 +283,45 @@ impl Guess {
             }
         } else if self.all(self.day_first) || self.all(self.month_first) {
             match &self.date_differs {
-                Some(text) if order.is_none() => m.open = Some(Open::Date(text.clone())),
+                Some(text) if order.is_none() => m.ambiguity = Some(Ambiguity::Date(text.clone())),
                 _ => m.ty = Type::Timestamp,
             }
-        } else if let Some((line, text)) = &self.odd
-            && self.odds * 2 <= self.values
+        } else if let Some((line, text)) = &self.first_unparsed
+            && self.unparsed_count * 2 <= self.values
             && !self.code
         {
-            m.open = Some(Open::Odd(*line, text.clone()));
+            m.ambiguity = Some(Ambiguity::Unparsed(*line, text.clone()));
         }
         if m.ty != Type::String
-            && let Some((line, text)) = &self.odd
+            && let Some((line, text)) = &self.first_unparsed
         {
-            m.open = Some(Open::Mistake(*line, text.clone()));
+            m.ambiguity = Some(Ambiguity::Outlier(*line, text.clone()));
         }
         m
     }
 }
 
-fn number_type(n: &Numbers) -> (Type, Option<Open>) {
+fn number_type(n: &NumberStats) -> (Type, Option<Ambiguity>) {
     match (n.not_int, n.long) {
         (false, _) => (Type::Int, None),
         (true, false) => (Type::Float, None),
-        (true, true) => (Type::String, Some(Open::Long)),
+        (true, true) => (Type::String, Some(Ambiguity::PrecisionLoss)),
     }
 }
 
 /// What the columns say together; options go before them, and a comma between fields leaves the
 /// point for the fraction.
-pub fn house(columns: &[Guess], separator: u8, options: &Options) -> House {
-    let votes: Vec<House> = columns.iter().map(Guess::votes).collect();
-    fn all_say<T: PartialEq + Copy>(mut votes: impl Iterator<Item = T>) -> Option<T> {
+pub fn file_locale(columns: &[ColumnStats], separator: u8, options: &Options) -> FileLocale {
+    let votes: Vec<FileLocale> = columns.iter().map(ColumnStats::votes).collect();
+    fn unanimous<T: PartialEq + Copy>(mut votes: impl Iterator<Item = T>) -> Option<T> {
         let first = votes.next()?;
         votes.all(|v| v == first).then_some(first)
     }
-    let decimal = all_say(votes.iter().filter_map(|v| v.decimal))
+    let decimal = unanimous(votes.iter().filter_map(|v| v.decimal))
         .or((separator == b',').then_some(Decimal::Point));
-    House {
+    FileLocale {
         decimal: options.decimal.or(decimal),
-        order: options.dates.or(all_say(votes.iter().filter_map(|v| v.order))),
+        order: options.dates.or(unanimous(votes.iter().filter_map(|v| v.order))),
     }
 }
 
@@ -323,19 +329,23 @@ pub fn house(columns: &[Guess], separator: u8, options: &Options) -> House {
 mod tests {
     use super::*;
 
-    fn columns(table: &[&[&str]], separator: u8, options: &Options) -> Vec<(Type, Option<Open>)> {
-        let guesses: Vec<Guess> = table
+    fn columns(
+        table: &[&[&str]],
+        separator: u8,
+        options: &Options,
+    ) -> Vec<(Type, Option<Ambiguity>)> {
+        let guesses: Vec<ColumnStats> = table
             .iter()
             .map(|column| {
-                let mut g = Guess::default();
-                column.iter().enumerate().for_each(|(i, c)| g.look(c, i as u64 + 1, options));
+                let mut g = ColumnStats::default();
+                column.iter().enumerate().for_each(|(i, c)| g.observe(c, i as u64 + 1, options));
                 g
             })
             .collect();
-        let house = house(&guesses, separator, options);
-        guesses.iter().map(|g| g.meaning(house)).map(|m| (m.ty, m.open)).collect()
+        let locale = file_locale(&guesses, separator, options);
+        guesses.iter().map(|g| g.infer(locale)).map(|m| (m.ty, m.ambiguity)).collect()
     }
-    fn one(values: &[&str], separator: u8) -> (Type, Option<Open>) {
+    fn one(values: &[&str], separator: u8) -> (Type, Option<Ambiguity>) {
         columns(&[values], separator, &Options::default()).remove(0)
     }
 
@@ -360,20 +370,26 @@ mod tests {
         }
         assert_eq!(
             one(&["12", "13", "about 12"], b','),
-            (Type::String, Some(Open::Odd(3, "about 12".into())))
+            (Type::String, Some(Ambiguity::Unparsed(3, "about 12".into())))
         );
         assert_eq!(
             one(&["555 123 456", "555 987 654"], b','),
-            (Type::String, Some(Open::Name("555 123 456".into())))
+            (Type::String, Some(Ambiguity::Identifier("555 123 456".into())))
         );
-        assert_eq!(one(&["12345678901234567.25"], b','), (Type::String, Some(Open::Long)));
+        assert_eq!(
+            one(&["12345678901234567.25"], b','),
+            (Type::String, Some(Ambiguity::PrecisionLoss))
+        );
     }
 
     #[test]
     fn a_mistake_among_thousands_makes_no_text() {
         let mut values = vec!["12"; 2_000];
         values[41] = "about 12";
-        assert_eq!(one(&values, b','), (Type::Int, Some(Open::Mistake(42, "about 12".into()))));
+        assert_eq!(
+            one(&values, b','),
+            (Type::Int, Some(Ambiguity::Outlier(42, "about 12".into())))
+        );
         values[41] = "0012";
         assert_eq!(one(&values, b',').0, Type::String, "a code would lose its zeros");
         values[..20].fill("x");
@@ -383,9 +399,9 @@ mod tests {
     #[test]
     fn what_is_ambiguous_stays_text_until_something_says_it() {
         let (dates, n) = (&["01/02/2024", "03/04/2024"][..], &["1.234", "5.678"][..]);
-        assert_eq!(one(dates, b','), (Type::String, Some(Open::Date("01/02/2024".into()))));
+        assert_eq!(one(dates, b','), (Type::String, Some(Ambiguity::Date("01/02/2024".into()))));
         assert_eq!(one(&["05/05/2024"], b','), (Type::Timestamp, None), "the same day either way");
-        assert_eq!(one(n, b';'), (Type::String, Some(Open::Number("1.234".into()))));
+        assert_eq!(one(n, b';'), (Type::String, Some(Ambiguity::Number("1.234".into()))));
         assert_eq!(one(n, b','), (Type::Float, None));
         // Another column tells.
         let none = Options::default();

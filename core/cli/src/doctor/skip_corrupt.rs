@@ -1,6 +1,6 @@
 //! `wellhead doctor --give-up TOPIC-PARTITION`: the way past records that cannot be read.
 
-use crate::fail::{Done, Failure};
+use crate::fail::{CommandResult, Failure};
 use crate::global::Global;
 use crate::output::Out;
 use crate::serve::Plan;
@@ -8,7 +8,7 @@ use serde_json::json;
 use wellhead::care::{self, Passed};
 
 /// Says which offsets are lost by it, and with `execute` does it.
-pub fn run(global: &Global, plan: &Plan, partition: &str, execute: bool) -> Done {
+pub fn run(global: &Global, plan: &Plan, partition: &str, execute: bool) -> CommandResult {
     let parsed =
         partition.rsplit_once('-').and_then(|(topic, n)| Some((topic, n.parse::<i32>().ok()?)));
     let Some((topic, number)) = parsed else {
@@ -25,7 +25,7 @@ pub fn run(global: &Global, plan: &Plan, partition: &str, execute: bool) -> Done
         return out.flush();
     }
     for p in &passed {
-        out.line(&told(partition, p, execute))?;
+        out.line(&describe_loss(partition, p, execute))?;
     }
     if passed.is_empty() {
         out.line(&format!("{partition} has nothing that cannot be read."))?;
@@ -37,7 +37,7 @@ pub fn run(global: &Global, plan: &Plan, partition: &str, execute: bool) -> Done
     Ok(())
 }
 
-fn told(partition: &str, p: &Passed, execute: bool) -> String {
+fn describe_loss(partition: &str, p: &Passed, execute: bool) -> String {
     let offsets = match p.next - p.first {
         0 => "no record".to_owned(),
         1 => format!("offset {}", p.first),
@@ -56,11 +56,11 @@ mod tests {
     #[test]
     fn what_is_lost_is_told_by_its_offsets() {
         let passed = |first, next| Passed { first, next, kept: None };
-        assert_eq!(told("t-0", &passed(5, 6), true), "t-0 has lost offset 5");
-        assert_eq!(told("t-0", &passed(5, 8), false), "t-0 would lose offsets 5 to 7");
+        assert_eq!(describe_loss("t-0", &passed(5, 6), true), "t-0 has lost offset 5");
+        assert_eq!(describe_loss("t-0", &passed(5, 8), false), "t-0 would lose offsets 5 to 7");
         let kept = Passed { kept: Some("/d/x.damaged-0".into()), ..passed(5, 5) };
         assert_eq!(
-            told("t-0", &kept, true),
+            describe_loss("t-0", &kept, true),
             "t-0 has lost no record; its damaged bytes are kept in /d/x.damaged-0"
         );
     }

@@ -2,7 +2,7 @@
 
 /// What a line asks for that is no statement.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Asked {
+pub enum MetaCommand {
     Help,
     Exit,
     /// The same as these statements.
@@ -10,44 +10,44 @@ pub enum Asked {
     /// The statements of a file.
     File(String),
     /// There is no such command here; what to do instead.
-    No(String),
+    Unsupported(String),
 }
 
 /// None: it is a statement, or the beginning of one.
-pub fn asked(text: &str) -> Option<Asked> {
+pub fn parse_meta_command(text: &str) -> Option<MetaCommand> {
     let line = text.trim().trim_end_matches(';').trim_end();
     let (word, rest) =
         line.split_once(char::is_whitespace).map_or((line, ""), |(w, r)| (w, r.trim()));
     let lower = word.to_ascii_lowercase();
     match (lower.as_str(), rest) {
-        ("help" | "?", "") => return Some(Asked::Help),
-        ("exit" | "quit", "") => return Some(Asked::Exit),
+        ("help" | "?", "") => return Some(MetaCommand::Help),
+        ("exit" | "quit", "") => return Some(MetaCommand::Exit),
         _ if !lower.starts_with(['\\', '.']) => return None,
         _ => {}
     }
-    let statements = |text: String| Some(Asked::Statements(text));
+    let statements = |text: String| Some(MetaCommand::Statements(text));
     // `\d+` tells more of the same.
     match lower[1..].trim_end_matches('+') {
-        "q" | "quit" | "exit" => Some(Asked::Exit),
-        "h" | "?" | "help" => Some(Asked::Help),
+        "q" | "quit" | "exit" => Some(MetaCommand::Exit),
+        "h" | "?" | "help" => Some(MetaCommand::Help),
         "d" | "dt" | "dv" | "dm" | "tables" | "schema" if rest.is_empty() => {
             statements("SHOW TABLES; SHOW STREAMS".to_owned())
         }
         "d" | "dt" | "dv" | "dm" | "schema" => statements(format!("DESCRIBE {rest}")),
         "l" | "list" | "databases" | "topics" => statements("SHOW TOPICS".to_owned()),
         "i" | "ir" | "read" | "include" if !rest.is_empty() => {
-            Some(Asked::File(rest.trim_matches('\'').to_owned()))
+            Some(MetaCommand::File(rest.trim_matches('\'').to_owned()))
         }
-        "c" | "connect" | "open" => Some(Asked::No(format!(
+        "c" | "connect" | "open" => Some(MetaCommand::Unsupported(format!(
             "{word}: another cluster is another session, `wellhead sql --bootstrap HOST:PORT`"
         ))),
-        "x" | "mode" | "json" | "a" => {
-            Some(Asked::No(format!("{word}: `wellhead sql --json` prints rows as JSON")))
-        }
-        "copy" | "import" => {
-            Some(Asked::No(format!("{word}: `wellhead load FILE` brings files into topics")))
-        }
-        _ => Some(Asked::No(format!(
+        "x" | "mode" | "json" | "a" => Some(MetaCommand::Unsupported(format!(
+            "{word}: `wellhead sql --json` prints rows as JSON"
+        ))),
+        "copy" | "import" => Some(MetaCommand::Unsupported(format!(
+            "{word}: `wellhead load FILE` brings files into topics"
+        ))),
+        _ => Some(MetaCommand::Unsupported(format!(
             "There is no {word} here; help shows what there is, and statements end with ;"
         ))),
     }
@@ -59,13 +59,13 @@ mod tests {
 
     #[test]
     fn others_commands_are_understood_or_answered() {
-        let statements = |text: &str| Some(Asked::Statements(text.to_owned()));
+        let statements = |text: &str| Some(MetaCommand::Statements(text.to_owned()));
         for (text, want) in [
-            ("help", Some(Asked::Help)),
-            ("\\?", Some(Asked::Help)),
-            ("EXIT;", Some(Asked::Exit)),
-            ("\\q", Some(Asked::Exit)),
-            (".quit", Some(Asked::Exit)),
+            ("help", Some(MetaCommand::Help)),
+            ("\\?", Some(MetaCommand::Help)),
+            ("EXIT;", Some(MetaCommand::Exit)),
+            ("\\q", Some(MetaCommand::Exit)),
+            (".quit", Some(MetaCommand::Exit)),
             ("\\d", statements("SHOW TABLES; SHOW STREAMS")),
             (" \\dt+ ", statements("SHOW TABLES; SHOW STREAMS")),
             (".tables", statements("SHOW TABLES; SHOW STREAMS")),
@@ -73,13 +73,13 @@ mod tests {
             ("\\d+ \"My Orders\"", statements("DESCRIBE \"My Orders\"")),
             (".schema orders", statements("DESCRIBE orders")),
             ("\\l", statements("SHOW TOPICS")),
-            ("\\i report.sql", Some(Asked::File("report.sql".to_owned()))),
+            ("\\i report.sql", Some(MetaCommand::File("report.sql".to_owned()))),
             ("SELECT 1", None),
             ("help me", None),
             ("exit_code", None),
             ("", None),
         ] {
-            assert_eq!(asked(text), want, "{text}");
+            assert_eq!(parse_meta_command(text), want, "{text}");
         }
         for (text, part) in [
             ("\\x", "--json"),
@@ -87,7 +87,10 @@ mod tests {
             ("\\timing", "no \\timing here"),
             (".", "help"),
         ] {
-            assert!(matches!(asked(text), Some(Asked::No(m)) if m.contains(part)), "{text}");
+            assert!(
+                matches!(parse_meta_command(text), Some(MetaCommand::Unsupported(m)) if m.contains(part)),
+                "{text}"
+            );
         }
     }
 }

@@ -6,7 +6,7 @@
 //! conditions is no deep tree.
 
 use crate::nodes::{args, binary, called, text_of};
-use crate::walk::{Each, Look, walk, walk_expr, walk_items};
+use crate::walk::{AstVisitor, ExprVisitor, walk, walk_expr, walk_items};
 use sqlparser::ast::{
     BinaryOperator, CopyLegacyCsvOption, CopyLegacyOption, CopyOption, CopySource, Expr,
     FunctionArg, FunctionArgExpr, Ident, LimitClause, ObjectName, Query, Select, SelectItem,
@@ -33,7 +33,7 @@ const READERS: [&str; 8] = [
 /// Endings of names that are files' where a schema's table could stand.
 const FILES: [&str; 8] = ["csv", "tsv", "json", "jsonl", "ndjson", "parquet", "avro", "gz"];
 
-pub fn settle(tree: &mut Statement) -> Result<()> {
+pub fn normalize(tree: &mut Statement) -> Result<()> {
     // `COPY orders TO 'file'` is all of it.
     if let Statement::Copy { source: source @ CopySource::Table { .. }, .. } = tree
         && let CopySource::Table { table_name, columns } = &*source
@@ -53,7 +53,7 @@ pub fn settle(tree: &mut Statement) -> Result<()> {
             options.push(copy_option(option)?);
         }
     }
-    match walk(tree, &mut Habits) {
+    match walk(tree, &mut DialectRewriter) {
         ControlFlow::Break(e) => Err(e),
         ControlFlow::Continue(()) => Ok(()),
     }
@@ -63,11 +63,11 @@ fn number(n: u64) -> Expr {
     Expr::Value(Value::Number(n.to_string(), false).into())
 }
 
-struct Habits;
-impl Look for Habits {
+struct DialectRewriter;
+impl AstVisitor for DialectRewriter {
     /// `FETCH FIRST 2 ROWS ONLY` and `SELECT TOP 2` are `LIMIT 2`.
     fn pre_visit_query(&mut self, q: &mut Query) -> ControlFlow<Error> {
-        if let Some(op) = counted(&q.body) {
+        if let Some(op) = multiset_operator(&q.body) {
             let why = format!(
                 "{op} ALL is not there: number equal rows in both, as row_number() OVER (PARTITION \
                  BY a, b) AS n, and {op} counts them by that"
@@ -109,12 +109,14 @@ impl Look for Habits {
         let mut windows = false;
         let _ = walk_items(
             &mut s.projection,
-            &mut Each(|e: &mut Expr| windows |= matches!(e, Expr::Function(f) if f.over.is_some())),
+            &mut ExprVisitor(|e: &mut Expr| {
+                windows |= matches!(e, Expr::Function(f) if f.over.is_some())
+            }),
         );
         if let (true, Some(where_), [one]) = (windows, &mut s.selection, s.from.as_slice())
             && one.joins.is_empty()
         {
-            apart(where_);
+            hide_equivalence(where_);
         }
         ControlFlow::Continue(())
     }
@@ -124,7 +126,7 @@ impl Look for Habits {
             let named = |e: &mut Expr| {
                 columns |= matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
             };
-            let mut each = Each(named);
+            let mut each = ExprVisitor(named);
             array_exprs.iter_mut().for_each(|e| drop(walk_expr(e, &mut each)));
             if columns {
                 let why = "unnest of a column stands in the SELECT: SELECT id, unnest(tags) AS tag \
@@ -202,11 +204,11 @@ impl Look for Habits {
 }
 
 /// What compares rows with their number, which the engine takes for the same without ALL.
-fn counted(body: &SetExpr) -> Option<SetOperator> {
+fn multiset_operator(body: &SetExpr) -> Option<SetOperator> {
     let SetExpr::SetOperation { op, set_quantifier, left, right } = body else { return None };
     let all = matches!(set_quantifier, SetQuantifier::All | SetQuantifier::AllByName)
         && *op != SetOperator::Union;
-    if all { Some(*op) } else { counted(left).or_else(|| counted(right)) }
+    if all { Some(*op) } else { multiset_operator(left).or_else(|| multiset_operator(right)) }
 }
 
 /// `COPY ... TO 'file' CSV HEADER` means `(FORMAT csv, HEADER)`.
@@ -229,11 +231,11 @@ fn copy_option(option: CopyLegacyOption) -> Result<CopyOption> {
 
 /// Keeps `a + b = a` a condition. The engine would take both sides for the same column when it
 /// sorts for a window, and then miss the order that it wanted.
-fn apart(e: &mut Expr) {
+fn hide_equivalence(e: &mut Expr) {
     match e {
         Expr::BinaryOp { left, op: BinaryOperator::And, right } => {
-            apart(left);
-            apart(right);
+            hide_equivalence(left);
+            hide_equivalence(right);
         }
         Expr::BinaryOp { left, op: BinaryOperator::Eq, right } => {
             let value = |e: &Expr| matches!(e, Expr::Value(_));
@@ -331,7 +333,7 @@ mod tests {
             panic!("{text} is no question")
         };
         let mut tree = (*q.tree).clone();
-        settle(&mut tree).map_or_else(|e| e.message().to_owned(), |()| tree.to_string())
+        normalize(&mut tree).map_or_else(|e| e.message().to_owned(), |()| tree.to_string())
     }
 
     #[test]
@@ -383,10 +385,10 @@ mod tests {
             panic!("it is a question")
         };
         let mut tree = (*q.tree).clone();
-        settle(&mut tree).unwrap();
+        normalize(&mut tree).unwrap();
         let (mut depth, mut deepest) = (0, 0);
         struct Depth<'a>(&'a mut usize, &'a mut usize);
-        impl Look for Depth<'_> {
+        impl AstVisitor for Depth<'_> {
             fn pre_visit_expr(&mut self, _: &mut Expr) -> ControlFlow<Error> {
                 *self.0 += 1;
                 *self.1 = (*self.1).max(*self.0);

@@ -12,7 +12,7 @@ const DEPTH_MAX: usize = 128;
 
 /// An array within an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Within {
+pub struct RowArray {
     /// The names that lead there, with dots between.
     pub path: String,
     /// Where its bracket is.
@@ -20,7 +20,7 @@ pub struct Within {
 }
 
 /// A bracket that is not closed yet.
-struct Open {
+struct OpenBracket {
     array: bool,
     at: usize,
     /// Of an object: where the name of its present member lies.
@@ -33,18 +33,18 @@ struct Open {
 
 /// Finds the array of a person's choice or, without one, the longest one of objects that may be a
 /// table.
-pub fn find(head: &str, told: Option<&str>) -> Option<Within> {
+pub fn find(head: &str, declared: Option<&str>) -> Option<RowArray> {
     let bytes = head.as_bytes();
-    let mut open: Vec<Open> = Vec::new();
+    let mut open: Vec<OpenBracket> = Vec::new();
     let (mut best, mut end, mut last, mut at) = (None, bytes.len(), (0, 0), 0);
-    let mut take = |array: &Open, outer: &[Open], end: usize| {
+    let mut take = |array: &OpenBracket, outer: &[OpenBracket], end: usize| {
         let bytes = end - array.at;
         let longest = best.as_ref().is_none_or(|(most, _, _)| *most < bytes);
         if !array.array || array.deep || outer.is_empty() || !longest {
             return;
         }
         let names = || outer.iter().map(|o| &head[o.name.0..o.name.1]);
-        let wanted = match told {
+        let wanted = match declared {
             Some(path) => {
                 names().flat_map(|n| ".".bytes().chain(n.bytes())).skip(1).eq(path.bytes())
             }
@@ -78,7 +78,7 @@ pub fn find(head: &str, told: Option<&str>) -> Option<Within> {
                 if let Some(o) = open.last_mut() {
                     o.objects += usize::from(b == b'{');
                 }
-                open.push(Open { array: b == b'[', at, name: (0, 0), objects: 0, deep });
+                open.push(OpenBracket { array: b == b'[', at, name: (0, 0), objects: 0, deep });
             }
             b'}' | b']' => {
                 let closed = open.pop()?;
@@ -97,7 +97,7 @@ pub fn find(head: &str, told: Option<&str>) -> Option<Within> {
         take(&cut, &open, bytes.len());
     }
     let alone = bytes[end..].trim_ascii().is_empty();
-    best.filter(|_| alone).map(|(_, names, at)| Within { path: names.join("."), at })
+    best.filter(|_| alone).map(|(_, names, at)| RowArray { path: names.join("."), at })
 }
 
 #[cfg(test)]
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn arrays_within_an_object() {
-        for (text, told, want) in [
+        for (text, declared, want) in [
             (r#"{"type":"x","features":[{"a":1},{"a":"]}"}]}"#, None, Some("features")),
             (
                 r#"{"help":"\"","result":{"fields":[{"id":"a"},{"id":"b"}],"records":[{"a":1,"b":2},{"a":2,"b":3}, {"a":3"#,
@@ -128,7 +128,7 @@ mod tests {
             ("}", None, None),
             ("\"\\", None, None),
         ] {
-            let found = find(text, told);
+            let found = find(text, declared);
             assert_eq!(found.as_ref().map(|w| w.path.as_str()), want, "{text}");
             assert!(found.is_none_or(|w| text.as_bytes()[w.at] == b'['));
         }

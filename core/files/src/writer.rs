@@ -3,7 +3,7 @@
 //! Owns: that whoever reads a file meanwhile has the old one, and that nothing is left of one that
 //! broke off.
 
-use crate::source::plain;
+use crate::source::describe_io_error;
 use flate2::write::GzEncoder;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write};
@@ -31,8 +31,9 @@ pub struct Writer {
 impl Writer {
     pub fn create(path: &Path) -> Result<Writer> {
         let name = path.display().to_string();
-        let cannot =
-            |e: io::Error| Error::new(Code::FS, format!("cannot write {name}: {}", plain(&e)));
+        let cannot = |e: io::Error| {
+            Error::new(Code::FS, format!("cannot write {name}: {}", describe_io_error(&e)))
+        };
         // A link stays one: what it leads to is written.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let special = fs::metadata(&path).is_ok_and(|m| !m.is_file());
@@ -54,8 +55,8 @@ impl Writer {
         };
         Ok(Writer { sink: Some(sink), name, moves })
     }
-    fn cannot(&self, e: &io::Error) -> Error {
-        Error::new(Code::FS, format!("cannot write {}: {}", self.name, plain(e)))
+    fn write_error(&self, e: &io::Error) -> Error {
+        Error::new(Code::FS, format!("cannot write {}: {}", self.name, describe_io_error(e)))
     }
     pub fn write(&mut self, bytes: &[u8]) -> Result<()> {
         let written = match &mut self.sink {
@@ -64,7 +65,7 @@ impl Writer {
             Some(Sink::Zstd(w)) => w.write_all(bytes),
             None => Ok(()),
         };
-        written.map_err(|e| self.cannot(&e))
+        written.map_err(|e| self.write_error(&e))
     }
     /// The file is whole and has its name.
     pub fn finish(mut self) -> Result<()> {
@@ -74,9 +75,9 @@ impl Writer {
             Some(Sink::Zstd(w)) => w.finish().and_then(|mut w| w.flush()),
             None => Ok(()),
         };
-        ended.map_err(|e| self.cannot(&e))?;
+        ended.map_err(|e| self.write_error(&e))?;
         if let Some((part, path)) = &self.moves {
-            fs::rename(part, path).map_err(|e| self.cannot(&e))?;
+            fs::rename(part, path).map_err(|e| self.write_error(&e))?;
         }
         self.moves = None;
         Ok(())

@@ -7,12 +7,12 @@
 //! feature `sql`, and where neither is there the streams engine.
 //! How rows look is `print`'s.
 
-use super::mistake::Outcome;
+use super::error::Outcome;
 use super::print::{self, Rows};
-use super::queries::{Queries, sources};
+use super::queries::{ContinuousQueries, sources};
 use super::signals::Signals;
 use crate::connect::Cluster;
-use crate::tell::note;
+use crate::stderr::note;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use wellhead::streams::array::ArrayRef;
@@ -32,27 +32,31 @@ pub trait Engine {
     /// What would run, as text.
     fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String>;
     /// Begins to answer. `catalog` says what topics hold.
-    fn ask<'a>(&'a self, q: &'a Question, catalog: &Catalog) -> Result<Box<dyn Answers + 'a>>;
+    fn execute<'a>(
+        &'a self,
+        q: &'a Question,
+        catalog: &Catalog,
+    ) -> Result<Box<dyn ResultStream + 'a>>;
 }
 /// The rows of a question, in pieces.
-pub trait Answers {
+pub trait ResultStream {
     fn schema(&self) -> Arc<Schema>;
     /// The next rows, a column for each field; None behind the last. `go_on` is asked while it
     /// waits, and a no ends the answer.
     fn next(&mut self, go_on: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>>;
     /// What is in no answer, a sentence each; whole behind the last rows.
-    fn told(&self) -> Vec<String>;
+    fn warnings(&self) -> Vec<String>;
 }
 /// Makes an engine for a connection (librdkafka's names); None where there is none after all.
-pub type Maker =
+pub type EngineFactory =
     dyn Fn(&[(String, String)], Duration) -> Result<Option<Box<dyn Engine>>> + Send + Sync;
 
-static MAKER: OnceLock<Box<Maker>> = OnceLock::new();
+static ENGINE_FACTORY: OnceLock<Box<EngineFactory>> = OnceLock::new();
 
 /// Who answers in place of the engine that this crate may be built with: the Python package gives
 /// what is installed beside it, and where nothing is, there is no engine. The first one counts.
-pub fn answer_by(maker: Box<Maker>) {
-    let _ = MAKER.set(maker);
+pub fn set_engine_factory(maker: Box<EngineFactory>) {
+    let _ = ENGINE_FACTORY.set(maker);
 }
 
 fn engine(
@@ -60,7 +64,7 @@ fn engine(
     timeout: Duration,
     memory: Option<MemoryLimit>,
 ) -> Result<Option<Box<dyn Engine>>> {
-    if let Some(made) = MAKER.get() {
+    if let Some(made) = ENGINE_FACTORY.get() {
         let mut engine = made(client, timeout)?;
         if let (Some(engine), Some(memory)) = (&mut engine, memory) {
             engine.set_memory_limit(memory.bytes())?;
@@ -79,35 +83,42 @@ fn engine(
 
 #[cfg(feature = "sql")]
 mod built_in {
-    use super::{Answers, ArrayRef, Catalog, Engine, Question, Result, Schema};
+    use super::{ArrayRef, Catalog, Engine, Question, Result, ResultStream, Schema};
     use std::sync::Arc;
 
     pub struct DataFusion(pub wellhead_query::Engine);
-    struct Asked<'a>(wellhead_query::Answer, &'a Question);
+    struct RunningQuery<'a>(wellhead_query::QueryResult, &'a Question);
 
     impl Engine for DataFusion {
         fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String> {
             self.0.explain(q, catalog)
         }
-        fn ask<'a>(&'a self, q: &'a Question, catalog: &Catalog) -> Result<Box<dyn Answers + 'a>> {
-            Ok(Box::new(Asked(self.0.ask(q, catalog)?, q)))
+        fn execute<'a>(
+            &'a self,
+            q: &'a Question,
+            catalog: &Catalog,
+        ) -> Result<Box<dyn ResultStream + 'a>> {
+            Ok(Box::new(RunningQuery(self.0.execute(q, catalog)?, q)))
         }
     }
-    impl Answers for Asked<'_> {
+    impl ResultStream for RunningQuery<'_> {
         fn schema(&self) -> Arc<Schema> {
             self.0.schema().clone()
         }
-        fn next(&mut self, go_on: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>> {
-            self.0.next(self.1, go_on)
+        fn next(
+            &mut self,
+            keep_waiting: &mut dyn FnMut() -> bool,
+        ) -> Result<Option<Vec<ArrayRef>>> {
+            self.0.next(self.1, keep_waiting)
         }
-        fn told(&self) -> Vec<String> {
-            self.0.told().lines()
+        fn warnings(&self) -> Vec<String> {
+            self.0.warnings().lines()
         }
     }
 }
 
 /// Answers the questions of a session.
-pub struct Questions {
+pub struct SelectRunner {
     pub memory_limit: Option<MemoryLimit>,
     cluster: Cluster,
     json: bool,
@@ -117,14 +128,19 @@ pub struct Questions {
     engine: Option<Option<Box<dyn Engine>>>,
 }
 
-impl Questions {
-    pub fn new(cluster: Cluster, json: bool, signals: Signals) -> Questions {
-        Questions { memory_limit: None, cluster, json, signals, engine: None }
+impl SelectRunner {
+    pub fn new(cluster: Cluster, json: bool, signals: Signals) -> SelectRunner {
+        SelectRunner { memory_limit: None, cluster, json, signals, engine: None }
     }
 
     /// A question that ends.
-    pub fn ask(&mut self, q: &Question, catalog: &Catalog, queries: &mut Queries) -> Outcome {
-        queries.settle(&q.topics(catalog))?;
+    pub fn execute(
+        &mut self,
+        q: &Question,
+        catalog: &Catalog,
+        queries: &mut ContinuousQueries,
+    ) -> Outcome {
+        queries.catch_up_upstream(&q.topics(catalog))?;
         if self.engine.is_none() {
             self.engine = Some(
                 engine(&self.cluster.properties(&[]), self.cluster.timeout, self.memory_limit)
@@ -135,29 +151,34 @@ impl Questions {
         if q.explains() {
             return Ok(print::plan(self.json, &engine.explain(q, catalog)?)?);
         }
-        let mut answer = engine.ask(q, catalog)?;
-        let schema = answer.schema();
+        let mut result = engine.execute(q, catalog)?;
+        let schema = result.schema();
         if q.describes {
             let columns: Vec<Vec<String>> =
                 schema.fields().iter().map(|f| vec![f.name.clone(), f.ty.to_string()]).collect();
             return Ok(print::list(self.json, &["COLUMN", "TYPE"], &columns)?);
         }
         let mut rows = Rows::new(&schema, self.json)?;
-        let mut go_on = self.signals.go_on();
-        while let Some(columns) = answer.next(&mut go_on)? {
+        let mut keep_waiting = self.signals.not_interrupted();
+        while let Some(columns) = result.next(&mut keep_waiting)? {
             let n = columns.first().map_or(0, |c| c.len());
             rows.more(&Chunk::new(schema.clone(), columns, vec![0; n]), u64::MAX)?;
-            if !go_on() {
+            if !keep_waiting() {
                 break;
             }
         }
         rows.finish()?;
-        answer.told().iter().for_each(note);
+        result.warnings().iter().for_each(note);
         Ok(())
     }
 
     /// Answers with the streams engine, as release 0.1.0 answered every SELECT.
-    fn by_streams(&self, question: &Question, catalog: &Catalog, queries: &mut Queries) -> Outcome {
+    fn by_streams(
+        &self,
+        question: &Question,
+        catalog: &Catalog,
+        queries: &mut ContinuousQueries,
+    ) -> Outcome {
         let no_engine = || {
             Error::invalid_arg(
                 "this query needs the SQL engine: `pip install wellhead[sql]` installs it. A query \
@@ -190,25 +211,30 @@ impl Questions {
     }
 
     /// What the streams engine answers.
-    pub fn select(&self, q: &sql::Query, catalog: &Catalog, queries: &mut Queries) -> Outcome {
+    pub fn select(
+        &self,
+        q: &sql::Query,
+        catalog: &Catalog,
+        queries: &mut ContinuousQueries,
+    ) -> Outcome {
         let limit = q.limit.unwrap_or(u64::MAX);
         let q = sql::Query { limit: None, ..q.clone() };
         let until = if q.emit.is_some() { Until::Dropped } else { Until::Now };
         let mut plan = Plan::default();
-        let answer = catalog.clone().execute(&mut plan, &Statement::Select(q))?;
-        let Answer::Query(node) = answer else { return Ok(()) };
+        let result = catalog.clone().execute(&mut plan, &Statement::Select(q))?;
+        let Answer::Query(node) = result else { return Ok(()) };
         if until == Until::Now {
-            queries.settle(&sources(&plan))?;
+            queries.catch_up_upstream(&sources(&plan))?;
         }
         let query =
             Query::open(&plan, node, &self.cluster.properties(&[]), until, self.cluster.timeout);
         let mut query = query.map_err(|e| self.cluster.failure(&e))?;
         let mut rows = Rows::new(query.schema(), self.json)?;
-        let go_on = self.signals.go_on();
+        let keep_waiting = self.signals.not_interrupted();
         if until == Until::Now {
             // An engine that takes rows back has the last ones only at the end.
             let whole = query
-                .finish(usize::try_from(limit).unwrap_or(usize::MAX), go_on)
+                .finish(usize::try_from(limit).unwrap_or(usize::MAX), keep_waiting)
                 .map_err(|e| self.cluster.failure(&e))?;
             if let Some(c) = whole {
                 rows.more(&c, limit)?;
@@ -217,7 +243,7 @@ impl Questions {
             query.told().entries().iter().for_each(note);
             return Ok(());
         }
-        while rows.printed < limit && go_on() {
+        while rows.printed < limit && keep_waiting() {
             for c in query
                 .next(Duration::from_millis(100))
                 .map_err(|e| self.cluster.failure(&e))?

@@ -6,10 +6,10 @@ use std::io::{self, IsTerminal, Write};
 
 /// Says something to the person, on standard error. Whoever closed it does not want to know.
 pub fn note(line: impl std::fmt::Display) {
-    say(format_args!("wellhead: {line}"));
+    print_status(format_args!("wellhead: {line}"));
 }
 /// As `note`, for what is no trouble.
-pub fn say(line: impl std::fmt::Display) {
+pub fn print_status(line: impl std::fmt::Display) {
     let _ = writeln!(io::stderr(), "{}", escape::text(&line.to_string()));
 }
 

@@ -15,8 +15,8 @@ pub struct Unreadable {
 
 /// Shared by all who read for one question.
 #[derive(Clone, Debug, Default)]
-pub struct Told(Arc<Mutex<Vec<Unreadable>>>, Arc<Mutex<Vec<String>>>, InputCheck);
-impl Told {
+pub struct QueryWarnings(Arc<Mutex<Vec<Unreadable>>>, Arc<Mutex<Vec<String>>>, InputCheck);
+impl QueryWarnings {
     /// Collects the warnings of the query's decoders.
     pub fn input_check(&self) -> &InputCheck {
         &self.2

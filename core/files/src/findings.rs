@@ -9,7 +9,7 @@ const TEXT_KEPT: usize = 200;
 
 /// One thing that was found out, and the option that corrects it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct Finding {
     /// A column, or a trait of the file.
     pub what: String,
     pub found: String,
@@ -18,12 +18,20 @@ pub struct Found {
     /// The file could also mean something else.
     pub sure: bool,
 }
-impl Found {
-    pub fn sure(what: impl Into<String>, found: impl Into<String>, option: &'static str) -> Found {
-        Found { what: what.into(), found: found.into(), option, sure: true }
+impl Finding {
+    pub fn sure(
+        what: impl Into<String>,
+        found: impl Into<String>,
+        option: &'static str,
+    ) -> Finding {
+        Finding { what: what.into(), found: found.into(), option, sure: true }
     }
-    pub fn open(what: impl Into<String>, found: impl Into<String>, option: &'static str) -> Found {
-        Found { sure: false, ..Found::sure(what, found, option) }
+    pub fn open(
+        what: impl Into<String>,
+        found: impl Into<String>,
+        option: &'static str,
+    ) -> Finding {
+        Finding { sure: false, ..Finding::sure(what, found, option) }
     }
     /// Whether this is a guess that drops or moves values, which `strict` refuses. All guesses of
     /// these options do; the others only decide how a value is spelled or typed.
@@ -32,11 +40,11 @@ impl Found {
         !self.sure && LOSSY.contains(&self.option)
     }
     /// Of a column whose times have more digits than ours.
-    pub fn to_the_millisecond(column: &str) -> Found {
-        Found::sure(short(column), "to the millisecond; string has all digits", "type")
+    pub fn to_the_millisecond(column: &str) -> Finding {
+        Finding::sure(short(column), "to the millisecond; string has all digits", "type")
     }
 }
-impl std::fmt::Display for Found {
+impl std::fmt::Display for Finding {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}: {}", self.what, self.found)
     }
@@ -63,14 +71,14 @@ impl std::fmt::Display for BadRow {
 /// The rows that could not be read so far: how many, and the first of them; and what was read
 /// otherwise than it is written.
 #[derive(Clone, Debug, Default)]
-pub struct Told {
+pub struct UnreadableRows {
     pub count: u64,
     pub first: Vec<BadRow>,
     /// Infinite numbers of JSON, which has none: they are null.
     pub endless: u64,
     pub(crate) strict: bool,
 }
-impl Told {
+impl UnreadableRows {
     /// Counts a row, which is kept if it is among the first.
     pub fn add(&mut self, row: BadRow) {
         self.count += 1;
@@ -79,7 +87,7 @@ impl Told {
         }
     }
     /// Counts a row; an error where none may be left out.
-    pub(crate) fn bad(&mut self, line: u64, text: &str, why: String) -> Result<()> {
+    pub(crate) fn record_bad_row(&mut self, line: u64, text: &str, why: String) -> Result<()> {
         let keep = self.strict || self.first.len() < BAD_KEPT;
         let row = BadRow {
             line,

@@ -1,0 +1,27 @@
+//! How a statement fails.
+
+use crate::fail::Failure;
+use wellhead::{Code, Error};
+
+pub type Outcome<T = ()> = Result<T, StatementError>;
+
+/// What a statement ended by: something that was written, which has a place, or something that
+/// happened.
+pub enum StatementError {
+    Sql(Error),
+    Other(Failure),
+}
+impl From<Error> for StatementError {
+    fn from(e: Error) -> StatementError {
+        if e.code == Code::INVALID_ARG {
+            StatementError::Sql(e)
+        } else {
+            StatementError::Other(e.into())
+        }
+    }
+}
+impl From<Failure> for StatementError {
+    fn from(f: Failure) -> StatementError {
+        StatementError::Other(f)
+    }
+}
