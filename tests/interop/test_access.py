@@ -164,7 +164,7 @@ def start(tmp_path: Path) -> Iterator[Start]:
     nodes = []
 
     def start_node(*properties: str) -> Server:
-        nodes.append(Server(tmp_path / "data", ["--login", *defaults, *options(*properties)]))
+        nodes.append(Server(tmp_path / "data", ["--sasl", *defaults, *options(*properties)]))
         owner(nodes[-1], "produce", "t", "-X", "enable.idempotence=false", stdin="x" * 10_000)
         return nodes[-1]
 
@@ -175,7 +175,7 @@ def start(tmp_path: Path) -> Iterator[Start]:
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[list[Server]]:
-    nodes = Nodes(tmp_path, 3, ["--login", *options(JAAS, "registry.listeners=127.0.0.1:0")])
+    nodes = Nodes(tmp_path, 3, ["--sasl", *options(JAAS, "registry.listeners=127.0.0.1:0")])
 
     def voters() -> list[int]:
         status = owner(nodes.all[0], "cluster", "status", "--json", check=False)

@@ -36,7 +36,7 @@ def registry(node):
 
 
 def test_the_owner_of_a_directory_knows_all_nodes_whatever_their_certificates(tmp_path):
-    with running(tmp_path, "--tls", "--login") as nodes:
+    with running(tmp_path, "--tls", "--sasl") as nodes:
         for i, node in enumerate(nodes.all):
             at(node, "user", "add", f"user{i}", "--data", node.data, stdin="a password\n")
         last = nodes.all[-1]
@@ -45,7 +45,7 @@ def test_the_owner_of_a_directory_knows_all_nodes_whatever_their_certificates(tm
         for partition in range(3):
             at(last, "produce", "t", "-p", partition, stdin="one\n", cwd=tmp_path)
         assert at(last, "consume", "t", "-e", cwd=tmp_path) == "one\n" * 3
-        assert "leads its metadata" in at(last, "cluster", "status", cwd=tmp_path)
+        assert "is the controller" in at(last, "cluster", "status", cwd=tmp_path)
 
         # One node's CA file is valid for all nodes.
         ours = ["security.protocol=sasl_ssl", f"ssl.ca.location={last.data}/tls-authority.pem"]
@@ -53,7 +53,7 @@ def test_the_owner_of_a_directory_knows_all_nodes_whatever_their_certificates(tm
         command = [WELLHEAD, "cluster", "status", "-b", last.address, *(f"-X{p}" for p in ours)]
         told = subprocess.run(command, capture_output=True, text=True, timeout=180)
         assert told.returncode == 0, told
-        assert "Too few" not in told.stderr
+        assert "majority" not in told.stderr
 
 
 @pytest.fixture(scope="module")

@@ -176,7 +176,7 @@ def test_a_survivor_with_a_wildcard_listener_recovers(network: Network, token: s
 
 
 def test_user_add_takes_the_address_from_the_data_directory(network):
-    args = "serve --data=/data --listen=192.0.2.1:19092 --admin=0.0.0.0:9644 --login"
+    args = "serve --data=/data --listen=192.0.2.1:19092 --admin=0.0.0.0:9644 --sasl"
     start([Container(network, "a", args.split(), {}, {"/data": network.home / "a"})])
     user = lambda *words: [WELLHEAD, "user", *words, "--data", network.home / "a"]
     network.run(*user("add", "alice"), input="a long password\n").check_returncode()

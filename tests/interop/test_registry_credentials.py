@@ -25,7 +25,7 @@ class Site:
             "sasl.oauthbearer.expected.audience": "events",
             "listener.name.sasl_ssl.oauthbearer.sasl.jaas.config": jaas,
         }
-        args = ["--tls", "--login", "--registry", "127.0.0.1:0"]
+        args = ["--tls", "--sasl", "--registry", "127.0.0.1:0"]
         args += [f"-c{name}={value}" for name, value in settings.items()]
         self.node = Server(folder / "wellhead-data", args)
         assert self.run({}, "user", "add", "ann", stdin="secret\n").returncode == 0

@@ -60,7 +60,7 @@ def test_status_and_doctor_end_with_a_failure(last):
 def test_a_reader_is_told_that_there_may_be_more(last):
     read = at(last, "consume", "t", "-p", last.partition, "-e")
     assert (read.returncode, read.stdout) == (0, "one\n"), read
-    assert "the others may have records" in read.stderr
+    assert "other nodes may have newer records" in read.stderr
 
 
 def test_what_needs_the_others_does_not_blame_the_node_that_answers(last):
@@ -77,15 +77,15 @@ def test_a_record_that_a_replica_did_not_confirm_may_be_in_the_topic(tmp_path):
         nodes.all[1].process.send_signal(signal.SIGSTOP)
         partition = [leader for leader, _ in found].index(1)
         told = at(nodes.all[0], "produce", "t", "-p", partition, "--timeout", 4, stdin="one\n")
-        assert told.returncode == 1 and "1 of them may be in the topic" in told.stderr, told
+        assert told.returncode == 1 and "1 of them may have been written" in told.stderr, told
 
 
 def test_doctor_asks_each_node_itself(tmp_path):
     with cluster(tmp_path, 2, "-c", "broker.session.timeout.ms=600000") as nodes:
-        assert "gives no answer" not in at(nodes.all[0], "doctor").stdout
+        assert "does not respond" not in at(nodes.all[0], "doctor").stdout
         nodes.all[1].process.send_signal(signal.SIGSTOP)
         doctor = at(nodes.all[0], "doctor")
-        assert doctor.returncode == 1 and "broker 2 takes connections" in doctor.stdout, doctor
+        assert doctor.returncode == 1 and "broker 2 accepts connections" in doctor.stdout, doctor
 
 
 def test_an_address_that_keeps_silent_is_not_waited_for(server):

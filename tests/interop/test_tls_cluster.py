@@ -17,7 +17,7 @@ from conftest import REPO, WELLHEAD, Server, until
 from containers import Container, Network
 from test_deployment import assert_replicated, fill
 
-SECURE = "--listen 0.0.0.0:9092 --tls --login"
+SECURE = "--listen 0.0.0.0:9092 --tls --sasl"
 CA = "tls-authority.pem"
 LIBRDKAFKA = """import json, sys, confluent_kafka
 producer, errors = confluent_kafka.Producer(json.loads(sys.argv[1])), []
@@ -136,7 +136,7 @@ def test_a_plaintext_cluster_that_enables_tls_agrees_on_a_ca(network: Network) -
     fill(network, "a:9092", "--replication-factor 3")
     for node in nodes:
         node.kill()
-        node.args += ["--tls", "--login"]
+        node.args += ["--tls", "--sasl"]
     start(*nodes, ready="takes part in cluster")
     assert len({(data(node) / CA).read_text() for node in nodes}) == 1
     set_up_client(nodes[0])
@@ -234,7 +234,7 @@ def test_rotation_closes_the_owners_connections_but_not_a_users(tmp_path: Path) 
         message = f"\0{user}\0{password}".encode()
         return call(connection, 36, 0, struct.pack(">i", len(message)) + message)[:2] == b"\0\0"
 
-    node = Server(tmp_path / "data", ["--login"])
+    node = Server(tmp_path / "data", ["--sasl"])
     try:
         where = ["--data", node.data, "-b", node.address]
         subprocess.run([WELLHEAD, "user", "add", "ann", *where], input=b"secret\n", check=True)
@@ -258,7 +258,7 @@ EXPOSED = {
     "--listen 0.0.0.0:9092": ["9092"],
     "--listen 0.0.0.0:9092 --tls": ["9092"],
     NAMED: ["9092"],
-    f"{NAMED},0.0.0.0:9093 --tls --login": ["9092"],
+    f"{NAMED},0.0.0.0:9093 --tls --sasl": ["9092"],
     "--listen 127.0.0.1:9092 --registry 0.0.0.0:8081 --admin 127.0.0.1:9644": ["8081"],
     f"{SECURE} --registry 0.0.0.0:8081 --admin 0.0.0.0:9644": ["9644"],
     f"{SECURE} -cadvertised.listeners=PLAINTEXT://kafka.example:9092": [],
@@ -274,7 +274,7 @@ def test_every_unauthenticated_listener_gets_a_warning(network: Network) -> None
         log = node.log.read_text()
         assert re.findall(r"WARN.*:(\d+) can be reached .* without auth", log) == ports, args
         assert "does not cover" not in log
-    node = host(network, "ineffective", f"{NAMED} --tls --login")
+    node = host(network, "ineffective", f"{NAMED} --tls --sasl")
     start(node, ready="--tls has no effect")
     assert node.process.wait(60) != 0
 
@@ -282,9 +282,9 @@ def test_every_unauthenticated_listener_gets_a_warning(network: Network) -> None
 @pytest.mark.parametrize(
     "args",
     [
-        "--login --tls -csasl.enabled.mechanisms=OAUTHBEARER",
-        "--login -csasl.enabled.mechanisms=OAUTHBEARER",
-        "--login -csasl.enabled.mechanisms=PLAIN -cmetadata.log.dir=metadata",
+        "--sasl --tls -csasl.enabled.mechanisms=OAUTHBEARER",
+        "--sasl -csasl.enabled.mechanisms=OAUTHBEARER",
+        "--sasl -csasl.enabled.mechanisms=PLAIN -cmetadata.log.dir=metadata",
         "--tls -cssl.client.auth=required -cssl.truststore.location=wellhead-data/tls.pem",
     ],
 )

@@ -1,7 +1,7 @@
-//! `wellhead user ...` and `wellhead acl ...`: who may log in, and what he may do.
+//! `wellhead user` and `wellhead acl`: SCRAM credentials and ACLs.
 //!
-//! With --data the owner of a node's directory needs no user of his own: that is how the first one
-//! is made.
+//! With --data, the owner of a node's directory authenticates without a user, and can create the
+//! first one.
 
 use crate::args::{AclCommand, Grant, OwnerArgs, UserCommand};
 use crate::connect::{Cluster, DEFAULT_DATA_DIR, has_credentials};
@@ -17,7 +17,7 @@ use std::time::Duration;
 use wellhead::admin::{Acl, AclFilter, ScramChange};
 use wellhead::{Admin, Broker, Code};
 
-/// A listener that speaks otherwise is noticed within this time.
+/// The time to detect that a listener uses another security protocol.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
 const RESOURCE_TYPES: [(i8, &str); 5] =
@@ -48,7 +48,7 @@ fn name_of(all: &[(i8, &'static str)], id: i8) -> String {
         .map_or_else(|| id.to_string(), |(_, name)| (*name).to_owned())
 }
 
-/// The cluster as the owner of a data directory reaches it, or as -X says.
+/// Connects as the owner of a data directory, unless -X gives credentials.
 pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Admin)> {
     let cluster = Cluster::of_directory(global, own.data.as_deref());
     let default = PathBuf::from(DEFAULT_DATA_DIR);
@@ -94,9 +94,9 @@ pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Ad
             Err(e) => last = Some(cluster.failure(&e)),
         }
     }
-    Err(last.unwrap_or_else(|| Failure::new("The broker does not answer")).hint(format!(
-        "{} may belong to another node; name its directory with --data DIR, or log in as a user \
-         with -X.",
+    Err(last.unwrap_or_else(|| Failure::new("The broker does not respond")).hint(format!(
+        "{} may belong to another node; name its directory with --data DIR, or give a user's \
+         credentials with -X.",
         dir.display()
     )))
 }
@@ -122,7 +122,7 @@ fn password(name: &str) -> Result<String> {
             typed.map_err(|e| Failure::new(format!("The password cannot be read: {e}")))
         };
         let first = hidden(&format!("Password of {name}: "))?;
-        if first != hidden("The same again: ")? {
+        if first != hidden("Repeat the password: ")? {
             return Err(
                 Failure::new("The two passwords are not the same").hint("Nothing was changed.")
             );
@@ -169,7 +169,7 @@ pub fn user(global: &Global, command: UserCommand) -> CommandResult {
             if out.json {
                 out.value(&json!({ "user": name, "admin": all }))?;
             } else {
-                out.line(&format!("{name} can log in."))?;
+                out.line(&format!("Set the password of {name}."))?;
             }
         }
         UserCommand::List { own } => {
@@ -278,7 +278,7 @@ fn revoke(global: &Global, g: &Grant) -> CommandResult {
         gone += done.acls.len();
     }
     if gone == 0 {
-        return Err(Failure::new("There is no such entry").hint("`wellhead acl list` shows them."));
+        return Err(Failure::new("There is no such ACL").hint("`wellhead acl list` shows them."));
     }
     note(format!("ACLs deleted: {gone}"));
     if has_no_acls(&cluster, &admin) {
@@ -376,12 +376,11 @@ fn acl_bindings(g: &Grant) -> Result<Vec<Acl>> {
     let known = || OPERATIONS.map(|(_, name)| name).join(", ");
     let (operation, _) = OPERATIONS.iter().find(|(_, name)| *name == asked).ok_or_else(|| {
         Failure::new(format!("There is no operation \"{asked}\""))
-            .hint(format!("There are {}.", known()))
+            .hint(format!("The operations are {}.", known()))
     })?;
     if g.resources.is_empty() {
-        return Err(Failure::new("Nothing is named that it is for").hint(
-            "Name a topic (orders, or orders-* for all that begin so), group:NAME, or cluster.",
-        ));
+        return Err(Failure::new("No resource is given")
+            .hint("Name a topic (orders, or orders-* for a prefix), group:NAME, or cluster."));
     }
     let one = |resource: &String| {
         let (kind, name) = match resource.split_once(':') {
@@ -389,9 +388,9 @@ fn acl_bindings(g: &Grant) -> Result<Vec<Acl>> {
             Some((kind, name)) => match RESOURCE_TYPES.iter().find(|(_, k)| *k == kind) {
                 Some((id, _)) => (*id, name),
                 None => {
-                    return Err(Failure::new(format!("There is no kind of resource \"{kind}\""))
+                    return Err(Failure::new(format!("There is no resource type \"{kind}\""))
                         .hint(format!(
-                            "There are {}.",
+                            "The types are {}.",
                             RESOURCE_TYPES.map(|(_, k)| k).join(", ")
                         )));
                 }
@@ -422,7 +421,7 @@ fn create(cluster: &Cluster, admin: &Admin, wanted: &[Acl]) -> CommandResult {
                 "This broker does not authenticate clients, so ACLs would have no effect",
             )
             .hint(
-                "Start it with `wellhead serve --login`, and with --tls where others can reach it.",
+                "Start it with `wellhead serve --sasl`, and add --tls if other hosts can reach it.",
             ),
             _ => cluster.failure(&e),
         })?;

@@ -1,5 +1,4 @@
-//! Addresses of listeners and brokers, as people write them: whose they are, and whether something
-//! listens there.
+//! Parses listener and broker addresses, and probes whether they accept connections.
 
 use std::net::{IpAddr, TcpStream, ToSocketAddrs};
 use std::sync::mpsc;
@@ -18,8 +17,7 @@ pub fn is_wildcard(host: &str) -> bool {
     host.is_empty() || host.parse::<IpAddr>().is_ok_and(|a| a.is_unspecified())
 }
 
-/// Tries them side by side, so that a machine that is off delays nothing. Where none listens: the
-/// last of them, and why not.
+/// Probes the addresses concurrently. If all fail, returns the last one with its error.
 pub fn try_any<'a>(addresses: &[&'a str], timeout: Duration) -> Result<(), (&'a str, String)> {
     let Some((last, others)) = addresses.split_last() else { return Ok(()) };
     if others.is_empty() {
@@ -63,7 +61,9 @@ pub fn try_connect(address: &str, timeout: Duration) -> Result<(), String> {
             Err(e) if e.kind() == std::io::ErrorKind::ConnectionRefused => {
                 "connection refused".clone_into(&mut why);
             }
-            Err(e) if e.kind() == std::io::ErrorKind::TimedOut => "no answer".clone_into(&mut why),
+            Err(e) if e.kind() == std::io::ErrorKind::TimedOut => {
+                "the connection timed out".clone_into(&mut why)
+            }
             Err(e) => why = e.to_string(),
         }
     }

@@ -1,6 +1,8 @@
-//! What may be typed.
+//! The command-line arguments.
 
 pub mod recover;
+#[cfg(test)]
+mod reference;
 pub mod token;
 
 use crate::global::{Global, pair};
@@ -11,8 +13,7 @@ use std::path::PathBuf;
 #[command(
     name = "wellhead",
     version = wellhead::VERSION_AND_COMMIT,
-    about = "A durable Kafka-protocol broker in one small binary, and the tools to use it or any \
-             Kafka cluster",
+    about = "A durable Kafka-protocol broker, with tools that also work with any Kafka cluster",
     propagate_version = true,
     max_term_width = 110,
     after_help = "Start with:\n  wellhead serve\n  echo hello | wellhead produce orders\n  \
@@ -27,7 +28,7 @@ pub struct Cli {
 
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Run a broker until it is told to stop
+    /// Run a broker until SIGINT or SIGTERM
     Serve(Serve),
     /// Create, list, describe, change and delete topics
     Topic {
@@ -36,7 +37,7 @@ pub enum Command {
     },
     /// Write lines to a topic
     Produce(Produce),
-    /// Bring files into a topic: CSV, JSON, Parquet, Avro or logs, packed or not
+    /// Load CSV, Excel, JSON, Parquet, Avro or log files into a topic
     Load(crate::load::Load),
     /// Read and print the records of a topic
     Consume(Consume),
@@ -50,100 +51,102 @@ pub enum Command {
         #[command(subcommand)]
         command: crate::streams::Streams,
     },
-    /// Make several nodes one cluster, and look how safe its records are
+    /// Manage a cluster: join tokens, status, rebalancing, decommissioning and recovery
     Cluster {
         #[command(subcommand)]
         command: Cluster,
     },
-    /// Make users who log in with a password
+    /// Manage users for SASL authentication
     User {
         #[command(subcommand)]
         command: UserCommand,
     },
-    /// Say what users may do with topics, groups and the cluster
+    /// Manage ACLs on topics, groups and the cluster
     Acl {
         #[command(subcommand)]
         command: AclCommand,
     },
-    /// Look for what is wrong with this machine, a data directory, a set-up or a cluster
+    /// Diagnose this machine, a data directory, a configuration or a cluster
     Doctor(Doctor),
-    /// Query topics by SQL, at a prompt or from a script
+    /// Run SQL on topics and files, at a prompt or from a script
     Sql(Sql),
-    /// Measure this machine with Wellhead, or any broker
+    /// Benchmark an embedded or remote broker
     Bench {
         #[command(subcommand)]
         command: Bench,
     },
     /// Print a shell's completion script
     Completions { shell: clap_complete::Shell },
-    /// Write the manual's pages into a directory
+    /// Write the man pages to a directory
     #[command(hide = true)]
     Man { dir: PathBuf },
 }
 
 #[derive(Args, Debug)]
 pub struct Serve {
-    /// Where the data lies; made if it is not there [default: ./wellhead-data]
+    /// The data directory, created if missing [default: ./wellhead-data]
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// Where to listen; port 0 takes a free one [default: 127.0.0.1:9092]
+    /// The address to listen on; port 0 picks a free port [default: 127.0.0.1:9092]
     #[arg(long, value_name = "HOST:PORT")]
     pub listen: Option<String>,
-    /// Join the cluster of the node there; WELLHEAD_TOKEN has what `wellhead cluster token` printed
-    /// on one of its nodes
+    /// Join or form a cluster through these comma-separated nodes, with the token in WELLHEAD_TOKEN
     #[arg(long, value_name = "HOST:PORT")]
     pub join: Option<String>,
-    /// Encrypt connections; a certificate is made if there is none
+    /// Encrypt connections; a certificate is generated unless one is configured
     #[arg(long)]
     pub tls: bool,
     /// Add a host name or IP address to the generated certificate; may be repeated
     #[arg(long, value_name = "NAME", requires = "tls")]
     pub tls_name: Vec<String>,
-    /// Clients have to log in; `wellhead user add` makes users
+    /// Require SASL authentication; `wellhead user add` creates users
     #[arg(long)]
-    pub login: bool,
-    /// Where to answer /metrics, /healthz and /readyz over HTTP [default: nowhere]
+    pub sasl: bool,
+    /// Deprecated alias of --sasl
+    #[arg(long)]
+    login: bool,
+    /// Serve /metrics, /healthz and /readyz over HTTP at this address [default: nowhere]
     #[arg(long, value_name = "HOST:PORT")]
     pub admin: Option<String>,
-    /// Where to answer Confluent's clients as a schema registry over HTTP [default: nowhere]
+    /// Serve a Confluent-compatible schema registry at this address [default: nowhere]
     #[arg(long, value_name = "HOST:PORT")]
     pub registry: Option<String>,
-    /// How log lines are written to standard error; WELLHEAD_LOG says which (a level, or
+    /// The format of the log on standard error; WELLHEAD_LOG sets the filter (a level, or
     /// target=level,...) [default: text]
     #[arg(long, value_enum)]
     pub log_format: Option<LogFormat>,
     /// Set a broker property, named as in Kafka; may be repeated
     #[arg(short = 'c', value_name = "PROPERTY=VALUE", value_parser = pair)]
     pub property: Vec<(String, String)>,
-    /// Read broker properties from a file, as Kafka's server.properties; -c goes before it
+    /// Read broker properties from a server.properties file; -c overrides its values
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LogFormat {
-    /// A line for people
+    /// Human-readable lines
     #[default]
     Text,
-    /// One JSON object a line: timestamp, level, target, fields
+    /// One JSON object per line: timestamp, level, target, fields
     Json,
 }
 
-/// Whose directory it is, for who has no user of his own.
+/// Authentication as the owner of a data directory.
 #[derive(Args, Debug, Clone, Default)]
 pub struct OwnerArgs {
-    /// Log in as the owner of this node's data directory [default: ./wellhead-data, if it is there
-    /// and -X names no user]
+    /// Authenticate as the owner of this data directory [default: ./wellhead-data, if it exists and
+    /// no credentials are given]
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
 }
 
 #[derive(Subcommand, Debug)]
 pub enum UserCommand {
-    /// Make a user, or change his password, which is asked for or read from the input
+    /// Create a user or change a password, which is read from a prompt or standard input
     Add {
         name: String,
-        /// He may do everything
+        /// Also grant all operations on all resources
         #[arg(long)]
         admin: bool,
         #[command(flatten)]
@@ -164,13 +167,13 @@ pub enum UserCommand {
 
 #[derive(Subcommand, Debug)]
 pub enum AclCommand {
-    /// Allow a user something: wellhead acl grant ann read orders group:billing
+    /// Add ACLs: wellhead acl grant ann read orders group:billing
     Grant(Grant),
-    /// Take it back; with a name alone everything that is said of him
+    /// Remove ACLs. Given only a user name, remove all ACLs of that user
     Revoke(Grant),
-    /// Show who may do what
+    /// List ACLs
     List {
-        /// Only of this user
+        /// Only the ACLs of this user
         name: Option<String>,
         #[command(flatten)]
         own: OwnerArgs,
@@ -179,14 +182,13 @@ pub enum AclCommand {
 
 #[derive(Args, Debug)]
 pub struct Grant {
-    /// A user; "*" is everybody
+    /// A user name; "*" means all users
     pub name: String,
     /// read, write, create, delete, alter, describe, describe-configs, alter-configs or all
     pub operation: Option<String>,
-    /// A topic (orders, or orders-* for all that begin so), group:NAME, transactional-id:NAME or
-    /// cluster
+    /// A topic (orders, or orders-* for a prefix), group:NAME, transactional-id:NAME or cluster
     pub resources: Vec<String>,
-    /// Forbid it, whatever else is allowed
+    /// A DENY rule, which overrides any ALLOW
     #[arg(long)]
     pub deny: bool,
     #[command(flatten)]
@@ -195,7 +197,7 @@ pub struct Grant {
 
 #[derive(Subcommand, Debug)]
 pub enum Cluster {
-    /// Print the token with which other nodes join the one that has its data here
+    /// Print, create or rotate the token that nodes need to join a cluster
     Token(token::Token),
     /// Generate a CA to replace that of a cluster (docs/guides/tls.md)
     NewCa {
@@ -205,21 +207,21 @@ pub enum Cluster {
     },
     /// Recover a cluster from a surviving node after a majority was lost, or from a copy
     Recover(recover::Recover),
-    /// Show the nodes, and what would be lost if one more of them died
+    /// Show the nodes, replication health, and the effect of one more failure
     Status {
-        /// Connect to the node that has its data here, as its owner
+        /// Connect to the node of this data directory, as its owner
         #[arg(long, value_name = "DIR")]
         data: Option<PathBuf>,
     },
     /// Spread replicas and leaders evenly; without --execute only the plan is shown
     Rebalance {
-        /// Do it
+        /// Apply the plan
         #[arg(long)]
         execute: bool,
     },
     /// Decommission a node: move everything off it, and remove it once it is stopped
     Leave {
-        /// The node's number, as `wellhead cluster status` shows it
+        /// The node id, as shown by `wellhead cluster status`
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
         node: i32,
         /// Cancel the decommissioning and keep the node
@@ -234,28 +236,31 @@ pub enum Cluster {
 
 #[derive(Args, Debug, Default)]
 pub struct Doctor {
-    /// The data directory to look at [default: that of --config, or ./wellhead-data]
+    /// The data directory to check [default: that of --config, or ./wellhead-data]
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// A broker's properties to look at, as Kafka's server.properties
+    /// A server.properties file to check
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// Set a broker property, as for serve; may be repeated
     // Not `property`: that is the name of -X, which would be gone here.
     #[arg(short = 'c', value_name = "PROPERTY=VALUE", value_parser = pair)]
     pub broker_property: Vec<(String, String)>,
-    /// Do not read the records, which takes as long as reading the whole directory
+    /// Skip verifying the records, which reads the whole directory
     #[arg(long)]
     pub quick: bool,
-    /// Give up what cannot be read of this partition. Only with --execute is anything changed
-    #[arg(long, value_name = "TOPIC-NUMBER")]
+    /// Discard the corrupt records of this partition. Without --execute, only list their offsets
+    #[arg(long, value_name = "TOPIC-NUMBER", group = "repair")]
+    pub skip_corrupt: Option<String>,
+    /// Deprecated alias of --skip-corrupt
+    #[arg(long, value_name = "TOPIC-NUMBER", group = "repair")]
     pub give_up: Option<String>,
-    /// Do it; the damaged bytes are kept
-    #[arg(long, requires = "give_up")]
+    /// Apply --skip-corrupt; a copy of the corrupt bytes is kept
+    #[arg(long, requires = "repair")]
     pub execute: bool,
 }
 impl Doctor {
-    /// What `serve` would be told.
+    /// The equivalent arguments of `serve`.
     pub fn as_serve(&self) -> Serve {
         let (data, property, config) =
             (self.data.clone(), self.broker_property.clone(), self.config.clone());
@@ -265,6 +270,7 @@ impl Doctor {
             join: None,
             tls: false,
             tls_name: Vec::new(),
+            sasl: false,
             login: false,
             admin: None,
             registry: None,
@@ -281,7 +287,7 @@ pub enum Topic {
     Create {
         #[arg(required = true, value_name = "TOPIC")]
         names: Vec<String>,
-        /// Partitions of each [default: the broker's num.partitions]
+        /// Partitions per topic [default: the broker's num.partitions]
         #[arg(
             long,
             short = 'p',
@@ -295,16 +301,16 @@ pub enum Topic {
         /// Set a topic property; may be repeated
         #[arg(long = "config", short = 'c', value_name = "PROPERTY=VALUE", value_parser = pair)]
         configs: Vec<(String, String)>,
-        /// A topic that exists already is no mistake
+        /// Succeed if a topic already exists
         #[arg(long)]
         if_not_exists: bool,
     },
-    /// List the topics, one name a line
+    /// List the topics, one per line
     List {
-        /// Internal topics too
+        /// Include internal topics
         #[arg(long, short)]
         all: bool,
-        /// With partitions and ids
+        /// Show partition counts and topic ids
         #[arg(long, short)]
         long: bool,
     },
@@ -318,7 +324,7 @@ pub enum Topic {
     Alter {
         #[arg(value_name = "TOPIC")]
         name: String,
-        /// The new total
+        /// The new number of partitions
         #[arg(
             long,
             short = 'p',
@@ -326,13 +332,13 @@ pub enum Topic {
             value_parser = clap::value_parser!(i32).range(1..)
         )]
         partitions: Option<i32>,
-        /// Copies of each partition, on as many nodes of the cluster
+        /// The new replication factor
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
         replicas: Option<u16>,
         /// Set a topic property; may be repeated
         #[arg(long = "config", short = 'c', value_name = "PROPERTY=VALUE", value_parser = pair)]
         configs: Vec<(String, String)>,
-        /// Take a property back to its default; may be repeated
+        /// Reset a property to its default; may be repeated
         #[arg(long, value_name = "PROPERTY")]
         delete_config: Vec<String>,
     },
@@ -348,17 +354,18 @@ pub enum Topic {
 
 #[derive(Args, Debug)]
 pub struct Produce {
+    /// The topic to write to
     pub topic: String,
-    /// Files whose lines are the records; "-" and none: standard input
+    /// Files with one record per line; "-" or no file reads standard input
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// What stands between key and value in a line, for example -K : or -K '\t'
+    /// The delimiter between key and value, for example -K : or -K '\t'
     #[arg(short = 'K', value_name = "DELIMITER")]
     pub key_delimiter: Option<String>,
     /// The key of every record
     #[arg(short = 'k', value_name = "KEY", conflicts_with = "key_delimiter")]
     pub key: Option<String>,
-    /// What stands between records
+    /// The delimiter between records
     #[arg(short = 'D', value_name = "DELIMITER", default_value = "\\n")]
     pub delimiter: String,
     /// The partition of every record [default: chosen by key, else spread]
@@ -377,17 +384,18 @@ pub struct Produce {
 
 #[derive(Args, Debug)]
 pub struct Consume {
+    /// The topics to read; with -G, a name that starts with ^ is a regular expression
     #[arg(required = true, value_name = "TOPIC")]
     pub topics: Vec<String>,
-    /// Where to begin: beginning, end, stored, an offset, -N (the last N of each partition), s@TIME
-    /// (from that time on); e@TIME ends before that time. TIME is milliseconds or like
-    /// 2026-01-31T12:00:00Z [default: beginning; with -G: stored]
+    /// The start: beginning, end, stored, an offset, -N (the last N of each partition) or s@TIME;
+    /// e@TIME stops before that time. TIME is epoch milliseconds or like 2026-01-31T12:00:00Z
+    /// [default: beginning; with -G: stored]
     #[arg(short = 'o', value_name = "OFFSET")]
     pub offset: Vec<String>,
     /// Exit at the end instead of waiting for more
     #[arg(short = 'e', long)]
     pub exit: bool,
-    /// Exit after so many records
+    /// Exit after this many records
     #[arg(short = 'c', long, value_name = "N")]
     pub count: Option<u64>,
     /// Only this partition; may be repeated
@@ -397,7 +405,7 @@ pub struct Consume {
     /// headers, %K %S their lengths, %% percent, \n \r \t \0 \xNN [default: %s\n]
     #[arg(short = 'f', value_name = "FORMAT", conflicts_with = "json")]
     pub format: Option<String>,
-    /// Print the key and this before each value
+    /// Print the key and this delimiter before each value
     #[arg(short = 'K', value_name = "DELIMITER", conflicts_with = "format")]
     pub key_delimiter: Option<String>,
     /// Print this between records
@@ -426,30 +434,27 @@ pub struct Sql {
         conflicts_with = "file"
     )]
     pub execute: Vec<String>,
-    /// Run the statements of a file; "-" is standard input, which is read too when it is no
-    /// terminal
+    /// Run the statements of a file; "-" reads standard input, as does a pipe
     #[arg(short = 'f', long, value_name = "FILE")]
     pub file: Option<PathBuf>,
-    /// After the statements let the queries that they began run until SIGINT or SIGTERM
+    /// Keep the continuous queries running until SIGINT or SIGTERM
     #[arg(short = 'k', long)]
     pub keep_running: bool,
     /// Memory for the sorts, groups and joins of a one-off query, such as 500MB or 2GiB [default:
     /// $WELLHEAD_SQL_MEMORY_LIMIT, or part of what the machine or container allows]
     #[arg(long, value_name = "SIZE")]
     pub memory_limit: Option<String>,
-    /// A broker on this directory inside this process, instead of one at --bootstrap
+    /// Use an embedded broker on this directory instead of --bootstrap
     #[arg(long, value_name = "DIR", conflicts_with = "bootstrap")]
     pub data: Option<PathBuf>,
-    /// Where queries keep snapshots of their state, so that they come back sooner [default:
-    /// nowhere]
+    /// Store state snapshots in this directory, for faster restarts [default: nowhere]
     #[arg(long, value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
-    /// Replicas of the topics that are made, also of those that keep a query's state [default: the
-    /// broker's default.replication.factor]
+    /// The replication factor of new topics, changelogs included [default: the broker's
+    /// default.replication.factor]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..=32_767))]
     pub replication_factor: Option<i32>,
-    /// Where the schemas of Avro, Protobuf and JSON are registered [default: $WELLHEAD_REGISTRY;
-    /// with --data its own]
+    /// The schema registry [default: $WELLHEAD_REGISTRY; with --data, the embedded one]
     #[arg(short = 'r', long, value_name = "URL")]
     pub registry: Option<String>,
 }
@@ -467,8 +472,7 @@ pub enum Group {
         #[arg(required = true, value_name = "GROUP")]
         names: Vec<String>,
     },
-    /// Move a group's committed offsets; it must have no members. Only with --execute is anything
-    /// changed
+    /// Reset the committed offsets of a group without members; needs --execute to apply
     Reset(Reset),
     /// Delete groups that have no members
     Delete {
@@ -486,10 +490,13 @@ pub struct Reset {
     /// committed]
     #[arg(long, value_name = "TOPIC[:P,P...]")]
     pub topic: Vec<String>,
+    /// To the first offset of each partition
     #[arg(long, group = "to")]
     pub to_earliest: bool,
+    /// To the end of each partition
     #[arg(long, group = "to")]
     pub to_latest: bool,
+    /// To this offset
     #[arg(
         long,
         group = "to",
@@ -500,10 +507,10 @@ pub struct Reset {
     /// To the first record at or after a time: milliseconds or like 2026-01-31T12:00:00Z
     #[arg(long, group = "to", value_name = "TIME")]
     pub to_datetime: Option<String>,
-    /// By so many records, back when negative
+    /// By this many records, backwards if negative
     #[arg(long, group = "to", value_name = "N")]
     pub shift_by: Option<i64>,
-    /// Do it
+    /// Apply the new offsets
     #[arg(long)]
     pub execute: bool,
     /// Only show what would be done (the default)
@@ -513,11 +520,11 @@ pub struct Reset {
 
 #[derive(Subcommand, Debug)]
 pub enum Bench {
-    /// Records per second into a topic
+    /// Measure producer throughput
     Produce(BenchArgs),
-    /// Records per second out of a topic; it is filled first if it does not hold enough
+    /// Measure consumer throughput; the topic is filled first if needed
     Consume(BenchArgs),
-    /// One record at a time: until it is acknowledged, and until a consumer has it
+    /// Measure acknowledgement and end-to-end latency, one record at a time
     Latency(BenchArgs),
 }
 
@@ -526,8 +533,7 @@ pub struct BenchArgs {
     /// How many records [default: 1000000; with --rate ten seconds' worth; for latency 1000]
     #[arg(long, short = 'n', value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub records: Option<u64>,
-    /// Records a second at most; each one's latency then runs from the moment it was due (of
-    /// produce)
+    /// Produce at this rate per second, and measure latency from each record's scheduled time
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     pub rate: Option<u64>,
     /// Bytes of a record's value
@@ -539,7 +545,7 @@ pub struct BenchArgs {
         value_parser = clap::value_parser!(u32).range(..=100_000_000)
     )]
     pub size: u32,
-    /// Partitions of the topic, when it is made
+    /// Partitions of a new topic
     #[arg(
         long,
         short = 'p',
@@ -548,19 +554,19 @@ pub struct BenchArgs {
         value_parser = clap::value_parser!(i32).range(1..)
     )]
     pub partitions: i32,
-    /// Whose acknowledgement a producer waits for
+    /// The producer's acks setting
     #[arg(long, default_value = "all", value_parser = ["0", "1", "all"])]
     pub acks: String,
     /// Compress: none, gzip, snappy, lz4, zstd
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none")]
     pub codec: String,
-    /// fsync or page-cache, when the topic is made [default: the broker's]
+    /// The durability of a new topic [default: the broker's]
     #[arg(long, value_name = "CLASS", value_parser = ["fsync", "page-cache"])]
     pub durability: Option<String>,
-    /// The topic; kept afterwards [default: one of its own, deleted afterwards]
+    /// The topic, which is kept [default: a temporary topic]
     #[arg(long, value_name = "TOPIC")]
     pub topic: Option<String>,
-    /// A broker inside this process instead of one at --bootstrap
+    /// Use an embedded broker instead of --bootstrap
     #[arg(long, conflicts_with = "bootstrap")]
     pub embedded: bool,
     /// The embedded broker's data directory [default: a temporary one, deleted afterwards]
@@ -568,8 +574,8 @@ pub struct BenchArgs {
     pub data: Option<PathBuf>,
 }
 
-/// The command line. What follows an option that wants a value is its value, also where it begins
-/// with a dash: a statement behind a comment, a group or a delimiter that is called so.
+/// The command line. An option's value may begin with a dash, as an SQL comment or a delimiter
+/// does.
 pub fn command() -> clap::Command {
     fn dashes(c: clap::Command) -> clap::Command {
         let takes = |a: &clap::Arg| !a.is_positional() && a.get_action().takes_values();
@@ -586,6 +592,13 @@ pub fn read(
     let args: Vec<_> = args.into_iter().map(Into::into).collect();
     let matches = command.try_get_matches_from_mut(&args)?;
     let mut cli = Cli::from_arg_matches(&matches).map_err(|e| e.format(&mut command))?;
+    match &mut cli.command {
+        Command::Serve(serve) => serve.sasl |= serve.login,
+        Command::Doctor(doctor) if doctor.give_up.is_some() => {
+            doctor.skip_corrupt = doctor.give_up.take()
+        }
+        _ => {}
+    }
     if !cli.global.property.is_empty() {
         cli.global.property = crate::global::all_properties(self::command(), &args)?;
         if let Command::Serve(serve) = &mut cli.command {
@@ -598,6 +611,20 @@ pub fn read(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn deprecated_flags_are_aliases() {
+        for flag in ["--sasl", "--login"] {
+            let command = read(["wellhead", "serve", flag]).unwrap().command;
+            assert!(matches!(command, Command::Serve(Serve { sasl: true, .. })), "{flag}");
+        }
+        for flag in ["--skip-corrupt", "--give-up"] {
+            let command = read(["wellhead", "doctor", flag, "t-0", "--execute"]).unwrap().command;
+            let Command::Doctor(doctor) = command else { panic!("{command:?}") };
+            assert_eq!(doctor.skip_corrupt.as_deref(), Some("t-0"));
+        }
+        assert!(read(["wellhead", "doctor", "--execute"]).is_err());
+    }
 
     fn parse(line: &str) -> Result<Cli, clap::Error> {
         read(line.split_whitespace())

@@ -1,5 +1,5 @@
-//! `wellhead bench ...`: one node measured through the client, in process or over TCP. Every line
-//! says what ran, the durability class included, because a figure without it means nothing.
+//! `wellhead bench`: measures one broker through the client, embedded or over TCP. Every result
+//! names its settings and durability class.
 
 use crate::args::{Bench, BenchArgs};
 use crate::connect::Cluster;
@@ -377,7 +377,7 @@ impl Setup {
                 bar.set_position(m.records);
             } else if progress_at.elapsed() > STALL_TIMEOUT {
                 return Err(Failure::new(format!(
-                    "{} of {} records did not come",
+                    "{} of {} records were not received",
                     grouped(wanted - m.records),
                     grouped(wanted)
                 )));

@@ -1,4 +1,4 @@
-//! The cluster that a command talks to, and what to say when it cannot.
+//! A command's connection settings, and the diagnosis of connection failures.
 
 use crate::address::{is_loopback, try_any};
 use crate::fail::{CommandResult, Failure, Result};
@@ -10,7 +10,7 @@ use wellhead::streams::registry;
 use wellhead::{Admin, Broker, Code, Error};
 use wellhead_base::props;
 
-/// The client's side of a command.
+/// The connection settings of a command.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub bootstrap: String,
@@ -20,16 +20,16 @@ pub struct Cluster {
     pub timeout: Duration,
     /// No credentials were given, so those of a local data directory's owner apply.
     may_be_owner: bool,
-    /// What was last heard when something was not answered, and when.
+    /// The last probe after a timeout, and its time.
     last_probe: Arc<Mutex<Option<(ProbeResult, Instant)>>>,
 }
 
-/// What a node says of its cluster.
+/// The state of the cluster as one node reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProbeResult {
     Unreachable,
     Controller,
-    /// What it tells may be old.
+    /// The node's metadata may be stale.
     NoController,
 }
 
@@ -43,13 +43,12 @@ impl ProbeResult {
     }
 }
 
-/// So long a command that has failed asks for the cause, and so long the answer holds.
+/// The timeout of a probe, and how long its result is cached.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Where `wellhead serve` has its data when it is told no other place.
 pub const DEFAULT_DATA_DIR: &str = "wellhead-data";
 
-/// Whether somebody has said how to log in.
+/// Whether the properties configure security.
 pub fn has_credentials(properties: &[(String, String)]) -> bool {
     properties
         .iter()
@@ -118,6 +117,10 @@ impl Cluster {
         let url = given.or(property).cloned().or_else(env);
         if let Some(url) = &url {
             self.configure_registry(url)?;
+        } else if let Some((name, _)) = self.registry.first() {
+            crate::stderr::note(format_args!(
+                "{name} has no effect without a registry: set --registry URL or {REGISTRY}"
+            ));
         }
         Ok(url)
     }
@@ -168,7 +171,7 @@ impl Cluster {
         Ok(Admin::new(self.properties(&[]))?)
     }
 
-    /// Asks any node; not anew for each of many things that fail together.
+    /// Probes any node. The result is cached, since many requests can fail together.
     fn last_probe(&self) -> ProbeResult {
         let mut last = self.last_probe.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((result, _)) = last.filter(|(_, at)| at.elapsed() < PROBE_TIMEOUT) {
@@ -182,18 +185,17 @@ impl Cluster {
         result
     }
 
-    /// What was not answered, where a node answers all the same.
+    /// Explains a timeout if a node responds to a probe.
     fn diagnose_timeout(&self, e: &Error) -> Option<Failure> {
         let (why, more) = match self.last_probe() {
             ProbeResult::Unreachable => return None,
-            ProbeResult::Controller => {
-                ("A broker answers, but this was not done", "; --timeout SECONDS waits longer")
-            }
-            ProbeResult::NoController => (
-                "The node that answers knows no controller, since too few nodes are up or reach \
-                 each other",
-                "",
+            ProbeResult::Controller => (
+                "A broker is reachable, but the request did not complete",
+                "; --timeout SECONDS waits longer",
             ),
+            ProbeResult::NoController => {
+                ("The broker knows no controller, because the metadata quorum has no majority", "")
+            }
         };
         let failure = Failure::new(format!("{why}: {}", e.message()));
         Some(failure.hint(format!("`wellhead cluster status` shows the nodes{more}.")))
@@ -213,7 +215,7 @@ impl Cluster {
                     format!(" ({})", self.bootstrap)
                 };
                 let failure =
-                    Failure::new(format!("The broker does not answer{at}: {}", e.message()));
+                    Failure::new(format!("The broker does not respond{at}: {}", e.message()));
                 // Some errors know it better.
                 if e.message().contains("security.protocol") {
                     return failure;
@@ -222,14 +224,13 @@ impl Cluster {
                     return others;
                 }
                 failure.hint(
-                    "Is it a Kafka-protocol broker? If it speaks TLS or wants a login: -X \
-                     security.protocol=SASL_SSL and so on. WELLHEAD_LOG=debug shows what happens; \
-                     --timeout SECONDS waits longer.",
+                    "Is it a Kafka-protocol broker? If it requires TLS or authentication, set \
+                     -X security.protocol=SASL_SSL and the credentials. WELLHEAD_LOG=debug \
+                     shows details; --timeout SECONDS waits longer.",
                 )
             }
             Code::AUTHENTICATION => {
-                let failure =
-                    Failure::new(format!("The broker does not let you in: {}", e.message()));
+                let failure = Failure::new(format!("Authentication failed: {}", e.message()));
                 if self
                     .properties
                     .iter()
@@ -238,7 +239,7 @@ impl Cluster {
                     return failure;
                 }
                 failure.hint(
-                    "Name a user in a file for -F: security.protocol, \
+                    "Put the credentials in a file for -F: security.protocol, \
                      sasl.mechanism=SCRAM-SHA-512, sasl.username and sasl.password.",
                 )
             }
@@ -266,7 +267,7 @@ impl Cluster {
         match suggester.nearest(name, all) {
             Suggestion::Nearest(near) => failure.hint(format!("Did you mean \"{near}\"?")),
             Suggestion::NoMatch => failure.hint(format!(
-                "`wellhead topic list` shows them; `wellhead topic create {name}` makes it."
+                "`wellhead topic list` shows them; `wellhead topic create {name}` creates it."
             )),
             Suggestion::Skipped => failure,
         }
@@ -287,16 +288,15 @@ impl Cluster {
             Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC | Code::UNKNOWN_TOPIC_ID => {
                 self.no_such_topic_of(admin, name, suggester)
             }
-            Code::TOPIC_EXCEPTION => Failure::new(format!("\"{name}\" cannot be a topic's name"))
+            Code::TOPIC_EXCEPTION => Failure::new(format!("\"{name}\" is not a valid topic name"))
                 .hint("Names have 1 to 249 of a-z A-Z 0-9 . _ -"),
             _ => self.failure(e),
         }
     }
 }
 
-/// Offers the nearest of all names for one that is not there. The names are asked for once, and
-/// only the first few that are missing are compared with all of them: a script that cleans up names
-/// thousands that are gone.
+/// Suggests the nearest existing name. The names are fetched once, and only the first few misses
+/// are compared, since a cleanup script may name thousands.
 #[derive(Default)]
 pub struct NameSuggester {
     /// None before they were asked for.
@@ -329,11 +329,9 @@ impl NameSuggester {
     }
 }
 
-/// Where nobody can decide what is asked for.
 pub fn no_majority() -> Failure {
     Failure::new(
-        "Too few of the nodes that decide about topics and leaders are up: the cluster takes no \
-         changes",
+        "The metadata quorum has no majority: the cluster accepts no metadata changes",
     )
     .hint(
         "`wellhead cluster status` shows the nodes. If a majority of the voters is lost for good, \

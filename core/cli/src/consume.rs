@@ -1,8 +1,7 @@
-//! `wellhead consume`: prints records, by assignment or as a member of a group.
+//! `wellhead consume`: prints records, by assignment or as a group member.
 //!
-//! Invariants: a partition that cannot be read on is told, and the others go on; the exit code then
-//! says that not all was printed. A reader that promised an end (-e, -c, e@TIME) comes to one also
-//! when the broker is gone.
+//! An unreadable partition is reported and sets the exit code, while the others continue. A bounded
+//! read (-e, -c, e@TIME) terminates even if the broker is gone.
 
 use crate::args::Consume;
 use crate::connect::{Cluster, ProbeResult};
@@ -139,8 +138,8 @@ fn plan(
         && ProbeResult::probe(&admin, cluster.timeout) == ProbeResult::NoController
     {
         note(
-            "The node that answers knows no controller. If it is cut off, the others may have \
-             records behind the last one that is printed.",
+            "The broker knows no controller. If it is isolated, other nodes may have newer \
+             records than those printed.",
         );
     }
     if let Start::At(n) = start {
@@ -181,7 +180,7 @@ fn warn_out_of_range<'a>(
     for (which, what) in [(before, "is not there any more"), (behind, "is not there yet")] {
         if let Some(one) = which.first() {
             let more = if which.len() > 1 {
-                format!(", and so for {} more", which.len() - 1)
+                format!(", and likewise for {} more", which.len() - 1)
             } else {
                 String::new()
             };
@@ -190,7 +189,7 @@ fn warn_out_of_range<'a>(
     }
 }
 
-/// Watches over a reader: what was told of it, and whether it can still keep what it promised.
+/// Reports a consumer's errors, and decides when a bounded read fails.
 struct ErrorTracker<'a> {
     cluster: &'a Cluster,
     /// It is to end by itself.
@@ -210,8 +209,8 @@ impl<'a> ErrorTracker<'a> {
     fn on_response(&mut self) {
         self.unreachable_since = None;
     }
-    /// Passing troubles are told once each and waited out, as the client does. Gives the partitions
-    /// that halt since now. `past` says how to read one from an offset on.
+    /// Reports transient errors, which the client retries. Returns the newly halted partitions.
+    /// `past` gives the command that resumes after an offset.
     fn error(
         &mut self,
         consumer: &Consumer,
@@ -269,7 +268,7 @@ fn catch_up(
             consumer.position(std::slice::from_ref(&tp)).first().map_or(-1, |p| p.offset);
         if position > next {
             note(format_args!(
-                "{tp} ends at offset {next} now, before {position}, where it was read to."
+                "{tp} was truncated to offset {next}, below the consumer's position {position}."
             ));
         } else {
             note(format_args!(
@@ -335,7 +334,7 @@ fn by_assignment(
                 Event::Error(e) => {
                     let past = |tp: &TopicPartition, o| {
                         format!(
-                            "`wellhead consume {} -p {} -o {o}` reads on behind it.",
+                            "`wellhead consume {} -p {} -o {o}` resumes after it.",
                             tp.topic, tp.partition
                         )
                     };
@@ -390,8 +389,8 @@ fn in_group(
                 cluster.timeout.as_secs()
             ))
             .hint(format!(
-                "A member of it may not be answering: `wellhead group describe {group}` lists \
-                 them. --timeout waits longer."
+                "A member may be unresponsive: `wellhead group describe {group}` lists them. \
+                 --timeout waits longer."
             )));
         }
         member.errors.check()?;
@@ -425,9 +424,9 @@ fn group_consumer(
         None | Some(Start::Stored | Start::Beginning) => "earliest",
         Some(Start::End) => "latest",
         Some(_) => {
-            return Err(Failure::new("A group begins where it has committed").hint(format!(
-                "Move it with `wellhead group reset {group}`; -o beginning or -o end say where it \
-                 begins when it has committed nothing."
+            return Err(Failure::new("A group starts at its committed offsets").hint(format!(
+                "Change them with `wellhead group reset {group}`; -o beginning and -o end \
+                 apply only without committed offsets."
             )));
         }
     };
@@ -521,7 +520,7 @@ impl Member<'_> {
                 let past = |tp: &TopicPartition, offset| {
                     let to = format!("--topic {}:{} --to-offset {offset}", tp.topic, tp.partition);
                     format!(
-                        "`wellhead group reset {group} {to} --execute` moves the group behind it."
+                        "`wellhead group reset {group} {to} --execute` moves the group past it."
                     )
                 };
                 self.assigned.extend(

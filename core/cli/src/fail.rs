@@ -1,4 +1,4 @@
-//! How a command fails: one sentence, and what to do about it.
+//! A command's error: a message, a hint and an exit code.
 
 use crate::stderr::note;
 use std::io;
@@ -22,7 +22,7 @@ impl Failure {
     pub fn hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
     }
-    /// An exit code without a word: why was told when it happened.
+    /// An exit code for an error that was printed earlier.
     pub fn already_reported(code: i32) -> Self {
         Self { message: String::new(), hint: None, code, quiet: true }
     }
@@ -33,7 +33,7 @@ impl Failure {
         }
         self.code
     }
-    /// Several things failed: each is told, the last by whoever runs the command.
+    /// Prints all failures but the last, which is returned.
     pub fn each(mut failures: Vec<Failure>) -> CommandResult {
         let Some(last) = failures.pop() else { return Ok(()) };
         for f in &failures {

@@ -1,4 +1,4 @@
-//! How a consumed record is printed, in kcat's format language.
+//! Formats consumed records with kcat's format strings.
 
 use crate::fail::{Failure, Result};
 use crate::output::bytes_json;
@@ -58,8 +58,8 @@ impl Format {
                 Some(b'h') => Piece::Headers,
                 other => {
                     let what = other.map_or("%".to_owned(), |c| format!("%{}", c as char));
-                    return Err(Failure::new(format!("\"{what}\" means nothing in a format"))
-                        .hint("It may hold %t %p %o %k %K %s %S %R %T %h and %%."));
+                    return Err(Failure::new(format!("\"{what}\" is not a format specifier"))
+                        .hint("The specifiers are %t %p %o %k %K %s %S %R %T %h and %%."));
                 }
             };
             if !text.is_empty() {

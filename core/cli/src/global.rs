@@ -1,4 +1,4 @@
-//! What may be typed with every command.
+//! The options that every command accepts.
 
 use clap::{Arg, ArgMatches, Args, Command};
 use std::ffi::OsString;
@@ -6,12 +6,17 @@ use std::path::PathBuf;
 
 #[derive(Args, Debug, Clone, Default)]
 pub struct Global {
-    /// The broker to ask, or several with commas between [default: $WELLHEAD_BOOTSTRAP, or
-    /// localhost:9092]
-    #[arg(short = 'b', long, global = true, value_name = "HOST:PORT", help_heading = "Everywhere")]
+    /// The bootstrap brokers, separated by commas [default: $WELLHEAD_BOOTSTRAP, or localhost:9092]
+    #[arg(
+        short = 'b',
+        long,
+        global = true,
+        value_name = "HOST:PORT",
+        help_heading = "Global options"
+    )]
     pub bootstrap: Option<String>,
-    /// Print JSON for programs
-    #[arg(long, global = true, help_heading = "Everywhere")]
+    /// Print machine-readable JSON
+    #[arg(long, global = true, help_heading = "Global options")]
     pub json: bool,
     /// Set a client property, named as in librdkafka; may be repeated
     #[arg(
@@ -19,21 +24,21 @@ pub struct Global {
         global = true,
         value_name = "PROPERTY=VALUE",
         value_parser = pair,
-        help_heading = "Everywhere"
+        help_heading = "Global options"
     )]
     pub property: Vec<(String, String)>,
-    /// Read client properties from a file, as Kafka's client.properties; -X goes before it
-    /// [default: $WELLHEAD_CLIENT_CONFIG]
-    #[arg(short = 'F', long, global = true, value_name = "FILE", help_heading = "Everywhere")]
+    /// Read client properties from a file; -X overrides its values [default:
+    /// $WELLHEAD_CLIENT_CONFIG]
+    #[arg(short = 'F', long, global = true, value_name = "FILE", help_heading = "Global options")]
     pub client_config: Option<PathBuf>,
-    /// Seconds to wait for an answer
+    /// The request timeout
     #[arg(
         long,
         global = true,
         value_name = "SECONDS",
         default_value_t = 15,
         value_parser = clap::value_parser!(u64).range(1..=86_400),
-        help_heading = "Everywhere"
+        help_heading = "Global options"
     )]
     pub timeout: u64,
 }

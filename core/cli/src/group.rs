@@ -1,4 +1,5 @@
-//! `wellhead group ...`
+//! `wellhead group`: lists, describes, resets and deletes consumer groups, and computes consumer
+//! lag.
 
 use crate::args::{Group, Reset};
 use crate::connect::{Cluster, NameSuggester, Suggestion};
@@ -142,7 +143,7 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
     if out.json { out.one_or_many(values) } else { Ok(()) }
 }
 
-/// Where a group stands in one partition.
+/// A group's committed offset and lag in one partition.
 struct PartitionProgress {
     tp: TopicPartition,
     committed: Option<i64>,
@@ -266,10 +267,7 @@ fn ends(cluster: &Cluster, admin: &Admin, partitions: &[TopicPartition]) -> Vec<
     let answers =
         topic::in_chunks(&specs, |asked| admin.list_offsets(asked, false, cluster.timeout))
             .unwrap_or_else(|e| {
-                note(format_args!(
-                    "where the partitions end is not known, nor the lag: {}",
-                    e.message()
-                ));
+                note(format_args!("the end offsets and the lag are unknown: {}", e.message()));
                 Vec::new()
             });
     let ends: HashMap<TopicPartition, i64> =

@@ -1,11 +1,8 @@
-//! The `wellhead` command as a library: the binary and the Python package run the same code.
+//! The `wellhead` command as a library, shared by the binary and the Python package.
 //!
-//! Owns: what the arguments mean, what is printed, and exit codes (0 done, 1 failed, 2 wrong usage,
-//! 128 and a signal's number when that ended it before it was done). Does not own: anything that a
-//! program could do without a terminal; that is in the crate `wellhead`. Invariants: results go to
-//! stdout and everything else to stderr; a failure is one sentence with what to do about it; a
-//! reader that closes the pipe ends the command quietly; what was read from an input is sent, or
-//! told as not sent, whatever ends the command.
+//! Results go to stdout and all other output to stderr. Exit codes are 0 (success), 1 (failure), 2
+//! (usage), and 128 plus the signal number after an interruption. A closed pipe ends a command
+//! quietly. Input that was read is either delivered or reported as undelivered.
 
 mod access;
 mod address;
@@ -36,15 +33,15 @@ mod streams;
 mod time;
 mod topic;
 
-/// Who answers questions of `wellhead sql` where this crate is built without its feature `sql`.
+/// The hook for an external SQL engine, in builds without the feature `sql`.
 pub use sql::{Engine, EngineFactory, ResultStream, set_engine_factory};
 
 use args::{Cli, Command, LogFormat};
 use fail::CommandResult;
 use std::ffi::OsString;
 
-/// Runs one command line, program name included, and returns its exit code. Blocks until the
-/// command is done; `serve` and `consume` are done when they are told to stop.
+/// Runs one command line, program name included, and returns its exit code. `serve` and `consume`
+/// block until a signal arrives.
 pub fn run<I, T>(args: I) -> i32
 where
     I: IntoIterator<Item = T>,

@@ -1,5 +1,4 @@
-//! Records out of a stream of bytes: each ends at a delimiter, and none takes more memory than a
-//! record may have.
+//! Splits a byte stream at a delimiter, in memory bounded by the maximum record size.
 
 use std::io::{BufRead, Read, Result};
 

@@ -1,5 +1,4 @@
-//! The log of a command: where its lines go, in which form, and from which level on, which a
-//! broker's clients may change while it runs.
+//! Sets up logging to standard error, with levels that an admin client can change at runtime.
 
 use crate::args::LogFormat;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Where to begin and where to end, as typed after `-o`, and what that is in a partition.
+//! Parses the `-o` arguments, and resolves them to offsets.
 
 use crate::fail::{Failure, Result};
 use crate::time;
@@ -28,7 +28,7 @@ pub fn parse(given: &[String]) -> Result<Range> {
     let mut range = Range { start: None, end_time: None };
     for text in given {
         let bad = || {
-            Failure::new(format!("\"{text}\" is no offset")).hint(
+            Failure::new(format!("\"{text}\" is not a valid offset")).hint(
                 "It may be beginning, end, stored, a number, -N for the last N of each partition, \
                  s@TIME to begin or e@TIME to end at a time.",
             )
@@ -52,7 +52,7 @@ pub fn parse(given: &[String]) -> Result<Range> {
             },
         };
         if range.start.replace(start).is_some() {
-            return Err(Failure::new("There are two beginnings")
+            return Err(Failure::new("Two start offsets are given")
                 .hint("Give -o once, and once more as e@TIME for the end."));
         }
     }

@@ -1,11 +1,8 @@
-//! `wellhead produce`: lines of standard input or of files become records.
+//! `wellhead produce`: sends the lines of files or standard input as records.
 //!
-//! Invariant: each line that was read is delivered, or told as not delivered, whatever ends the
-//! command: a line or an input that is no good, a signal, a broker that is gone.
-//!
-//! Where lines end at line breaks, an input is text: a byte-order mark is no part of its first
-//! line, nor a carriage return of any, and UTF-16 becomes UTF-8. With another delimiter the bytes
-//! are taken as they are.
+//! Every line that was read is delivered or reported, however the command ends. With newline
+//! delimiters the input is text: a byte-order mark and carriage returns are stripped, and UTF-16
+//! becomes UTF-8. With another delimiter the bytes are unchanged.
 
 use crate::args::Produce;
 use crate::connect::Cluster;
@@ -29,7 +26,6 @@ use wellhead::{Code, Error, Persisted, Producer, ProducerRecord};
 /// Reports are looked at after so many records; the producer goes on by itself meanwhile.
 const RECORDS_PER_POLL: u64 = 1_000;
 
-/// Lines that are told one by one when they cannot be sent; the others are counted.
 const REJECTIONS_REPORTED_MAX: u64 = 10;
 /// How long it is looked into why records were not delivered.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -71,7 +67,7 @@ struct DeliveryCounts {
     /// Those of them that a broker may have all the same.
     possibly_persisted: u64,
     why: Option<Error>,
-    /// What a broker has said that does not let it in, and whether no broker can be reached.
+    /// The last authentication or TLS error.
     auth_error: Option<Error>,
     all_brokers_down: bool,
     auth_failed: bool,
@@ -102,7 +98,7 @@ impl DeliveryCounts {
     fn lost(&self) -> u64 {
         self.failed + self.open()
     }
-    /// Ends what no broker will let in: a wrong login does not get better.
+    /// Retrying with wrong credentials cannot succeed.
     fn abort_on_auth_failure(&mut self, producer: &Producer) {
         for e in producer.take_troubles() {
             match e.code {
@@ -160,7 +156,7 @@ struct LineSender<'a> {
     stop: Stop,
     /// Set while an input is waited for: then nothing that was read is on its way to the producer.
     reading: Arc<AtomicBool>,
-    /// Somebody types the lines, and sees each go.
+    /// The input is a terminal.
     interactive: bool,
     bar: ProgressBar,
     counts: DeliveryCounts,
@@ -288,8 +284,7 @@ impl LineSender<'_> {
                 && producer.reports_waiting() == 0
                 && quiet_since.elapsed() > Duration::from_secs(5)
             {
-                // Nothing is under way and no report comes: the rest is told as lost instead of
-                // waiting for ever.
+                // No request is in flight and no report arrives, so the rest is reported as lost.
                 break;
             }
         }
@@ -421,7 +416,7 @@ fn not_delivered(
     };
     let perhaps = match counts.possibly_persisted {
         0 => String::new(),
-        n => format!(" ({} of them may be in the topic all the same)", grouped(n)),
+        n => format!(" ({} of them may have been written)", grouped(n)),
     };
     Failure::new(format!(
         "{} of {} records were not delivered{perhaps}: {failure}",

@@ -1,6 +1,5 @@
-//! Kafka's .properties files as Java reads them, and as people save them. Owns: the encoding, the
-//! form of lines, and which line a mistake is on. Does not own: what a property means (the table in
-//! base).
+//! Parses Java .properties files in any common encoding, with line numbers in errors.
+//! `wellhead_base::props` defines the properties.
 
 use crate::fail::{Failure, Result};
 use crate::providers::Providers;
@@ -30,7 +29,7 @@ pub fn read(path: &Path) -> Result<Vec<(String, String)>> {
         match last.get(&name) {
             Some(before) if before.value != pair.value && before.name != pair.name => {
                 let why = format!(
-                    "{}={} says other than {}={} in line {}",
+                    "{}={} conflicts with {}={} in line {}",
                     pair.name,
                     pair.shown(),
                     before.name,
@@ -42,7 +41,7 @@ pub fn read(path: &Path) -> Result<Vec<(String, String)>> {
             Some(before) if before.value != pair.value => {
                 let (file, name) = (path.display(), &pair.name);
                 tracing::warn!(
-                    "{file}: {name} stands in line {} and in line {}; the last one holds, {}",
+                    "{file}: {name} is set in line {} and in line {}; the last value applies: {}",
                     before.line,
                     pair.line,
                     pair.shown()
@@ -176,7 +175,7 @@ fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
             Err(_) => bytes.iter().map(|b| char::from(*b)).collect(),
         },
     };
-    if text.contains('\0') { Err("it is no text; save it as UTF-8") } else { Ok(text) }
+    if text.contains('\0') { Err("it is not a text file; save it as UTF-8") } else { Ok(text) }
 }
 
 /// The pairs of a text, or the number of a line that is none and why.
@@ -246,7 +245,7 @@ fn unescape(s: &str) -> std::result::Result<String, String> {
                     let unit =
                         (hex.len() == 4).then(|| u16::from_str_radix(&hex, 16).ok()).flatten();
                     units.push(unit.ok_or_else(|| {
-                        format!("\\u{hex} is no character; a backslash itself is written twice")
+                        format!("\\u{hex} is not a valid escape; write a backslash twice")
                     })?);
                     continue;
                 }
@@ -257,7 +256,7 @@ fn unescape(s: &str) -> std::result::Result<String, String> {
         };
         units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
     }
-    String::from_utf16(&units).map_err(|_| "\\u escapes of half a character".into())
+    String::from_utf16(&units).map_err(|_| "a \\u escape is an unpaired surrogate".into())
 }
 
 #[cfg(test)]
@@ -401,9 +400,9 @@ mod tests {
             ),
             (
                 "log.dirs=C:\\users",
-                "F, line 1: \\users is no character; a backslash itself is written twice.",
+                "F, line 1: \\users is not a valid escape; write a backslash twice.",
             ),
-            ("log.dirs=/a\0", "F: it is no text; save it as UTF-8."),
+            ("log.dirs=/a\0", "F: it is not a text file; save it as UTF-8."),
         ] {
             assert_eq!(told(text.as_bytes()), said);
         }

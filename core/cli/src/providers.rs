@@ -1,6 +1,5 @@
-//! Kafka's `config.providers`: values of a properties file that stand elsewhere, `${NAME:KEY}` in
-//! the environment and `${NAME:PATH:KEY}` in another file or directory. Owns: which providers there
-//! are and how a value is put in. Does not own: how a properties file is read.
+//! Kafka's `config.providers` (KIP-297): resolves `${NAME:KEY}` from the environment, and
+//! `${NAME:PATH:KEY}` from a file or directory.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -42,15 +41,15 @@ impl Providers {
                     let known =
                         "EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider";
                     return Err(format!(
-                        "{key}: {class} is Java and is not run here; there are {known}"
+                        "{key}: the Java class {class} is not supported; the providers are {known}"
                     ));
                 }
             };
             let pattern = format!("config.providers.{name}.param.allowlist.pattern");
             if get(&pattern).is_some() {
                 return Err(format!(
-                    "{pattern} is not supported yet, and without it more would be read than was \
-                     allowed"
+                    "{pattern} is not supported, and ignoring it would expose more variables \
+                     than intended"
                 ));
             }
             let allowed = list(get(&format!("config.providers.{name}.param.allowed.paths")))
@@ -94,8 +93,7 @@ impl Provider {
         properties: impl Fn(&Path) -> Result<Vec<(String, String)>>,
     ) -> Result<String> {
         let place = || {
-            what.rsplit_once(':')
-                .ok_or_else(|| format!("${{...:{what}}} names a path and no key behind it"))
+            what.rsplit_once(':').ok_or_else(|| format!("${{...:{what}}} has a path but no key"))
         };
         match self.source {
             Source::Environment => {

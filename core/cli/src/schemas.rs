@@ -1,7 +1,5 @@
-//! Keys and values whose schema a registry has, as JSON to print.
-//!
-//! Owns: what becomes of those that cannot be shown so: they stay as they are, and each reason is
-//! told once.
+//! Decodes registry-framed keys and values to JSON for printing. An undecodable payload is printed
+//! unchanged, and each distinct error is reported once.
 
 use crate::fail::Result;
 use crate::stderr::note;
@@ -9,7 +7,6 @@ use std::collections::BTreeSet;
 use wellhead::RecordRef;
 use wellhead::streams::format::Whole;
 
-/// Reasons that are told.
 const ERRORS_REPORTED_MAX: usize = 20;
 
 pub struct Schemas {

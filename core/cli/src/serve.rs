@@ -1,4 +1,4 @@
-//! `wellhead serve`: a node until SIGTERM or SIGINT, or until its disk fails.
+//! `wellhead serve`: runs a node until SIGTERM, SIGINT or a disk failure.
 
 mod environment;
 mod security;
@@ -25,7 +25,7 @@ pub fn run(args: &Serve) -> CommandResult {
         broker.listen_addrs().iter().skip(1).map(|a| format!(", {a}")).collect();
     let data = std::fs::canonicalize(&plan.data).unwrap_or_else(|_| plan.data.clone());
     let mut out = output::Out::stdout(false);
-    // Whoever started this may have closed its end; a server goes on.
+    // The server keeps running if stdout is closed.
     let _ = out.line(&format!(
         "wellhead {} listens on {listens}{}, data in {}, durability {}",
         wellhead::VERSION_AND_COMMIT,
@@ -33,7 +33,7 @@ pub fn run(args: &Serve) -> CommandResult {
         data.display(),
         plan.durability
     ));
-    if args.tls || args.login {
+    if args.tls || args.sasl {
         for line in security::client_settings(&broker, plan.ca_file.as_deref()) {
             let _ = out.line(&line);
         }
@@ -60,7 +60,7 @@ pub fn run(args: &Serve) -> CommandResult {
     broker.when_failed(signal.shutdown_trigger());
     signal.wait()?;
     broker.close()?;
-    // It has been told in the log, where it stands with its time.
+    // The failure is already in the log.
     broker.failure().map_or(Ok(()), |_| Err(Failure::already_reported(1)))
 }
 
@@ -68,7 +68,7 @@ pub fn run(args: &Serve) -> CommandResult {
 /// may another process of the same user look at them.
 fn disable_core_dumps() {
     if let Err(e) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
-        tracing::warn!("a core dump of this process would have its keys: {e}");
+        tracing::warn!("cannot disable core dumps, which would contain secret keys: {e}");
     }
 }
 
@@ -125,9 +125,9 @@ pub fn plan(args: &Serve) -> Result<Plan> {
     {
         properties.push(("log.retention.ms".to_owned(), "-1".to_owned()));
         tracing::warn!(
-            "{} was Apache Kafka's, whose server.properties says how long records are kept. Until \
-             it is given with --config, or log.retention.hours with -c, none is deleted for its \
-             age, but where a topic says so itself",
+            "{} was written by Apache Kafka, whose retention is in its server.properties. \
+             Until you pass that file with --config or set -c log.retention.hours, only \
+             topics with their own retention delete records by age",
             data.display()
         );
     }
@@ -208,8 +208,8 @@ fn join(args: &Serve, data: &Path, properties: &mut Vec<(String, String)>) -> Re
         // A disk that is not there, on a node of a cluster.
         Some((variable, _)) if new => {
             return Err(Failure::new(format!(
-                "{} has no data, and {variable} is the token of a cluster: this node would begin \
-                 another one",
+                "{} has no data, and {variable} is the token of a cluster: this node would \
+                 start a separate cluster",
                 place.display()
             ))
             .hint(format!(
@@ -266,7 +266,7 @@ fn explain(plan: &Plan, message: &str) -> Failure {
             && !message.contains(&dir.to_string());
         return if privileged {
             Failure::new(format!("{message}{at_port}"))
-                .hint("Ports below 1024 need more rights; choose another with --listen HOST:PORT.")
+                .hint("Ports below 1024 need privileges; choose another with --listen HOST:PORT.")
         } else {
             Failure::new(format!("{message}{at_dir}"))
                 .hint("Choose a directory that you may write with --data DIR.")

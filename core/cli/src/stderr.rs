@@ -1,14 +1,14 @@
-//! What goes to stderr, for the person: notes, and progress where that is a terminal.
+//! Warnings, status messages and progress bars on standard error.
 
 use crate::output::escape;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::{self, IsTerminal, Write};
 
-/// Says something to the person, on standard error. Whoever closed it does not want to know.
+/// Prints a warning. Write errors are ignored, since stderr may be closed.
 pub fn note(line: impl std::fmt::Display) {
     print_status(format_args!("wellhead: {line}"));
 }
-/// As `note`, for what is no trouble.
+/// Prints a status message without the `wellhead:` prefix.
 pub fn print_status(line: impl std::fmt::Display) {
     let _ = writeln!(io::stderr(), "{}", escape::text(&line.to_string()));
 }

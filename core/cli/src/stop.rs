@@ -1,6 +1,5 @@
-//! Signals that ask a command to end: Ctrl-C (SIGINT), SIGTERM, and SIGHUP, which is a terminal
-//! that was closed. The first asks, a second one ends it; but a SIGHUP only ever asks, as it comes
-//! from the shell and from the kernel at once, and from systemd behind each SIGTERM.
+//! Graceful shutdown on SIGINT, SIGTERM and SIGHUP. A second signal exits at once, unless it is
+//! SIGHUP: the shell and the kernel both send that, and systemd sends it after SIGTERM.
 
 use crate::fail::{CommandResult, Failure};
 use std::sync::Arc;
@@ -27,7 +26,7 @@ impl Stop {
     }
 }
 
-/// The signals themselves, for who decides what each means.
+/// The raw signal streams.
 pub struct Signals(Vec<(i32, unix::Signal)>);
 impl Signals {
     /// To be called where the runtime is entered.

@@ -1,4 +1,4 @@
-//! Times as people type them: UTC unless they say otherwise, without a time zone database.
+//! Parses time arguments. The default zone is UTC; named zones are not supported.
 
 use crate::fail::{Failure, Result};
 use crate::stderr::note;
@@ -10,8 +10,8 @@ const EARLY_MS: i64 = 100_000_000_000;
 /// The time that an argument names. Says how a number is taken that looks like something else.
 pub fn given(text: &str) -> Result<i64> {
     const FORMS: &str = "Write it like 2026-01-31, 2026-01-31T12:00:00Z or 2026-01-31T13:00+01:00.";
-    let ms =
-        parse(text).ok_or_else(|| Failure::new(format!("\"{text}\" is no time")).hint(FORMS))?;
+    let ms = parse(text)
+        .ok_or_else(|| Failure::new(format!("\"{text}\" is not a valid time")).hint(FORMS))?;
     if (1..EARLY_MS).contains(&ms) && !text.contains('-') {
         let mut taken = Vec::new();
         calendar::write(ms, &mut taken);

@@ -1,4 +1,4 @@
-//! `wellhead topic ...`
+//! `wellhead topic`: creates, lists, describes, alters and deletes topics.
 
 use crate::args::Topic;
 use crate::cluster::reassignment;
@@ -68,8 +68,8 @@ fn create(
             Err(e) => {
                 failures.push(match e.code {
                     Code::TOPIC_ALREADY_EXISTS => {
-                        Failure::new(format!("There is a topic \"{name}\" already"))
-                            .hint("--if-not-exists takes that for done.")
+                        Failure::new(format!("The topic \"{name}\" already exists"))
+                            .hint("--if-not-exists ignores this.")
                     }
                     _ => cluster.topic_failure_of(admin, &name, &e, &mut offers),
                 });
@@ -205,10 +205,9 @@ pub fn offsets(
     partitions
         .iter()
         .map(|tp| {
-            found
-                .get(tp)
-                .copied()
-                .ok_or_else(|| Failure::new(format!("The broker did not tell the offsets of {tp}")))
+            found.get(tp).copied().ok_or_else(|| {
+                Failure::new(format!("The broker did not return the offsets of {tp}"))
+            })
         })
         .collect()
 }
@@ -245,7 +244,7 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
         .iter()
         .flat_map(|t| t.partitions.iter().map(|p| TopicPartition::new(t.name.clone(), p.id)))
         .collect();
-    // Nobody knows the offsets of those without a leader.
+    // A partition without a leader has no known offsets.
     let led: HashSet<(&str, i32)> = topics
         .iter()
         .flat_map(|t| t.partitions.iter().filter(|p| p.leader >= 0).map(|p| (&*t.name, p.id)))

@@ -1,4 +1,4 @@
-//! The command from outside: a server of its own, and what people type at it.
+//! End-to-end tests of the command against a server process.
 
 mod common;
 

@@ -1,6 +1,4 @@
-//! `wellhead doctor` says what `wellhead serve` will say: a directory is damaged in every way that
-//! an operator meets, doctor is asked, and then the server. What doctor calls whole must be served
-//! whole; what is not must be named.
+//! `wellhead doctor` must agree with `wellhead serve` about every kind of damaged directory.
 
 use std::fs::{self, OpenOptions};
 use std::io::{BufRead, BufReader, Write};
@@ -318,7 +316,7 @@ fn what_cannot_be_read_is_given_up_when_it_is_asked_for() {
     let before = fs::read(first(&data.join("t-0"), ".log")).unwrap();
     let give_up = |more: &[&str]| {
         let o = Command::new(BIN)
-            .args(["doctor", "--give-up", "t-0", "--data"])
+            .args(["doctor", "--skip-corrupt", "t-0", "--data"])
             .arg(&data)
             .args(more)
             .output()

@@ -1,5 +1,4 @@
-//! How commands end: whatever happens to their output, their input, their terminal or their broker,
-//! in one sentence and with the exit code that says it. Each test runs every command of its table.
+//! The message and exit code of every command when its output, input, terminal or broker fails.
 
 mod common;
 

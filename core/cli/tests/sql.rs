@@ -1,5 +1,4 @@
-//! `wellhead sql` from outside: a server process, and sessions that end by themselves or are told
-//! to.
+//! End-to-end tests of `wellhead sql`, including shutdown by signal.
 
 mod common;
 
@@ -188,7 +187,7 @@ fn mistakes_say_where_and_what_is_near() {
         ("SELECT amount FROM ordes", "did you mean orders? (line 2, column 20)"),
         ("SELECT amout FROM orders", "did you mean \"amount\"? (line 2, column 8)"),
         ("SELEC amount FROM orders", "did you mean SELECT?"),
-        ("CREATE STREAM clicks (n int)", "WITH (partitions = 1) makes it"),
+        ("CREATE STREAM clicks (n int)", "WITH (partitions = 1) creates it"),
         ("CREATE STREAM o2 (n int) WITH (topic = 'ordrs')", "did you mean 'orders'?"),
         ("TERMINATE made_x_1", "there is no query made_x_1"),
         ("INSERT INTO orders VALUES ('a', 'many')", "no value of the column amount"),
@@ -267,7 +266,7 @@ fn rows_come_until_somebody_says_enough() {
             break;
         }
         assert!(
-            String::from_utf8_lossy(&o.stderr).contains("is not there"),
+            String::from_utf8_lossy(&o.stderr).contains("does not exist"),
             "{}",
             String::from_utf8_lossy(&o.stderr)
         );
@@ -448,4 +447,15 @@ fn log_without_a_base_and_contradicting_properties_get_warnings() {
     assert_eq!(String::from_utf8_lossy(&output.stdout), "{\"l\":2.0}\n", "{warnings}");
     assert!(warnings.contains("log10(x) or ln(x)"), "{warnings}");
     assert!(warnings.contains("contradict each other"), "{warnings}");
+}
+
+#[test]
+fn registry_credentials_without_a_url_get_a_warning() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut command = Command::new(BIN);
+    command.args(["sql", "-e", "SELECT 1", "-X", "basic.auth.user.info=ann:secret", "--data"]);
+    let output = command.arg(dir.path()).env_remove("WELLHEAD_REGISTRY").output().expect("it ends");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && !stderr.contains("secret"), "{stderr}");
+    assert!(stderr.contains("basic.auth.user.info has no effect"), "{stderr}");
 }

@@ -1,7 +1,5 @@
-//! Columns of Arrow, whoever made them, as columns of streams.
-//!
-//! A type that streams have holds the column; what is nested (structs, maps, lists of them) becomes
-//! JSON, and what is neither its text.
+//! Converts Arrow columns to stream column types. Nested types become JSON, and other unsupported
+//! types become text.
 
 use crate::batch::{BATCH_BYTES, decoded_bytes};
 use crate::findings::{Finding, UnreadableRows, short};
@@ -20,7 +18,7 @@ use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_streams::{Field, Type, calendar};
 
-/// By which Arrow's libraries know the 16 bytes of a UUID; people know it by its text.
+/// Arrow's extension type for UUIDs.
 const EXTENSION: (&str, &str) = ("ARROW:extension:name", "arrow.uuid");
 
 fn is_uuid(f: &ArrowField) -> bool {
@@ -81,7 +79,7 @@ pub fn columns(schema: &Schema) -> Vec<Column> {
         .collect()
 }
 
-/// What a column loses, and the type that keeps it.
+/// Reports the columns that lose precision.
 pub fn precision_warnings(schema: &Schema, columns: &[Column]) -> Vec<Finding> {
     let fine = |t: &DataType| {
         matches!(t, DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _))
@@ -94,14 +92,15 @@ pub fn precision_warnings(schema: &Schema, columns: &[Column]) -> Vec<Finding> {
     lost.map(|(f, _)| Finding::to_the_millisecond(f.name())).collect()
 }
 
-/// The columns of a schema, with the types that options say.
+/// The columns of a schema, with the types that the options declare.
 pub fn declared_columns(schema: &Schema, options: &Options) -> Result<Vec<Column>> {
     let mut columns = columns(schema);
     for (name, declared) in &options.types {
         let i = column(columns.iter().map(|c| c.field.name.as_str()), name)?;
         let DeclaredType::Type(ty) = declared else {
             return Err(Error::invalid_arg(format!(
-                "column \"{name}\": days of a spreadsheet are read from tables of text alone"
+                "column \"{name}\": spreadsheet day numbers are supported only in CSV and \
+                 workbooks"
             )));
         };
         columns[i].field.ty = ty.clone();
@@ -109,7 +108,7 @@ pub fn declared_columns(schema: &Schema, options: &Options) -> Result<Vec<Column
     Ok(columns)
 }
 
-/// A column of that field as one of that type.
+/// Converts the array of `field` to the type `ty`.
 pub fn convert(array: &ArrayRef, field: &ArrowField, ty: &Type) -> Result<ArrayRef> {
     let name = field.name();
     if ty.has_members() {
@@ -125,7 +124,7 @@ pub fn convert(array: &ArrayRef, field: &ArrowField, ty: &Type) -> Result<ArrayR
         Ok(uuids(array))
     } else if nested {
         JsonColumnWriter::of(array, field).map(|tree| {
-            // A column without a value has no bits that say so.
+            // An all-null column has no validity bitmap.
             let (mut text, nulls) = (Vec::new(), array.logical_nulls());
             let rows = (0..array.len()).map(|row| {
                 text.clear();
@@ -143,7 +142,7 @@ pub fn convert(array: &ArrayRef, field: &ArrowField, ty: &Type) -> Result<ArrayR
     let is = array.data_type();
     converted.map_err(|e| {
         Error::invalid_arg(format!(
-            "column \"{}\" is {is} and does not fit {ty} ({e}): say another type, such as \
+            "column \"{}\" is {is} and does not fit {ty} ({e}): declare another type, such as \
              {}=string (type)",
             short(name),
             short(name)
@@ -155,11 +154,11 @@ fn cast(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
     if array.data_type() == to {
         return Ok(array.clone());
     }
-    // What does not fit is an error and no null.
+    // A value that does not fit is an error instead of null.
     cast_with_options(array, to, &CastOptions { safe: false, ..CastOptions::default() })
 }
 
-/// A column taken apart, so that each of its rows can be written as JSON.
+/// Writes the rows of a nested column as JSON.
 enum JsonColumnWriter {
     Null,
     Leaf(Type, ArrayRef),
@@ -295,7 +294,7 @@ fn leaf(ty: &Type, a: &ArrayRef, row: usize, out: &mut Vec<u8>) {
     }
 }
 
-/// Batches that a program has in memory, or makes one after the other, as if they were a file.
+/// In-memory or generated Arrow batches that are read like a file.
 pub type Table = Box<dyn Iterator<Item = Result<RecordBatch, ArrowError>> + Send>;
 
 struct BatchSource {

@@ -1,4 +1,4 @@
-//! Avro container files: blocks of records under one schema, read by the decoder that topics have.
+//! Avro container files, decoded with the same decoder as topics.
 
 use crate::findings::{Finding, UnreadableRows};
 use crate::options::{DeclaredType, Options};
@@ -10,7 +10,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_streams::format::AvroBlocks;
 use wellhead_streams::{Field, Type};
 
-/// The most bytes of a block, packed or not, and of the header's texts.
+/// The size limit of a block, compressed or not, and of a header value.
 const BLOCK_BYTES_MAX: u64 = 256 << 20;
 /// Entries of the header.
 const ENTRIES_MAX: i64 = 1_000;
@@ -48,7 +48,7 @@ fn block_too_large() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// A number of seven bits a byte, the sign in the lowest bit.
+/// A zigzag varint.
 fn long(from: &mut impl Read) -> io::Result<i64> {
     let (mut x, mut byte) = (0u64, [0]);
     for shift in (0..64).step_by(7) {
@@ -60,7 +60,7 @@ fn long(from: &mut impl Read) -> io::Result<i64> {
     }
     Err(io::Error::new(io::ErrorKind::InvalidData, "a number of more than 64 bits"))
 }
-/// Bytes behind their number. Memory grows with what comes, and not with what is claimed.
+/// Length-prefixed bytes. Memory grows with the bytes read, not with the declared length.
 fn bytes(from: &mut impl Read) -> io::Result<Vec<u8>> {
     let n = u64::try_from(long(from)?).map_err(|_| {
         io::Error::new(io::ErrorKind::InvalidData, "a length is negative: the file is damaged")
@@ -112,7 +112,8 @@ pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
         let i = column(fields.iter().map(|f| f.name.as_str()), name)?;
         let DeclaredType::Type(ty) = reported else {
             return Err(Error::invalid_arg(format!(
-                "column \"{name}\" has no days of a spreadsheet"
+                "column \"{name}\": spreadsheet day numbers are supported only in CSV and \
+                 workbooks"
             )));
         };
         fields[i].ty = ty.clone();
@@ -165,7 +166,7 @@ fn decompress(codec: &str, compressed: Vec<u8>) -> io::Result<Vec<u8>> {
         other => {
             return Err(io::Error::new(
                 io::ErrorKind::Unsupported,
-                format!("its blocks are packed by \"{other}\", which is not read"),
+                format!("the Avro codec \"{other}\" is not supported"),
             ));
         }
     };
@@ -193,13 +194,13 @@ impl RowSource for AvroSource {
         self.from.read_exact(&mut sync).map_err(read_error)?;
         if sync != self.sync {
             return Err(corrupt(format_args!(
-                "the block behind record {} does not end with the file's mark",
+                "the block after record {} does not end with the sync marker",
                 self.records
             )));
         }
         let block = decompress(&self.codec, compressed).map_err(read_error)?;
         let count =
-            usize::try_from(count).map_err(|_| corrupt("a block of less than no records"))?;
+            usize::try_from(count).map_err(|_| corrupt("a block has a negative record count"))?;
         let decoded = self.decoder.decode(&block, count);
         if let Some((row, why)) = decoded.bad {
             let left = count - row;
@@ -209,10 +210,7 @@ impl RowSource for AvroSource {
                 if left == 1 {
                     why
                 } else {
-                    format!(
-                        "{why}; the {} records behind it in its block are lost with it",
-                        left - 1
-                    )
+                    format!("{why}; the following {} records of its block are lost too", left - 1)
                 },
             )?;
             reported.count += left as u64 - 1;

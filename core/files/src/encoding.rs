@@ -1,9 +1,8 @@
-//! Which encoding a text has, and its bytes as UTF-8.
+//! Detects a text's encoding and transcodes it to UTF-8.
 //!
-//! A byte-order mark says it; zeros in every second place show UTF-16; what is valid UTF-8 is
-//! UTF-8. Everything else is a code page that is guessed from the letters, and told as a guess. A
-//! text that was ASCII for long may turn out to have one later: it is looked at when its first
-//! other byte comes.
+//! The order of evidence is a byte-order mark, alternating zeros (UTF-16), valid UTF-8, and then a
+//! guessed code page, which is reported. If the sample is ASCII, detection is repeated at the first
+//! non-ASCII byte.
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{
@@ -46,7 +45,7 @@ pub fn find(
     declared: Option<&'static Encoding>,
 ) -> Result<DetectedEncoding, &'static str> {
     if head.starts_with(&[0xff, 0xfe, 0, 0]) || head.starts_with(&[0, 0, 0xfe, 0xff]) {
-        return Err("it is UTF-32, which is not read: save it as UTF-8");
+        return Err("UTF-32 is not supported: save the file as UTF-8");
     }
     if let Some((encoding, _)) = Encoding::for_bom(head) {
         return Ok(DetectedEncoding { encoding, evidence: Evidence::ByteOrderMark });
@@ -156,7 +155,7 @@ fn guess(bytes: &[u8]) -> &'static Encoding {
 enum Mode {
     /// UTF-8 so far, since it is ASCII.
     Ascii,
-    /// Passed on as it is, strays too: who reads rows says where they are.
+    /// Passed through, invalid bytes included: the row reader reports their position.
     Utf8,
     Other(Decoder),
 }
@@ -173,7 +172,7 @@ pub struct Utf8Reader<R> {
     finished: bool,
     /// Letters that were decoded for a reader that had no room for one.
     small: Vec<u8>,
-    /// Line ends of old Macs become those of everybody else.
+    /// Converts CR line endings to LF.
     pub carriage_returns: bool,
     /// The code page that was guessed behind a long stretch of ASCII.
     late: Arc<OnceLock<&'static Encoding>>,
@@ -307,8 +306,8 @@ impl<R: Read> Read for Utf8Reader<R> {
     }
 }
 
-/// A text without its byte-order mark, in UTF-8 if the mark says UTF-16. Everything else stays as
-/// it is. Waits for the first bytes.
+/// Strips a byte-order mark, and transcodes to UTF-8 if it indicates UTF-16. Other input is
+/// unchanged. Blocks until the first bytes arrive.
 pub fn strip_bom(mut from: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
     let head = from.fill_buf()?;
     match Encoding::for_bom(head) {

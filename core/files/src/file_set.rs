@@ -1,8 +1,6 @@
-//! Files of one pattern as one table.
-//!
-//! Owns: that a column is known by its name, whatever its place in each file, and that its type
-//! holds what all of them have there. A file that lacks a column has nulls in it. What the names of
-//! folders say are columns too. Each file is opened anew for its rows, one at a time.
+//! Reads several files as one table. Columns are matched by name and widened to a common type; a
+//! missing column is null. Hive partition folders add columns. Files are reopened for reading, one
+//! at a time.
 
 use crate::findings::Finding;
 use crate::options::{DeclaredType, Format, Options, ReadOptions};
@@ -16,7 +14,7 @@ use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::{Field, Type};
 
-/// One file or several, and their columns. Nothing is open.
+/// Files and their combined schema. No file is held open.
 #[derive(Clone, Debug)]
 pub struct FileSet {
     files: Vec<(PathBuf, ReadOptions)>,
@@ -36,11 +34,11 @@ fn common(a: &Type, b: &Type) -> Type {
 }
 
 impl FileSet {
-    /// `given` corrects what is found out of each.
+    /// `given` overrides the detection for each file.
     pub fn open(paths: Vec<PathBuf>, given: &Options) -> Result<FileSet> {
         FileSet::open_with(paths, &given.into())
     }
-    /// Like [`Together::open`], with all options.
+    /// Like [`FileSet::open`], with all options.
     pub fn open_with(paths: Vec<PathBuf>, given: &ReadOptions) -> Result<FileSet> {
         let (mut fields, mut files, mut found): (Vec<Field>, Vec<_>, Vec<_>) = Default::default();
         let mut row_bytes = 0;
@@ -84,7 +82,7 @@ impl FileSet {
     pub fn fields(&self) -> &[Field] {
         &self.fields
     }
-    /// What was found out about each file.
+    /// What was detected about each file.
     pub fn findings(&self) -> &[(PathBuf, Finding)] {
         &self.found
     }
@@ -92,7 +90,7 @@ impl FileSet {
     pub fn files(&self) -> usize {
         self.files.len()
     }
-    /// The bytes of all of them, packed as they are.
+    /// Their total size on disk.
     pub fn bytes(&self) -> u64 {
         self.files
             .iter()
@@ -135,7 +133,7 @@ enum Origin {
     Folder(Option<String>),
 }
 
-/// The rows of one file as those of the table.
+/// Reads one file with the combined schema.
 pub struct Part {
     pub reader: Reader,
     origins: Vec<Origin>,

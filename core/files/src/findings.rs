@@ -1,4 +1,4 @@
-//! What was understood of a file, and what of it could not be read: the words for people.
+//! User-facing reports about a file: what was detected, and which rows are unreadable.
 
 use wellhead_base::{Code, Error, Result};
 
@@ -7,7 +7,7 @@ const BAD_KEPT: usize = 10;
 /// Letters of a row's text that are kept.
 const TEXT_KEPT: usize = 200;
 
-/// One thing that was found out, and the option that corrects it.
+/// One detected property of a file, and the option that overrides it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// A column, or a trait of the file.
@@ -15,7 +15,7 @@ pub struct Finding {
     pub found: String,
     /// The name of an `Options` entry.
     pub option: &'static str,
-    /// The file could also mean something else.
+    /// False if the file has another plausible interpretation.
     pub sure: bool,
 }
 impl Finding {
@@ -39,7 +39,7 @@ impl Finding {
         const LOSSY: &[&str] = &["skip", "units", "names", "member", "sheet", "time", "time_unit"];
         !self.sure && LOSSY.contains(&self.option)
     }
-    /// Of a column whose times have more digits than ours.
+    /// Reports a timestamp column that is truncated to milliseconds.
     pub fn to_the_millisecond(column: &str) -> Finding {
         Finding::sure(short(column), "to the millisecond; string has all digits", "type")
     }
@@ -53,7 +53,7 @@ impl std::fmt::Display for Finding {
 /// A row that could not be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadRow {
-    /// Where it begins in the file; of a file without lines its number.
+    /// The first line of the row, or its row number in a binary file.
     pub line: u64,
     pub text: String,
     pub why: String,
@@ -68,13 +68,12 @@ impl std::fmt::Display for BadRow {
     }
 }
 
-/// The rows that could not be read so far: how many, and the first of them; and what was read
-/// otherwise than it is written.
+/// The number of unreadable rows so far, and the first of them.
 #[derive(Clone, Debug, Default)]
 pub struct UnreadableRows {
     pub count: u64,
     pub first: Vec<BadRow>,
-    /// Infinite numbers of JSON, which has none: they are null.
+    /// The number of infinite JSON numbers that were read as null.
     pub endless: u64,
     pub(crate) strict: bool,
 }
@@ -102,7 +101,7 @@ impl UnreadableRows {
     }
 }
 
-/// Somebody's text in a message: a piece of it, with what cannot be printed escaped.
+/// Shortens user data for a message, and escapes control characters.
 pub fn short(text: &str) -> String {
     shortened(text, 40)
 }

@@ -1,18 +1,15 @@
-//! Files as people have them, read as columns: tables of text, JSON, Parquet, Avro and logs, packed
-//! or not.
+//! Reads CSV, workbooks, JSON, Parquet, Avro and log files, optionally compressed, as batches of
+//! columns.
 //!
-//! `open` finds out what a file is; `Reader::understood` says it, and each of its lines names the
-//! option that corrects it. Batches have the column types of streams. `source` opens and unpacks,
-//! `encoding` makes text of bytes, `csv`, `json`, `lines`, `parquet` and `avro` read `rows`,
-//! `number` and `time` what people write. `together` makes one table of several files, with what
-//! their `folders` say; `pack` writes files. What is ambiguous is told and never guessed silently.
-//!
-//! Does not own: topics. What becomes of the rows is for the caller.
+//! [`open`] detects a file's format. [`Reader::findings`] lists what was detected, each entry with
+//! the option that overrides it; ambiguities are always reported. [`FileSet`] reads several files
+//! as one table, and [`Writer`] writes a file atomically.
 
 mod arrow;
 mod avro;
 mod batch;
 mod csv;
+mod deprecated;
 mod encoding;
 mod event_time;
 mod file_set;
@@ -36,6 +33,8 @@ mod writer;
 mod zip;
 
 pub use arrow::{Table, convert, uuids};
+#[expect(deprecated)]
+pub use deprecated::{About, As, Folders, Found, Packing, Together, Told, about, unmarked};
 pub use encoding::strip_bom;
 pub use event_time::TimeUnit;
 pub use file_set::{FileSet, Part};

@@ -1,4 +1,4 @@
-//! Lines of text, as of a log: one column.
+//! Reads a text or log file as one column of lines.
 
 use crate::batch::BATCH_BYTES;
 use crate::findings::UnreadableRows;

@@ -1,12 +1,9 @@
-//! Numbers as people and spreadsheets write them: thousands apart, a decimal comma, a currency's
-//! sign, brackets for what is owed.
-//!
-//! Owns what a text is as a number under a given decimal sign. Which sign a file has is decided in
-//! `csv/guess.rs`.
+//! Parses formatted numbers: thousands separators, decimal commas, currency signs and accounting
+//! parentheses. `csv/inference.rs` decides which decimal separator a file has.
 
 use std::borrow::Cow;
 
-/// What stands before the fraction of a number.
+/// The decimal separator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Decimal {
     /// 1,234.5
@@ -128,8 +125,7 @@ fn ungrouped(whole: &str, decimal: Decimal) -> Option<String> {
         .then(|| groups.concat())
 }
 
-/// Whether a plain space stands between digits: "73 822" is a number, and "555 123 456" somebody's
-/// phone.
+/// Whether a space separates digits: "73 822" is a number, but "555 123 456" may be a phone number.
 pub fn is_spaced(text: &str) -> bool {
     text.as_bytes()
         .windows(3)

@@ -1,7 +1,7 @@
-//! What a file may be told to be. Every option corrects one guess; none has to be given.
+//! Read options. Each is optional and overrides one detected property.
 //!
-//! Invariant: an option has one name everywhere: `--decimal ,` of the command, `decimal=","` of
-//! Python, `WITH (decimal = ',')` of SQL.
+//! An option has the same name everywhere: `--decimal ,` in the command, `decimal=","` in Python,
+//! and `WITH (decimal = ',')` in SQL.
 
 use crate::event_time::TimeUnit;
 use crate::number::Decimal;
@@ -11,17 +11,17 @@ use wellhead_base::{Error, Result};
 use wellhead_streams::Type;
 use wellhead_streams::types::nearest;
 
-/// What a file's bytes are, once unpacked.
+/// The format of a file after decompression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// Separated fields, whatever the separator: CSV, TSV. Also a workbook's sheet.
     Csv,
-    /// Objects: one a line, one behind the other, in an array, or a single one.
+    /// JSON lines, concatenated objects, an array of objects, or a single object.
     Json,
     Parquet,
     /// An Avro container file.
     Avro,
-    /// Lines, as of a log.
+    /// Lines of text.
     Text,
 }
 impl Format {
@@ -34,7 +34,7 @@ impl Format {
             Format::Text => "text",
         }
     }
-    /// The format that a name or an ending of files says.
+    /// The format with this name or file extension.
     pub fn of(name: &str) -> Option<Format> {
         Some(match name.to_ascii_lowercase().as_str() {
             "csv" | "tsv" | "tab" | "psv" | "xlsx" | "xlsm" => Format::Csv,
@@ -47,7 +47,7 @@ impl Format {
     }
 }
 
-/// What a column is said to be.
+/// The declared type of a column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeclaredType {
     Type(Type),
@@ -72,16 +72,15 @@ pub struct Options {
     /// Types of some columns.
     pub types: Vec<(String, DeclaredType)>,
     pub dates: Option<Order>,
-    /// The array of rows in a file that is one object of JSON, by the names that lead there; empty:
-    /// the object is the row.
+    /// The dotted path of the row array in a single JSON object. If empty, the object is the row.
     pub member: Option<String>,
-    /// Texts that stand for nothing, in every column.
+    /// Strings that are read as null in every column.
     pub nulls: Vec<String>,
     /// Whether spaces around a value belong to it.
     pub spaces: bool,
     /// A row that cannot be read is an error.
     pub strict: bool,
-    /// The most rows of a batch; 0 is 8,192.
+    /// The maximum rows per batch; 0 means 8,192.
     pub rows: usize,
 }
 
@@ -139,7 +138,7 @@ impl ReadOptions {
 
 fn invalid_value(name: &str, value: &str) -> Error {
     let takes = NAMES.iter().find(|(n, _)| *n == name).map_or("", |(_, takes)| takes);
-    Error::invalid_arg(format!("{name} is {takes}, not {value:?}"))
+    Error::invalid_arg(format!("{name} must be {takes}, not {value:?}"))
 }
 
 /// The options by name, each with what it takes.
@@ -148,14 +147,14 @@ pub const NAMES: &[(&str, &str)] = &[
     ("encoding", "a code page, such as utf-8, utf-16le, windows-1252 or shift_jis"),
     ("separator", "one ASCII character, or comma, semicolon, tab, pipe, space"),
     ("quote", "one ASCII character, or none"),
-    ("decimal", "what stands before the fraction of a number: . or ,"),
+    ("decimal", "the decimal separator: . or ,"),
     ("header", "yes or no: whether a line names the columns"),
     ("skip", "a number of lines above the header"),
-    ("names", "the columns' names, with commas between"),
-    ("type", "COLUMN=TYPE, several with commas between"),
+    ("names", "the column names, separated by commas"),
+    ("type", "COLUMN=TYPE, or several separated by commas"),
     ("dates", "the order of day and month: dmy, mdy or ymd"),
-    ("member", "the array of rows in an object of JSON, such as result.records, or none"),
-    ("null", "a text that stands for nothing"),
+    ("member", "the path of the row array in a JSON object, such as result.records, or none"),
+    ("null", "a string that is read as null"),
     ("spaces", "yes or no: whether spaces around a value belong to it"),
     ("strict", "yes or no: whether an unreadable row or a lossy guess is an error"),
     ("comment", "one ASCII character that begins a comment line"),
@@ -174,7 +173,7 @@ impl Options {
             "format" => "file_format",
             "compression" => {
                 return Err(Error::invalid_arg(
-                    "how a file is packed is seen from its first bytes; there is no option for it",
+                    "compression is detected from a file's first bytes; there is no option for it",
                 ));
             }
             n => n,
@@ -352,11 +351,7 @@ mod tests {
         assert_eq!(o.dates, Some(Order::DayFirst));
         for (name, value, says) in [
             ("separater", ",", "did you mean \"separator\"?"),
-            (
-                "decimal",
-                "x",
-                "decimal is what stands before the fraction of a number: . or ,, not \"x\"",
-            ),
+            ("decimal", "x", "decimal must be the decimal separator: . or ,, not \"x\""),
             ("encoding", "klingon", "not \"klingon\""),
             ("type", "a=strong", "\"strong\" is not a type"),
         ] {

@@ -1,4 +1,4 @@
-//! Parquet files. What is in them is said by themselves; only the wanted columns are read.
+//! Reads the projected columns of a Parquet file.
 
 mod footer;
 mod size;
@@ -44,8 +44,8 @@ fn corrupt(e: impl std::fmt::Display) -> Error {
     let text = e.to_string();
     if let Some((_, codec)) = text.split_once("Disabled feature at compile time: ") {
         let why = format!(
-            "it is packed by {codec}, which this build does not read; the command `wellhead load` \
-             does"
+            "this build does not support the Parquet codec {codec}; use the command `wellhead \
+             load`"
         );
         return Error::new(Code::UNSUPPORTED_FEATURE, why);
     }
@@ -83,12 +83,12 @@ fn mark(f: &Field, p: &Type) -> Field {
     }
 }
 
-/// What a Parquet file says of its columns, for engines that read it themselves.
+/// The columns of a Parquet file, for engines that have their own reader.
 pub struct ParquetInfo {
     pub schema: Schema,
-    /// Those that are UUIDs, which Arrow's own reader does not say.
+    /// The UUID columns, which Arrow's reader does not mark.
     pub uuids: Vec<String>,
-    /// Those whose whole numbers may be too large for 64 bits with a sign.
+    /// The unsigned columns that may exceed `i64`.
     pub beyond: Vec<String>,
 }
 pub fn parquet_info(path: &std::path::Path) -> Result<ParquetInfo> {

@@ -1,19 +1,15 @@
-//! Columns that stand in the names of folders: `sales/year=2024/month=1/part-0.parquet`, as Spark,
-//! pandas and DuckDB write them.
-//!
-//! Owns: which folders these are, and the types of such columns. Whoever reads files adds the
-//! values.
+//! Hive-style partition columns in folder names, such as `sales/year=2024/month=1/part-0.parquet`.
+//! This module finds the columns and their types; the reader adds the values.
 
 use percent_encoding::percent_decode_str;
 use std::path::{Path, PathBuf};
 use wellhead_streams::Type;
 
-/// What stands for null.
 const NULL_PARTITION: &str = "__HIVE_DEFAULT_PARTITION__";
 
 #[derive(Clone, Debug, Default)]
 pub struct HivePartitioning {
-    /// The folder that has them.
+    /// The folder above the partition folders.
     pub root: PathBuf,
     pub columns: Vec<(String, Type)>,
 }
@@ -36,8 +32,8 @@ fn split(path: &Path) -> (PathBuf, Vec<(String, String)>) {
 }
 
 impl HivePartitioning {
-    /// Of files that lie below one folder and have the same columns in their folders' names;
-    /// nothing of others.
+    /// The partition columns, if all files share one root and the same column names. Otherwise
+    /// empty.
     pub fn of<'a>(paths: impl Iterator<Item = &'a Path>) -> HivePartitioning {
         let all: Vec<_> = paths.map(split).collect();
         let Some((root, first)) = all.first() else { return HivePartitioning::default() };
@@ -57,7 +53,7 @@ impl HivePartitioning {
             columns: names(first).into_iter().enumerate().map(|(i, n)| (n, ty(i))).collect(),
         }
     }
-    /// What a file's folders say of a column, where that is one of them. None within: null.
+    /// A file's value of a partition column. The inner `None` is null.
     pub fn value(&self, path: &Path, column: &str) -> Option<Option<String>> {
         let text = split(path).1.into_iter().find(|(n, _)| n == column)?.1;
         self.columns

@@ -1,10 +1,10 @@
-//! How much of a file was read, for whoever shows it meanwhile.
+//! The read position in a file, for progress bars.
 
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Bytes read of the file as it lies there, and all that it has.
+/// The bytes read and the total, both before decompression.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
     read: Arc<AtomicU64>,
@@ -17,7 +17,7 @@ impl Progress {
     pub fn read(&self) -> u64 {
         self.read.load(Ordering::Relaxed)
     }
-    /// None for what is no file: a pipe has no size.
+    /// `None` for a pipe.
     pub fn total(&self) -> Option<u64> {
         self.total
     }

@@ -1,7 +1,5 @@
-//! An opened file: what was understood of it, and its rows in batches of columns.
-//!
-//! Owns how a file's format is found. What a format needs to know of a text is found
-//! from the same head that its rows begin with, so that a pipe is read as a file is.
+//! Format detection and the batch reader. Detection uses a buffered prefix that is then read again
+//! as rows, so pipes work like files.
 
 use crate::batch::{batch_rows, decoded_bytes};
 use crate::encoding::{self, Evidence, Utf8Reader};
@@ -48,19 +46,18 @@ pub struct Reader {
     stat_at_open: Option<(std::path::PathBuf, u64, SystemTime)>,
 }
 
-/// Opens a file, whatever it is packed with.
+/// Opens a file, decompressing it if needed.
 pub fn open(path: impl AsRef<Path>, options: &Options) -> Result<Reader> {
     Reader::open(path, &options.into())
 }
 
-/// Reads what is no file by itself, such as standard input. The name is for messages, and its
-/// ending may say the format. Where options are strict it is read to its end first, by way of a
-/// temporary file, so that no row is given before one that cannot be read.
+/// Reads a stream such as standard input. `name` appears in messages, and its extension may select
+/// the format. In strict mode the input is first spooled to a temporary file and validated.
 pub fn read(name: &str, from: impl Read + Send + 'static, options: &Options) -> Result<Reader> {
     Reader::from_reader(name, from, &options.into())
 }
 
-/// Reads what a program has as Arrow's batches.
+/// Reads Arrow batches.
 pub fn table(
     name: &str,
     schema: &Schema,
@@ -209,7 +206,7 @@ impl Reader {
     pub fn name(&self) -> &str {
         &self.name
     }
-    /// None for what a program had in memory.
+    /// `None` for Arrow batches.
     pub fn format(&self) -> Option<Format> {
         self.format
     }
@@ -225,12 +222,11 @@ impl Reader {
     pub fn schema(&self) -> SchemaRef {
         self.schema.clone()
     }
-    /// What was found out about the file, a line each. Those that are not `sure` are to be shown in
-    /// any case.
+    /// What was detected about the file. Always show the findings that are not `sure`.
     pub fn findings(&self) -> &[Finding] {
         &self.found
     }
-    /// The part of [`Reader::understood`] that was not known when the file was opened.
+    /// The part of [`Reader::findings`] that was not known when the file was opened.
     pub fn found_while_reading(&self) -> &[Finding] {
         &self.found[self.found_at_open..]
     }
@@ -238,7 +234,7 @@ impl Reader {
     pub fn time_units(&self) -> impl Iterator<Item = TimeUnit> {
         self.event_time.iter().flat_map(|time| &time.guessed.units).copied().chain(self.time_unit)
     }
-    /// Reads these columns only, in this order. To be asked before the first batch.
+    /// Selects and orders the columns to read. Call it before the first batch.
     pub fn project(&mut self, columns: &[usize]) -> Result<()> {
         assert!(
             self.read == 0 && columns.iter().all(|c| *c < self.columns.len()),
@@ -250,8 +246,7 @@ impl Reader {
             Arc::new(self.schema.project(columns).map_err(|e| Error::invalid_arg(e.to_string()))?);
         Ok(())
     }
-    /// Reads all rows and gives none. An error names the first that cannot be read, where options
-    /// are strict.
+    /// Reads and discards all rows. In strict mode it fails at the first unreadable row.
     pub fn check(mut self) -> Result<()> {
         while self.next_batch()?.is_some() {}
         Ok(())
@@ -272,7 +267,7 @@ impl Reader {
     pub fn unreadable(&self) -> &UnreadableRows {
         &self.unreadable
     }
-    /// The texts of the last batch's rows where the file has objects of JSON.
+    /// The original text of each row of the last batch, for JSON files.
     pub fn texts(&self) -> Option<&Texts> {
         self.rows.texts()
     }
@@ -300,7 +295,7 @@ impl Reader {
                 .map_err(|e| Error::new(Code::FS, format!("{}: {e}", self.name)));
         }
     }
-    /// The file is another than it was when it was opened: somebody writes to it.
+    /// Whether the file was modified since it was opened.
     pub fn changed(&self) -> bool {
         self.stat_at_open.as_ref().is_some_and(|(path, len, at)| {
             std::fs::metadata(path)
@@ -353,7 +348,7 @@ fn open_format(
         return Err(Error::invalid_arg("reading a workbook needs the Cargo feature xlsx"));
     }
     if all.sheet.is_some() {
-        return Err(Error::invalid_arg("sheet is an option of .xlsx workbooks, and this is none"));
+        return Err(Error::invalid_arg("sheet is an option of .xlsx workbooks only"));
     }
     let options = &all.base;
     let magic = [(&b"PAR1"[..], Format::Parquet), (&b"Obj\x01"[..], Format::Avro)];
@@ -364,7 +359,7 @@ fn open_format(
             let kind = if f == Format::Avro { "Avro container" } else { "Parquet" };
             return Err(Error::new(
                 Code::FS,
-                format!("it is no {kind} file: its first bytes are others"),
+                format!("it is not a valid {kind} file: the magic number is missing"),
             ));
         }
         Some(Format::Parquet) => return Ok((Format::Parquet, parquet::open(source, options)?)),
@@ -387,7 +382,7 @@ fn open_format(
             }
             Evidence::InvalidBytes(n) => Finding::open(
                 "encoding",
-                format!("{name}, but for {n} byte{}", if n == 1 { "" } else { "s" }),
+                format!("{name}, with {n} invalid byte{}", if n == 1 { "" } else { "s" }),
                 "encoding",
             ),
             _ => Finding::sure("encoding", name, "encoding"),

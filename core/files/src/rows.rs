@@ -1,6 +1,4 @@
-//! What all formats have in common: columns, and rows in batches of them.
-//!
-//! A format is a `Rows`. It knows nothing of how it was found, nor of the others.
+//! The interface that every file format implements: columns, and rows in batches.
 
 use crate::findings::{Finding, UnreadableRows};
 use arrow_array::ArrayRef;
@@ -16,7 +14,7 @@ pub type Text = Box<dyn BufRead + Send>;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Column {
     pub field: Field,
-    /// Of a timestamp: the file has days without a time.
+    /// The timestamp column has dates without a time of day.
     pub date: bool,
 }
 impl Column {
@@ -25,7 +23,7 @@ impl Column {
     }
 }
 
-/// The place of a column, or an error that names what there is.
+/// The index of a column, or an error that lists the columns.
 pub fn column<'a>(names: impl Iterator<Item = &'a str>, name: &str) -> Result<usize> {
     let names: Vec<&str> = names.collect();
     names.iter().position(|n| *n == name).ok_or_else(|| {

@@ -1,9 +1,8 @@
-//! Where a file's bytes come from: a path or any reader, packed or not, with what was read of it so
-//! far.
+//! Opens and decompresses a path or a reader. Compression is detected by magic number, never by
+//! name.
 //!
-//! Owns unpacking, which the first bytes decide and never the name. Memory: a head of the content
-//! is kept for the guesses, then everything streams. What can only be read from its end (Parquet,
-//! zip) and comes from a reader goes through a temporary file.
+//! A prefix is buffered for detection, and the rest is streamed. Parquet and zip need seeking, so a
+//! reader of those is spooled to a temporary file.
 
 use crate::progress::{CountingReader, Progress};
 use flate2::bufread::GzDecoder;
@@ -15,7 +14,7 @@ use wellhead_base::{Code, Error, Result};
 /// Content that the guesses are made from.
 pub const HEAD_BYTES: usize = 8 << 20;
 
-/// How a file is packed.
+/// The compression of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
     Gzip,
@@ -132,7 +131,7 @@ impl Source {
                     let (one, beside, from) = crate::zip::open_single_table(file, progress.clone())
                         .map_err(|e| Error::new(Code::FS, format!("cannot read {name}: {e}")))?;
                     if !beside.is_empty() {
-                        archive_details = format!(", {one}; beside it {beside}");
+                        archive_details = format!(", {one}; not read: {beside}");
                     }
                     inner = one;
                     from
@@ -141,7 +140,7 @@ impl Source {
         };
         let mut rest = Rest { from, failed: None };
         let mut head = Vec::new();
-        // What cannot be read any further is told where the rows before it end.
+        // The error is reported after the rows that precede it.
         if let Err(e) = rest.from.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head) {
             rest.fail(e);
         }
@@ -207,7 +206,7 @@ impl<R: Read> Read for Gzip<R> {
                 Some(_) => {
                     return Err(io::Error::new(
                         io::ErrorKind::InvalidData,
-                        "something that is not packed follows its packed data",
+                        "the gzip data is followed by other data",
                     ));
                 }
             }
@@ -261,13 +260,12 @@ fn extension(name: &str, packing: Option<Compression>) -> String {
     stem.rsplit_once('.').map(|(_, e)| e.to_owned()).unwrap_or_default()
 }
 
-/// What went wrong, for people.
 pub fn describe_io_error(e: &io::Error) -> String {
     match e.kind() {
         io::ErrorKind::NotFound => "there is no such file".to_owned(),
-        io::ErrorKind::PermissionDenied => "it may not be read by this user".to_owned(),
+        io::ErrorKind::PermissionDenied => "permission denied".to_owned(),
         io::ErrorKind::UnexpectedEof => {
-            "it ends in the middle of its packed data: it was cut off, or is still being written"
+            "the compressed data is incomplete: the file was cut off, or is still being written"
                 .to_owned()
         }
         _ => e.to_string(),

@@ -1,8 +1,5 @@
-//! Dates as people write them: 31.01.2024, 1/31/2024, 31 Jan 2024, with a time behind or not,
-//! beside those of ISO 8601.
-//!
-//! A text without a zone is UTC. Where two numbers could both be the month, the file's order says
-//! which (`csv/guess.rs` finds it).
+//! Parses ISO 8601 and local date formats (31.01.2024, 1/31/2024, 31 Jan 2024) with an optional
+//! time. The default zone is UTC. `csv/inference.rs` decides the order of day and month.
 
 use crate::event_time::TimeUnit;
 use wellhead_streams::calendar;
@@ -13,7 +10,7 @@ pub enum Order {
     #[default]
     DayFirst,
     MonthFirst,
-    /// With a year of two digits; one of four is known by itself.
+    /// For two-digit years; a four-digit year is recognized in any order.
     YearFirst,
 }
 
@@ -169,8 +166,7 @@ pub fn serial(days: f64) -> Option<ParsedTime> {
     })
 }
 
-/// Milliseconds of a number that counts from 1970 on, in the unit that gives a year near ours:
-/// seconds, milli-, micro- or nanoseconds.
+/// Converts a Unix time to milliseconds. Its unit (s, ms, us or ns) is inferred from its magnitude.
 pub fn epoch(n: i64) -> i64 {
     TimeUnit::guess(n).millis(n)
 }

@@ -1,43 +1,39 @@
-//! Files that are often meant for a table and are none: each is named by its first bytes, with the
-//! way out.
+//! Recognizes unsupported file types by their first bytes, to say how to convert them.
 
 /// First bytes of files that are no text.
 const BINARY: &[(&[u8], &str)] = &[
     (b"\xd0\xcf\x11\xe0", "it is an old or encrypted Office file: save it as plain .xlsx or CSV"),
-    (b"ARROW1", "it is an Arrow file, which is not read: write it as Parquet"),
-    (b"\xff\xff\xff\xff", "it is a stream of Arrow, which is not read: write it as Parquet"),
-    (b"FEA1", "it is a Feather file, which is not read: write it as Parquet"),
+    (b"ARROW1", "it is an Arrow file, which is not supported: write it as Parquet"),
+    (b"\xff\xff\xff\xff", "it is an Arrow stream, which is not supported: write it as Parquet"),
+    (b"FEA1", "it is a Feather file, which is not supported: write it as Parquet"),
     (b"PARE", "it is an encrypted Parquet file: write it without encryption"),
-    (b"ORC", "it is an ORC file, which is not read: write it as Parquet"),
-    (b"SQLite format 3", "it is a database of SQLite: export its table as CSV"),
-    (b"\x89HDF", "it is an HDF5 file, which is not read: write its table as Parquet or CSV"),
-    (b"\x93NUMPY", "it is an array of NumPy: write it as CSV"),
-    (b"\x80\x04\x95", "it is a pickle of Python: write its table as Parquet or CSV"),
-    (b"\x80\x05\x95", "it is a pickle of Python: write its table as Parquet or CSV"),
+    (b"ORC", "it is an ORC file, which is not supported: write it as Parquet"),
+    (b"SQLite format 3", "it is an SQLite database: export its table as CSV"),
+    (b"\x89HDF", "it is an HDF5 file, which is not supported: write its table as Parquet or CSV"),
+    (b"\x93NUMPY", "it is a NumPy array: write it as CSV"),
+    (b"\x80\x04\x95", "it is a Python pickle: write its table as Parquet or CSV"),
+    (b"\x80\x05\x95", "it is a Python pickle: write its table as Parquet or CSV"),
     (b"%PDF", "it is a PDF"),
     (b"\x89PNG", "it is a picture"),
     (b"\xff\xd8\xff", "it is a picture"),
-    (b"7z\xbc\xaf", "it is packed by 7-Zip: unpack it first"),
-    (b"Rar!", "it is packed by RAR: unpack it first"),
-    (b"\x1f\x9d", "it is packed by compress: unpack it first"),
-    (b"\x04\x22\x4d\x18", "it is packed by lz4: unpack it first"),
-    (b"\xff\x06\x00\x00sNaPpY", "it is packed by snappy: unpack it first"),
-    (b"\x5d\x00\x00", "it is packed by the lzma of old: unpack it first"),
+    (b"7z\xbc\xaf", "it is a 7-Zip archive: unpack it first"),
+    (b"Rar!", "it is a RAR archive: unpack it first"),
+    (b"\x1f\x9d", "it is compressed with Unix compress: decompress it first"),
+    (b"\x04\x22\x4d\x18", "it is compressed with lz4: decompress it first"),
+    (b"\xff\x06\x00\x00sNaPpY", "it is compressed with snappy: decompress it first"),
+    (b"\x5d\x00\x00", "it is compressed with legacy lzma: decompress it first"),
 ];
 /// The same of text, in small letters.
 const TEXT: &[(&str, &str)] = &[
     ("<!doctype html", WEB_PAGE),
     ("<html", WEB_PAGE),
     ("<table", WEB_PAGE),
-    ("<?xml", "it is XML, which is not read: save it as CSV or JSON"),
+    ("<?xml", "it is XML, which is not supported: save it as CSV or JSON"),
     ("%pdf-", "it is a PDF"),
-    (
-        "version https://git-lfs",
-        "it is where Git LFS has the file and not the file: `git lfs pull` brings it",
-    ),
+    ("version https://git-lfs", "it is a Git LFS pointer: run `git lfs pull` to download the file"),
 ];
-const WEB_PAGE: &str = "it is a web page and no data: perhaps one that asks for a login or says \
-                        what went wrong; a table in it is saved as CSV by a spreadsheet";
+const WEB_PAGE: &str =
+    "it is a web page, possibly a login or error page; if it contains a table, save that as CSV";
 /// Where an archive of tar says that it is one.
 const TAR_MARK: usize = 257;
 /// Bytes that are looked at.
@@ -53,11 +49,13 @@ pub fn binary(head: &[u8]) -> Option<&'static str> {
         return None;
     }
     if head.get(TAR_MARK..).is_some_and(|rest| rest.starts_with(b"ustar")) {
-        return Some("it is an archive of tar: unpack it and name the files in it");
+        return Some("it is a tar archive: unpack it and name the files in it");
     }
     let known = BINARY.iter().find(|(mark, _)| head.starts_with(mark)).map(|(_, what)| *what);
-    known.or((control * CONTROL_OF > look.len())
-        .then_some("it is no text, and no format that is read: csv, json, parquet, avro or text"))
+    known.or((control * CONTROL_OF > look.len()).then_some(
+        "it is a binary file of an unknown format; supported are csv, xlsx, json, \
+             parquet, avro and text",
+    ))
 }
 
 /// What a text is that is no table.
@@ -79,7 +77,7 @@ mod tests {
             (&b"ARROW1\0\0"[..], "Arrow"),
             (b"%PDF-1.7\n\x00", "PDF"),
             (&tar, "tar"),
-            (b"\x01\x02\x03\x04", "no text"),
+            (b"\x01\x02\x03\x04", "binary file"),
             (b"ORC,a\n1,2\n", ""),
             (b"a,b\n1,x\0\0\n2,yyy\n3,zzz\n4,zzz\n", ""),
         ] {

@@ -1,7 +1,5 @@
-//! Files that are written: packed as their names say, and there only once they are whole.
-//!
-//! Owns: that whoever reads a file meanwhile has the old one, and that nothing is left of one that
-//! broke off.
+//! Writes a file atomically, compressed according to its extension. Readers see the old file until
+//! the new one is complete, and an aborted write leaves nothing behind.
 
 use crate::source::describe_io_error;
 use flate2::write::GzEncoder;
@@ -10,7 +8,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};
 
-/// The endings of names that say how a file is packed, where `Writer` packs it.
+/// The extensions for which [`Writer`] compresses a file.
 pub const ENDINGS: [&str; 2] = ["gz", "zst"];
 
 enum Sink {
@@ -67,7 +65,7 @@ impl Writer {
         };
         written.map_err(|e| self.write_error(&e))
     }
-    /// The file is whole and has its name.
+    /// Completes the file and renames it into place.
     pub fn finish(mut self) -> Result<()> {
         let ended = match self.sink.take() {
             Some(Sink::Plain(mut w)) => w.flush(),

@@ -1,7 +1,5 @@
-//! The one file in a zip that is a table.
-//!
-//! What a Mac or a folder adds beside it does not count, and a licence or a note is told. Several
-//! tables are refused with their names: which one was meant is not guessed.
+//! Opens the single table in a zip archive. OS metadata is ignored, other files are reported, and
+//! an archive with several tables is rejected with their names.
 
 use crate::options::Format;
 use crate::progress::{CountingReader, Progress};
@@ -42,7 +40,7 @@ pub fn open_single_table(
     file: File,
     progress: Progress,
 ) -> Result<(String, String, Box<dyn Read + Send>), String> {
-    let broken = |e: rawzip::Error| format!("it is no whole zip file: {e}");
+    let broken = |e: rawzip::Error| format!("it is not a complete zip file: {e}");
     let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
     let archive = ZipArchive::from_file(file, &mut buffer).map_err(broken)?;
     let mut entries = archive.entries(&mut buffer);
@@ -80,7 +78,7 @@ pub fn open_single_table(
         None => return Err("the zip has no file in it".to_owned()),
         Some(_) if count > 1 && tables != 1 => {
             return Err(format!(
-                "the zip has {count} files ({}{more}): unpack it and name those that you mean",
+                "the zip has {count} files ({}{more}): unpack it and name the files to read",
                 names.join(", ")
             ));
         }
@@ -90,7 +88,7 @@ pub fn open_single_table(
     let beside =
         if names.is_empty() { String::new() } else { format!("{}{more}", names.join(", ")) };
     if encrypted {
-        return Err("the zip wants a password: unpack it first".to_owned());
+        return Err("the zip needs a password: unpack it first".to_owned());
     }
     let (from, to) = archive.get_entry(wayfinder).map_err(broken)?.compressed_data_range();
     let mut file = archive.into_inner().into_inner();
@@ -101,7 +99,9 @@ pub fn open_single_table(
         CompressionMethod::DEFLATE => {
             Box::new(CrcVerifier { from: CrcReader::new(DeflateDecoder::new(packed)), sum })
         }
-        _ => return Err("the zip is packed in a way that is not read: unpack it first".to_owned()),
+        _ => {
+            return Err("the zip's compression method is not supported: unpack it first".to_owned());
+        }
     };
     Ok((name, beside, content))
 }
@@ -117,7 +117,7 @@ impl<R: Read> Read for CrcVerifier<R> {
         if n == 0 && !out.is_empty() && self.from.crc().sum() != self.sum {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                "the zip is damaged: its content has another check sum than it says",
+                "the zip is damaged: the checksum does not match",
             ));
         }
         Ok(n)

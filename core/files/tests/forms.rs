@@ -129,7 +129,7 @@ fn what_is_wrong_is_named() {
         (
             "a byte that does not belong",
             "a,b\nTroms\u{f8},1\n\u{c6}r\u{f8},2\n",
-            "line 4: column \"a\": the byte 0xe9 is no UTF-8; in windows-1252 it is \"é\"",
+            "line 4: column \"a\": the byte 0xe9 is not valid UTF-8; in windows-1252 it is \"é\"",
         ),
         (
             "a total",
@@ -145,14 +145,14 @@ fn what_is_wrong_is_named() {
         (
             "whole numbers with a point",
             "a,n\nx,1.0\ny,2.0\n",
-            "n: float, since they have a point; all are whole",
+            "n: float, since the values have a decimal point; all are whole",
         ),
         (
             "days of a spreadsheet",
             "a,day\nx,45352\ny,45366\n",
             "day: int; a spreadsheet's day numbers? (excel)",
         ),
-        ("a spreadsheet's error", "a,n\nx,1\ny,#DIV/0!\n", "n: \"#DIV/0!\" stands for no value"),
+        ("a spreadsheet's error", "a,n\nx,1\ny,#DIV/0!\n", "n: \"#DIV/0!\" is read as null"),
     ] {
         let mut bytes = text.as_bytes().to_vec();
         if form.starts_with("a byte") {

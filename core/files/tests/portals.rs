@@ -1,5 +1,4 @@
-//! Files as offices of statistics, cities and services give them out: titles above, remarks below,
-//! signs for what is not known, rows within an answer. Each is read as the table that it means.
+//! Files from open data portals, with titles, footnotes, null markers and nested row arrays.
 
 mod common;
 
@@ -146,7 +145,7 @@ fn rows_within_an_answer() {
             ("id int, city string", vec!["1|Oslo".to_owned(), "2|Tromsø".to_owned()]),
             "{path}"
         );
-        assert!(got.2.contains(&format!("those of \"{path}\"")), "{}", got.2);
+        assert!(got.2.contains(&format!("the elements of \"{path}\"")), "{}", got.2);
         // The object itself is one row where somebody says so.
         assert_eq!(of("answer.json", text.as_str(), "member=none").1.len(), 1, "{path}");
     }
@@ -298,7 +297,7 @@ fn a_workbook_keeps_the_types_of_its_cells() {
     for (bytes, options, message) in [
         (WORKBOOK, "strict=yes skip=3", "option sheet"),
         (WORKBOOK, "sheet=Sale", "among \"Empty\", \"Sales\", \"Notes\""),
-        (&WORKBOOK[..2000], "", "no whole zip"),
+        (&WORKBOOK[..2000], "", "not a complete zip"),
     ] {
         let reader =
             wellhead_files::Reader::from_reader("t.xlsx", bytes, &common::options(options));

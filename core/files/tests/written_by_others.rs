@@ -1,5 +1,5 @@
-//! Parquet and Avro as pyarrow, DuckDB and fastavro write them: two groups of rows, nulls,
-//! decimals, times with a zone, what is nested.
+//! Parquet and Avro files from pyarrow, DuckDB and fastavro: row groups, nulls, decimals, time
+//! zones and nested types.
 
 mod common;
 

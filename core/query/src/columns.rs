@@ -1,4 +1,4 @@
-//! DataFusion's columns as those of streams: their names, their types and their values.
+//! Converts DataFusion's column names, types and values to those of streams.
 
 use crate::scan::{EXTENSION, JSON};
 use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
@@ -65,7 +65,7 @@ pub fn to_stream_types(schema: &Schema, batch: &RecordBatch) -> Result<Vec<Array
     batch.columns().iter().zip(schema.fields()).map(one).collect()
 }
 
-/// A column in another type that has to hold each of its values: none becomes null.
+/// Casts a column, and fails instead of producing nulls.
 pub fn cast_exact(c: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, ArrowError> {
     cast_with_options(c, to, &CastOptions { safe: false, ..CastOptions::default() })
 }
@@ -74,8 +74,7 @@ pub fn is_date(t: &DataType) -> bool {
     matches!(t, DataType::Date32 | DataType::Date64)
 }
 
-/// The names and types of an answer's columns. Of two of one name the second has its table's name
-/// before it.
+/// The schema of a result. A duplicate name is prefixed with its table.
 pub fn columns(s: &DFSchema) -> Result<Arc<Schema>> {
     let mut fields: Vec<Field> = Vec::new();
     for (of, f) in s.iter() {

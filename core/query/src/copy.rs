@@ -1,8 +1,5 @@
-//! `COPY (SELECT ...) TO 'out.csv'`: an answer as a file.
-//!
-//! Owns: what the options and the file's name say, and the rows of text formats, which are written
-//! as rows are printed and sent: JSON columns as JSON, times with their date, lists as text in CSV.
-//! Parquet is written by the engine.
+//! `COPY (SELECT ...) TO 'out.csv'`. This module parses the options and writes the text formats,
+//! with the same encoders as topics. DataFusion writes Parquet.
 
 mod formulas;
 
@@ -28,7 +25,7 @@ use wellhead_streams::chunk::kernel;
 use wellhead_streams::expr::{Bound, col};
 use wellhead_streams::{Chunk, Field, Format, Schema, Type};
 
-/// A file of text.
+/// An export to CSV or JSON.
 #[derive(Clone, Debug)]
 pub struct TextExport {
     path: PathBuf,
@@ -38,7 +35,7 @@ pub struct TextExport {
     escape_formulas: bool,
 }
 
-/// What the engine is asked, and the file of text that becomes of it.
+/// The statement for DataFusion, and the text export of its result if there is one.
 pub fn plan_copy(
     tree: &Statement,
     escape_formulas: bool,
@@ -53,7 +50,7 @@ pub fn plan_copy(
     };
     if !to {
         return Err(Error::invalid_arg(format!(
-            "a file comes into a topic by `wellhead load {filename}`"
+            "COPY FROM is not supported: use `wellhead load {filename}`"
         )));
     }
     let CopySource::Query(query) = source else {
@@ -78,8 +75,8 @@ pub fn plan_copy(
             CopyOption::Null(n) => null.clone_from(n),
             other => {
                 return Err(Error::invalid_arg(format!(
-                    "COPY does not know {other}: its options are FORMAT, HEADER, DELIMITER, NULL \
-                     and ESCAPE_FORMULAS"
+                    "COPY does not support {other}: its options are FORMAT, HEADER, \
+                     DELIMITER, NULL and ESCAPE_FORMULAS"
                 )));
             }
         }
@@ -94,7 +91,7 @@ pub fn plan_copy(
         "json" | "jsonl" | "ndjson" => Format::Json,
         "parquet" if packed => {
             return Err(Error::invalid_arg(format!(
-                "{filename}: a Parquet file is packed inside: leave the last ending out"
+                "{filename}: Parquet is compressed internally: remove the last extension"
             )));
         }
         "parquet" => {
@@ -118,8 +115,8 @@ pub fn plan_copy(
         }
         _ => {
             return Err(Error::invalid_arg(format!(
-                "{filename} ends in no format that is written: csv, tsv, json or parquet, the \
-                 first three also packed (csv.gz, csv.zst); or add (FORMAT csv)"
+                "{filename} has no supported extension: csv, tsv, json or parquet, the first \
+                 three also compressed (csv.gz, csv.zst); or add (FORMAT csv)"
             )));
         }
     };
@@ -139,7 +136,7 @@ impl TextExport {
         }
     }
 
-    /// Writes the rows as they come, and gives their number. Whoever drops it before leaves no
+    /// Streams the rows to the file and yields their count. Dropping the stream early leaves no
     /// file.
     pub fn write(
         self,

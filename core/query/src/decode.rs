@@ -1,8 +1,6 @@
-//! Records as the columns that were asked for.
-//!
-//! Owns: that only the wanted members are parsed, that a record which its key, place or time rules
-//! out is not parsed at all, and what becomes of records that cannot be read. Columns are those
-//! that the streams engine's decoders make; nothing copies them again.
+//! Decodes records into the projected columns, with the stream engine's decoders. Records that a
+//! filter on key, partition, offset or time excludes are not parsed. Unreadable records are
+//! reported.
 
 use crate::scan::{Topic, normal, schema};
 use crate::warnings::QueryWarnings;
@@ -34,7 +32,7 @@ enum Origin {
     Offset,
 }
 
-/// Makes the wanted columns of records.
+/// Decodes the projected columns of a topic.
 pub struct RecordDecoder {
     topic: Arc<Topic>,
     schema: SchemaRef,
@@ -59,8 +57,7 @@ pub struct Decoded {
 /// Which of some rows are wanted.
 pub type RowPredicate = dyn Fn(&RecordBatch) -> Result<BooleanArray> + Send + Sync;
 
-/// Says of rows whether they are wanted, by columns that are known before a value is parsed
-/// (`Topic::early`).
+/// A filter on columns that are known before the value is parsed.
 #[derive(Clone)]
 pub struct EarlyFilter {
     pub columns: Vec<usize>,
@@ -72,7 +69,7 @@ impl std::fmt::Debug for EarlyFilter {
     }
 }
 
-/// A test and what gives it its columns.
+/// An early filter and the decoder of its columns.
 struct FilterEvaluator {
     test: EarlyFilter,
     columns: Box<RecordDecoder>,
@@ -82,7 +79,7 @@ impl FilterEvaluator {
     fn rows(&mut self, set: &RecordSet) -> Result<Option<Vec<u32>>> {
         let (batch, bad) = self.columns.read(set, None, &[])?;
         let mask = (self.test.wanted)(&batch)?;
-        // A key that cannot be read is told with its record.
+        // A record with an unreadable key is kept, so that it is reported.
         let is = |i: &usize| (mask.is_valid(*i) && mask.value(*i)) || bad.contains_key(i);
         let rows: Vec<u32> = (0..set.len()).filter(is).map(|i| i as u32).collect();
         Ok((rows.len() < set.len()).then_some(rows))
@@ -254,9 +251,8 @@ impl RecordDecoder {
         ))
     }
 
-    /// The rows of these records. A record without a value is no row: in a table it says that its
-    /// key is gone. One that cannot be read is told, or an error where the topic was declared
-    /// strict.
+    /// Decodes records into rows. A tombstone gives no row. An unreadable record is reported, or is
+    /// an error if the source is strict.
     pub fn decode(&mut self, set: &RecordSet) -> Result<Decoded> {
         let rows = self.early_filter.as_mut().map(|s| s.rows(set)).transpose()?.flatten();
         let mut payloads = pick(set.values().collect(), rows.as_deref());

@@ -1,9 +1,6 @@
-//! What people write who come from other databases, before anything else looks at a question's
-//! tree.
-//!
-//! Owns: forms that mean the same as another one (`FROM orders`, `read_csv('a.csv')`), those that
-//! databases read differently and that are refused with the way out, and that a long chain of
-//! conditions is no deep tree.
+//! Normalizes other SQL dialects before planning. It rewrites equivalent forms (`FROM orders`,
+//! `read_csv('a.csv')`), rejects forms whose meaning differs between databases, and balances long
+//! chains of conditions.
 
 use crate::nodes::{args, binary, called, text_of};
 use crate::walk::{AstVisitor, ExprVisitor, walk, walk_expr, walk_items};
@@ -69,8 +66,8 @@ impl AstVisitor for DialectRewriter {
     fn pre_visit_query(&mut self, q: &mut Query) -> ControlFlow<Error> {
         if let Some(op) = multiset_operator(&q.body) {
             let why = format!(
-                "{op} ALL is not there: number equal rows in both, as row_number() OVER (PARTITION \
-                 BY a, b) AS n, and {op} counts them by that"
+                "{op} ALL is not supported: number equal rows on both sides, as row_number() \
+                 OVER (PARTITION BY a, b) AS n, and use {op}"
             );
             return ControlFlow::Break(Error::invalid_arg(why));
         }
@@ -97,7 +94,7 @@ impl AstVisitor for DialectRewriter {
             limit_by: Vec::new(),
         }) {
             LimitClause::LimitOffset { limit, .. } if limit.is_none() && !both => *limit = Some(n),
-            _ => return ControlFlow::Break(Error::invalid_arg("a question has one LIMIT")),
+            _ => return ControlFlow::Break(Error::invalid_arg("a query can have only one LIMIT")),
         }
         ControlFlow::Continue(())
     }
@@ -129,8 +126,8 @@ impl AstVisitor for DialectRewriter {
             let mut each = ExprVisitor(named);
             array_exprs.iter_mut().for_each(|e| drop(walk_expr(e, &mut each)));
             if columns {
-                let why = "unnest of a column stands in the SELECT: SELECT id, unnest(tags) AS tag \
-                           FROM orders";
+                let why = "unnest of a column belongs in the select list: SELECT id, unnest(tags) \
+                     AS tag FROM orders";
                 return ControlFlow::Break(Error::invalid_arg(why));
             }
         }
@@ -161,8 +158,8 @@ impl AstVisitor for DialectRewriter {
         });
         let Some(file) = file else {
             let why = format!(
-                "{called} takes the file's name alone, and finds out what the file is like: SELECT \
-                 ... FROM 'name.csv'"
+                "{called} takes only the file name, and detects the format: SELECT ... FROM \
+                 'name.csv'"
             );
             return ControlFlow::Break(Error::invalid_arg(why));
         };
@@ -181,7 +178,7 @@ impl AstVisitor for DialectRewriter {
         }
         let no = match e {
             Expr::BinaryOp { op: BinaryOperator::BitwiseXor, .. } => {
-                "a ^ b is a power to some databases and bits to others: write pow(a, b)"
+                "a ^ b is a power in some databases and XOR in others: write pow(a, b)"
             }
             Expr::SimilarTo { .. } => {
                 "databases read the pattern of SIMILAR TO differently: write regexp_matches(text, \
@@ -194,7 +191,7 @@ impl AstVisitor for DialectRewriter {
                         .and_then(|p| text_of(p))
                         .is_some_and(|p| !p.contains('%')) =>
             {
-                "a time's pattern has its letters behind %: strftime(time, '%Y-%m-%d %H:%M:%S')"
+                "a time pattern uses % specifiers: strftime(time, '%Y-%m-%d %H:%M:%S')"
             }
             _ => return ControlFlow::Continue(()),
         };
@@ -365,9 +362,9 @@ mod tests {
             ("SELECT 2 ^ 3", "pow(a, b)"),
             ("SELECT a FROM t WHERE a SIMILAR TO 'x%'", "regexp_matches"),
             ("SELECT to_char(at, 'YYYY') FROM t", "strftime"),
-            ("SELECT * FROM read_csv('a.csv', header = true)", "name alone"),
-            ("SELECT a FROM t EXCEPT ALL SELECT a FROM u", "EXCEPT ALL is not there"),
-            ("SELECT tag FROM t, unnest(t.tags) AS u(tag)", "stands in the SELECT"),
+            ("SELECT * FROM read_csv('a.csv', header = true)", "only the file name"),
+            ("SELECT a FROM t EXCEPT ALL SELECT a FROM u", "EXCEPT ALL is not supported"),
+            ("SELECT tag FROM t, unnest(t.tags) AS u(tag)", "belongs in the select list"),
         ] {
             assert!(settled(text).contains(part), "{text}: {}", settled(text));
         }

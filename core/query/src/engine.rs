@@ -1,9 +1,7 @@
-//! Answers questions by DataFusion: its planner, its optimizer and its operators over our tables,
-//! functions and types.
+//! Runs one-off queries in DataFusion, with Wellhead's tables, functions and types.
 //!
-//! Owns: the engine's settings and threads, and the memory that a question may take. An answer is
-//! given as it is made; only what SQL cannot do otherwise (a sort, a group, a join) is held, and
-//! put on disk where that helps. Nothing of this exists before the first question.
+//! Results are streamed. Only sorts, groups and joins buffer rows, within the memory limit. The
+//! engine is created for the first query.
 
 use crate::batches::RowWidth;
 use crate::columns::{columns, to_stream_types};
@@ -41,7 +39,6 @@ use wellhead_streams::sql::memory::rlimit_bytes;
 use wellhead_streams::sql::{Catalog, Question};
 use wellhead_streams::{Field, Schema, Type};
 
-/// How often whoever waits for rows looks whether they are still wanted.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Spill files that are merged at once. An unbounded merge takes the whole pool, and starves the
 /// operator or Parquet writer that consumes its rows.
@@ -54,7 +51,7 @@ pub struct Engine {
     memory: MemoryLimit,
 }
 
-/// The rows of a question, in pieces.
+/// The streamed result of a query.
 pub struct QueryResult {
     runtime: tokio::runtime::Handle,
     stream: SendableRecordBatchStream,
@@ -79,10 +76,7 @@ impl Engine {
     ) -> Result<Engine> {
         let memory = MemoryLimit::new(bytes)?;
         let no = |e: &dyn std::fmt::Display| {
-            Error::new(
-                Code::CRIT_SYS_RESOURCE,
-                format!("the engine of questions cannot start: {e}"),
-            )
+            Error::new(Code::CRIT_SYS_RESOURCE, format!("the query engine cannot start: {e}"))
         };
         let threads = memory.partitions();
         // Stacks count against an rlimit in full, also those of threads that read and spill.
@@ -107,10 +101,15 @@ impl Engine {
         })
     }
 
-    /// Begins to answer. `catalog` says what topics hold.
+    /// Starts a query. `catalog` declares the topics' columns.
     pub fn execute(&self, q: &Question, catalog: &Catalog) -> Result<QueryResult> {
         with_large_stack(|| self.begin(q, catalog))
     }
+    #[deprecated(since = "0.3.0", note = "use `execute`")]
+    pub fn ask(&self, q: &Question, catalog: &Catalog) -> Result<QueryResult> {
+        self.execute(q, catalog)
+    }
+
     fn begin(&self, q: &Question, catalog: &Catalog) -> Result<QueryResult> {
         let warnings = QueryWarnings::default();
         let (context, plan, copy) = self.plan(q, catalog, &warnings)?;
@@ -121,7 +120,7 @@ impl Engine {
             execute_stream(plan, context.task_ctx())
         }));
         let stream = begun
-            .map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?
+            .map_err(|e| Error::new(Code::FAIL, format!("the query failed: {e}")))?
             .map_err(|e| execution_error(&e, q, memory))?;
         let (stream, schema) = match copy {
             Some(copy) => {
@@ -163,7 +162,7 @@ impl Engine {
         })
     }
 
-    /// What would run.
+    /// The physical plan as text.
     pub fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String> {
         with_large_stack(|| self.explain_plan(q, catalog))
     }
@@ -174,7 +173,7 @@ impl Engine {
             self.runtime.spawn(async move { physical_plan(&context, &plan, memory).await }),
         );
         let plan = plan
-            .map_err(|e| Error::new(Code::FAIL, format!("the question failed: {e}")))?
+            .map_err(|e| Error::new(Code::FAIL, format!("the query failed: {e}")))?
             .map_err(|e| user_error(&e, q))?;
         Ok(displayable(plan.as_ref()).indent(false).to_string())
     }
@@ -230,9 +229,9 @@ impl Engine {
                 let plan = json_order::accept_json(state)?.statement_to_plan(parsed).await?;
                 sums::exact(json_order::rewrite(windows::assign(plan)?)?)
             }));
-            match planned.map_err(|e| {
-                Error::new(Code::FAIL, format!("the question cannot be planned: {e}"))
-            })? {
+            match planned
+                .map_err(|e| Error::new(Code::FAIL, format!("the query cannot be planned: {e}")))?
+            {
                 Ok(plan) => return Ok((context, plan, copy)),
                 // A name without quotes may be written in any case where that leaves no choice.
                 Err(e) => match missing(&e).and_then(|(name, valid)| {
@@ -332,7 +331,7 @@ async fn physical_plan(
     context.state().create_physical_plan(plan).await
 }
 
-/// Runs what walks a question's tree, which may be deep, with a stack that is made for this.
+/// Runs a recursive walk of a query on a thread with a large stack.
 fn with_large_stack<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     std::thread::scope(|s| {
         let begun = std::thread::Builder::new()
@@ -340,25 +339,22 @@ fn with_large_stack<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<
             .stack_size(STACK_BYTES)
             .spawn_scoped(s, work);
         let begun = begun.map_err(|e| {
-            Error::new(
-                Code::CRIT_SYS_RESOURCE,
-                format!("no thread can be made for the question: {e}"),
-            )
+            Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot start a thread for the query: {e}"))
         })?;
         begun.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
 
 fn no_topic(name: &str) -> Error {
-    Error::invalid_arg(format!("{name} is no topic that can be read"))
+    Error::invalid_arg(format!("{name} is not a readable topic"))
 }
 
 impl QueryResult {
     pub fn schema(&self) -> &Arc<Schema> {
         &self.schema
     }
-    /// The next rows; None behind the last. `go_on` is asked while it waits, and a no ends the
-    /// answer.
+    /// The next batch, or `None` at the end. `keep_waiting` is polled meanwhile, and false cancels
+    /// the query.
     pub fn next(
         &mut self,
         q: &Question,
@@ -378,8 +374,12 @@ impl QueryResult {
             }
         }
     }
-    /// What could not be read; whole behind the last rows.
+    /// Unreadable rows and other warnings. They are complete after the last batch.
     pub fn warnings(&self) -> &QueryWarnings {
         &self.warnings
+    }
+    #[deprecated(since = "0.3.0", note = "use `warnings`")]
+    pub fn told(&self) -> &QueryWarnings {
+        self.warnings()
     }
 }

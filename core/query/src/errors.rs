@@ -1,5 +1,4 @@
-//! Errors between us and DataFusion: ours on their way through it, and its own in words for who
-//! asked.
+//! Converts errors to and from DataFusion, and rewrites its messages for users.
 
 use crate::limits::MemoryLimit;
 use crate::tree;
@@ -7,7 +6,7 @@ use datafusion::common::{Column, DataFusionError, SchemaError};
 use wellhead_base::{Code, Error};
 use wellhead_streams::sql::Question;
 
-/// Our error among the engine's, and back (`said`).
+/// Wraps an error; [`user_error`] unwraps it.
 pub fn external(e: Error) -> DataFusionError {
     DataFusionError::External(Box::new(e))
 }
@@ -25,7 +24,7 @@ pub fn missing(e: &DataFusionError) -> Option<(String, Vec<Column>)> {
     }
 }
 
-/// What the engine says, without the words that nobody typed.
+/// DataFusion's message without its prefixes and default catalog names.
 pub fn message_of(e: &DataFusionError) -> String {
     const HEADS: [&str; 5] = [
         "Error during planning: ",
@@ -39,7 +38,7 @@ pub fn message_of(e: &DataFusionError) -> String {
     text.replace("datafusion.public.", "").replace("'datafusion.", "'").replace('\n', " ")
 }
 
-/// Like [`said`], for an error of a running query.
+/// Like [`user_error`], for an error of a running query.
 pub fn execution_error(e: &DataFusionError, q: &Question, limit: MemoryLimit) -> Error {
     let DataFusionError::ResourcesExhausted(why) = e.find_root() else { return user_error(e, q) };
     if why.contains("disk space") {
@@ -52,7 +51,7 @@ pub fn execution_error(e: &DataFusionError, q: &Question, limit: MemoryLimit) ->
     )
 }
 
-/// An error in the words of this house, with its place where it has one.
+/// A user-facing error, with its position in the query if that is known.
 pub fn user_error(e: &DataFusionError, q: &Question) -> Error {
     if let Some((name, valid)) = missing(e) {
         let names: Vec<&str> =
@@ -74,20 +73,20 @@ pub fn user_error(e: &DataFusionError, q: &Question) -> Error {
         root => {
             let text = root.strip_backtrace();
             if text.contains("unnest() can only be applied") {
-                let why = "unnest() takes a list: say of JSON what is in it, as unnest(CAST(tags \
-                           AS string[]))";
+                let why =
+                    "unnest() takes a list: cast JSON first, as unnest(CAST(tags AS string[]))";
                 return q.place.of(&Error::invalid_arg(why));
             }
             if text.contains("OuterReferenceColumn") {
-                let why = "a subquery that goes by the rows around it can have no LIMIT, and no \
-                           aggregate over several of them: number the rows, as row_number() OVER \
-                           (PARTITION BY ... ORDER BY ...), and join";
+                let why = "a correlated subquery cannot have LIMIT or an aggregate over several \
+                     outer rows: number the rows, as row_number() OVER (PARTITION BY ... \
+                     ORDER BY ...), and join";
                 return q.place.of(&Error::invalid_arg(why));
             }
             let text = message_of(root);
             if text.contains("Physical plan does not support logical expression") {
-                let why = "a subquery that goes by the rows around it compares them by = alone, \
-                           and stands in WHERE or as a value: join what it reads";
+                let why = "a correlated subquery must compare with = and be in WHERE or a scalar \
+                     value: use a join instead";
                 return q.place.of(&Error::invalid_arg(why));
             }
             // A function that is not there has a place, if a name in the text is one of the

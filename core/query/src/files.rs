@@ -1,8 +1,5 @@
-//! Files as tables: `FROM 'orders.csv'`.
-//!
-//! Owns: that a file is read anew for each scan, and what is written behind its name. What files
-//! are like is found out by `wellhead-files`, which tells their rows that cannot be read. Parquet
-//! is `parquet`'s, what is written `copy`'s.
+//! Files as tables, `FROM 'orders.csv' WITH (...)`, read by `wellhead-files` for each scan.
+//! `parquet` handles Parquet, and `copy` writes files.
 
 use crate::batches::{RowWidth, split};
 use crate::errors::external;
@@ -34,7 +31,7 @@ pub struct FileTable {
 }
 
 impl FileTable {
-    /// `given` corrects what is found out. What stays open is told.
+    /// `given` overrides the detection. Ambiguities become warnings.
     pub fn open(
         paths: Vec<PathBuf>,
         given: &ReadOptions,
@@ -52,7 +49,7 @@ fn report_guess(warnings: &QueryWarnings, file: &str, found: &Finding) {
     if !found.sure {
         let option = found.option;
         warnings.note(format!(
-            "{file}: {found}; WITH ({option} = '...') behind its name says otherwise"
+            "{file}: {found}; to override this, add WITH ({option} = '...') after the file name"
         ));
     }
 }
@@ -135,7 +132,7 @@ impl PartitionStream for FilePartition {
                 while let Some(batch) = part.next_batch().map_err(external)? {
                     // A LIMIT may end the query with this batch.
                     report_progress(&warnings, &part.reader, &mut reported);
-                    // The same columns with what engines are told of them, as that a text is JSON.
+                    // Adds the field metadata that marks JSON columns.
                     let batch = batch.with_schema(schema.clone())?;
                     if split(batch, batch_rows).any(|part| tx.blocking_send(part).is_err()) {
                         return Ok(());
@@ -157,7 +154,7 @@ impl PartitionStream for FilePartition {
     }
 }
 
-/// What is said behind a file's name: `FROM 'orders.csv' WITH (dates = 'dmy')`.
+/// The options after a file name: `FROM 'orders.csv' WITH (dates = 'dmy')`.
 pub fn options(tree: &Statement, file: &str) -> wellhead_base::Result<ReadOptions> {
     struct Hints<'a>(&'a str, Vec<sqlparser::ast::Expr>);
     impl AstVisitor for Hints<'_> {

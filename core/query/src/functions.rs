@@ -1,10 +1,6 @@
-//! One meaning: the functions, operators, casts and types of the streams engine, as the engine of
-//! questions calls them.
-//!
-//! Owns: that `a / b`, `date_trunc`, CAST and all others that streams have give here what they give
-//! in a query that goes on: they are the same code. Left to the engine are comparisons, LIKE, IN,
-//! CASE and the logic between conditions, which mean the same in both, and all that streams have
-//! not. Does not own: what the functions do.
+//! Registers the stream engine's functions, operators, casts and types in DataFusion, so that
+//! one-off and continuous queries run the same code. DataFusion keeps comparisons, LIKE, IN, CASE,
+//! boolean logic and the functions that streams lack.
 
 pub mod chain;
 
@@ -111,7 +107,7 @@ impl StreamFunction {
             }
             let ty = type_of_field(f).ok_or_else(|| {
                 DataFusionError::Plan(format!(
-                    "{} does not go with {}: CAST it to another type",
+                    "{} does not support {}: CAST it to another type",
                     self.name,
                     f.data_type()
                 ))
@@ -432,7 +428,7 @@ fn json_access(json: Expr, at: &Expr, function: &'static str) -> Result<Expr> {
         Expr::Literal(ScalarValue::Int64(Some(i)), _) => format!("$[{i}]"),
         _ => {
             return Err(DataFusionError::Plan(
-                "after -> and ->> stands a text or a number".to_owned(),
+                "-> and ->> must be followed by a string or an integer".to_owned(),
             ));
         }
     };

@@ -1,8 +1,6 @@
-//! A table: of each key the latest row, once all were read.
-//!
-//! Owns: which rows hold, and that rows which were replaced do not pile up. Keys are compared by
-//! their bytes in the log, as compaction does it; a record without a key is in no table but the one
-//! that has a single row and no key.
+//! Materializes a table as the latest row per key, and frees replaced rows periodically. Keys are
+//! compared as bytes, as in compaction. A record without a key counts only in a keyless, single-row
+//! table.
 
 use crate::decode::Decoded;
 use std::collections::HashMap;

@@ -1,12 +1,9 @@
-//! Questions: SELECT over what topics, tables and files hold now.
+//! One-off queries over the current contents of topics, tables and files.
 //!
-//! `scan`, `decode` and `latest` read topics as columns, `tree` puts a question into words that any
-//! engine of SQL knows, `panes` says which windows a row is in, `walk` looks at a question's tree
-//! and `nodes` makes its parts, `using` has the columns that joins share, `told` is what an answer
-//! left out: these need no engine. With the feature `sql` there is one: `engine` (DataFusion), its
-//! `columns` and `errors` as ours, `table` (topics as its tables), `functions` (our functions,
-//! operators and types), `sums` (of whole numbers), `windows` (HOP and the like), `rules` (what its
-//! optimizer may do). Files are `parquet`'s or `files`', and `copy` writes them.
+//! `scan`, `decode` and `latest` read topics as columns. `tree` rewrites a query to standard SQL,
+//! `window_bounds` assigns windows, and `warnings` collects unreadable rows. The Python package
+//! uses these with its own DataFusion. The feature `sql` adds `engine`, the built-in DataFusion,
+//! with its tables, functions and optimizer rules.
 
 #[cfg(feature = "sql")]
 mod batches;

@@ -1,4 +1,4 @@
-//! Small nodes of a question's tree, made and taken apart.
+//! Builds and inspects small AST nodes.
 
 use sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,

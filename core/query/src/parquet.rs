@@ -1,8 +1,5 @@
-//! Parquet files as one table. The engine reads them itself, and of them only the columns and
-//! groups of rows that a question needs.
-//!
-//! Owns: a type for each column that holds what every file has there, columns that stand in the
-//! names of folders, and UUIDs as texts.
+//! Parquet files as one table, read by DataFusion with column and row group pruning. This module
+//! unifies the files' types, adds Hive partition columns and converts UUIDs to text.
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use datafusion::common::{Column, Result, ScalarValue, plan_err};
@@ -105,7 +102,7 @@ fn common(paths: &[PathBuf], infos: &[ParquetInfo], folders: &HivePartitioning) 
             let Some(both) = type_union_resolution(&[known.data_type().clone(), ty.clone()]) else {
                 let (a, b) = (paths[*first].display(), paths[i].display());
                 return plan_err!(
-                    "column \"{}\" is {} in {a} and {ty} in {b}: ask each for itself",
+                    "column \"{}\" is {} in {a} and {ty} in {b}: query the files separately",
                     f.name(),
                     known.data_type()
                 );

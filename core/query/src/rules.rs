@@ -1,8 +1,7 @@
-//! The engine's optimizer, with two of its rules held back where they would change an answer.
+//! DataFusion's optimizer rules, two of which are disabled where they would change a result.
 //!
-//! A join by `IS NOT DISTINCT FROM` has keys that are equal where both are null, and that holds for
-//! all keys of a join. What WHERE compares beside them has to stay a condition: as a key it would
-//! hold for nulls as well.
+//! In a join on `IS NOT DISTINCT FROM`, nulls match in all keys. An equality from WHERE must
+//! therefore stay a filter and not become a key.
 
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{NullEquality, Result};

@@ -1,8 +1,5 @@
-//! What a topic holds when the reading begins, from the brokers.
-//!
-//! Owns: which partitions and offsets are read, and in which types engines see the columns. What
-//! becomes of records is `decode`'s. This file knows no engine of SQL. It blocks while it waits for
-//! a broker.
+//! Reads a topic up to its end offsets at the start of the scan. Calls block on the broker. This
+//! module is independent of the SQL engine; `decode` parses the records.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -18,8 +15,7 @@ use wellhead_streams::expr::PSEUDO;
 use wellhead_streams::plan::{Source, SourceKind};
 use wellhead_streams::{Field, Type};
 
-/// What a reader has whoever asks, over what was given: nothing is committed, and what no
-/// transaction has ended is not there.
+/// Properties that the user cannot override: no commits, and only committed transactions.
 const CONSUMER_OVERRIDES: [(&str, &str); 5] = [
     ("enable.auto.commit", "false"),
     ("auto.offset.reset", "earliest"),
@@ -27,10 +23,8 @@ const CONSUMER_OVERRIDES: [(&str, &str); 5] = [
     ("isolation.level", "read_committed"),
     ("allow.auto.create.topics", "false"),
 ];
-/// How much of what was fetched waits to be parsed, where nobody says otherwise: parsing is slower
-/// than fetching.
+/// The default prefetch is small, since parsing is slower than fetching.
 const PREFETCH_DEFAULT: (&str, &str) = ("queued.max.messages.kbytes", "16384");
-/// How often a reader that waits looks whether it is still wanted.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The most records that are decoded in one piece.
 const ROWS_MAX: usize = 16_384;
@@ -105,7 +99,7 @@ pub struct PartitionRange {
     pub end: i64,
 }
 
-/// Where topics are.
+/// A connection to the cluster that holds the topics.
 #[derive(Clone)]
 pub struct Cluster {
     properties: Vec<(String, String)>,
@@ -134,13 +128,13 @@ impl Cluster {
         let Some(t) = meta.topics.into_iter().find(|t| *t.name == *topic) else {
             return Err(Error::new(
                 Code::UNKNOWN_TOPIC_OR_PART,
-                format!("the topic {topic} is not there"),
+                format!("the topic {topic} does not exist"),
             ));
         };
         if let Some(e) = t.error {
             return Err(Error::new(
                 e.code,
-                format!("the topic {topic} is not there: {}", e.message()),
+                format!("the topic {topic} is not available: {}", e.message()),
             ));
         }
         let wanted = |p: &i32| range.partitions.as_ref().is_none_or(|w| w.contains(p));
@@ -193,8 +187,8 @@ impl Reader {
             ready: VecDeque::new(),
         })
     }
-    /// The next records; None behind the last. `go_on` is asked while it waits, and a no ends the
-    /// reading.
+    /// The next records, or `None` at the end. `keep_waiting` is polled meanwhile, and false
+    /// cancels the scan.
     pub fn next(&mut self, mut keep_waiting: impl FnMut() -> bool) -> Result<Option<RecordSet>> {
         loop {
             if let Some(mut set) = self.ready.pop_front() {

@@ -1,6 +1,5 @@
-//! One meaning: the table of expressions by which streams are tested, and rows and expressions that
-//! a seed draws, asked of the engine of questions. Each has to give what it gives in a query that
-//! goes on.
+//! Checks that one-off and continuous queries agree, on the shared expression vectors and on seeded
+//! random expressions.
 
 use crate::engine::Engine;
 use crate::scan::schema;

@@ -1,7 +1,5 @@
-//! Sums of whole numbers, which the engine lets wrap around without a word.
-//!
-//! Owns: that such a sum is added up as a decimal, which has room for every topic, and is null
-//! where it is no int of 64 bits, as it is in a query that goes on.
+//! Computes integer sums as decimals, because DataFusion's wrap silently. A sum beyond 64 bits is
+//! null, as in a continuous query.
 
 use crate::functions::call;
 use crate::tree::CAST;

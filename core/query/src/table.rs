@@ -1,8 +1,5 @@
-//! Topics as tables of the engine: what it asks for is pushed down to the log.
-//!
-//! Owns: which filters say something of partitions, offsets and times, which are asked before a
-//! record is parsed, and how many threads read and parse. A stream has all its rows; a table has
-//! the latest row of each key. What is read is what the topic holds when the question is planned.
+//! Topics as DataFusion tables, with filters on partition, offset, time and key pushed down. A
+//! stream has all rows, and a table the latest row per key, as of planning time.
 
 use crate::batches::{RowWidth, split};
 use crate::decode::{EarlyFilter, RecordDecoder};
@@ -29,8 +26,7 @@ use wellhead_client::RecordSet;
 use wellhead_streams::chunk::kernel;
 use wellhead_streams::plan::SourceKind;
 
-/// Batches of a thread that wait for whoever works on them; a reader that is ahead by so many
-/// stands still.
+/// The backpressure limit of each reader thread.
 const QUEUED_BATCHES_MAX: usize = 2;
 /// A scan of fewer records is not sampled for the width of its rows.
 const SAMPLED_RECORDS_MIN: i64 = 64;
@@ -104,7 +100,7 @@ impl TopicTable {
                 test.evaluate(batch).and_then(|v| v.into_array(batch.num_rows())).map_err(no)?;
             rows.as_boolean_opt().cloned().ok_or_else(|| {
                 kernel(datafusion::arrow::error::ArrowError::CastError(
-                    "a filter is no condition".to_owned(),
+                    "a filter must be boolean".to_owned(),
                 ))
             })
         };
@@ -306,9 +302,9 @@ fn sample_row_bytes(
 /// What a thread reads.
 #[derive(Debug)]
 enum ReadMode {
-    /// Partitions that nobody else reads, so that their rows stay in order.
+    /// Partitions that only this thread reads, so that their rows stay in order.
     Exclusive(Vec<PartitionRange>),
-    /// What comes next, whoever takes it: a topic of one partition is parsed by all threads.
+    /// Any thread takes the next records, so that even one partition is parsed in parallel.
     Shared(Arc<Shared>),
 }
 

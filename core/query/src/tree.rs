@@ -1,9 +1,6 @@
-//! A question's tree in the words that an engine of SQL knows.
-//!
-//! Owns: WITHIN of a join, aggregates that have another name or go by event time, CAST, and the
-//! order of rows where none was asked for; below it `names` has those that nobody gave, `window`
-//! what a window in GROUP BY is, and `stars` what `*` means. Does not own: what is computed.
-//! Nothing here knows a type, so that whoever has an engine can ask it the tree's text.
+//! Rewrites a one-off query to standard SQL: joins WITHIN a time, aggregates, casts, windows,
+//! wildcards, column names and the default row order. The rewrite needs no types, so an external
+//! engine can run its text.
 
 mod aggregates;
 mod clauses;
@@ -193,7 +190,7 @@ impl QueryRewriter<'_> {
                 return Ok(());
             }
             [at] => *at,
-            _ => return Err(Error::invalid_arg("a query has one window")),
+            _ => return Err(Error::invalid_arg("a query can have only one window")),
         };
         window::window(s, at, times.into_iter().next().flatten(), order, relations, outermost)
     }
@@ -381,8 +378,8 @@ fn plain(s: &Select) -> bool {
         && s.from[0].joins.is_empty()
 }
 
-/// The settings of DataFusion with which a question means what it means in streams; whoever has one
-/// of his own sets them too.
+/// The DataFusion settings that match the stream engine's semantics. An external engine needs them
+/// too.
 pub const SETTINGS: [(&str, &str); 4] = [
     ("datafusion.sql_parser.enable_ident_normalization", "false"),
     ("datafusion.sql_parser.map_string_types_to_utf8view", "false"),

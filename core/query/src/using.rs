@@ -1,7 +1,5 @@
-//! `FULL JOIN b USING (id)`: one column `id`, which has a value where either side has one.
-//!
-//! Owns: that it is so also where the first side has no row. The engine takes the first side's
-//! column for it.
+//! Merges the columns of `FULL JOIN ... USING (id)` with `coalesce`. DataFusion would take the left
+//! side's column, which is null for unmatched right rows.
 
 use crate::nodes::call;
 use crate::walk::{AstVisitor, walk_expr, walk_items};
@@ -52,7 +50,7 @@ fn shared(s: &Select, sides: &[Ident]) -> Result<Vec<(Ident, Expr)>> {
         };
         if outer && matches!(constraint, JoinConstraint::Natural) {
             return Err(Error::invalid_arg(
-                "name the columns of such a join: FULL JOIN b USING (id)",
+                "a NATURAL outer join is not supported: write FULL JOIN b USING (id)",
             ));
         }
         let JoinConstraint::Using(names) = constraint else { continue };

@@ -1,7 +1,5 @@
-//! The one walk through a question's tree.
-//!
-//! Owns: that it is compiled once. The parser's own walk is made anew for each type that looks at a
-//! tree, and takes longer to compile than all that is looked for.
+//! The AST visitor, as a trait object. sqlparser's generic visitor is compiled again for every
+//! implementing type, which is slow.
 
 use sqlparser::ast::{
     Expr, Query, Select, SelectItem, Statement, TableFactor, VisitMut, VisitorMut,
@@ -9,7 +7,7 @@ use sqlparser::ast::{
 use std::ops::ControlFlow;
 use wellhead_base::Error;
 
-/// Whoever looks at a tree, and may change it.
+/// A visitor that may modify the AST.
 pub trait AstVisitor {
     fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
         ControlFlow::Continue(())

@@ -1,4 +1,4 @@
-//! What an answer leaves out, to be told behind it.
+//! Unreadable rows and other warnings, reported after a query's result.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use wellhead_streams::format::InputCheck;
@@ -13,7 +13,7 @@ pub struct Unreadable {
     pub count: u64,
 }
 
-/// Shared by all who read for one question.
+/// The warnings of one query, shared by its readers.
 #[derive(Clone, Debug, Default)]
 pub struct QueryWarnings(Arc<Mutex<Vec<Unreadable>>>, Arc<Mutex<Vec<String>>>, InputCheck);
 impl QueryWarnings {
@@ -38,7 +38,7 @@ impl QueryWarnings {
     pub fn line(&self, file: &str, line: u64, why: &str, count: u64) {
         self.unreadable(file, -1, line as i64, why, count);
     }
-    /// What else is to be said, once.
+    /// Adds a warning, unless it is a duplicate.
     pub fn note(&self, text: String) {
         let mut notes = self.1.lock().unwrap_or_else(PoisonError::into_inner);
         if !notes.contains(&text) {

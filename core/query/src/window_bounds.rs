@@ -1,9 +1,5 @@
-//! The windows that rows are in when all rows are there: hopping windows, sessions and sliding
-//! windows, by their starts.
-//!
-//! Owns: where those windows begin, and, for an engine that is not ours, how a question asks for
-//! them: below what it groups each row gets the starts of its windows by a function of the group's
-//! times, and is there once for each. Pure.
+//! Computes the hopping, session and sliding windows of a bounded input. For an external engine it
+//! also rewrites the query, so that each row is repeated once per window before grouping.
 
 use crate::nodes::{args, called, text_of};
 use crate::tree::WINDOW;
@@ -155,7 +151,7 @@ impl WindowAssigner {
             }
             _ => None,
         };
-        let wrong = || Error::invalid_arg("a window's length is a constant");
+        let wrong = || Error::invalid_arg("a window's size must be a constant");
         let size = ms(2).ok_or_else(wrong)?;
         let pane = match kind.as_str() {
             "HOP" => hop(size, ms(3).ok_or_else(wrong)?)?,
@@ -210,9 +206,8 @@ impl WindowAssigner {
         );
         let subquery =
             Parser::new(&GenericDialect {}).try_with_sql(&inner).and_then(|mut p| p.parse_query());
-        let subquery = subquery.map_err(|e| {
-            Error::invalid_arg(format!("the rows of {kind} cannot be asked for: {e}"))
-        })?;
+        let subquery =
+            subquery.map_err(|e| Error::invalid_arg(format!("{kind} cannot be planned: {e}")))?;
         let alias =
             name.map(|name| TableAlias { explicit: true, name, columns: Vec::new(), at: None });
         let relation = TableFactor::Derived { lateral: false, subquery, alias, sample: None };
@@ -223,12 +218,12 @@ impl WindowAssigner {
 
 fn one_table(kind: &str) -> Error {
     Error::invalid_arg(format!(
-        "{kind} of a question that ends reads one stream or table here: join them in a WITH or a \
-         subquery before it"
+        "{kind} in a one-off query must read one stream or table here: move the join into a \
+         WITH query or a subquery"
     ))
 }
 
-/// A hopping window with the limits and words of a query that goes on.
+/// Validates a hopping window like a continuous query does.
 pub fn hop(size: i64, advance: i64) -> Result<WindowKind> {
     if advance < 1 || advance > size {
         return Err(Error::invalid_arg(format!(
@@ -239,7 +234,7 @@ pub fn hop(size: i64, advance: i64) -> Result<WindowKind> {
     if windows > wellhead_streams::limits::WINDOWS_PER_ROW_MAX {
         let most = wellhead_streams::limits::WINDOWS_PER_ROW_MAX;
         return Err(Error::invalid_arg(format!(
-            "each row would be in {windows} windows; {most} are the most"
+            "each row would be in {windows} windows; the limit is {most}"
         )));
     }
     Ok(WindowKind::Hop { size, advance })

@@ -1,11 +1,6 @@
-//! TUMBLE, HOP, SESSION and SLIDE of questions: the windows that the streams engine makes, with all
-//! their rows.
-//!
-//! Owns: how a plan gets the windows of its rows; `panes` says which those are. A tumbling window
-//! is a function of a row (`tree` writes it). For the others a plan gets, below its aggregate, a
-//! column with the start of a window for each row and window: of hopping windows from the row
-//! alone, of sessions and sliding windows from the rows of the group, by time. No row is late, as
-//! the question ends.
+//! Plans HOP, SESSION and SLIDE in one-off queries. Below the aggregate, each row is repeated once
+//! per window with the window's start; `window_bounds` computes those. TUMBLE is a scalar function
+//! that `tree` writes. The input is bounded, so no row is late.
 
 use crate::errors::external;
 use crate::window_bounds::{hop, hops, sessions, slides, within};
@@ -49,7 +44,7 @@ impl ScalarUDFImpl for Start {
         Ok(time())
     }
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        Err(DataFusionError::Plan("a window stands in GROUP BY and nowhere else".to_owned()))
+        Err(DataFusionError::Plan("a window is allowed only in GROUP BY".to_owned()))
     }
 }
 pub fn start() -> ScalarUDF {
@@ -159,7 +154,7 @@ fn below(a: Aggregate, at: usize) -> Result<LogicalPlan> {
     let Expr::ScalarFunction(f) = &a.group_expr[at] else { return Ok(LogicalPlan::Aggregate(a)) };
     let ms = |i: usize| match f.args.get(i) {
         Some(Expr::Literal(ScalarValue::Int64(Some(ms)), _)) => Ok(*ms),
-        _ => Err(DataFusionError::Plan("a window's length is a constant".to_owned())),
+        _ => Err(DataFusionError::Plan("a window's size must be a constant".to_owned())),
     };
     let (kind, time, size) = (f.args[0].to_string(), f.args[1].clone(), ms(2)?);
     // The column has the name that the expression had, so that what reads the aggregate finds it.

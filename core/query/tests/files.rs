@@ -1,4 +1,4 @@
-//! Files as tables of questions, and answers as files.
+//! Querying files, and exporting results.
 
 use std::path::Path;
 use std::time::Duration;

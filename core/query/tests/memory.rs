@@ -1,5 +1,4 @@
-//! A topic may be far larger than its answer: what a question holds does not grow with what it
-//! reads.
+//! A query's memory does not grow with its input.
 
 mod common;
 

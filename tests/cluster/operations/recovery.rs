@@ -75,11 +75,11 @@ fn damaged_metadata_is_fetched_again_and_partitions_stay() {
         flip_last_byte(files(&node.data.join(folder), suffix).iter().max().unwrap());
         let canary = node.data.join("t-0/canary");
         fs::write(&canary, "").unwrap();
-        let refused = offline(node, "doctor --give-up __cluster_quorum-0 --execute");
+        let refused = offline(node, "doctor --skip-corrupt __cluster_quorum-0 --execute");
         assert!(!refused.ok && refused.stderr.contains("cluster recover"), "{refused:?}");
         let line = format!("doctor --data {}", node.data.display());
         let advice = cluster.try_run(&line).stdout;
-        assert!(advice.contains("is damaged") && !advice.contains("--give-up"), "{advice}");
+        assert!(advice.contains("is damaged") && !advice.contains("--skip-corrupt"), "{advice}");
         let node = cluster.node(id);
         let logged = node.log().len();
         node.start();

@@ -45,7 +45,7 @@ fn a_damaged_replica_is_fetched_again_without_a_reader() {
     copy_dir(&folder, &backup);
     c.write("t", 300..400);
     let intact = content(&folder);
-    let give_up = format!("doctor --data {} --give-up t-0 --execute", data.display());
+    let give_up = format!("doctor --data {} --skip-corrupt t-0 --execute", data.display());
     let faults: [(&str, &dyn Fn()); 8] = [
         ("a short log", &|| edit(&folder, usize::MAX, |b| b.truncate(b.len() / 2))),
         ("a flipped record", &|| edit(&folder, 1, |b| b[70] ^= 1)),
@@ -54,7 +54,7 @@ fn a_damaged_replica_is_fetched_again_without_a_reader() {
         ("a lost first segment", &|| fs::remove_file(&segments(&folder)[0]).unwrap()),
         ("a lost folder", &|| fs::remove_dir_all(&folder).unwrap()),
         ("a restored folder", &|| copy_dir(&backup, &folder)),
-        ("--give-up", &|| {
+        ("--skip-corrupt", &|| {
             edit(&folder, 1, |b| b[70] ^= 1);
             assert!(command(&servers, &give_up, "").ok);
         }),

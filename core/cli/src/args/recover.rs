@@ -24,7 +24,7 @@ pub struct Recover {
     /// Move a node that --keep named to the recovered cluster, whose token is in WELLHEAD_TOKEN
     #[arg(long, conflicts_with_all = ["keep", "new_cluster"])]
     pub rejoin: bool,
-    /// Do it; without this flag the command only shows what may be lost
+    /// Apply the recovery; without this flag the command only shows what may be lost
     #[arg(long)]
     pub execute: bool,
 }

@@ -1,4 +1,4 @@
-//! `wellhead cluster ...`: nodes that are one cluster, and how safe its records are.
+//! `wellhead cluster` and its subcommands.
 
 mod leave;
 mod plan;

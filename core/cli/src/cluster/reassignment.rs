@@ -1,5 +1,4 @@
-//! Moves of replicas that a person asks for: begun, watched and told. Owns: what is printed, and
-//! how long is waited. Does not own: the plan (`plan`).
+//! Starts partition reassignments and elections, and reports their progress. `plan` computes them.
 
 use super::plan::{Layout, Moves};
 use crate::connect::Cluster;
@@ -16,7 +15,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Lines of a plan that are shown.
 const SHOWN_MAX: usize = 20;
 
-/// Partitions that another node leads than the one that is to, which could.
+/// Partitions whose preferred leader is in the ISR but does not lead.
 fn non_preferred_leaders(known: &Metadata) -> Vec<TopicPartition> {
     let all = known.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
     let could = all.filter(|(_, p)| {
@@ -25,7 +24,7 @@ fn non_preferred_leaders(known: &Metadata) -> Vec<TopicPartition> {
     could.map(|(t, p)| TopicPartition::new(t.name.clone(), p.id)).collect()
 }
 
-/// Gives each partition of the topic so many copies, and waits until they are whole.
+/// Changes a topic's replication factor and waits for the reassignment.
 pub fn replicate(
     cluster: &Cluster,
     admin: &Admin,
@@ -35,7 +34,7 @@ pub fn replicate(
 ) -> CommandResult {
     let moves = Layout::read(cluster, admin)?.replicate(topic, factor).map_err(|nodes| {
         Failure::new(format!(
-            "{factor} copies need {factor} nodes, and the cluster has {nodes} available"
+            "{factor} replicas need {factor} nodes, and the cluster has {nodes} available"
         ))
         .hint("`wellhead serve --join` adds one.")
     })?;
@@ -66,13 +65,13 @@ pub fn rebalance(cluster: &Cluster, admin: &Admin, out: &mut Out, execute: bool)
     }
     if !non_preferred.is_empty() {
         note(format_args!(
-            "{} partition(s) are led by another node than the first of their replicas. The first \
-             one leads again with --execute.",
+            "{} partition(s) are not led by their preferred replica. --execute holds \
+             preferred elections.",
             non_preferred.len()
         ));
     }
     if !execute {
-        note("This is the plan; --execute does it.");
+        note("This is the plan; --execute applies it.");
         return Ok(());
     }
     run(cluster, admin, out, &moves, true)?;

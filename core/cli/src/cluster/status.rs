@@ -1,4 +1,4 @@
-//! `wellhead cluster status`: the nodes, and how safe the cluster's records are.
+//! `wellhead cluster status`: the nodes, the metadata quorum and replication health.
 
 use super::plan::Layout;
 use super::some_of;
@@ -16,8 +16,7 @@ const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(5);
 pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> CommandResult {
     let metadata = admin.metadata(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
     let quorum = match admin.keepers(cluster.timeout.min(CONTROLLER_TIMEOUT)) {
-        // Nodes of Apache Kafka that do nothing but decide are no brokers, and nobody here
-        // knows whether they are up.
+        // Kafka's dedicated controllers are not brokers, so their liveness is unknown here.
         Ok((voters, _)) if voters.iter().all(|v| metadata.brokers.iter().all(|b| b.id != *v)) => {
             Some(Default::default())
         }
@@ -86,9 +85,9 @@ fn status(out: &mut Out, layout: &Layout, quorum: Option<&(Vec<i32>, Vec<i32>)>)
     let id = metadata.cluster_id.as_deref().unwrap_or("?");
     let no_quorum = lacks_quorum(metadata, voters);
     let leads = if no_quorum {
-        "nobody leads its metadata".to_owned()
+        "no active controller".to_owned()
     } else {
-        format!("node {} leads its metadata", metadata.controller_id)
+        format!("node {} is the controller", metadata.controller_id)
     };
     out.line(&format!("Cluster {id}: {nodes} node(s), {leads}"))?;
     let row = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
@@ -116,16 +115,16 @@ fn status(out: &mut Out, layout: &Layout, quorum: Option<&(Vec<i32>, Vec<i32>)>)
         let down = if down.is_empty() {
             String::new()
         } else {
-            format!(" Down for longer: {}.", down.join(", "))
+            format!(" Known to be down: {}.", down.join(", "))
         };
         return Err(Failure::new(
-            "Too few of the nodes that decide about topics and leaders are up, or can be reached \
-             from here: what stands here is what was known last, and no change can be made",
+            "The metadata quorum has no reachable majority: this status may be stale, and the \
+             cluster accepts no metadata changes",
         )
         .hint(format!(
-            "Start the others, or look at the network between them.{down} If a majority of the \
-             voters is lost for good, stop a surviving node and run `wellhead cluster recover \
-             --data DIR` (docs/guides/recovery.md)."
+            "Start the other nodes, or check the network between them.{down} If a majority of \
+             the voters is lost for good, stop a surviving node and run `wellhead cluster \
+             recover --data DIR` (docs/guides/recovery.md)."
         )));
     }
     let alone = voters.filter(|v| v.len() == 1 && counts.len() == 2).map(|v| v[0]);
@@ -209,7 +208,6 @@ fn replica_counts(
     counts
 }
 
-/// Whether nobody can decide anything: too few of the voters are up.
 fn lacks_quorum(metadata: &Metadata, voters: Option<&[i32]>) -> bool {
     let up =
         |all: &[i32]| all.iter().filter(|v| metadata.brokers.iter().any(|b| b.id == **v)).count();
@@ -217,7 +215,7 @@ fn lacks_quorum(metadata: &Metadata, voters: Option<&[i32]>) -> bool {
         || voters.is_none_or(|all| !all.is_empty() && up(all) <= all.len() / 2)
 }
 
-/// Who decides about topics and leaders, where that is in danger.
+/// A warning if the metadata quorum is at risk.
 fn quorum_warning(metadata: &Metadata, voters: Option<&[i32]>) -> Option<String> {
     let voters = voters?;
     let down: Vec<String> = voters
@@ -228,8 +226,8 @@ fn quorum_warning(metadata: &Metadata, voters: Option<&[i32]>) -> Option<String>
     let (all, up) = (voters.len(), voters.len() - down.len());
     if let ([only], 3..) = (voters, metadata.brokers.len()) {
         return Some(format!(
-            "So far node {only} alone decides about topics and leaders. If it died, the cluster \
-             would take no changes and find no new leaders."
+            "Node {only} is the only voter so far. If it failed, metadata changes and leader \
+             elections would stop."
         ));
     }
     if down.is_empty() || all < 3 {
@@ -237,18 +235,15 @@ fn quorum_warning(metadata: &Metadata, voters: Option<&[i32]>) -> Option<String>
     }
     let more = up.saturating_sub(all / 2 + 1);
     let then = match more {
-        0 => "If one more of them died, the cluster would take no changes and find no new leaders"
-            .to_owned(),
-        n => format!("{n} more of them may die before the cluster takes no changes"),
+        0 => {
+            "If one more voter failed, metadata changes and leader elections would stop".to_owned()
+        }
+        n => format!("The quorum tolerates {n} more failure(s)"),
     };
-    Some(format!(
-        "{up} of the {all} nodes that decide about topics and leaders are up; node {} is down. \
-         {then}.",
-        down.join(", ")
-    ))
+    Some(format!("{up} of the {all} voters are up; node {} is down. {then}.", down.join(", ")))
 }
 
-/// What hangs on how many nodes.
+/// Counts of partitions by the size of their ISR.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct ReplicationHealth {
     partitions: usize,
@@ -280,7 +275,7 @@ impl ReplicationHealth {
         all
     }
 
-    /// For a person. `alone`: who decides alone, where there are two nodes.
+    /// `alone` is the sole voter of a two-node cluster.
     fn summary(&self, alone: Option<i32>) -> Vec<String> {
         let mut lines = Vec::new();
         match (self.single_isr, self.partitions) {
@@ -308,8 +303,8 @@ impl ReplicationHealth {
         }
         if let Some(first) = alone {
             lines.push(format!(
-                "With two nodes the cluster takes no changes while node {first} is down; a third \
-                 node ends that."
+                "With two nodes, metadata cannot change while node {first} is down; add a \
+                 third node."
             ));
         }
         lines
@@ -350,7 +345,7 @@ mod tests {
         assert_eq!(quorum_warning(&up(&[1, 2, 3]), Some(&[1, 2, 3])), None);
         assert_eq!(quorum_warning(&up(&[1]), Some(&[1])), None);
         let lines = quorum_warning(&up(&[1, 2, 3]), Some(&[1])).unwrap();
-        assert!(lines.contains("node 1 alone decides"), "{lines}");
+        assert!(lines.contains("Node 1 is the only voter"), "{lines}");
         let lines = quorum_warning(&up(&[1, 3, 4]), Some(&[1, 2, 3])).unwrap();
         assert!(
             lines.contains("2 of the 3")
@@ -359,7 +354,7 @@ mod tests {
             "{lines}"
         );
         let lines = quorum_warning(&up(&[1, 2, 3, 4]), Some(&[1, 2, 3, 4, 5])).unwrap();
-        assert!(lines.contains("1 more of them may die"), "{lines}");
+        assert!(lines.contains("tolerates 1 more failure"), "{lines}");
         assert!(
             lacks_quorum(&up(&[1]), None)
                 && lacks_quorum(&up(&[1]), Some(&[1, 2, 3]))

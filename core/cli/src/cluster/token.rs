@@ -29,7 +29,8 @@ pub fn run(out: &mut Out, Token { data, new, rotate, skip }: Token) -> CommandRe
         (Broker::cluster_token(&data)?, "the other machine", "THIS-HOST:9092")
     };
     note(format!(
-        "Whoever has this token can join the cluster and read everything in it. On {machines}:"
+        "Keep this token secret: it grants cluster membership and access to all data. On \
+         {machines}:"
     ));
     note(format!("  WELLHEAD_TOKEN=... wellhead serve --listen HOST:9092 --join {seeds}"));
     if out.json { out.value(&json!({ "token": token })) } else { out.line(&token) }

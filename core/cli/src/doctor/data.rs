@@ -1,5 +1,4 @@
-//! What `wellhead serve` will say of the data directories: it is asked, on a disk that does not
-//! change.
+//! Checks the data directories by running the broker's startup on a read-only overlay.
 
 use super::disk;
 use super::report::{Findings, Level};
@@ -64,7 +63,8 @@ fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
     let shown = dir.display();
     match fs::metadata(dir) {
         Err(_) if known.is_empty() => {
-            return found.ok(ABOUT, format!("{shown} is not there yet; `wellhead serve` makes it"));
+            return found
+                .ok(ABOUT, format!("{shown} does not exist yet; `wellhead serve` creates it"));
         }
         Ok(m) if m.is_dir() => {}
         _ => return,
@@ -81,7 +81,7 @@ fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
         .len();
     if !wrong.is_empty() {
         let seen = format!(
-            "not all of {shown} is served: {} thing(s) are wrong in {partitions} partition(s)",
+            "not all of {shown} is served: {} problem(s) in {partitions} partition(s)",
             wrong.len()
         );
         found.add(Level::Problem, ABOUT, seen, None);
@@ -100,7 +100,7 @@ fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
         found.add(Level::Problem, about(&f), &f.what, Some(advice(&f, dir, partitions == 1)));
     }
     for f in repairable {
-        found.add(Level::Ok, about(&f), format!("{}; the next start mends it", f.what), None);
+        found.add(Level::Ok, about(&f), format!("{}; the next start repairs it", f.what), None);
     }
 }
 
@@ -123,9 +123,9 @@ fn advice(f: &Finding, dir: &Path, one: bool) -> String {
                 .to_owned()
         }
         Some(_) if f.passable && care::is_member(dir) => format!(
-            "Start the node: it repairs a replicated partition from the other replicas. Only if \
-             there is no other copy, this shows what is lost: wellhead doctor --data {} --give-up \
-             TOPIC-NUMBER",
+            "Start the node: it repairs a replicated partition from the other replicas. Only \
+             if there is no other copy, this shows what is lost: wellhead doctor --data {} \
+             --skip-corrupt TOPIC-NUMBER",
             dir.display()
         ),
         Some(_) if care::is_member(dir) => format!(
@@ -135,7 +135,8 @@ fn advice(f: &Finding, dir: &Path, one: bool) -> String {
         Some((topic, partition)) if f.passable => {
             let name = if one { format!("{topic}-{partition}") } else { "TOPIC-NUMBER".to_owned() };
             format!(
-                "{way}. This tells what is lost then: wellhead doctor --data {} --give-up {name}",
+                "{way}. This shows what would be lost: wellhead doctor --data {} \
+                 --skip-corrupt {name}",
                 dir.display()
             )
         }
@@ -150,7 +151,7 @@ fn check_directory(found: &mut Findings, dir: &Path, several: bool) {
         Ok(m) if !m.is_dir() => {
             return found.problem(
                 ABOUT,
-                format!("{shown} is no directory"),
+                format!("{shown} is not a directory"),
                 "Choose another with --data DIR.",
             );
         }
@@ -164,8 +165,8 @@ fn check_directory(found: &mut Findings, dir: &Path, several: bool) {
         _ => {}
     }
     if dir.join(".wellhead-sync-failed").exists() {
-        let advice = "Restart the machine: its memory may hold what the disk does not. Then look \
-                      at the disk's health (smartctl -a, dmesg).";
+        let advice = "Restart the machine: its page cache may hold data that is not on the disk. Then \
+             check the disk's health (smartctl -a, dmesg).";
         found.problem(ABOUT, format!("a sync failed in {shown}"), advice);
     }
     // What is not there yet will be made in the nearest one above it that is.

@@ -1,4 +1,4 @@
-//! What lies under a data directory: its file system, the room on it, how long a sync takes.
+//! Checks a data directory's file system, free space and fsync latency.
 
 use super::report::{Findings, Level};
 use rustix::fs::statfs;
@@ -16,8 +16,8 @@ const SYNC_SLOW: Duration = Duration::from_millis(20);
 
 /// The numbers by which Linux names file systems (linux/magic.h).
 fn file_system(kind: i64) -> Option<(Level, &'static str, &'static str)> {
-    const NETWORK: &str = "Whether a sync there is a sync is up to the other side. A disk of this \
-                           machine is the safe choice.";
+    const NETWORK: &str =
+        "The server of this file system decides whether fsync is durable. A local disk is safer.";
     Some(match kind & 0xffff_ffff {
         0x0102_1994 | 0x8584_58f6 => (
             Level::Problem,
@@ -30,7 +30,7 @@ fn file_system(kind: i64) -> Option<(Level, &'static str, &'static str)> {
         0x794c_7630 => (
             Level::Warning,
             "a container's own layer (overlayfs)",
-            "It goes with the container. Mount a volume there.",
+            "The data is deleted with the container. Mount a volume there.",
         ),
         _ => return None,
     })
@@ -49,8 +49,8 @@ pub fn check(found: &mut Findings, place: &Path, several: bool) {
         }
         let free = s.f_bavail.saturating_mul(s.f_bsize as u64);
         if free < FREE_MIN {
-            let advice = "A full disk refuses records until there is room again. Make some, or \
-                          bound topics with retention.bytes.";
+            let advice = "The broker rejects records while the disk is full. Free some space, or limit \
+                 topics with retention.bytes.";
             found.warning("free space", label(format!("{} MB", free >> 20)), advice);
         } else {
             found.ok("free space", label(format!("{} GB", free >> 30)));
@@ -65,13 +65,13 @@ pub fn check(found: &mut Findings, place: &Path, several: bool) {
             );
         }
         Ok(median) if median < SYNC_TOO_QUICK => {
-            let advice = "No disk is that quick without a battery: somebody between may answer \
-                          before the data is safe (a virtual machine's cache mode, a memory disk).";
+            let advice = "Only a battery-backed cache is this fast. A virtual machine's cache mode or \
+                 a RAM disk may acknowledge fsync before the data is durable.";
             found.warning("sync", label(format!("{} us", median.as_micros())), advice);
         }
         Ok(median) if median > SYNC_SLOW => {
-            let advice = "Every acks=all of class fsync waits that long; many producers share one \
-                          sync. An SSD takes a tenth of it.";
+            let advice = "With fsync durability, every acks=all request waits this long, although \
+                 producers share a sync. An SSD is about ten times faster.";
             found.warning("sync", label(format!("{} ms", median.as_millis())), advice);
         }
         Ok(median) => found.ok(

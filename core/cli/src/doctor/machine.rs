@@ -1,4 +1,4 @@
-//! What the machine gives a broker: open files, a clock, memory.
+//! Checks the open-file limit, the clock and the available memory.
 
 use super::report::Findings;
 use rustix::process::{Resource, getrlimit};
@@ -45,7 +45,7 @@ pub fn check(found: &mut Findings) {
             found.warning(
                 "memory",
                 format!("{} MB are available", bytes >> 20),
-                "Reads come from the disk then; some hundred MB for the page cache are well spent.",
+                "Reads will go to the disk. Leave a few hundred MB for the page cache.",
             );
         }
         Some(bytes) => found.ok("memory", format!("{} MB are available", bytes >> 20)),

@@ -1,9 +1,7 @@
-//! `wellhead doctor`: what is wrong, or will be, with this machine, data directories, a set-up and
-//! a cluster as it looks from here.
+//! `wellhead doctor`: checks the machine, data directories, configuration and cluster.
 //!
-//! Owns: the order of the checks and the exit code. Each check gives one finding, good or bad, so
-//! that what was looked at can be seen. Changes nothing, but where `--give-up` is told to: for the
-//! time of a sync it writes one file of its own, which it removes.
+//! Every check reports a finding, also if it passes. Without `--skip-corrupt --execute` nothing is
+//! changed, except for one temporary file that measures fsync.
 
 mod data;
 mod disk;
@@ -20,7 +18,7 @@ use report::{Findings, Level};
 
 pub fn run(global: &Global, args: &Doctor) -> CommandResult {
     let plan = serve::plan(&args.as_serve())?;
-    if let Some(partition) = &args.give_up {
+    if let Some(partition) = &args.skip_corrupt {
         return skip_corrupt::run(global, &plan, partition, args.execute);
     }
     let mut found = Findings::default();

@@ -1,4 +1,4 @@
-//! Where a broker listens, and a cluster as its clients see it.
+//! Checks the listeners, and the cluster as a client sees it.
 
 use super::report::Findings;
 use crate::address::{host, is_loopback, is_wildcard, try_connect};
@@ -34,12 +34,12 @@ pub fn listeners(
         if is_wildcard(host(a)) {
             found.problem(
                 "advertised.listeners",
-                format!("{a} is no address that a client could connect to"),
+                format!("{a} is a wildcard address, to which clients cannot connect"),
                 "Name the host as clients reach it.",
             );
         } else if open.is_some() && is_loopback(host(a)) {
-            let advice = "Clients on other machines are told to connect to themselves. Name the \
-                          host as they reach it, or leave the property out.";
+            let advice = "Clients on other machines would connect to themselves. Name the host as they \
+                 reach it, or remove the property.";
             found.problem(
                 "advertised.listeners",
                 format!("{a} is each client's own machine"),
@@ -59,19 +59,16 @@ pub fn cluster(found: &mut Findings, global: &Global) {
         } else {
             found.ok(
                 ABOUT,
-                format!(
-                    "none at {}; name one with -b HOST:PORT to have it looked at",
-                    cluster.bootstrap
-                ),
+                format!("none at {}; check another with -b HOST:PORT", cluster.bootstrap),
             );
         };
     }
-    let mut advice = "Something listens there that is no Kafka-protocol broker, or wants TLS.";
+    let mut advice = "The listener there is not a Kafka-protocol broker, or requires TLS.";
     let answered = cluster.admin().and_then(|admin| {
         let begun = Instant::now();
         let metadata = admin.metadata(None, cluster.timeout).map_err(|e| {
             if e.code == Code::AUTHENTICATION {
-                advice = "Look at the user, the password and the mechanism.";
+                advice = "Check the user, the password and the mechanism.";
             }
             cluster.failure(&e)
         })?;
@@ -133,11 +130,11 @@ fn advertised(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: 
     for b in metadata.brokers.iter().filter(|b| b.port > 0) {
         let address = format!("{}:{}", b.host, b.port);
         if is_wildcard(&b.host) || (far && is_loopback(&b.host)) {
-            let advice = "It sends every client there after the first answer: set \
-                          advertised.listeners to the host as clients reach it.";
+            let advice = "Clients connect to this address after bootstrapping: set \
+                 advertised.listeners to the host as clients reach it.";
             found.problem(
                 "advertised address",
-                format!("broker {} says that it is at {address}", b.id),
+                format!("broker {} advertises {address}", b.id),
                 advice,
             );
         } else if let Err(e) = try_connect(&address, timeout) {
@@ -150,22 +147,28 @@ fn advertised(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: 
             };
             found.problem(
                 "advertised address",
-                format!("broker {} says that it is at {address}, and from here: {e}", b.id),
+                format!(
+                    "broker {} advertises {address}, which is unreachable from here: {e}",
+                    b.id
+                ),
                 advice,
             );
         } else if let Some(e) = probe_broker(admin, b.id, timeout) {
             found.problem(
                 "advertised address",
-                format!("broker {} takes connections at {address}, and gives no answer: {e}", b.id),
-                "Its process stands still, or this client does not get in there.",
+                format!(
+                    "broker {} accepts connections at {address}, but does not respond: {e}",
+                    b.id
+                ),
+                "Its process is stalled, or this client cannot authenticate there.",
             );
         } else {
-            found.ok("advertised address", format!("{address} is reached"));
+            found.ok("advertised address", format!("{address} is reachable"));
         }
     }
 }
 
-/// Why this very broker gives no answer. A refusal for want of a right is one.
+/// The error if this broker does not respond. An authorization error counts as a response.
 fn probe_broker(admin: &Admin, broker: i32, timeout: Duration) -> Option<Error> {
     let resource = ConfigResource { kind: ResourceType::Broker, name: broker.to_string() };
     let response = admin.describe_configs(&[resource], timeout);
@@ -178,7 +181,7 @@ fn controller(found: &mut Findings, metadata: &Metadata) {
     if metadata.controller_id < 0 {
         found.problem(
             "cluster",
-            "no node that answers knows a controller, and what they tell may be old",
+            "no reachable node knows a controller, so the metadata may be stale",
             "Too few nodes are up, or they do not reach each other: `wellhead cluster status`.",
         );
     }
@@ -203,7 +206,7 @@ fn partitions(found: &mut Findings, metadata: &Metadata) {
     if behind > 0 {
         found.warning(
             "replicas",
-            format!("{behind} partition(s) have replicas that are behind"),
+            format!("{behind} partition(s) are under-replicated"),
             "A broker is down or slow; a second failure may lose what acks=1 acknowledged.",
         );
     }
@@ -221,7 +224,7 @@ fn durability(found: &mut Findings, cluster: &Cluster, admin: &Admin, broker: i3
         match durability.as_deref() {
             Some("page-cache") => found.warning(
                 "durability",
-                "page-cache: a power cut may take records that were acknowledged",
+                "page-cache: a power loss may lose acknowledged records",
                 "That is Kafka's own default, which relies on replicas. With one node set \
                  wellhead.durability=fsync.",
             ),

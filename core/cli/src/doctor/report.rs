@@ -1,4 +1,4 @@
-//! What the checks found, and how it is told.
+//! The findings of the checks, as text or JSON.
 
 use crate::fail::CommandResult;
 use crate::global::Global;

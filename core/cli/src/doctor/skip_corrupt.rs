@@ -1,4 +1,4 @@
-//! `wellhead doctor --give-up TOPIC-PARTITION`: the way past records that cannot be read.
+//! `wellhead doctor --skip-corrupt TOPIC-PARTITION`: discards unreadable records.
 
 use crate::fail::{CommandResult, Failure};
 use crate::global::Global;
@@ -12,7 +12,7 @@ pub fn run(global: &Global, plan: &Plan, partition: &str, execute: bool) -> Comm
     let parsed =
         partition.rsplit_once('-').and_then(|(topic, n)| Some((topic, n.parse::<i32>().ok()?)));
     let Some((topic, number)) = parsed else {
-        return Err(Failure::new(format!("\"{partition}\" is no partition"))
+        return Err(Failure::new(format!("\"{partition}\" is not a partition"))
             .hint("Name it as its folder is named: TOPIC-NUMBER."));
     };
     let passed =
@@ -28,7 +28,7 @@ pub fn run(global: &Global, plan: &Plan, partition: &str, execute: bool) -> Comm
         out.line(&describe_loss(partition, p, execute))?;
     }
     if passed.is_empty() {
-        out.line(&format!("{partition} has nothing that cannot be read."))?;
+        out.line(&format!("{partition} has no corrupt records."))?;
     }
     out.flush()?;
     if !execute && !passed.is_empty() {

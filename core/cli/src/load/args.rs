@@ -1,4 +1,4 @@
-//! What may be typed behind `wellhead load`.
+//! The arguments of `wellhead load`.
 
 use crate::fail::{Failure, Result};
 use std::path::PathBuf;
@@ -6,38 +6,38 @@ use wellhead_files::ReadOptions;
 
 #[derive(clap::Args, Debug, Default)]
 pub struct Load {
-    /// CSV, TSV, XLSX, JSON, Parquet, Avro or logs, packed or not; "-" is standard input, "*"
-    /// stands for any letters
+    /// CSV, TSV, XLSX, JSON, Parquet, Avro or log files, optionally compressed; globs work, and "-"
+    /// is standard input
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
-    /// Where the rows go; the topic is made if it is not there [default: the first file's name]
+    /// The target topic, created if missing [default: the first file's name]
     #[arg(short = 't', long, value_name = "TOPIC")]
     pub topic: Option<String>,
-    /// The column that is the records' key
+    /// The column to use as the record key
     #[arg(short = 'k', long, value_name = "COLUMN")]
     pub key: Option<String>,
-    /// The column that is the records' time [default: the time of loading]
+    /// The column to use as the record timestamp [default: the time of loading]
     #[arg(long, value_name = "COLUMN")]
     pub time: Option<String>,
-    /// How the records are written [default: json, and a log's lines as they are]
+    /// The record format [default: json, or text for a log]
     #[arg(long, value_name = "FORMAT", value_parser = ["json", "csv", "text", "avro"])]
     pub format: Option<String>,
-    /// The schema registry that gets the schema of avro [default: $WELLHEAD_REGISTRY]
+    /// The schema registry for --format avro [default: $WELLHEAD_REGISTRY]
     #[arg(short = 'r', long, value_name = "URL")]
     pub registry: Option<String>,
-    /// Show how the files are understood and their first rows, and load nothing
+    /// Show the detected format and the first rows, and load nothing
     #[arg(short = 'n', long)]
     pub dry_run: bool,
     /// Load nothing if a row cannot be read, or if a guess would drop or move values
     #[arg(long)]
     pub strict: bool,
-    /// Load a file that is in the topic already once more
+    /// Load a file even if it was loaded before
     #[arg(long)]
     pub again: bool,
-    /// Partitions of a topic that is made [default: the broker's num.partitions]
+    /// Partitions of a new topic [default: the broker's num.partitions]
     #[arg(long, short = 'p', value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub partitions: Option<i32>,
-    /// Replicas of a topic that is made [default: the broker's default.replication.factor]
+    /// The replication factor of a new topic [default: the broker's default.replication.factor]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..=32_767))]
     pub replication_factor: Option<i32>,
     /// Compress the records: gzip, snappy, lz4, zstd
@@ -47,32 +47,32 @@ pub struct Load {
     pub file: File,
 }
 
-/// What corrects a guess. The names are those of `wellhead_files::NAMES`.
+/// Overrides of the format detection, named as in `wellhead_files::NAMES`.
 #[derive(clap::Args, Debug, Default, Clone)]
-#[command(next_help_heading = "Where a file is understood wrongly")]
+#[command(next_help_heading = "File format overrides")]
 pub struct File {
-    /// What the file is: csv, xlsx, json, parquet, avro, text
+    /// The file format: csv, xlsx, json, parquet, avro, text
     #[arg(long, value_name = "FORMAT")]
     pub file_format: Option<String>,
-    /// Its encoding, such as utf-8, windows-1252 or shift_jis
+    /// The encoding, such as utf-8, windows-1252 or shift_jis
     #[arg(long, value_name = "NAME")]
     pub encoding: Option<String>,
-    /// What stands between fields: one character, or comma, semicolon, tab, pipe
+    /// The field separator: one character, or comma, semicolon, tab, pipe
     #[arg(long, visible_alias = "delimiter", value_name = "CHARACTER", allow_hyphen_values = true)]
     pub separator: Option<String>,
-    /// What fields may be enclosed in: one character, or none
+    /// The quote character, or none
     #[arg(long, value_name = "CHARACTER")]
     pub quote: Option<String>,
-    /// What stands before a number's fraction: . or ,
+    /// The decimal separator: . or ,
     #[arg(long, value_name = "CHARACTER")]
     pub decimal: Option<String>,
-    /// Whether a row names the columns: yes or no
+    /// Whether the file has a header row: yes or no
     #[arg(long, value_name = "YES")]
     pub header: Option<String>,
-    /// Lines above the header
+    /// The number of lines to skip before the header
     #[arg(long, value_name = "LINES")]
     pub skip: Option<String>,
-    /// Names of the columns, with commas between
+    /// Column names, separated by commas
     #[arg(long, value_name = "NAME,...")]
     pub names: Option<String>,
     /// The type of a column: bool, int, float, string, timestamp, json, or excel for a
@@ -82,14 +82,14 @@ pub struct File {
     /// The order in dates such as 01/02/2024: dmy, mdy, ymd
     #[arg(long, value_name = "ORDER")]
     pub dates: Option<String>,
-    /// The array of rows in an object of JSON, such as features or result.records; none takes the
-    /// object as the row
+    /// The JSON field that holds the array of rows, such as features or result.records; none reads
+    /// the object as one row
     #[arg(long, value_name = "NAME")]
     pub member: Option<String>,
-    /// A text that stands for no value; may be repeated
+    /// A string to read as null; may be repeated
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     pub null: Vec<String>,
-    /// Whether spaces around a value belong to it: yes or no
+    /// Whether to keep spaces around values: yes or no
     #[arg(long, value_name = "YES")]
     pub spaces: Option<String>,
     /// Skip lines that begin with this character, such as #

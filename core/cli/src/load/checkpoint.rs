@@ -1,15 +1,13 @@
-//! What is in a topic of a file already, so that a load that was interrupted goes on and does not
-//! double its rows.
+//! Checkpoints that let an interrupted load resume without duplicates.
 //!
-//! Now and then a load waits until all that it sent is acknowledged, and commits to a group of its
-//! own: the rows until there, and where each partition ended. Who comes after it skips those rows,
-//! and looks at what was appended since: a row whose record is there is not sent again. Only
-//! records that somebody else wrote at that time, with the same key and value, could be taken for
-//! ours.
+//! A load periodically waits for its acknowledgements, then commits its row count and the
+//! partitions' end offsets to a consumer group. The next load skips those rows, and any row whose
+//! record was appended since. Only another producer's record with the same key and value could be
+//! mistaken for one.
 //!
 //! Each checkpoint goes to two groups. One is named by the file's content, and recognizes a copy.
-//! The other is named by its path, and recognizes a file that has grown or changed: the checkpoint
-//! has a checksum of the records that were loaded.
+//! The other is named by its path, and recognizes a grown or changed file by the checksum of the
+//! loaded records.
 
 use crc_fast::{CrcAlgorithm, Digest};
 use std::collections::HashMap;
@@ -80,7 +78,7 @@ pub struct History {
     pub same_ends: Option<Checkpoint>,
 }
 
-/// The place in a group where a load says how far it is.
+/// Reads and commits the checkpoints of one file and topic.
 pub struct CheckpointStore<'a> {
     admin: &'a Admin,
     file: FileId,
@@ -246,7 +244,7 @@ impl<'a> CheckpointStore<'a> {
     }
 }
 
-/// Records that are there already, each as often as it is.
+/// The multiset of records that were appended after the last checkpoint.
 #[derive(Debug, Default)]
 pub struct DeliveredRecords(HashMap<(u64, usize), u32>);
 impl DeliveredRecords {

@@ -1,9 +1,7 @@
-//! Brings files into a topic. Says nothing by itself: who runs it is told through `Watch`, and gets
-//! an `Outcome`.
+//! Loads files into a topic, in order. Progress goes to a [`LoadObserver`]; nothing is printed.
 //!
-//! Invariants: a row is in the topic once, or named as one that is not, whatever ends the job; the
-//! rows of a file go in its order. A job that is begun again after it was interrupted goes on
-//! behind what is there (`again`).
+//! However the job ends, each row is written once or reported as missing. A restarted job resumes
+//! from its `checkpoint`.
 
 use super::checkpoint::{Checkpoint, CheckpointStore, DeliveredRecords, FileId, History, checksum};
 use super::records::{RecordEncoder, Shape};
@@ -24,7 +22,7 @@ const ROWS_PER_POLL: u64 = 1_000;
 /// How long nothing may be heard of records that are on their way.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What is to be done.
+/// The settings of a load.
 #[derive(Clone, Debug, Default)]
 pub struct Job {
     pub topic: String,
@@ -81,7 +79,7 @@ pub enum Input {
     Reader(Box<Reader>),
 }
 
-/// Who runs a job.
+/// Receives the progress of a load, and can cancel it.
 pub trait LoadObserver {
     /// A file was opened and is understood so.
     fn opened(&mut self, reader: &Reader);
@@ -90,7 +88,7 @@ pub trait LoadObserver {
     fn should_continue(&mut self, reader: Option<&Reader>) -> bool;
 }
 
-/// What became of one file.
+/// The result for one file.
 #[derive(Debug, Default)]
 pub struct FileOutcome {
     pub name: String,
@@ -107,7 +105,7 @@ pub struct FileOutcome {
     pub why: Option<Error>,
     /// It was whole in the topic before, and nothing was done.
     pub already_loaded: bool,
-    /// Somebody wrote to the file meanwhile.
+    /// The file was modified during the load.
     pub changed: bool,
     /// Numbers without an end, which JSON does not have.
     pub infinite_numbers: u64,
@@ -263,7 +261,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
             Input::File(path) => match Reader::open(&path, &job.options) {
                 Ok(reader) => (Box::new(reader), Some(path)),
                 Err(e) if outcome.files.is_empty() => return Err(e),
-                // What became of the files before it is told as well.
+                // The results of earlier files are still reported.
                 Err(e) => {
                     let name = path.display().to_string();
                     outcome.files.push(FileOutcome {
@@ -338,7 +336,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
 }
 
 fn stopped() -> Error {
-    Error::new(Code::DESTROY, "it was asked to end")
+    Error::new(Code::DESTROY, "the load was cancelled")
 }
 
 struct FileSender<'a> {
@@ -545,7 +543,6 @@ impl FileSender<'_> {
     }
 }
 
-/// An address for everybody to see.
 fn without_credentials(url: &str) -> String {
     match url.split_once("://") {
         Some((scheme, rest)) => {

@@ -1,8 +1,5 @@
-//! `wellhead load`: files into a topic.
-//!
-//! This file is what a person sees of it. `job` does the work and is what Python runs too,
-//! `records` makes records of rows, `again` knows what is in the topic already, `args` what may be
-//! typed.
+//! `wellhead load` and its output. `job`, which Python uses too, does the work; `records` encodes
+//! rows, and `checkpoint` makes a load resumable.
 
 mod args;
 mod checkpoint;
@@ -144,8 +141,8 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
     let first = args.files.iter().find(|f| f.as_os_str() != "-");
     let topic = args.topic.clone().or_else(|| first.and_then(|f| topic_of(f)));
     let Some(topic) = topic else {
-        return Err(Failure::new("There is no name for the topic")
-            .hint("--topic NAME says where the rows go."));
+        return Err(Failure::new("The topic name cannot be derived from the input")
+            .hint("Set it with --topic NAME."));
     };
     let cluster = Cluster::new(global);
     cluster.check_reachable()?;
@@ -159,8 +156,8 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
         Some("text") => Some(Format::Text),
         Some("avro") => {
             let needed = || {
-                Failure::new("Avro's records name their schema by its id in a registry")
-                    .hint("--registry URL says where one is.")
+                Failure::new("Avro records need a schema registry")
+                    .hint("Set it with --registry URL.")
             };
             let registry = cluster.registry(args.registry.as_ref())?.ok_or_else(needed)?;
             Some(Format::Registered(Registered::value(&registry, &topic)))
@@ -233,14 +230,14 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
         print_skipped(&f.refused, &f.name, "is left out", "Row");
         if f.infinite_numbers > 0 {
             note(format_args!(
-                "{} of {} are infinite, which JSON does not have: they are null.",
+                "{} numbers of {} are infinite, which JSON does not have: they are null.",
                 grouped(f.infinite_numbers),
                 f.name
             ));
         }
         if f.changed {
             note(format_args!(
-                "{} was written to while it was read: load it again once it is whole.",
+                "{} was modified during the load: load it again when it is complete.",
                 f.name
             ));
         }
@@ -253,11 +250,11 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
                 String::new()
             };
             let text = format!(
-                "{} is not whole in {topic}: {} are there{lost} ({why})",
+                "{} is only partly loaded into {topic}: {} are there{lost} ({why})",
                 f.name,
                 rows(f.rows + f.already_present)
             );
-            failures.push(Failure::new(text).hint("The same command goes on behind them."));
+            failures.push(Failure::new(text).hint("Run the same command to resume."));
         } else if !global.json {
             let known =
                 if f.already_loaded { " already; --again loads them once more" } else { "" };

@@ -1,8 +1,5 @@
-//! Rows of a file as records: key, value and time.
-//!
-//! A row of JSON stays as it is written; every other one becomes an object with its columns, or
-//! what another format makes of it. Times are written as people and other programs read them, by
-//! ISO 8601, and days without a time as days.
+//! Encodes file rows as records with a key, value and timestamp. JSON rows keep their text. Other
+//! rows become JSON objects or the requested format, with ISO 8601 dates and times.
 
 use std::sync::Arc;
 use wellhead::streams::arrow::arrow_array::types::{
@@ -16,7 +13,8 @@ use wellhead::streams::{Field, Format, Type, calendar};
 use wellhead::{Error, Result};
 use wellhead_files::{Column, Reader, Texts, TimeUnit};
 
-/// What becomes of the rows.
+/// How rows map to records. Its Debug text is hashed into stored checkpoints, so its name and
+/// fields must not change.
 #[derive(Clone, Debug, Default)]
 pub struct Shape {
     /// The columns of the key, none or one.
@@ -101,8 +99,8 @@ impl RecordEncoder {
             && !matches!(c.field.ty, Type::Timestamp | Type::Int)
         {
             return Err(Error::invalid_arg(format!(
-                "column \"{}\" is {} and no time: if it holds dates, say how they are written \
-                 (dates, type {}=timestamp)",
+                "column \"{}\" is {}, not a timestamp: if it holds dates, declare their order \
+                 and type (dates, type {}=timestamp)",
                 c.field.name, c.field.ty, c.field.name
             )));
         }

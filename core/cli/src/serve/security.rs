@@ -1,4 +1,4 @@
-//! `--tls` and `--login`: the properties that they stand for, and the settings that clients need.
+//! `--tls` and `--sasl`: the properties that they set, and the settings that clients need.
 
 use super::last;
 use crate::address::is_loopback;
@@ -11,7 +11,7 @@ type Properties = Vec<(String, String)>;
 
 /// Upgrades the listeners that are unnamed or named PLAINTEXT. Others keep their mapping.
 pub fn apply_flags(args: &Serve, listen: String, properties: &mut Properties) -> Result<String> {
-    let protocol = match (args.login, args.tls) {
+    let protocol = match (args.sasl, args.tls) {
         (false, false) => return Ok(listen),
         (false, true) => "SSL",
         (true, false) => "SASL_PLAINTEXT",
@@ -40,7 +40,7 @@ pub fn apply_flags(args: &Serve, listen: String, properties: &mut Properties) ->
         let mapped = pairs.rfind(|(n, _)| n.trim().eq_ignore_ascii_case(name));
         mapped.map_or(name, |(_, protocol)| protocol).to_ascii_uppercase()
     };
-    for (given, flag, part) in [(args.tls, "--tls", "SSL"), (args.login, "--login", "SASL")] {
+    for (given, flag, part) in [(args.tls, "--tls", "SSL"), (args.sasl, "--sasl", "SASL")] {
         if given && !listeners.iter().any(|l| protocol_of(l).contains(part)) {
             return Err(Failure::new(format!(
                 "{flag} has no effect on {listen}: a named listener keeps its own protocol"
@@ -95,8 +95,8 @@ pub fn client_settings(broker: &Broker, ca_file: Option<&Path>) -> Vec<String> {
                 lines.push(format!("  sasl.mechanism={m} and a token"));
             }
             Some(m) => lines.push(format!(
-                "  sasl.mechanism={m}, sasl.username and sasl.password (`wellhead user add NAME` \
-                 makes users)"
+                "  sasl.mechanism={m}, sasl.username and sasl.password (`wellhead user add \
+                 NAME` creates users)"
             )),
             None => {}
         }

@@ -1,12 +1,11 @@
-//! How a statement fails.
+//! The errors of a statement.
 
 use crate::fail::Failure;
 use wellhead::{Code, Error};
 
 pub type Outcome<T = ()> = Result<T, StatementError>;
 
-/// What a statement ended by: something that was written, which has a place, or something that
-/// happened.
+/// An error in the SQL text, which has a position, or a runtime failure.
 pub enum StatementError {
     Sql(Error),
     Other(Failure),

@@ -1,5 +1,5 @@
-//! Where the prompt keeps what was typed: in the folder for state that the XDG base directories
-//! name. A history of former versions, in the home folder, is read as long as there is none there.
+//! The prompt's history file, in the XDG state directory. Until it exists, the legacy file in the
+//! home directory is read.
 
 use std::ffi::OsString;
 use std::os::unix::fs::DirBuilderExt;
@@ -10,7 +10,7 @@ pub struct History {
     former: Option<PathBuf>,
 }
 impl History {
-    /// None: nobody says where the home folder is.
+    /// `None` if no home directory is set.
     pub fn find(variable: impl Fn(&str) -> Option<OsString>) -> Option<History> {
         // A relative path is to be taken for none.
         let folder = |name: &str| variable(name).map(PathBuf::from).filter(|p| p.is_absolute());

@@ -1,4 +1,4 @@
-//! INSERT INTO ... VALUES: rows by hand, which are there when the statement ends.
+//! INSERT INTO ... VALUES, which returns when its rows are acknowledged.
 
 use super::error::{Outcome, StatementError};
 use crate::connect::Cluster;

@@ -1,6 +1,6 @@
-//! Words for the prompt itself, and what people type who come from psql, duckdb and sqlite3.
+//! Meta-commands of the prompt, including those of psql, DuckDB and sqlite3.
 
-/// What a line asks for that is no statement.
+/// A line that is not SQL.
 #[derive(Debug, PartialEq, Eq)]
 pub enum MetaCommand {
     Help,
@@ -39,16 +39,16 @@ pub fn parse_meta_command(text: &str) -> Option<MetaCommand> {
             Some(MetaCommand::File(rest.trim_matches('\'').to_owned()))
         }
         "c" | "connect" | "open" => Some(MetaCommand::Unsupported(format!(
-            "{word}: another cluster is another session, `wellhead sql --bootstrap HOST:PORT`"
+            "{word}: to use another cluster, start `wellhead sql --bootstrap HOST:PORT`"
         ))),
         "x" | "mode" | "json" | "a" => Some(MetaCommand::Unsupported(format!(
             "{word}: `wellhead sql --json` prints rows as JSON"
         ))),
         "copy" | "import" => Some(MetaCommand::Unsupported(format!(
-            "{word}: `wellhead load FILE` brings files into topics"
+            "{word}: `wellhead load FILE` loads files into topics"
         ))),
         _ => Some(MetaCommand::Unsupported(format!(
-            "There is no {word} here; help shows what there is, and statements end with ;"
+            "{word} is not a command; help lists them, and statements end with ;"
         ))),
     }
 }

@@ -1,7 +1,5 @@
-//! `wellhead sql`: statements from a prompt, a file, standard input or the command line.
-//!
-//! Owns: where statements come from, and how a session ends. What statements do is `session`'s,
-//! what a SELECT gives is `answer`'s, how rows look is `print`'s.
+//! `wellhead sql`: reads statements from a prompt, a file, standard input or the arguments.
+//! `session` executes them, `select` runs queries, and `print` formats rows.
 
 mod error;
 mod history;
@@ -65,14 +63,14 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
             session.script(&text).and_then(|()| finish(&mut session, args.keep_running, &signals))
         }
     };
-    // A session ends its queries at any rate; what went wrong first is what is told.
+    // Queries are always stopped, and the first error is returned.
     let stopped = session.queries.stop();
     drop(session);
     let closed = embedded.map_or(Ok(()), |b| b.close().map_err(Failure::from));
     done.and(stopped).and(closed)
 }
 
-/// The statements to run; None: there is somebody to type them.
+/// The script to run; `None` for an interactive prompt.
 fn script(args: &Sql) -> Result<Option<String>> {
     if !args.execute.is_empty() {
         return Ok(Some(args.execute.join(";\n")));
@@ -90,12 +88,10 @@ fn read(from: &mut dyn Read, name: &str) -> Result<String> {
         .map_err(|e| Failure::new(format!("Cannot read {name}: {e}")))?;
     if text.len() as u64 > SCRIPT_BYTES_MAX {
         return Err(Failure::new(format!(
-            "Cannot read {name}: it has more than the {} MB of a script",
+            "Cannot read {name}: it exceeds the limit of {} MB per script",
             SCRIPT_BYTES_MAX / 1_000_000
         ))
-        .hint(
-            "Several scripts may have more; `wellhead load` brings rows from files of any size.",
-        ));
+        .hint("Split the script, or use `wellhead load` for bulk data."));
     }
     Ok(text)
 }
@@ -105,8 +101,7 @@ fn read_file(path: &Path) -> Result<String> {
     read(&mut file, &path.display().to_string())
 }
 
-/// What a script started has worked on everything that was there when the script ended, or goes on
-/// until it is told to stop.
+/// Waits until the script's queries have caught up or, with `keep_running`, for a signal.
 fn finish(session: &mut Session, keep_running: bool, signals: &Signals) -> CommandResult {
     if !keep_running {
         return if signals.shutdown_requested() || signals.interrupts() > 0 {
@@ -122,7 +117,7 @@ fn finish(session: &mut Session, keep_running: bool, signals: &Signals) -> Comma
     let go_on = signals.not_interrupted();
     while go_on() {
         session.queries.failed()?;
-        // A signal comes on another thread; nobody waits longer than this for it.
+        // Signals arrive on another thread.
         std::thread::sleep(Duration::from_millis(200));
     }
     Ok(())

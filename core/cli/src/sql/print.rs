@@ -1,5 +1,5 @@
-//! Rows on a terminal, as a table that grows, or as lines of JSON. Rows go out as they come: what
-//! is held is the few by which the first columns get their widths.
+//! Prints rows as a table or JSON lines. Only the first rows are buffered, to choose the column
+//! widths.
 
 use crate::fail::CommandResult;
 use crate::output::{Out, escape};

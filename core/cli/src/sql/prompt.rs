@@ -1,5 +1,5 @@
-//! The prompt: lines until a semicolon, with history and editing. They are read on a thread of
-//! their own, so that a session that is asked to end does not wait for the next key.
+//! The interactive prompt, with editing and history. Input is read on its own thread, so shutdown
+//! does not wait for a key.
 
 use super::history::History;
 use super::meta_commands::{MetaCommand, parse_meta_command};
@@ -23,14 +23,14 @@ use wellhead::streams::sql::ended;
 pub const HELP: &str = "Statements end with ;
   CREATE STREAM | TABLE name (column type [KEY], ...) WITH (topic = '...', format = 'json', \
 timestamp = 'column')
-                                     says what a topic holds; WITH (partitions = n) makes the topic
+                                     declares a topic's columns; WITH (partitions = n) creates it
   CREATE STREAM | TABLE name AS SELECT ...
-                                     a query that fills a topic for as long as this session runs
-  INSERT INTO name SELECT ...        more rows for a stream, likewise
-  INSERT INTO name VALUES (...)      rows by hand
+                                     a continuous query into a topic, until this session ends
+  INSERT INTO name SELECT ...        a continuous query into an existing stream
+  INSERT INTO name VALUES (...)      writes literal rows
   SELECT ... FROM ... [WHERE] [GROUP BY ..., TUMBLE('10s')]
-                                     answers once, with what is there now
-  SELECT ... EMIT CHANGES [LIMIT n]  goes on until Ctrl-C
+                                     a one-off query of the current data
+  SELECT ... EMIT CHANGES [LIMIT n]  a continuous query, until Ctrl-C
   SHOW TOPICS | STREAMS | TABLES | QUERIES   DESCRIBE name   EXPLAIN SELECT ...
   TERMINATE query   DROP STREAM | TABLE name [DELETE TOPIC]   CREATE OR REPLACE ...
 \\d lists streams and tables, \\d name the columns of one, \\i FILE runs a file. help shows \
@@ -179,7 +179,7 @@ fn read_lines(asks: Receiver<Vec<String>>, lines: &Sender<rustyline::Result<Stri
     }
 }
 
-/// The terminal as it was before a line was begun, which nobody will finish.
+/// Restores the terminal mode after an abandoned line.
 fn restore_terminal(terminal: Option<&Termios>) {
     if let Some(t) = terminal {
         let _ = tcsetattr(std::io::stdin(), OptionalActions::Now, t);
@@ -246,7 +246,7 @@ pub fn run(session: &mut Session) -> CommandResult {
     }
     if session.queries.count() > 0 {
         print_line(format_args!(
-            "Ending {} queries; the same statements go on where they stopped.",
+            "Stopping {} queries; the same statements resume where they stopped.",
             session.queries.count()
         ));
     }

@@ -1,7 +1,5 @@
-//! The queries of a session: each is a program of its own between topics.
-//!
-//! Owns: how a CREATE ... AS or an INSERT INTO ... SELECT begins and ends, and what goes with it
-//! when it is replaced. What it makes is read from its topic, as by anybody else.
+//! The continuous queries of a session. Each CREATE ... AS or INSERT INTO ... SELECT runs as its
+//! own stream application between topics.
 
 use super::error::{Outcome, StatementError};
 use crate::connect::Cluster;
@@ -39,9 +37,8 @@ struct Running {
     into: String,
     reads: BTreeSet<String>,
     app: App,
-    /// Its failure was told.
     failure_reported: bool,
-    /// The rows that are in none of its answers, as far as they were told.
+    /// The dropped records that were reported so far.
     dropped: Told,
 }
 impl Running {
@@ -118,7 +115,7 @@ impl ContinuousQueries {
     ) -> Outcome<String> {
         let text = s.to_string();
         if let Some(q) = self.running.iter().find(|q| q.text == text) {
-            return Err(Error::invalid_arg(format!("{} does that already", q.id)).into());
+            return Err(Error::invalid_arg(format!("{} already runs this statement", q.id)).into());
         }
         let creates = match s {
             Statement::CreateAs { name, .. } => Some(name.as_str()),
@@ -137,7 +134,7 @@ impl ContinuousQueries {
             Config::new(format!("{PREFIX}{:016x}", plan_hash(&identity.json_for_naming())), "");
         config.client = self.cluster.properties(&[]);
         config.state_dir.clone_from(&self.state_dir);
-        // Rows are to be seen soon, and nobody waits for them in masses here.
+        // A short interval keeps an interactive session responsive.
         config.commit_interval_ms = 200;
         config.former = former;
         config.replication = self.replicas;
@@ -145,8 +142,8 @@ impl ContinuousQueries {
         if let Err(e) = app.wait_running(self.cluster.timeout) {
             let _ = app.stop(self.cluster.timeout);
             if e.code == Code::TOPIC_ALREADY_EXISTS {
-                let ways = "CREATE OR REPLACE ... begins anew without them, WITH (topic = '...') \
-                            takes another topic.";
+                let ways = "CREATE OR REPLACE ... discards them, and WITH (topic = '...') selects \
+                     another topic.";
                 return Err(Failure::new(e.message()).hint(ways).into());
             }
             return Err(StatementError::Other(self.cluster.failure(&e)));
@@ -161,8 +158,8 @@ impl ContinuousQueries {
         next.detach();
         *catalog = next;
         let what =
-            creates.map_or_else(|| format!("rows go into {into}"), |m| format!("{m} is made"));
-        let line = format!("{what}, by the query {id}");
+            creates.map_or_else(|| format!("Inserting into {into}"), |m| format!("Created {m}"));
+        let line = format!("{what} (query {id})");
         let creates = creates.map(str::to_owned);
         self.running.push(Running {
             id,
@@ -177,7 +174,7 @@ impl ContinuousQueries {
         Ok(line)
     }
 
-    /// CREATE OR REPLACE ... AS: the rows and the state of the former query go, and it begins anew.
+    /// CREATE OR REPLACE ... AS: discards the previous query's rows and state, and starts again.
     pub fn replace(&mut self, catalog: &mut Catalog, s: &Statement, name: &str) -> Outcome<String> {
         // A statement that is wrong replaces nothing.
         let mut plan = Plan::default();
@@ -195,7 +192,7 @@ impl ContinuousQueries {
             self.running.iter().find(|q| !of_it(q) && (q.into == topic || q.reads.contains(topic)))
         {
             return Err(Error::invalid_arg(format!(
-                "{} reads or fills {name}: TERMINATE {} first",
+                "{} reads or writes {name}: TERMINATE {} first",
                 q.id, q.id
             ))
             .into());
@@ -266,7 +263,7 @@ impl ContinuousQueries {
         }
         Ok(())
     }
-    /// What went wrong in the queries since it was last told.
+    /// Prints new dropped records and failures.
     pub fn report_failures(&mut self) {
         self.running.iter_mut().for_each(|q| q.report_dropped(false));
         while let Err(e) = self.failed() {
@@ -283,7 +280,7 @@ impl ContinuousQueries {
     }
 }
 
-/// The name of a program's group outlives versions of this one.
+/// This hash names the query's group, so it must not change between releases.
 fn plan_hash(plan: &str) -> u64 {
     let mut hash = Fnv::default();
     // A registry is the same at each of its addresses.

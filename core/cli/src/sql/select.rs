@@ -1,11 +1,7 @@
-//! SELECT: rows for who asked, of a topic as it is now or for as long as somebody reads.
-//!
-//! Owns: who answers a question, that the queries of this session that feed what it reads have
-//! worked on everything that was there, and that what an answer leaves out is told behind it. With
-//! EMIT it reads topics for itself, by the streams engine, and leaves nothing behind. Without, it
-//! is a question that ends: the engine that `answer_by` was given answers it, or that of the
-//! feature `sql`, and where neither is there the streams engine.
-//! How rows look is `print`'s.
+//! Runs SELECT statements. With EMIT, the stream engine runs a transient continuous query. A
+//! one-off query first waits for the session's upstream queries to catch up. It then uses the
+//! engine from [`set_engine_factory`], the built-in DataFusion, or the stream engine, whichever
+//! exists first. Warnings follow the rows.
 
 use super::error::Outcome;
 use super::print::{self, Rows};
@@ -23,7 +19,7 @@ use wellhead::streams::sql::{self, Answer, Catalog, Item, Question, Statement};
 use wellhead::streams::{Chunk, Schema};
 use wellhead::{Error, Result};
 
-/// An engine that answers questions.
+/// An engine for one-off queries.
 pub trait Engine {
     /// Receives `--memory-limit`, before the first query.
     fn set_memory_limit(&mut self, _bytes: usize) -> Result<()> {
@@ -31,30 +27,30 @@ pub trait Engine {
     }
     /// What would run, as text.
     fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String>;
-    /// Begins to answer. `catalog` says what topics hold.
+    /// Starts a query. `catalog` declares the topics' columns.
     fn execute<'a>(
         &'a self,
         q: &'a Question,
         catalog: &Catalog,
     ) -> Result<Box<dyn ResultStream + 'a>>;
 }
-/// The rows of a question, in pieces.
+/// The streamed result of a query.
 pub trait ResultStream {
     fn schema(&self) -> Arc<Schema>;
-    /// The next rows, a column for each field; None behind the last. `go_on` is asked while it
-    /// waits, and a no ends the answer.
+    /// The next batch, or `None` at the end. The callback is polled meanwhile, and false cancels
+    /// the query.
     fn next(&mut self, go_on: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>>;
-    /// What is in no answer, a sentence each; whole behind the last rows.
+    /// The warnings, which are complete after the last batch.
     fn warnings(&self) -> Vec<String>;
 }
-/// Makes an engine for a connection (librdkafka's names); None where there is none after all.
+/// Creates an engine from client properties; `None` if no engine is installed.
 pub type EngineFactory =
     dyn Fn(&[(String, String)], Duration) -> Result<Option<Box<dyn Engine>>> + Send + Sync;
 
 static ENGINE_FACTORY: OnceLock<Box<EngineFactory>> = OnceLock::new();
 
-/// Who answers in place of the engine that this crate may be built with: the Python package gives
-/// what is installed beside it, and where nothing is, there is no engine. The first one counts.
+/// Replaces the built-in engine. The Python package uses this for its optional DataFusion. Only the
+/// first call has an effect.
 pub fn set_engine_factory(maker: Box<EngineFactory>) {
     let _ = ENGINE_FACTORY.set(maker);
 }
@@ -117,7 +113,7 @@ mod built_in {
     }
 }
 
-/// Answers the questions of a session.
+/// Runs the SELECT statements of a session.
 pub struct SelectRunner {
     pub memory_limit: Option<MemoryLimit>,
     cluster: Cluster,
@@ -133,7 +129,7 @@ impl SelectRunner {
         SelectRunner { memory_limit: None, cluster, json, signals, engine: None }
     }
 
-    /// A question that ends.
+    /// Runs a one-off query.
     pub fn execute(
         &mut self,
         q: &Question,

@@ -1,7 +1,4 @@
-//! What statements do at a prompt.
-//!
-//! Owns: the names that statements gave, and the topics that they stand for. Queries that run are
-//! `queries`', what a SELECT gives is `answer`'s, rows by hand are `insert`'s.
+//! An SQL session: its catalog, and the dispatch of statements to `queries`, `select` and `insert`.
 
 use super::error::{Outcome, StatementError};
 use super::queries::{ContinuousQueries, PREFIX};
@@ -26,7 +23,7 @@ pub struct Session {
     pub queries: ContinuousQueries,
     pub selects: SelectRunner,
     json: bool,
-    /// Nothing is said of what was done, as nobody looks.
+    /// Suppresses status messages.
     pub quiet: bool,
     signals: Signals,
     /// A broker answered: before that it is asked with each statement that needs one, and a client
@@ -151,7 +148,7 @@ impl Session {
             Statement::Show(_) | Statement::Describe(_) => self.show(s),
             Statement::Terminate(id) => {
                 self.queries.terminate(id)?;
-                self.say(&format!("{id} is ended"));
+                self.say(&format!("Terminated {id}"));
                 Ok(())
             }
             Statement::Drop { name, kind, if_exists, delete_topic } => {
@@ -231,8 +228,8 @@ impl Session {
         let there = self.catalog.entries().count();
         match there {
             0 => format!(
-                "There are no {none} yet: CREATE STREAM or TABLE says what a topic holds, and SHOW \
-                 TOPICS lists the topics."
+                "There are no {none} yet: CREATE STREAM or TABLE declares a topic's columns, \
+                 and SHOW TOPICS lists the topics."
             ),
             n => format!("There are no {none}, and {n} {others}: {word} lists them."),
         }
@@ -273,7 +270,7 @@ impl Session {
                 .map_or(":".to_owned(), |n| format!("; did you mean '{n}'?"));
             let of = if sink.topic == name { String::new() } else { format!(" of {name}") };
             return Err(Error::invalid_arg(format!(
-                "the topic {}{of} is not there{near} WITH (partitions = 1) makes it",
+                "the topic {}{of} does not exist{near} WITH (partitions = 1) creates it",
                 sink.topic
             ))
             .into());

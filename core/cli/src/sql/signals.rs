@@ -1,4 +1,4 @@
-//! What signals mean to a session.
+//! Signal handling of an SQL session.
 
 use crate::fail::{Failure, Result};
 use crate::stop;
@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-/// Ctrl-C ends what is being read, and a second one within a second the command; SIGTERM ends the
-/// session in order.
+/// Ctrl-C cancels the current query, and a second one within a second exits. SIGTERM shuts the
+/// session down gracefully.
 #[derive(Clone)]
 pub struct Signals {
     interrupts: Arc<AtomicU32>,

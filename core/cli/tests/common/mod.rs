@@ -1,4 +1,4 @@
-//! A server process of a test of its own.
+//! A server process for one test.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;

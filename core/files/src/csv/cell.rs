@@ -1,4 +1,4 @@
-//! One value of a table of text, read as its column says.
+//! Parses one CSV field by its column's type.
 
 use super::inference::{InferredType, is_null};
 use super::trimmed;
@@ -17,7 +17,8 @@ pub enum CellParser {
     Text,
     Json,
     Bool,
-    /// Whether it was told: a guess takes no digits that begin with a zero, as a number loses it.
+    /// The flag is true for a declared type. An inferred integer rejects leading zeros, which would
+    /// be lost.
     Int(Decimal, bool),
     Float(Decimal),
     /// Exact, to the digits that the column was said to have.
@@ -29,7 +30,7 @@ pub enum CellParser {
 }
 
 impl CellParser {
-    /// `told`: somebody said the type.
+    /// `declared`: the type comes from an option.
     pub fn of(
         name: &str,
         m: &InferredType,
@@ -46,13 +47,13 @@ impl CellParser {
             Type::Json => CellParser::Json,
             other => {
                 return Err(Error::invalid_arg(format!(
-                    "column \"{name}\" cannot be {other}: a field of text holds no such value"
+                    "column \"{name}\" cannot be {other}: CSV fields do not support this type"
                 )));
             }
         })
     }
 
-    /// Appends a value; the reason why it is none of this column.
+    /// Appends a value, or returns why it does not fit the column.
     pub fn read(self, text: &str, column: &mut Column, options: &Options) -> Result<(), String> {
         let value = if options.spaces && self == CellParser::Text { text } else { trimmed(text) };
         if value.is_empty() || value == "\\N" || options.nulls.iter().any(|n| n == value) {
@@ -115,7 +116,7 @@ impl CellParser {
             }
             CellParser::Serial => {
                 let when = value.parse().ok().and_then(time::serial);
-                column.int(when.ok_or_else(|| not("a day's number"))?.ms);
+                column.int(when.ok_or_else(|| not("a spreadsheet day number"))?.ms);
             }
         }
         Ok(())

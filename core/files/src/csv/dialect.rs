@@ -1,8 +1,5 @@
-//! How a table of text is written: its separator, its quotes, what stands above its header, and
-//! whether it has one.
-//!
-//! Looks at the first rows and decides by their shape; what the columns hold is for `guess`. Pure:
-//! text in, `Dialect` out.
+//! Detects the CSV dialect from the shape of the first rows: separator, quoting, preamble and
+//! header. `inference` detects the column types.
 
 use super::inference::ColumnStats;
 use crate::options::{Options, ReadOptions};
@@ -17,12 +14,12 @@ const PREAMBLE_ROWS_MAX: usize = 50;
 /// The limit of columns. Detection reads one more, so that the caller can refuse a wider table.
 pub const COLUMNS_MAX: usize = 16_384;
 
-/// What a field may be enclosed in.
+/// The quote character and its escaping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quote {
     pub character: u8,
-    /// Within a field a backslash stands before such a sign, as Spark and MySQL write it. Two of
-    /// them are one in any case.
+    /// A backslash escapes the quote, as Spark and MySQL write it. A doubled quote is always
+    /// accepted.
     pub escaped: bool,
 }
 
@@ -237,7 +234,7 @@ pub fn is_table(text: &str, whole: bool, options: &Options) -> bool {
 /// Looks at a text's first rows. None where there is no row at all.
 pub fn find(text: &str, whole: bool, all: &ReadOptions) -> Option<Dialect> {
     let mut options = all.base.clone();
-    // What Excel is told: "sep=;".
+    // Excel's separator hint: "sep=;".
     let first = text.lines().next().unwrap_or("").trim();
     let sep_hint = first.to_ascii_lowercase().strip_prefix("sep=").map(|s| s.as_bytes().to_vec());
     let fenced = first.starts_with("```");

@@ -1,9 +1,9 @@
-//! What a column of texts holds: numbers, dates, true and false, or text.
+//! Infers the type of a CSV column: number, date, boolean or text.
 //!
-//! A column has every reading that all its values have. Where two readings give other values (1,234
-//! and 01/02/2024), the rest of the file decides; if it says nothing, the column stays text and
-//! that is told. A few values among thousands that are something else are mistakes: their rows are
-//! named and left out. More of them make a column text, so that nothing is lost.
+//! A type is a candidate if all values parse as it. Ambiguous spellings (1,234 and 01/02/2024) are
+//! resolved by the other columns; otherwise the column stays text, with a warning. A few outliers
+//! among thousands of values are reported and skipped. More of them make the column text, so that
+//! no data is lost.
 
 use crate::event_time::GuessedUnits;
 use crate::number::{self, Decimal};
@@ -63,7 +63,7 @@ impl NumberStats {
     }
 }
 
-/// What was seen of a column so far.
+/// Statistics of the sampled values of a column.
 #[derive(Clone, Debug, Default)]
 pub struct ColumnStats {
     values: u64,
@@ -96,14 +96,14 @@ pub struct ColumnStats {
     pub time_units: Option<GuessedUnits>,
 }
 
-/// What the whole file says about what is open in one column.
+/// The decimal separator and date order of the whole file.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FileLocale {
     pub decimal: Option<Decimal>,
     pub order: Option<Order>,
 }
 
-/// What a column is, and what a person should hear about it.
+/// The inferred type of a column.
 #[derive(Clone, Debug, PartialEq)]
 pub struct InferredType {
     pub ty: Type,
@@ -114,7 +114,7 @@ pub struct InferredType {
     pub ambiguity: Option<Ambiguity>,
 }
 
-/// What a person should hear of a column: mostly why it is text although it looks otherwise.
+/// A doubt to report about a column, usually why it stays text.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Ambiguity {
     Number(String),
@@ -309,8 +309,8 @@ fn number_type(n: &NumberStats) -> (Type, Option<Ambiguity>) {
     }
 }
 
-/// What the columns say together; options go before them, and a comma between fields leaves the
-/// point for the fraction.
+/// The locale on which all columns agree. Options take precedence, and a comma separator implies a
+/// decimal point.
 pub fn file_locale(columns: &[ColumnStats], separator: u8, options: &Options) -> FileLocale {
     let votes: Vec<FileLocale> = columns.iter().map(ColumnStats::votes).collect();
     fn unanimous<T: PartialEq + Copy>(mut votes: impl Iterator<Item = T>) -> Option<T> {

@@ -1,7 +1,5 @@
-//! Tables of text: separated fields of any dress.
-//!
-//! `dialect` finds how the text is written, `guess` what its columns hold, `cell` reads one value
-//! and `read` the rows. This file puts them together and says what was found.
+//! Delimited text in any dialect. `dialect` detects the syntax, `inference` the column types,
+//! `cell` parses a field and `read` the rows. This module combines them and reports the findings.
 
 mod cell;
 mod dialect;
@@ -22,7 +20,6 @@ use std::io::{self, BufRead};
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::{Field, Type};
 
-/// Names of columns that are told one by one.
 const RENAMES_REPORTED_MAX: usize = 5;
 
 /// A value without the spaces around it, or what fixed widths leave.
@@ -74,13 +71,13 @@ pub fn open(
         // A type alone does not say what is open.
         let open = match (m.ambiguity.take(), &m.ty, declared) {
             (_, _, DeclaredType::Serial) => None,
-            (Some(Ambiguity::Date(d)), Type::Timestamp, _) => {
-                Some(format!("\"{d}\" may begin with the day or with the month: say which (dates)"))
-            }
+            (Some(Ambiguity::Date(d)), Type::Timestamp, _) => Some(format!(
+                "\"{d}\" may begin with the day or with the month: set the order (dates)"
+            )),
             (Some(Ambiguity::Number(n)), Type::Int | Type::Float | Type::Decimal { .. }, _) => {
                 Some(format!(
-                    "\"{n}\" has a sign before its fraction or between thousands: say which \
-                     (decimal)"
+                    "\"{n}\" may have a decimal or a thousands separator: set the decimal \
+                     separator (decimal)"
                 ))
             }
             _ => None,
@@ -249,7 +246,7 @@ fn lines_above(head: &str, dialect: &Dialect) -> usize {
     head.get(..reader.position().byte() as usize).map_or(0, |above| above.lines().count())
 }
 
-/// What is said of how the table is written.
+/// The findings about the dialect.
 fn dialect_findings(dialect: &Dialect, options: &Options) -> Vec<Finding> {
     let mut out = Vec::new();
     if dialect.names.len() > 1 {
@@ -267,11 +264,7 @@ fn dialect_findings(dialect: &Dialect, options: &Options) -> Vec<Finding> {
         out.push(Finding::open("quotes", "part of the text", "quote"));
     }
     if dialect.quote.is_some_and(|q| q.escaped) {
-        out.push(Finding::open(
-            "quotes",
-            "a backslash stands before those within a value",
-            "quote",
-        ));
+        out.push(Finding::open("quotes", "escaped with a backslash", "quote"));
     }
     let header = if dialect.header {
         "the first row names the columns"
@@ -290,7 +283,7 @@ fn dialect_findings(dialect: &Dialect, options: &Options) -> Vec<Finding> {
     out
 }
 
-/// All that is said of a table: how it is written, then what its columns hold.
+/// All findings about a table: its dialect, then its columns.
 fn table_findings(
     dialect: &Dialect,
     guesses: &[ColumnStats],
@@ -317,7 +310,7 @@ fn table_findings(
                 ));
             }
             Some(Ambiguity::Identifier(n)) => out.push(text(
-                format!("\"{n}\" may be a number or a name, such as a phone's"),
+                format!("\"{n}\" may be a number or an identifier, such as a phone number"),
                 "type",
             )),
             Some(Ambiguity::Unparsed(line, value)) => {
@@ -346,7 +339,7 @@ fn table_findings(
         if m.ty == Type::Float && g.whole() && !declared {
             out.push(Finding::sure(
                 name.clone(),
-                "float, since they have a point; all are whole",
+                "float, since the values have a decimal point; all are whole",
                 "type",
             ));
         }
@@ -358,11 +351,7 @@ fn table_findings(
             ));
         }
         if let Some(null) = &g.null {
-            out.push(Finding::sure(
-                name.clone(),
-                format!("\"{null}\" stands for no value"),
-                "type",
-            ));
+            out.push(Finding::sure(name.clone(), format!("\"{null}\" is read as null"), "type"));
         }
         if let Some(sign) = g.currency {
             out.push(Finding::sure(name.clone(), format!("the sign {sign} is left out"), "type"));

@@ -1,8 +1,7 @@
-//! The rows of a table of text as columns, batch by batch.
+//! Reads CSV rows into column batches.
 //!
-//! Invariants: a row is read, or counted as one that could not be, with its line; a row without any
-//! value is none. Memory is a batch and a row, and a row has a limit, so that a quote that is never
-//! closed does not take in the whole file.
+//! Every non-blank row is either read or reported with its line. A row has a size limit, so an
+//! unclosed quote cannot buffer the whole file.
 
 use super::cell::CellParser;
 use super::dialect::{self, Dialect};
@@ -23,8 +22,7 @@ use wellhead_streams::format::Column;
 /// The most bytes of one row.
 pub const ROW_BYTES_MAX: u64 = 64 << 20;
 
-/// Looks at what the table reads: gives an error when a row takes more than it may, and knows the
-/// last bytes.
+/// Enforces the row size limit, and remembers the last bytes read.
 pub struct RowLimitReader {
     from: Text,
     /// Bytes until then, and what is there of them.
@@ -192,8 +190,8 @@ impl CsvSource {
                 let byte = &bytes[e.valid_up_to()..=e.valid_up_to()];
                 let (guess, _) = encoding_rs::WINDOWS_1252.decode_without_bom_handling(byte);
                 format!(
-                    "column \"{}\": the byte {:#04x} is no UTF-8; in windows-1252 it is \
-                     \"{guess}\" (option encoding)",
+                    "column \"{}\": the byte {:#04x} is not valid UTF-8; in windows-1252 it \
+                     is \"{guess}\" (option encoding)",
                     name(),
                     byte[0]
                 )

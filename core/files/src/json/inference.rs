@@ -1,4 +1,4 @@
-//! What the members of objects hold, found from a sample of them.
+//! Infers the types of JSON fields from a sample of objects.
 
 use super::non_finite;
 use crate::time::{self, Order};
@@ -10,7 +10,7 @@ use wellhead_streams::{Type, calendar};
 /// The most columns that are found; objects with more keys than that are a table by themselves.
 const COLUMNS_MAX: usize = 4_096;
 
-/// What a value is, and what several are together.
+/// The type of a JSON value, or the common type of several.
 #[derive(Clone, Debug, PartialEq)]
 pub enum JsonKind {
     Null,
@@ -63,10 +63,10 @@ impl JsonKind {
             JsonKind::Null => "null",
             JsonKind::Bool => "true or false",
             JsonKind::Int | JsonKind::Float | JsonKind::Whole => "a number",
-            JsonKind::Time(_) | JsonKind::Text | JsonKind::Date => "a text",
+            JsonKind::Time(_) | JsonKind::Text | JsonKind::Date => "a string",
             JsonKind::List(_) => "an array",
             JsonKind::Object => "an object",
-            JsonKind::Mixed => "several kinds",
+            JsonKind::Mixed => "mixed types",
         }
     }
 }
@@ -221,6 +221,6 @@ mod tests {
         ];
         let got: Vec<(&str, Type)> = c.columns.iter().map(|(n, k)| (n.as_str(), k.ty())).collect();
         assert_eq!(got, want);
-        assert_eq!(c.mixed, HashMap::from([(5, (2, "a text"))]));
+        assert_eq!(c.mixed, HashMap::from([(5, (2, "a string"))]));
     }
 }

@@ -1,8 +1,5 @@
-//! JSON as columns: a member of the objects is a column.
-//!
-//! `values` says where a value begins and ends, `kinds` what its members are; the values themselves
-//! are read by the decoder of topics, so that a file and a topic mean the same. Each row also keeps
-//! its text, as it may be wanted whole.
+//! Reads JSON objects as rows. `values` splits the input and `inference` finds the column types.
+//! The values are parsed by the same decoder as topics. Each row also keeps its original text.
 
 mod inference;
 mod non_finite;
@@ -23,7 +20,6 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_streams::format::{Decoded, Decoder};
 use wellhead_streams::{Field, Format, Type};
 
-/// Columns of which it is told why they are JSON.
 const MIXED_REPORTED_MAX: usize = 10;
 
 /// Whether a text of unknown format begins as JSON does.
@@ -69,7 +65,7 @@ pub fn open(
         layout = Layout::Array;
     } else if let Some(name) = reported.filter(|t| !t.is_empty()) {
         return Err(Error::invalid_arg(format!(
-            "there is no array \"{name}\" in an object that is the whole file (member)"
+            "the file is not a single object with an array \"{name}\" (member)"
         )));
     }
     let values = |text: Text| {
@@ -83,21 +79,22 @@ pub fn open(
         sample(values(Box::new(io::Cursor::new(head.as_bytes().to_vec()))));
     let layout_name = match layout {
         _ if within.is_some() => "an array in an object",
-        Layout::Lines => "one value a line",
+        Layout::Lines => "one value per line",
         Layout::Stream if objects == 1 && whole => "one object",
         Layout::Stream => "values over several lines",
         Layout::Array => "an array",
     };
     let mut found = vec![Finding::sure("layout", layout_name, "file_format")];
     if let Some(w) = &within {
-        let what = format!("those of \"{}\"; what else the file says is left out", short(&w.path));
+        let what =
+            format!("the elements of \"{}\"; the rest of the file is left out", short(&w.path));
         found.push(Finding { sure: reported.is_some(), ..Finding::sure("rows", what, "member") });
     }
     if columns.more {
         found.push(Finding::open(
             "columns",
             format!(
-                "the first {} members; the others are in the text alone",
+                "the first {} fields; the others are kept only in the record's text",
                 columns.columns.len()
             ),
             "type",
@@ -166,7 +163,7 @@ fn typed(
             )),
             JsonKind::Whole => found.push(Finding::sure(
                 short(name),
-                "float, since they have a point; all are whole",
+                "float, since the values have a decimal point; all are whole",
                 "type",
             )),
             _ => {}
@@ -185,7 +182,8 @@ fn typed(
         let i = column(out.iter().map(|c| c.field.name.as_str()), name)?;
         let DeclaredType::Type(ty) = reported else {
             return Err(Error::invalid_arg(format!(
-                "column \"{name}\": days of a spreadsheet are read from tables of text alone"
+                "column \"{name}\": spreadsheet day numbers are supported only in CSV and \
+                 workbooks"
             )));
         };
         out[i].field.ty = ty.clone();

@@ -1,5 +1,4 @@
-//! Numbers that JSON does not have and others write all the same: Python and JavaScript put `NaN`
-//! and `Infinity` among their values. They are null here, as they are in all JSON that we write.
+//! Reads `NaN` and `Infinity`, which Python and JavaScript write although JSON lacks them, as null.
 
 const WORDS: [&[u8]; 3] = [b"-Infinity", b"Infinity", b"NaN"];
 

@@ -1,7 +1,5 @@
-//! The rows of a file that is one object: what portals and services answer has them in an array
-//! somewhere in it, beside what is said about them ("features", "result.records").
-//!
-//! Looks at a text's beginning and gives the array's place. Pure.
+//! Finds the array of rows in a file that is a single object, such as "features" or
+//! "result.records" in an API response.
 
 /// What such an array is called by those who answer with one. Another name has to make up most of
 /// the text.

@@ -1,11 +1,8 @@
-//! The values of a JSON text, one by one: one a line, one behind the other over many lines, or the
-//! elements of an array.
+//! Splits JSON lines, concatenated values or an array into values with their line numbers. It does
+//! not validate them. A value has a size limit, which bounds memory.
 //!
-//! Owns where a value begins and ends, and in which line. Whether it is well-formed is for its
-//! reader. A value has a limit, so that memory does not grow with a file that is a single one.
-//!
-//! This only frames values. `serde_json`'s stream reader cannot do that: it stops at the first
-//! malformed value, comment or `NaN`, and does not yield an array's elements one by one.
+//! `serde_json`'s stream reader cannot do this: it stops at the first malformed value, comment or
+//! `NaN`, and does not yield an array's elements one by one.
 
 use crate::rows::Text;
 use std::io::{self, BufRead};

@@ -1,4 +1,4 @@
-//! Reads a file as a test sees it: its columns, its rows, and what a person is told.
+//! Reads a file into its columns, rows and findings.
 
 use std::io::Cursor;
 use wellhead_files::{ReadOptions, Reader};

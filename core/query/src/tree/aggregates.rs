@@ -68,9 +68,7 @@ pub(super) fn rewrite(e: &mut Expr, stream: Option<&Ident>) -> Result<bool> {
     }
     match family {
         "reduce" => {
-            return Err(Error::invalid_arg(
-                "reduce() is of queries that go on: write EMIT CHANGES behind the query",
-            ));
+            return Err(Error::invalid_arg("reduce() needs a continuous query: add EMIT CHANGES"));
         }
         "count_distinct" => list.duplicate_treatment = Some(DuplicateTreatment::Distinct),
         "string_agg" if list.args.len() == 1 => list.args.push(argument(text(","))),
@@ -102,7 +100,7 @@ fn datafusion_name(family: &str) -> &str {
 fn arg_extreme(f: &mut Function, descending: bool) -> Result<()> {
     let [value, key] = args(f)[..] else {
         return Err(Error::invalid_arg(format!(
-            "{} takes two columns: what is shown, and by what",
+            "{} takes two columns: the value and the sort key",
             f.name
         )));
     };

@@ -1,4 +1,4 @@
-//! What a FROM reads.
+//! The relations of a FROM clause.
 
 use sqlparser::ast::{Ident, Select, TableFactor};
 use wellhead_streams::sql::Place;

@@ -1,5 +1,4 @@
-//! Names that a question has: what they stand for, where they stand, and how they may have been
-//! meant.
+//! Resolves the names in a query, finds their positions, and corrects their case.
 
 use crate::walk::{AstVisitor, ExprVisitor, walk};
 use sqlparser::ast::{Expr, Ident, Query, Statement, TableFactor};

@@ -1,4 +1,4 @@
-//! The names of an answer's columns: `sum(x)` is called `sum_x`, as in a query that goes on.
+//! Default column names: `sum(x)` is `sum_x`, as in a continuous query.
 
 use super::from::Relation;
 use crate::nodes::{args, called};
@@ -45,7 +45,7 @@ pub fn names(s: &mut Select, relations: &[Relation]) {
     }
 }
 
-/// What a column is called that nobody named. A column is called as it is.
+/// The name of an unaliased expression; `None` for a column, which keeps its name.
 fn default_name(e: &Expr, place: usize, relations: &[Relation]) -> Option<String> {
     match e {
         Expr::Identifier(_) => None,

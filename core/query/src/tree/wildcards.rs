@@ -1,4 +1,4 @@
-//! `*` in a question that also names the columns that every record has.
+//! Excludes the metadata columns from `*`.
 
 use super::from::{Relation, RelationInfo, relations};
 use crate::walk::AstVisitor;
@@ -10,7 +10,6 @@ use std::ops::ControlFlow;
 use wellhead_base::Error;
 use wellhead_streams::expr::PSEUDO;
 
-/// Makes `*` mean the declared columns, where those of every record are there too.
 pub struct WildcardExpander<'a> {
     pub known: &'a dyn Fn(&str) -> Option<RelationInfo>,
     pub ctes: &'a [String],

@@ -1,4 +1,4 @@
-//! A window in GROUP BY, as groups and columns that any engine knows.
+//! Rewrites a window in GROUP BY to standard grouping expressions.
 
 use super::from::Relation;
 use super::names::names;
@@ -32,11 +32,11 @@ pub fn window(
     let mut given: Vec<Expr> = args(&f).into_iter().cloned().collect();
     if given.len() == if kind == "HOP" { 2 } else { 1 } {
         let Some((first, event_time)) = relations.first().zip(event_time) else {
-            return Err(Error::invalid_arg(format!("{kind} wants a stream to read")));
+            return Err(Error::invalid_arg(format!("{kind} needs a stream in FROM")));
         };
         if first.known.is_none() {
             return Err(Error::invalid_arg(format!(
-                "{kind} goes by a time: name its column, as {kind}(at, '10 seconds')"
+                "{kind} needs a time: name its column, as {kind}(at, '10 seconds')"
             )));
         }
         given.insert(0, event_time);

@@ -1,4 +1,4 @@
-//! A broker in the process, and a session that asks questions of its topics.
+//! An embedded broker, and a session that queries its topics.
 #![allow(dead_code, reason = "each test file uses some of it")]
 
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! What a question rules out by key, place or time is not parsed: a record that could not be read
-//! is not told where it was not asked for.
+//! Filter pushdown: excluded records are not parsed, so unreadable ones among them are not
+//! reported.
 
 use crate::common::{Session, WAIT};
 use wellhead_client::ProducerRecord;

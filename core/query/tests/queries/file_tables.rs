@@ -1,4 +1,4 @@
-//! Files as tables, and answers as files.
+//! Files as tables, and exported results.
 
 use crate::common::Session;
 use std::fs;

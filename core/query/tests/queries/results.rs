@@ -1,5 +1,4 @@
-//! Questions over topics of a broker in the process: SQL's answers, whatever streams would do with
-//! the same rows.
+//! Results of one-off queries over topics.
 
 use crate::common::{Session, WAIT};
 use wellhead_client::ProducerRecord;
@@ -205,7 +204,7 @@ fn mistakes_say_where_and_what_is_near() {
         ("SELECT amount, count(*) FROM orders", "amount"),
         (
             "SELECT count(*) FROM orders GROUP BY HOP(at, '365 days', '1ms')",
-            "31536000000 windows; 10000 are the most",
+            "31536000000 windows; the limit is 10000",
         ),
         (
             "SELECT count(*) FROM orders GROUP BY HOP(at, '1s', '2s')",

@@ -1,0 +1,11 @@
+//! One-off queries over topics and files. They share one test binary, since each would link
+//! DataFusion.
+
+mod aggregates;
+mod clauses;
+#[path = "../common/mod.rs"]
+mod common;
+mod file_tables;
+mod nested;
+mod pushed_down;
+mod results;
