@@ -265,7 +265,7 @@ pub unsafe extern "C" fn wh_driver_dropped_records(
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
         let result = unsafe { BatchOut::new(batch, view)? };
-        let dropped = handle::driver(driver)?.with(|d| Ok(d.told()))?;
+        let dropped = handle::driver(driver)?.with(|d| Ok(d.dropped_records()))?;
         result.put(Batch::text(json(&dropped)?))
     })
 }

@@ -11,7 +11,7 @@ use arrow_array::{Array, RecordBatch, StructArray};
 use std::ffi::c_void;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use wellhead::streams::ops::{self, BatchedFn, Functions, Gave, Why};
+use wellhead::streams::ops::{self, BatchedFn, CallReason, Functions, ProcessorOutput};
 use wellhead_base::{Code, Error, Result};
 
 /// A user-defined function over a batch of rows. The input is a struct array of the key columns,
@@ -214,7 +214,12 @@ impl Function {
         Ok(Some(RecordBatch::from(StructArray::from(data))))
     }
 
-    fn process(&self, why: Why, event_time: Option<i64>, batch: &RecordBatch) -> Result<Gave> {
+    fn process(
+        &self,
+        why: CallReason,
+        event_time: Option<i64>,
+        batch: &RecordBatch,
+    ) -> Result<ProcessorOutput> {
         let Some(process) = self.process else { return Err(self.invalid("has no process")) };
         let (mut array, mut schema) = self.export_input(batch)?;
         let (mut out, mut out_schema) = (FFI_ArrowArray::empty(), FFI_ArrowSchema::empty());
@@ -237,7 +242,7 @@ impl Function {
             )
         };
         self.check_status(code, &error)?;
-        Ok(Gave {
+        Ok(ProcessorOutput {
             rows: self.import_output(out, out_schema)?,
             changes: self.import_output(changes, changes_schema)?,
         })

@@ -352,7 +352,7 @@ pub unsafe extern "C" fn wh_streams_dropped_records(
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
         let result = unsafe { BatchOut::new(batch, view)? };
-        let dropped = handle::program(program)?.told(timeout(timeout_ms))?;
+        let dropped = handle::program(program)?.dropped_records(timeout(timeout_ms))?;
         result.put(Batch::text(json(&dropped)?))
     })
 }
@@ -467,7 +467,7 @@ pub unsafe extern "C" fn wh_streams_close(
     err: *mut wh_error,
 ) -> i32 {
     ffi_call(err, || {
-        handle::program(program)?.outside()?;
+        handle::program(program)?.check_not_in_callback()?;
         handle::take_program(program)?.stop(timeout(timeout_ms))
     })
 }

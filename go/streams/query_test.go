@@ -43,7 +43,7 @@ func TestKeysRangesAndPages(t *testing.T) {
 		t.Error(row, err)
 	}
 	_, err = d.Get(users, 5)
-	wantText(t, err, "no value of the key's column id")
+	wantText(t, err, "not valid for key column id")
 	_, err = d.Get(New("x").Table("users", Fields{{"id", String}, {"n", Int}}, Key("id")), "u1")
 	wantText(t, err, "another builder")
 	ranged := func(t2 Queryable, from, to KeyOf, columns ...string) []string {

@@ -16,7 +16,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use std::sync::{Arc, Mutex};
 use wellhead::streams::run;
-use wellhead::streams::run::told::{Example, Fate};
+use wellhead::streams::run::dropped::{DropReason, Example};
 use wellhead_base::{Code, Error, Result};
 use wellhead_files::{FileSet, Part, Progress, ReadOptions};
 
@@ -178,7 +178,7 @@ impl FileBatchReader {
                 reason: first.why.clone(),
                 ..Example::default()
             };
-            self.skipped.add(Fate::Unreadable, reader.name(), bad.count, first);
+            self.skipped.add(DropReason::Unreadable, reader.name(), bad.count, first);
         }
     }
 }

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, TryLockError};
 use std::time::Duration;
 use wellhead::streams::driver;
-use wellhead::streams::ops::{BatchedFn, Functions, Gave, batched};
+use wellhead::streams::ops::{BatchedFn, Functions, ProcessorOutput, batched};
 use wellhead::streams::plan::Kind;
 use wellhead::streams::run;
 use wellhead::streams::{Expr, Keys, Plan, Schema};
@@ -105,7 +105,7 @@ fn functions(
                     function.bind(py).call1((why as i32, event_time, Frame::new(batch)))?;
                 let (rows, changes): (Option<Bound<'_, Frame>>, Option<Bound<'_, Frame>>) =
                     output.extract()?;
-                Ok(Gave {
+                Ok(ProcessorOutput {
                     rows: rows.map(|f| f.get().batch().clone()),
                     changes: changes.map(|f| f.get().batch().clone()),
                 })
@@ -241,7 +241,7 @@ impl App {
     ) -> PyResult<T> {
         let engine = self.engine()?;
         // Check on this thread, because `work` runs on another.
-        engine.outside().map_err(|e| self.error(py, &e))?;
+        engine.check_not_in_callback().map_err(|e| self.error(py, &e))?;
         wait::run(py, move || work(&engine))?.map_err(|e| self.error(py, &e))
     }
 }

@@ -525,7 +525,7 @@ def test_map_batches_with_data_frames(library):
 
 WRONG_RESULTS = [
     (lambda f: None, TypeError, "not NoneType"),
-    (lambda f: {"x": [1]}, ValueError, 'gave no column "y"'),
+    (lambda f: {"x": [1]}, ValueError, 'returned no column "y"'),
     (lambda f: {"y": ["one"]}, TypeError, "\"y\" has type int, but the value in row 0 has type str"),
     (lambda f: {"y": "one"}, TypeError, "must be a list of values, not a string"),
     (lambda f: {"y": 5}, TypeError, "must be a list of values"),
@@ -645,7 +645,7 @@ def test_mistakes_are_raised_where_they_are_made():
         t.group_by("symbl").agg(n=count())
     with pytest.raises(ValueError, match="no function uper; did you mean upper"):
         t.select(x=call("uper", col("symbol")))
-    with pytest.raises(ValueError, match="sum.. adds numbers, not string"):
+    with pytest.raises(ValueError, match="sum.. needs a number, not string"):
         t.group_by("qty").agg(x=ws.sum("symbol"))
     with pytest.raises(ValueError, match="line 1, column 9"):
         t.filter("price > > 1")
@@ -669,7 +669,7 @@ def test_mistakes_are_raised_where_they_are_made():
         app.stream("more", schema={"x": "strng"})
     with pytest.raises(TypeError, match="not a column type"):
         app.stream("more", schema={"x": complex})
-    with pytest.raises(ValueError, match="no topic|topic's name"):
+    with pytest.raises(ValueError, match="no topic|not a valid topic name"):
         t.to("not a topic")
     # None of them left anything behind.
     assert t is app.stream("trades", schema=TRADES) and len(app._plan.nodes) == 2
@@ -724,7 +724,7 @@ def test_partitions():
     assert d.get(counts, "a")["n"] == 3
     with pytest.raises(KeyError, match="has 3 partition"):
         d.pipe("trades", trade("a", 1.0), partition=3)
-    with pytest.raises(KeyError, match="does not read tradess, but trades"):
+    with pytest.raises(KeyError, match="does not read tradess; it reads trades"):
         d.pipe("tradess", trade("a", 1.0))
 
 

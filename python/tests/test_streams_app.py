@@ -167,9 +167,9 @@ def test_errors_of_starting(broker, topic, group):
         app.start()
     with pytest.raises(RuntimeError, match="plan cannot change"):
         app.stream("more", format="text")
-    with pytest.raises(wellhead.KafkaException, match="is not there"):
+    with pytest.raises(wellhead.KafkaException, match="does not exist"):
         app.wait_running(60)
-    with pytest.raises(wellhead.KafkaException, match="is not there"):
+    with pytest.raises(wellhead.KafkaException, match="does not exist"):
         app.stop()
     app = App("not/a group", broker.bootstrap_servers)
     app.stream(topic, schema=SCHEMA).to("out")

@@ -19,7 +19,7 @@ def test_a_function_cannot_call_its_own_program(broker, producer, topic, group):
 
     def look(frame):
         for call in (lambda: counts.get("a"), counts.frame, app.metrics, app.commit, app.catch_up, app.wait, app.wait_running, app.stop):
-            with pytest.raises(wellhead.KafkaException, match="cannot call the program that is running it"):
+            with pytest.raises(wellhead.KafkaException, match="cannot call the application that is running it"):
                 call()
             refused.append(call)
 

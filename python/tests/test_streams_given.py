@@ -38,12 +38,12 @@ def test_integers_of_pandas_and_duckdb():
     # The sum of integers is a decimal of 38 digits.
     total = given(lambda frame: duckdb.sql("select sum(x) as i, {'a': sum(x)} as j from range(4) t(x)"), {"i": int, "j": "json"})
     assert total == [{"i": 6, "j": {"a": 6}}] * 2
-    with pytest.raises(ValueError, match="gave \"i\" with 1.5 in row 0, which is not an int"):
+    with pytest.raises(ValueError, match="returned \"i\" with 1.5 in row 0, which is not a 64-bit int"):
         given(lambda frame: pandas.DataFrame({"i": [1.5]}), {"i": int})
 
 
 def test_a_text_that_is_no_json_is_told():
-    with pytest.raises(ValueError, match='gave "j" with "hello" in row 0, which is not JSON'):
+    with pytest.raises(ValueError, match='returned "j" with "hello" in row 0, which is not JSON'):
         given(lambda frame: {"j": ["hello"]}, {"j": "json"})
     assert given(lambda frame: {"j": [json.dumps("hello")]}, {"j": "json"}) == [{"j": "hello"}] * 2
 

@@ -13,7 +13,7 @@ import wellhead
 from wellhead.admin import NewTopic
 from wellhead.streams import App, Frame, TestDriver, Type, col, debezium, timestamp_units
 
-FIXTURE = Path(__file__).parents[2] / "core/streams/src/format/debezium/fixture/orders.tsv"
+FIXTURE = Path(__file__).parents[2] / "core/formats/vectors/debezium/orders.tsv"
 SCHEMA = {"o": {"at": datetime, "items": Type.list_of({"n": int})}, "m": Type.map_of(str, int)}
 ROW = {"o": {"at": 1000, "items": [{"n": 2}]}, "m": {"a": 1}}
 

@@ -77,7 +77,7 @@ def test_names():
         ("SELECT user FROM clickz", r"did you mean clicks\? \(line 1, column 18\)"),
         ("SELECT n,\n usr FROM clicks", r'did you mean "user"\? \(line 2, column 2\)'),
         ("CREATE STREAM s WITH (format = 'avr')", "did you mean 'avro'"),
-        ("SELECT n FROM clicks LIMIT 3", "no LIMIT"),
+        ("SELECT n FROM clicks LIMIT 3", "LIMIT is only supported at the prompt"),
         ("SHOW TOPICS", "wellhead sql"),
         ("INSERT INTO clicks VALUES ('a', 1, 2)", "wellhead sql"),
     ],
@@ -161,7 +161,7 @@ def test_keys_ranges_and_pages():
         assert sum(len(f) for f in d.scan(windows, page)) == 2
     with pytest.raises(ValueError, match="columns id, and 2 value"):
         d.get(users, "u1", 5)
-    with pytest.raises(ValueError, match="no value of the key's column id"):
+    with pytest.raises(ValueError, match="not valid for key column id"):
         d.get(users, 5)
     with pytest.raises(ValueError, match="at least one row"):
         list(d.scan(users, 0))

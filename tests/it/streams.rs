@@ -272,7 +272,7 @@ fn a_backlog_of_several_partitions_is_read_as_it_happened() {
         WAIT,
     )
     .expect("a query");
-    let answer = query.answer(usize::MAX, || true).expect("an answer").expect("it went on");
+    let answer = query.into_result(usize::MAX, || true).expect("an answer").expect("it went on");
     // 600 s of rows in windows of 10 s, 10 keys; the last window is open.
     let n = answer.column("n").expect("the counts").as_primitive::<Int64Type>().clone();
     assert_eq!(

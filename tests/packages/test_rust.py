@@ -12,10 +12,10 @@ from stranger import REPO, at_home, commit, one, run, serving
 CRATES = {
     "": 70,
     "broker": 112,
-    "streams": 138,
-    "broker,streams": 160,
-    "broker,streams,tls": 233,
-    "broker,sql": 299,
+    "streams": 140,
+    "broker,streams": 162,
+    "broker,streams,tls": 235,
+    "broker,sql": 301,
 }
 
 

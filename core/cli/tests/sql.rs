@@ -190,7 +190,7 @@ fn mistakes_say_where_and_what_is_near() {
         ("CREATE STREAM clicks (n int)", "WITH (partitions = 1) creates it"),
         ("CREATE STREAM o2 (n int) WITH (topic = 'ordrs')", "did you mean 'orders'?"),
         ("TERMINATE made_x_1", "there is no query made_x_1"),
-        ("INSERT INTO orders VALUES ('a', 'many')", "no value of the column amount"),
+        ("INSERT INTO orders VALUES ('a', 'many')", "not a valid value for the column amount"),
         ("CREATE TABLE t AS SELECT customer, amount FROM orders", "t would be a stream"),
         (
             "CREATE STREAM t AS SELECT amount FROM orders; DROP STREAM orders",
@@ -206,7 +206,7 @@ fn mistakes_say_where_and_what_is_near() {
         ("SELECT [1, 2] AS x FROM orders EMIT CHANGES", "line 2, column 8"),
         (
             "SELECT customer FROM orders WHERE _timestamp > now() EMIT CHANGES",
-            "its time is _timestamp",
+            "use _timestamp for the row's event time",
         ),
     ] {
         let said = s.fails(&format!("{declared}{text}"));

@@ -16,7 +16,7 @@ use serde::Serialize;
 use std::io::Write;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
-use wellhead_streams::{Field, Type, calendar};
+use wellhead_expr::{Field, Type, calendar};
 
 /// Arrow's extension type for UUIDs.
 const EXTENSION: (&str, &str) = ("ARROW:extension:name", "arrow.uuid");
@@ -114,7 +114,7 @@ pub fn convert(array: &ArrayRef, field: &ArrowField, ty: &Type) -> Result<ArrayR
     if ty.has_members() {
         // Through JSON, since Arrow's cast may match members by position.
         let texts = convert(array, field, &Type::Json)?;
-        return wellhead_streams::format::from_json(texts.as_string(), ty).map_err(|(_, why)| {
+        return wellhead_formats::format::from_json(texts.as_string(), ty).map_err(|(_, why)| {
             Error::invalid_arg(format!("column \"{}\" does not fit {ty}: {why}", short(name)))
         });
     }

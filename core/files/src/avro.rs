@@ -7,8 +7,8 @@ use crate::source::{Source, describe_io_error};
 use arrow_array::ArrayRef;
 use std::io::{self, BufRead, BufReader, Read};
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::format::AvroBlocks;
-use wellhead_streams::{Field, Type};
+use wellhead_expr::{Field, Type};
+use wellhead_formats::format::AvroBlocks;
 
 /// The size limit of a block, compressed or not, and of a header value.
 const BLOCK_BYTES_MAX: u64 = 256 << 20;
@@ -125,7 +125,7 @@ pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
     } else {
         vec![Finding::sure("packed", codec.clone(), "file_format")]
     };
-    found.extend(decoder.shortened().into_iter().map(Finding::to_the_millisecond));
+    found.extend(decoder.truncated_timestamps().into_iter().map(Finding::to_the_millisecond));
     Ok(OpenedSource {
         columns,
         found,

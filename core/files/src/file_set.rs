@@ -12,7 +12,7 @@ use arrow_schema::{Field as ArrowField, Schema, SchemaRef};
 use std::path::PathBuf;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::{Field, Type};
+use wellhead_expr::{Field, Type};
 
 /// Files and their combined schema. No file is held open.
 #[derive(Clone, Debug)]

@@ -9,7 +9,7 @@ use arrow_array::{ArrayRef, StringArray};
 use std::io::{BufRead, Read};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::Type;
+use wellhead_expr::Type;
 
 /// The most bytes of a line.
 const LINE_BYTES_MAX: usize = 64 << 20;

@@ -8,8 +8,8 @@ use crate::number::Decimal;
 use crate::time::Order;
 use encoding_rs::Encoding;
 use wellhead_base::{Error, Result};
-use wellhead_streams::Type;
-use wellhead_streams::types::nearest;
+use wellhead_expr::Type;
+use wellhead_expr::types::nearest;
 
 /// The format of a file after decompression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

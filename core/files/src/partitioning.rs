@@ -3,7 +3,7 @@
 
 use percent_encoding::percent_decode_str;
 use std::path::{Path, PathBuf};
-use wellhead_streams::Type;
+use wellhead_expr::Type;
 
 const NULL_PARTITION: &str = "__HIVE_DEFAULT_PARTITION__";
 

@@ -18,7 +18,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::Type;
+use wellhead_expr::Type;
 
 /// Rows of a batch where no option says otherwise.
 const ROWS: usize = 8_192;

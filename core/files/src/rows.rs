@@ -4,8 +4,8 @@ use crate::findings::{Finding, UnreadableRows};
 use arrow_array::ArrayRef;
 use std::io::BufRead;
 use wellhead_base::{Error, Result};
-use wellhead_streams::types::nearest;
-use wellhead_streams::{Field, Type};
+use wellhead_expr::types::nearest;
+use wellhead_expr::{Field, Type};
 
 /// A text in UTF-8, from its first byte on.
 pub type Text = Box<dyn BufRead + Send>;

@@ -2,7 +2,7 @@
 //! time. The default zone is UTC. `csv/inference.rs` decides the order of day and month.
 
 use crate::event_time::TimeUnit;
-use wellhead_streams::calendar;
+use wellhead_expr::calendar;
 
 /// Which number of a date comes first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx};
 use std::fs::File;
 use std::io::{BufReader, Read, Seek};
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::Type;
+use wellhead_expr::Type;
 
 /// Excel's limits.
 const ROWS_MAX: u32 = 1 << 20;

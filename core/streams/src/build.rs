@@ -119,7 +119,7 @@ impl Builder {
             sql::run(catalog, plan, text)?
         };
         let made = answers.iter().rev().find_map(|a| match a {
-            sql::Answer::Query(node) | sql::Answer::Made { node, .. } => Some(*node),
+            sql::QueryResult::Query(node) | sql::QueryResult::Made { node, .. } => Some(*node),
             _ => None,
         });
         let rows = made.map(|id| self.rows(id)).transpose()?;
@@ -192,7 +192,7 @@ pub type Ran = SqlResult;
 
 /// The result of [`Builder::sql`].
 pub struct SqlResult {
-    pub answers: Vec<sql::Answer>,
+    pub answers: Vec<sql::QueryResult>,
     pub rows: Option<Rows>,
 }
 impl SqlResult {
@@ -254,7 +254,7 @@ impl Source {
     /// Values are Avro, Protobuf or JSON with schemas in a registry (`http://localhost:8081`). This
     /// call fetches the columns of all schema versions.
     pub fn registered(topic: &str, registry: &str) -> Result<Source> {
-        let format = Format::Registered(Registered::value(registry, topic).found()?);
+        let format = Format::Registered(Registered::value(registry, topic).fetch_schemas()?);
         let columns = format.fields("value")?.ok_or_else(|| {
             Error::invalid_arg(format!("the schema of {topic} defines no columns: declare them"))
         })?;

@@ -3,13 +3,13 @@
 //! Each record is fully processed before `pipe` returns. The test controls both clocks.
 
 use crate::chunk::Chunk;
+use crate::dropped::DroppedRecords;
 use crate::engine::{Engine, EngineOptions, InputBatch, RepartitionMode, TaskId};
 use crate::evolve::{self, StoreChange};
 use crate::headers::{Header, Headers};
 use crate::keys::Keys;
 use crate::ops::{Counters, Functions};
 use crate::plan::{Kind, NodeOp, Plan};
-use crate::told::Told;
 use crate::types::nearest;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -262,11 +262,11 @@ impl TestDriver {
         Ok(out)
     }
     /// Counts and examples of the records that were unreadable, late or skipped.
-    pub fn dropped_records(&self) -> Told {
+    pub fn dropped_records(&self) -> DroppedRecords {
         self.engine.dropped_records()
     }
     #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
-    pub fn told(&self) -> Told {
+    pub fn told(&self) -> DroppedRecords {
         self.dropped_records()
     }
     /// Simulates a restart from the changelogs directly after a commit. If the plan was edited, its

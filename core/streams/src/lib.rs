@@ -32,6 +32,7 @@ mod source_schema;
 pub mod sql;
 #[doc(hidden)]
 pub mod state;
+#[deprecated(since = "0.3.0", note = "use `dropped`")]
 pub mod told;
 
 /// The Arrow crates in the version that the engine uses, for user-defined functions.

@@ -1,7 +1,6 @@
 //! Deprecated names of the items in [`crate::dropped`].
 
 use crate::dropped::DroppedRecords;
-pub(crate) use crate::dropped::format_duration;
 pub use crate::dropped::{Entry, Example};
 
 // A re-export, because `use Fate::*` does not work through a type alias.

@@ -46,7 +46,9 @@ pub use wellhead_net::{pid_check, runtime, spawn_blocking};
 /// One-off SELECT queries over topics, tables and files.
 #[cfg(feature = "sql")]
 pub mod query {
-    pub use wellhead_query::{Answer, Engine};
+    pub use wellhead_query::{Engine, QueryResult};
+    #[deprecated(since = "0.3.0", note = "use `QueryResult`")]
+    pub type Answer = QueryResult;
 }
 /// Stream processing, on Wellhead or any Kafka cluster.
 #[cfg(feature = "streams")]

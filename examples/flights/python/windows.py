@@ -35,7 +35,7 @@ def main() -> None:
     with app:
         app.wait_running(120)
         app.catch_up(300)
-        app.told(strict=True)  # raises if a record was unreadable or late
+        app.dropped_records(strict=True)  # raises if a record was unreadable or late
     print(f"aggregated into daily windows in {time.monotonic() - began:.2f} s")
 
 

@@ -123,7 +123,7 @@ def main():
     for e in loaded.errors:
         print(f"line {e.line} is left out: {e.reason}")
     print(f"coldest: {coldest[2]} degrees at {coldest[0]}, {coldest[1]}")
-    print(f"{loaded.rows} lines: {len(rows)} rows in {files} files of Parquet, {len(sqlite)} rows of SQLite, {loaded.left_out} broken, as the CSV says")
+    print(f"{loaded.rows} lines: {len(rows)} rows in {files} files of Parquet, {len(sqlite)} rows of SQLite, {loaded.dropped} broken, as the CSV says")
 
 
 if __name__ == "__main__":

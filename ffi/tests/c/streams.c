@@ -380,7 +380,7 @@ static void calls_its_program(function *f) {
     };
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
         __atomic_add_fetch(&f->refused, all[i] == STATE, __ATOMIC_SEQ_CST);
-    CHECK(strstr(e.message, "cannot call the program that is running it") != NULL);
+    CHECK(strstr(e.message, "cannot call the application that is running it") != NULL);
     __atomic_store_n(&f->done, 1, __ATOMIC_SEQ_CST);
 }
 

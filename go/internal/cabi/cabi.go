@@ -9,8 +9,8 @@ package cabi
 #cgo noescape wh_producer_send_batch
 #cgo nocallback wh_producer_reports
 #cgo noescape wh_producer_reports
-#cgo nocallback wh_consumer_lend
-#cgo noescape wh_consumer_lend
+#cgo nocallback wh_consumer_borrow
+#cgo noescape wh_consumer_borrow
 #cgo nocallback wh_consumer_store_offsets
 #cgo noescape wh_consumer_store_offsets
 #cgo nocallback wh_batch_free
@@ -406,7 +406,7 @@ func SetCredentials(h uint64, credentials []Property) *Error {
 	var e C.wh_error
 	rows, n := properties(credentials)
 	defer C.free(unsafe.Pointer(rows))
-	return errorFromC(C.wh_set_login(C.uint64_t(h), rows, n, &e), &e)
+	return errorFromC(C.wh_set_credentials(C.uint64_t(h), rows, n, &e), &e)
 }
 
 // FatalError returns the error that stopped a producer or consumer, or nil.
@@ -497,7 +497,7 @@ func ConsumerBorrow(h uint64, maxRecords, maxBytes int, back uint64) (*Batch, ui
 	var e C.wh_error
 	var bh C.uint64_t
 	var v C.wh_view
-	if code := C.wh_consumer_lend(C.uint64_t(h), C.size_t(maxRecords), C.size_t(maxBytes), C.uint64_t(back), &bh, &v, &e); code != 0 {
+	if code := C.wh_consumer_borrow(C.uint64_t(h), C.size_t(maxRecords), C.size_t(maxBytes), C.uint64_t(back), &bh, &v, &e); code != 0 {
 		return nil, 0, errorFromC(code, &e)
 	}
 	if v.record_count == 0 {

@@ -254,7 +254,7 @@ func StreamsMetrics(h uint64, timeoutMs int) ([]byte, *Error) {
 // StreamsDroppedRecords returns the dropped-record report as JSON.
 func StreamsDroppedRecords(h uint64, timeoutMs int) ([]byte, *Error) {
 	return callBytes(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
-		return C.wh_streams_told(C.uint64_t(h), millis(timeoutMs), bh, v, e)
+		return C.wh_streams_dropped_records(C.uint64_t(h), millis(timeoutMs), bh, v, e)
 	})
 }
 
@@ -407,7 +407,7 @@ func DriverMetrics(h uint64) ([]byte, *Error) {
 // DriverDroppedRecords returns the dropped-record report as JSON.
 func DriverDroppedRecords(h uint64) ([]byte, *Error) {
 	return callBytes(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
-		return C.wh_driver_told(C.uint64_t(h), bh, v, e)
+		return C.wh_driver_dropped_records(C.uint64_t(h), bh, v, e)
 	})
 }
 

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use wellhead::streams::ops::Functions;
 use wellhead::streams::plan::{NodeOp, Plan};
-use wellhead::streams::run::{App, Config, Former, State, Told};
+use wellhead::streams::run::{App, Config, ExistingOutput, State, Told};
 use wellhead::streams::sql::{Catalog, Statement};
 use wellhead::{Code, Error};
 use wellhead_base::fnv::Fnv;
@@ -111,7 +111,7 @@ impl ContinuousQueries {
         &mut self,
         catalog: &mut Catalog,
         s: &Statement,
-        former: Former,
+        former: ExistingOutput,
     ) -> Outcome<String> {
         let text = s.to_string();
         if let Some(q) = self.running.iter().find(|q| q.text == text) {
@@ -182,7 +182,7 @@ impl ContinuousQueries {
         crate::topic::protect_registry(&sink(&plan))?;
         self.stop_creators(name, &sink(&plan))?;
         catalog.forget(name);
-        self.begin(catalog, s, Former::Replaced)
+        self.begin(catalog, s, ExistingOutput::Replaced)
     }
 
     /// Ends the queries that made a stream or table; an error where others use its topic.

@@ -15,7 +15,7 @@ use wellhead::streams::array::ArrayRef;
 use wellhead::streams::plan::Plan;
 use wellhead::streams::run::{Query, Until};
 use wellhead::streams::sql::memory::MemoryLimit;
-use wellhead::streams::sql::{self, Answer, Catalog, Item, Question, Statement};
+use wellhead::streams::sql::{self, Catalog, Item, QueryResult, Question, Statement};
 use wellhead::streams::{Chunk, Schema};
 use wellhead::{Error, Result};
 
@@ -185,7 +185,7 @@ impl SelectRunner {
             Ok(Statement::Select(q)) => q,
             Ok(explain @ Statement::Explain(_)) => {
                 return match catalog.clone().execute(&mut Plan::default(), &explain)? {
-                    Answer::Text(text) => Ok(print::plan(self.json, &text)?),
+                    QueryResult::Text(text) => Ok(print::plan(self.json, &text)?),
                     _ => Ok(()),
                 };
             }
@@ -218,7 +218,7 @@ impl SelectRunner {
         let until = if q.emit.is_some() { Until::Dropped } else { Until::Now };
         let mut plan = Plan::default();
         let result = catalog.clone().execute(&mut plan, &Statement::Select(q))?;
-        let Answer::Query(node) = result else { return Ok(()) };
+        let QueryResult::Query(node) = result else { return Ok(()) };
         if until == Until::Now {
             queries.catch_up_upstream(&sources(&plan))?;
         }

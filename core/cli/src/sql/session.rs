@@ -11,8 +11,8 @@ use crate::stderr::print_status;
 use std::path::PathBuf;
 use wellhead::admin::NewTopic;
 use wellhead::streams::plan::{Plan, SourceKind};
-use wellhead::streams::run::{Former, settings_of};
-use wellhead::streams::sql::{self, Answer, Catalog, Kind, Show, Statement};
+use wellhead::streams::run::{ExistingOutput, default_topic_config};
+use wellhead::streams::sql::{self, Catalog, Kind, QueryResult, Show, Statement};
 use wellhead::{Admin, Code, Error};
 use wellhead_base::props::nearest;
 
@@ -101,13 +101,14 @@ impl Session {
             Statement::CreateAs { name, .. } => {
                 if self.catalog.contains(name) {
                     // IF NOT EXISTS, or a mistake.
-                    let Answer::Done(line) = self.catalog.execute(&mut Plan::default(), s)? else {
+                    let QueryResult::Done(line) = self.catalog.execute(&mut Plan::default(), s)?
+                    else {
                         return Ok(());
                     };
                     self.say(&line);
                     return Ok(());
                 }
-                self.begin(s, Former::Refused)
+                self.begin(s, ExistingOutput::Refused)
             }
             Statement::Replace(new) => match &**new {
                 Statement::CreateAs { name, .. } => {
@@ -118,7 +119,7 @@ impl Session {
                 Statement::Create { name, .. } => self.create(s, name),
                 other => self.run(other),
             },
-            Statement::Insert { .. } => self.begin(s, Former::Joined),
+            Statement::Insert { .. } => self.begin(s, ExistingOutput::Joined),
             Statement::Values { into, columns, rows } => {
                 self.say(&insert::values(
                     &self.cluster,
@@ -133,7 +134,8 @@ impl Session {
             Statement::Select(q) => self.selects.select(q, &self.catalog, &mut self.queries),
             Statement::Ask(q) => self.selects.execute(q, &self.catalog, &mut self.queries),
             Statement::Explain(_) => {
-                let Answer::Text(text) = self.catalog.clone().execute(&mut Plan::default(), s)?
+                let QueryResult::Text(text) =
+                    self.catalog.clone().execute(&mut Plan::default(), s)?
                 else {
                     return Ok(());
                 };
@@ -157,7 +159,7 @@ impl Session {
         }
     }
 
-    fn begin(&mut self, s: &Statement, former: Former) -> Outcome {
+    fn begin(&mut self, s: &Statement, former: ExistingOutput) -> Outcome {
         let line = self.queries.begin(&mut self.catalog, s, former)?;
         self.say(&line);
         Ok(())
@@ -168,7 +170,9 @@ impl Session {
         let mut next = self.catalog.clone();
         let entry = next.find(name).ok().map(|(e, _, _)| e.clone());
         let drop = Statement::Drop { kind, name: name.to_owned(), if_exists, delete_topic: false };
-        let Answer::Done(line) = next.execute(&mut Plan::default(), &drop)? else { return Ok(()) };
+        let QueryResult::Done(line) = next.execute(&mut Plan::default(), &drop)? else {
+            return Ok(());
+        };
         if let Some(e) = &entry {
             let topic = e.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
             if delete_topic {
@@ -207,7 +211,7 @@ impl Session {
     }
     /// What the catalog says to SHOW or DESCRIBE.
     fn show(&mut self, s: &Statement) -> Outcome {
-        let Answer::Rows(rows) = self.catalog.execute(&mut Plan::default(), s)? else {
+        let QueryResult::Rows(rows) = self.catalog.execute(&mut Plan::default(), s)? else {
             return Ok(());
         };
         if rows.is_empty() {
@@ -241,7 +245,7 @@ impl Session {
         let replaces = matches!(s, Statement::Replace(_)) && self.catalog.contains(name);
         let new = replaces || !self.catalog.contains(name);
         let before = replaces.then(|| self.catalog.clone());
-        let Answer::Done(line) = self.catalog.execute(&mut Plan::default(), s)? else {
+        let QueryResult::Done(line) = self.catalog.execute(&mut Plan::default(), s)? else {
             return Ok(());
         };
         if new && let Err(e) = self.topic_of(name) {
@@ -276,7 +280,7 @@ impl Session {
             .into());
         };
         let table = entry.source.as_ref().is_some_and(|s| s.kind != SourceKind::Stream);
-        Ok(self.make_topic(&sink.topic, partitions, settings_of(table))?)
+        Ok(self.make_topic(&sink.topic, partitions, default_topic_config(table))?)
     }
     /// How many a topic has; None: there is no such topic.
     fn partitions(&self, topic: &str) -> Outcome<Option<i32>> {

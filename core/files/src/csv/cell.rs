@@ -8,8 +8,8 @@ use crate::number::{self, Decimal};
 use crate::options::Options;
 use crate::time::{self, Order};
 use wellhead_base::{Error, Result};
-use wellhead_streams::Type;
-use wellhead_streams::format::Column;
+use wellhead_expr::Type;
+use wellhead_formats::format::Column;
 
 /// How the values of a column are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

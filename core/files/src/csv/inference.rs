@@ -9,7 +9,7 @@ use crate::event_time::GuessedUnits;
 use crate::number::{self, Decimal};
 use crate::options::Options;
 use crate::time::{self, Order};
-use wellhead_streams::Type;
+use wellhead_expr::Type;
 
 /// Texts that stand for a value that is not there, in columns of anything but text.
 const NULLS: &[&str] = &[

@@ -18,7 +18,7 @@ use dialect::Dialect;
 use inference::{Ambiguity, ColumnStats, InferredType};
 use std::io::{self, BufRead};
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::{Field, Type};
+use wellhead_expr::{Field, Type};
 
 const RENAMES_REPORTED_MAX: usize = 5;
 

@@ -16,8 +16,8 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::Field;
-use wellhead_streams::format::Column;
+use wellhead_expr::Field;
+use wellhead_formats::format::Column;
 
 /// The most bytes of one row.
 pub const ROW_BYTES_MAX: u64 = 64 << 20;

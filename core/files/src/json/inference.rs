@@ -5,7 +5,7 @@ use crate::time::{self, Order};
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use std::collections::HashMap;
 use std::fmt;
-use wellhead_streams::{Type, calendar};
+use wellhead_expr::{Type, calendar};
 
 /// The most columns that are found; objects with more keys than that are a table by themselves.
 const COLUMNS_MAX: usize = 4_096;

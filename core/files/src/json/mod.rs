@@ -17,8 +17,9 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use values::{Layout, ValueSplitter};
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::format::{Decoded, Decoder};
-use wellhead_streams::{Field, Format, Type};
+use wellhead_expr::{Field, Type};
+use wellhead_formats::Format;
+use wellhead_formats::format::{Decoded, Decoder};
 
 const MIXED_REPORTED_MAX: usize = 10;
 

@@ -1,9 +1,9 @@
 //! Reads a file into its columns, rows and findings.
 
+use arrow_array::RecordBatch;
+use arrow_cast::display::{ArrayFormatter, FormatOptions};
 use std::io::Cursor;
 use wellhead_files::{ReadOptions, Reader};
-use wellhead_streams::array::RecordBatch;
-use wellhead_streams::arrow::arrow_cast::display::{ArrayFormatter, FormatOptions};
 
 pub fn options(text: &str) -> ReadOptions {
     let mut o = ReadOptions::default();

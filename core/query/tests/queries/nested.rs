@@ -85,7 +85,7 @@ fn a_debezium_table_has_the_current_rows() {
          WITH (format = 'debezium_json', partitions = 1)",
         &[],
     );
-    let events = include_str!("../../../streams/src/format/debezium/fixture/orders.tsv");
+    let events = include_str!("../../../formats/vectors/debezium/orders.tsv");
     send(
         &s,
         events.lines().filter_map(|line| line.split('\t').zip(line.split('\t').skip(1)).next()),

@@ -1,7 +1,7 @@
 //! Event times far ahead of the wall clock. One of them would make all later rows late.
 
 use super::inbox::NEVER;
-use crate::told::format_duration;
+use crate::dropped::format_duration;
 
 #[derive(Clone, Copy)]
 pub(crate) struct FutureBound {

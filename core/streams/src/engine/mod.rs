@@ -34,12 +34,12 @@ pub use task_id::TaskId;
 pub(crate) use timing::upstream_subtopologies;
 
 use crate::chunk::Chunk;
+use crate::dropped::{DropReason, DroppedRecords};
 use crate::keys::Keys;
 use crate::limits::PAST_RESULTS_MAX;
 use crate::ops::{self, Counters, Functions, Materialize, NO_KEY, SkippedRows};
 use crate::plan::{self, Checked, Kind, NodeKind, NodeOp, StoreSpec};
 use crate::state::{Store, TableStore};
-use crate::told::{Fate, Told};
 use future_timestamps::FutureBound;
 use inbox::{NEVER, QueueId, QueueItem};
 pub(crate) use io::SourceReader;
@@ -172,7 +172,7 @@ pub struct Engine {
     /// Tasks that have processed rows since their last flush.
     needs_flush: BTreeSet<TaskId>,
     /// Records dropped by global tables and by closed tasks.
-    dropped_records: Told,
+    dropped_records: DroppedRecords,
 }
 
 impl Engine {
@@ -263,7 +263,7 @@ impl Engine {
             progressed: false,
             in_future: BTreeSet::new(),
             needs_flush: BTreeSet::new(),
-            dropped_records: Told::default(),
+            dropped_records: DroppedRecords::default(),
         })
     }
 
@@ -395,7 +395,7 @@ impl Engine {
             tracing::warn!(
                 "{topic} has the timestamp {latest}, which is {} in the future. Check the \
                  producer's clock and the time unit",
-                crate::told::format_duration(latest.saturating_sub(now_ms))
+                crate::dropped::format_duration(latest.saturating_sub(now_ms))
             );
         }
         Ok(())
@@ -415,7 +415,7 @@ impl Engine {
                 &mut self.dropped_records,
                 topic,
                 &read.dead_letters,
-                Fate::Unreadable,
+                DropReason::Unreadable,
             );
         }
         let materialized = self.shared.readers[node][0]
@@ -432,7 +432,7 @@ impl Engine {
         )?;
         ops::record_dropped(
             &mut self.dropped_records,
-            Fate::Skipped,
+            DropReason::Skipped,
             (&read.rows, skipped),
             topic,
             || NO_KEY.to_owned(),
@@ -566,7 +566,7 @@ impl Engine {
     }
 
     /// Counts rows that never reached the engine.
-    pub fn dropped_records_mut(&mut self) -> &mut Told {
+    pub fn dropped_records_mut(&mut self) -> &mut DroppedRecords {
         &mut self.dropped_records
     }
 
@@ -634,7 +634,7 @@ impl Engine {
         self.tasks.values().fold(Counters::default(), |a, t| a + t.counters)
     }
     /// The records dropped since the engine was created, including those of closed tasks.
-    pub fn dropped_records(&self) -> Told {
+    pub fn dropped_records(&self) -> DroppedRecords {
         let mut all = self.dropped_records.clone();
         self.tasks.values().for_each(|t| all.merge(&t.dropped_records));
         all

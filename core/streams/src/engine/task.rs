@@ -8,10 +8,10 @@ use super::io::{InputBatch, Outputs, SinkWriter, SourceReader};
 use super::source_progress::SourceProgress;
 use super::task_id::TaskId;
 use crate::chunk::Chunk;
+use crate::dropped::{DropReason, DroppedRecords, Example};
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Readers, SkippedRows};
 use crate::plan::{NodeKind, NodeOp, StoreSpec};
 use crate::state::{Store, TableStore};
-use crate::told::{Example, Fate, Told};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use std::collections::{BTreeMap, HashMap};
@@ -38,7 +38,12 @@ pub(super) struct TaskContext<'a> {
 pub(crate) type OnChange<'a> = dyn FnMut(&StoreSpec, &[u8], Option<&[u8]>) + 'a;
 
 /// Counts undecodable records. `dead` has the columns of `plan::dead_letter_fields`.
-pub(super) fn record_unreadable(dropped: &mut Told, topic: &str, dead: &Chunk, reason: Fate) {
+pub(super) fn record_unreadable(
+    dropped: &mut DroppedRecords,
+    topic: &str,
+    dead: &Chunk,
+    reason: DropReason,
+) {
     let number = |column: usize| dead.columns[column].as_primitive::<Int64Type>().value(0);
     dropped.add(reason, topic, dead.len() as u64, || Example {
         partition: Some(number(4) as i32),
@@ -66,7 +71,7 @@ pub(super) struct Task {
     /// When rows were last processed.
     pub active_ms: i64,
     pub counters: Counters,
-    pub dropped_records: Told,
+    pub dropped_records: DroppedRecords,
     /// Rows for other tasks: the repartition's node, the rows, and the watermark before them.
     pub outbox: Vec<(usize, Chunk, i64)>,
 }
@@ -87,7 +92,7 @@ impl Task {
             read_at: NEVER,
             active_ms: 0,
             counters: Counters::default(),
-            dropped_records: Told::default(),
+            dropped_records: DroppedRecords::default(),
 
             outbox: Vec::new(),
         };
@@ -178,7 +183,7 @@ impl Task {
                 &mut self.dropped_records,
                 topic,
                 &read.dead_letters,
-                if taken { Fate::DeadLetter } else { Fate::Unreadable },
+                if taken { DropReason::DeadLetter } else { DropReason::Unreadable },
             );
             // Dead letters have no event time, so they get a separate queue.
             for (to, _) in &shared.readers[node][1] {

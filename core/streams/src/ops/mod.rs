@@ -39,10 +39,10 @@ pub use table::{Materialize, TableCodec};
 pub(crate) use udf::catch_panic;
 
 use crate::chunk::{Chunk, Op};
+use crate::dropped::{self, DropReason, DroppedRecords, Example};
 use crate::keys::KeyRange;
 use crate::plan::{Checked, Edge, Kind, NodeKind, NodeOp, Window};
 use crate::state::{Store, TableStore};
-use crate::told::{self, Example, Fate, Told};
 use std::collections::HashMap;
 use wellhead_base::{Code, Error, Result};
 
@@ -65,7 +65,7 @@ pub struct Cx<'a> {
     /// Emitted chunks with their output port: 0 for rows, 1 for the side output.
     pub out: Vec<(usize, Chunk)>,
     pub counters: &'a mut Counters,
-    pub told: &'a mut Told,
+    pub told: &'a mut DroppedRecords,
     /// The plan and the operator's node.
     pub at: (&'a Checked, usize),
 }
@@ -86,7 +86,7 @@ impl Cx<'_> {
         if rows.count > 0 {
             self.counters.skipped += rows.count as u64;
             let name = self.name();
-            record_dropped(self.told, Fate::Skipped, (chunk, rows), &name, || why.to_owned());
+            record_dropped(self.told, DropReason::Skipped, (chunk, rows), &name, || why.to_owned());
         }
     }
     /// Counts late rows. `emit_late` forwards them.
@@ -95,7 +95,7 @@ impl Cx<'_> {
         let (plan, at) = self.at;
         let taken = plan.nodes.iter().any(|n| n.inputs.contains(&Edge { node: at, port: 1 }));
         self.record_late(
-            if taken { Fate::Aside } else { Fate::Late },
+            if taken { DropReason::LATE_OUTPUT } else { DropReason::Late },
             rows,
             stream_time,
             "its window was closed",
@@ -103,9 +103,14 @@ impl Cx<'_> {
     }
     /// Counts rows that missed some, but not all, of their windows.
     pub fn partly_late(&mut self, rows: &Chunk, stream_time: i64) {
-        self.record_late(Fate::PartlyLate, rows, stream_time, "one of its windows was closed");
+        self.record_late(
+            DropReason::PartlyLate,
+            rows,
+            stream_time,
+            "one of its windows was closed",
+        );
     }
-    fn record_late(&mut self, fate: Fate, rows: &Chunk, stream_time: i64, what: &str) {
+    fn record_late(&mut self, fate: DropReason, rows: &Chunk, stream_time: i64, what: &str) {
         if rows.is_empty() {
             return;
         }
@@ -113,7 +118,7 @@ impl Cx<'_> {
         let why = || {
             format!(
                 "it is {} older than a row before it, and {what}",
-                told::format_duration(behind)
+                dropped::format_duration(behind)
             )
         };
         let name = self.name();
@@ -139,8 +144,8 @@ impl Cx<'_> {
 
 /// Counts dropped rows under their source topic, or under `operator` if they have none.
 pub(crate) fn record_dropped(
-    dropped: &mut Told,
-    fate: Fate,
+    dropped: &mut DroppedRecords,
+    fate: DropReason,
     (chunk, rows): (&Chunk, SkippedRows),
     operator: &str,
     why: impl FnOnce() -> String,

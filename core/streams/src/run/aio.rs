@@ -1,6 +1,6 @@
 //! An async wrapper for the blocking calls of [`App`]. It works on any runtime.
 
-use super::{App, Metrics, State, Told};
+use super::{App, DroppedRecords, Metrics, State};
 use crate::chunk::Chunk;
 use crate::keys::Keys;
 use std::sync::Arc;
@@ -44,11 +44,11 @@ impl AsyncApp {
         self.call(move |app| app.metrics(timeout)).await
     }
     /// As [`App::dropped_records`].
-    pub async fn dropped_records(&self, timeout: Duration) -> Result<Told> {
+    pub async fn dropped_records(&self, timeout: Duration) -> Result<DroppedRecords> {
         self.call(move |app| app.dropped_records(timeout)).await
     }
     #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
-    pub async fn told(&self, timeout: Duration) -> Result<Told> {
+    pub async fn told(&self, timeout: Duration) -> Result<DroppedRecords> {
         self.dropped_records(timeout).await
     }
     /// As [`App::commit`].

@@ -29,6 +29,8 @@ mod topics;
 mod worker;
 mod writer;
 
+pub use crate::dropped::{self, DroppedRecords};
+#[allow(deprecated)]
 pub use crate::told::{self, Told};
 pub use aio::AsyncApp;
 pub use query::{Query, Until};
@@ -251,7 +253,7 @@ fn prefixed<S: serde::Serializer>(
 pub(crate) enum WorkerRequest {
     Find(usize, Keys, Sender<Result<Chunk>>),
     Metrics(Sender<Metrics>),
-    DroppedRecords(Sender<Told>),
+    DroppedRecords(Sender<DroppedRecords>),
     Commit(Sender<Result<()>>),
     CatchUp(Sender<Result<()>>),
 }
@@ -261,7 +263,7 @@ pub(crate) struct SharedStatus {
     changed: Condvar,
     shutdown: ShutdownSignal,
     /// The final report, available after the worker has stopped.
-    dropped_records: Mutex<Told>,
+    dropped_records: Mutex<DroppedRecords>,
 }
 impl SharedStatus {
     fn new(shutdown: ShutdownSignal) -> Arc<SharedStatus> {
@@ -269,7 +271,7 @@ impl SharedStatus {
             state: Mutex::new(State::Starting),
             changed: Condvar::new(),
             shutdown,
-            dropped_records: Mutex::new(Told::default()),
+            dropped_records: Mutex::new(DroppedRecords::default()),
         })
     }
     /// Waits until `done` returns a result for the current state.
@@ -474,7 +476,7 @@ impl App {
     }
     /// Counts and examples of the records that were unreadable, late or skipped in this process.
     /// Also available after the application has stopped.
-    pub fn dropped_records(&self, timeout: Duration) -> Result<Told> {
+    pub fn dropped_records(&self, timeout: Duration) -> Result<DroppedRecords> {
         match self.request(WorkerRequest::DroppedRecords, timeout) {
             Err(_) if matches!(self.state(), State::Stopped | State::Failed(_)) => {
                 Ok(self.status.dropped_records.lock().clone())
@@ -483,7 +485,7 @@ impl App {
         }
     }
     #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
-    pub fn told(&self, timeout: Duration) -> Result<Told> {
+    pub fn told(&self, timeout: Duration) -> Result<DroppedRecords> {
         self.dropped_records(timeout)
     }
     /// Commits and waits for the result. Group errors (REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID,

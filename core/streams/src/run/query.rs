@@ -9,7 +9,7 @@ use super::placement::{self, PlacementConstraints, SourceSample};
 use super::port::{Cluster, KafkaCluster, is_fatal};
 use super::ranges::Connection;
 use super::shutdown::{ShutdownTrigger, shutdown_channel};
-use super::{Config, Told, input::with_input_batch, topics};
+use super::{Config, DroppedRecords, input::with_input_batch, topics};
 use crate::chunk::{Chunk, Op};
 use crate::engine::{Engine, EngineOptions, RepartitionMode, key_groups};
 use crate::ops::Functions;
@@ -281,11 +281,11 @@ impl Query {
     }
 
     /// Counts and examples of the records that were unreadable, late or skipped so far.
-    pub fn dropped_records(&self) -> Told {
+    pub fn dropped_records(&self) -> DroppedRecords {
         self.engine.dropped_records()
     }
     #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
-    pub fn told(&self) -> Told {
+    pub fn told(&self) -> DroppedRecords {
         self.dropped_records()
     }
     /// The columns of the rows.

@@ -14,8 +14,8 @@ use super::ranges::{Connection, partitions_of};
 use super::shutdown::stopped;
 use super::writer::RecordWriter;
 use super::{
-    Config, ExistingOutput, Metrics, SharedStatus, State, Told, WorkerRequest, sink_ownership,
-    topics,
+    Config, DroppedRecords, ExistingOutput, Metrics, SharedStatus, State, WorkerRequest,
+    sink_ownership, topics,
 };
 use crate::engine::{Engine, EngineOptions, TaskId};
 use crate::ops::{self, Functions};
@@ -124,7 +124,7 @@ pub struct WorkerState {
     /// When the group's committed offsets were last fetched.
     offsets_fetched_ms: i64,
     /// The dropped records that have been logged.
-    logged_drops: Told,
+    logged_drops: DroppedRecords,
 }
 
 impl WorkerState {
@@ -363,7 +363,7 @@ impl Worker {
             is_idle_member: false,
             standby: None,
             offsets_fetched_ms: now,
-            logged_drops: Told::default(),
+            logged_drops: DroppedRecords::default(),
         };
         self.load_global_tables(&mut running, &counts)?;
         let topics: BTreeSet<String> =

@@ -311,7 +311,7 @@ fn planning_errors_have_positions() {
         ("SELECT n FROM clicks WHERE m > 1", "(line 1, column 28)"),
         (
             "SELECT n FROM clicks WHERE n",
-            "a filter needs a condition, and \"n\" is of type int (line 1, column 28)",
+            "a filter needs a condition, but \"n\" is of type int (line 1, column 28)",
         ),
         ("SELECT n, user + 1 FROM clicks", "(line 1, column 11)"),
         (
@@ -324,7 +324,7 @@ fn planning_errors_have_positions() {
         ),
         (
             "SELECT user, count(*) AS c FROM clicks GROUP BY user,\n HOP('1s', '5s')",
-            "advances by 1 to 1000 ms, not by 5000 (line 2, column 2)",
+            "must advance by 1 to 1000 ms, not by 5000 (line 2, column 2)",
         ),
         (
             "SELECT user, count(*) AS c FROM clicks GROUP BY user HAVING n > 1",
@@ -524,7 +524,7 @@ fn failed_statements_roll_back() {
             "SELECT count(*) FROM clicks GROUP BY TUMBLE(n, '1s')",
             "event time of clicks, which is \"ts\"",
         ),
-        ("SELECT sum(user) FROM clicks", "sum() adds numbers, not string"),
+        ("SELECT sum(user) FROM clicks", "sum() needs a number, not string"),
         ("SELECT n FROM clicks EMIT FINAL", "EMIT FINAL needs a window"),
         (
             "SELECT name FROM clicks c JOIN users u ON c.user = u.id WHERE n > 1",

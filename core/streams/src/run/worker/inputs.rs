@@ -2,11 +2,11 @@
 //! idleness.
 
 use super::{Worker, WorkerState};
+use crate::dropped::{DropReason, Example};
 use crate::run::input::with_input_batch;
 use crate::run::manifest::{self, MisplacedRecord, checkpoint};
 use crate::run::placement::PlacementMonitor;
 use crate::run::ranges::partition_of;
-use crate::told::{Example, Fate};
 use std::ops::Range;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
@@ -84,7 +84,7 @@ impl Worker {
         let (partition, offset) = (Some(tp.partition), Some(deleted.start));
         let first = || Example { partition, offset, reason, line: None };
         r.engine.dropped_records_mut().add(
-            Fate::Skipped,
+            DropReason::Skipped,
             &tp.topic,
             (deleted.end - deleted.start) as u64,
             first,
