@@ -107,10 +107,18 @@ fn column(root: &Value, v: &Value) -> Type {
         "number" => Type::Float,
         "string" if matches!(v["format"].as_str(), Some("date-time" | "date")) => Type::Timestamp,
         "string" => Type::String,
+        // This also ends the recursion for an array whose items refer to itself.
+        "array" if type_name(resolve(root, &v["items"])) == "array" => Type::Json,
         "array" => match column(root, resolve(root, &v["items"])) {
-            Type::List(_) | Type::Json => Type::Json,
+            Type::Json => Type::Json,
             one => Type::List(Box::new(one)),
         },
         _ => Type::Json,
     }
+}
+
+#[test]
+fn recursive_array_is_json() {
+    let schema = serde_json::json!({"type": "array", "items": {"$ref": "#"}});
+    assert_eq!(column(&schema, &schema), Type::Json);
 }
