@@ -1,6 +1,7 @@
 //! Decodes Avro into columns in one pass, following a plan built from the schema and the requested
 //! fields.
 
+mod columnar;
 mod typed;
 
 use super::resolve::resolve;
@@ -91,12 +92,24 @@ impl AvroDecoder {
         };
         plan.iter().filter_map(one).collect()
     }
+    fn decode_rows(&self, payloads: &[Option<&[u8]>]) -> Decoded {
+        let mut rows = RowBuilder::new(&self.fields, payloads.len());
+        for p in payloads {
+            let outcome = p.map_or(Ok(()), |p| self.row(p, &mut rows));
+            rows.end(outcome);
+        }
+        rows.finish()
+    }
+    /// The writer schema of a payload, and the record behind its frame.
+    fn strip_frame<'a>(&self, payload: &'a [u8]) -> Result<(&WriterPlan, &'a [u8]), String> {
+        match self.head {
+            AvroHeader::None => Ok((&self.sources[0], payload)),
+            AvroHeader::Confluent => self.framed(payload),
+            AvroHeader::SingleObject => self.single(payload),
+        }
+    }
     fn row(&self, payload: &[u8], rows: &mut RowBuilder) -> Result<(), String> {
-        let (source, record) = match self.head {
-            AvroHeader::None => (&self.sources[0], payload),
-            AvroHeader::Confluent => self.framed(payload)?,
-            AvroHeader::SingleObject => self.single(payload)?,
-        };
+        let (source, record) = self.strip_frame(payload)?;
         let mut c = Cursor::new(&source.schema, record);
         field(&mut c, &source.plan, source.schema.root, &mut rows.columns)?;
         if c.at < record.len() {
@@ -248,12 +261,10 @@ fn plan(
 
 impl Decoder for AvroDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
-        let mut rows = RowBuilder::new(&self.fields, payloads.len());
-        for p in payloads {
-            let outcome = p.map_or(Ok(()), |p| self.row(p, &mut rows));
-            rows.end(outcome);
+        match columnar::decode(self, payloads) {
+            Some(columns) => Decoded { columns, bad: Vec::new(), stop: None },
+            None => self.decode_rows(payloads),
         }
-        rows.finish()
     }
 }
 
