@@ -101,71 +101,104 @@ fn bad_arrows(room: &str, manifest: &str, allowed: &[&str]) -> Vec<String> {
         .collect()
 }
 
-/// The modules of the broker from the ground up. Each names only those before it, and those of its
-/// own row: a circle, for which their headers give the reason.
-const BROKER_FLOORS: &[&str] = &[
-    "blocking",
-    "waiters",
-    "dial",
-    "identity",
-    "listeners",
-    "meters",
-    "newcomers",
-    "remarks",
-    "throttle",
-    "news",
-    "seat",
-    "partitions",
-    "replicas",
-    "sessions",
+/// The broker's layers from the bottom up. A module may use only its own layer and earlier ones.
+/// It belongs to the longest entry that is a prefix of its path.
+const BROKER_LAYERS: &[&str] = &[
+    "task",
+    "task::blocking",
+    "task::waiters",
+    "network",
+    "network::dial",
+    "network::listeners",
+    "network::request_metrics",
+    "network::new_connections",
+    "network::http",
+    "partition::throttle",
+    "partition::changes",
+    "partition::replica_state",
+    "partition",
+    "partition::replica",
+    "partition::fetch_session",
     "metadata",
     "security",
+    "config::warnings",
     "config",
-    "http",
-    "dirs",
-    "look",
+    "storage",
+    "storage::identity",
+    "storage::log_dirs",
+    "storage::preflight",
     "local",
-    "contact",
+    "inter_broker",
     "replication",
-    "shards",
     "cluster",
-    "care",
-    "commands",
+    "repair",
+    "cluster::commands",
     "coordinator",
-    "schemas",
+    "coordinator::runtime",
+    "coordinator::group",
+    "coordinator::schema_registry",
     "node",
-    "admission",
-    "login",
-    "background",
-    "open",
-    "admin",
-    "registry",
-    "broker",
-    "api", // the server calls it, and no module
+    "authentication",
+    "server",
+    "server::admission",
+    "server::background",
+    "server::lifecycle",
+    "server::admin",
+    "server::registry",
+    "server::broker",
+    "api",
     "lib",
 ];
 
-fn floor_offences(path: &str, text: &str) -> Vec<String> {
-    // Of the module that a path begins with.
-    let floor = |path: &str| {
-        let name = path.split(|c: char| !c.is_alphanumeric() && c != '_').next()?;
-        BROKER_FLOORS.iter().position(|row| row.split(' ').any(|m| m == name))
-    };
-    let Some(own) = floor(path.trim_start_matches("core/broker/src/")) else {
-        return vec![format!("{path}: its module has no row in BROKER_FLOORS")];
+fn broker_layer(module: &[&str]) -> Option<usize> {
+    let mut prefixes = (1..=module.len()).rev().map(|n| module[..n].join("::"));
+    prefixes.find_map(|prefix| BROKER_LAYERS.iter().position(|layer| *layer == prefix))
+}
+
+/// The paths in `code`, with `a::{b, c}` expanded to `a::b` and `a::c`.
+fn paths_in(code: &str) -> Vec<String> {
+    let is_separator = |c: char| !c.is_alphanumeric() && !matches!(c, '_' | ':');
+    let (mut paths, mut groups) = (Vec::new(), Vec::<String>::new());
+    for token in code.split_inclusive(is_separator) {
+        let name = token.trim_end_matches(is_separator);
+        let path = format!("{}{name}", groups.last().map_or("", String::as_str));
+        if token.ends_with("::{") {
+            groups.push(path);
+        } else if !name.is_empty() && path.contains("::") {
+            paths.push(path);
+        }
+        if token.ends_with('}') {
+            groups.pop();
+        }
+    }
+    paths
+}
+
+fn layer_offences(path: &str, text: &str) -> Vec<String> {
+    let file = path.trim_start_matches("core/broker/src/").trim_end_matches(".rs");
+    let module: Vec<&str> = file.trim_end_matches("/mod").split('/').collect();
+    let Some(own) = broker_layer(&module) else {
+        return vec![format!("{path}: its module has no entry in BROKER_LAYERS")];
     };
     if path.ends_with("/tests.rs") {
         return Vec::new();
     }
     let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or("");
-    let mut out = Vec::new();
-    for (i, line) in code.lines().enumerate() {
-        let mut named = line.split("//").next().unwrap_or("").split("crate::").skip(1);
-        if named.any(|path| floor(path).is_none_or(|f| f > own)) {
-            out.push(format!("{path}:{}: names what is not below it in BROKER_FLOORS", i + 1));
+    let code: Vec<&str> = code.lines().filter_map(|line| line.split("//").next()).collect();
+    let is_above = |used: &String| {
+        let mut target = module.clone();
+        for segment in used.split("::") {
+            match segment {
+                "crate" => target.clear(),
+                "super" => drop(target.pop()),
+                "self" => {}
+                name => target.push(name),
+            }
         }
-    }
-    out
+        broker_layer(&target).is_none_or(|layer| layer > own)
+    };
+    let above = paths_in(&code.join("\n")).into_iter().filter(is_above);
+    above.map(|used| format!("{path}: {used} is not below it in BROKER_LAYERS")).collect()
 }
 
 /// Files in which `unsafe` may stand, by the end of their path: the one map, the calls at a fork, a
@@ -173,7 +206,7 @@ fn floor_offences(path: &str, text: &str) -> Vec<String> {
 const FENCES: &[&str] = &[
     "core/log/src/map.rs",
     "core/net/src/fork.rs",
-    "core/net/src/hung_up.rs",
+    "core/net/src/sigpipe.rs",
     "tests/fuzz/fuzz_targets/c_abi_sequence.rs",
 ];
 /// Folders of which every file may (the extern "C" border itself).
@@ -211,7 +244,7 @@ fn unsafe_offences(path: &str, text: &str) -> Vec<String> {
 const UNSAFE_BLOCKS: &[(&str, usize)] = &[
     ("core/log/src/map.rs", 1),
     ("core/net/src/fork.rs", 6),
-    ("core/net/src/hung_up.rs", 1),
+    ("core/net/src/sigpipe.rs", 1),
     ("ffi/src/admin.rs", 4),
     ("ffi/src/boundary.rs", 7),
     ("ffi/src/broker.rs", 3),
@@ -375,8 +408,8 @@ fn arrows_run_only_upward() {
 }
 
 #[test]
-fn the_broker_keeps_its_floors() {
-    check(floor_offences, &["core/broker/src"]);
+fn the_broker_keeps_its_layers() {
+    check(layer_offences, &["core/broker/src"]);
 }
 
 #[test]
@@ -538,10 +571,13 @@ fn rules_can_fail() {
         bad_arrows("core/base", "[dev-dependencies]\nwellhead-log.workspace = true\n", &[])
             .is_empty()
     );
-    let floors = |file: &str, text| floor_offences(&format!("core/broker/src/{file}"), text).len();
-    assert_eq!(floors("login/mod.rs", "use crate::api::Body;\nuse crate::node::Node;"), 1);
-    assert_eq!(floors("security/mod.rs", "use crate::node::Node;\nuse crate::Node;"), 2);
-    assert_eq!(floors("new.rs", ""), 1);
+    let layers = |file: &str, text| layer_offences(&format!("core/broker/src/{file}"), text).len();
+    assert_eq!(layers("authentication/mod.rs", "use crate::api::Body;\nuse crate::node::Node;"), 1);
+    assert_eq!(layers("security/mod.rs", "use crate::node::Node;\nuse crate::Node;"), 2);
+    assert_eq!(layers("coordinator/runtime/mod.rs", "use super::group::GroupCoordinator;"), 1);
+    assert_eq!(layers("cluster/roles.rs", "use super::{\n    Cluster, commands,\n};"), 1);
+    assert_eq!(layers("partition/mod.rs", "use replica::LeaderHint;"), 1);
+    assert_eq!(layers("new.rs", ""), 1);
     assert_eq!(unsafe_offences("core/log/src/x.rs", "fn a() { unsafe { b() } }").len(), 1);
     assert_eq!(unsafe_offences("core/log/src/map.rs", "fn a() { unsafe { b() } }").len(), 1);
     assert!(

@@ -76,7 +76,7 @@ REJECTED = {
     "SHA-1": ({"key": "rsa:2048"}, None, {**V1, "args": "-sha1"}),
     "is not a CA": ({"ext": "basicConstraints=CA:FALSE"}, None, V1),
     "CA:TRUE and keyUsage": ({"ext": "basicConstraints=CA:FALSE"}, None, {}),
-    "signed by nobody": ({}, {"ext": "basicConstraints=CA:FALSE"}, {"ext": CA}),
+    "not signed by a trusted CA": ({}, {"ext": "basicConstraints=CA:FALSE"}, {"ext": CA}),
     "has expired": ({}, {"args": "-days -1"}, V1),
     "path len": ({"ext": f"{CA},pathlen:0"}, {}, {"ext": CA}),
     "name constraints": (CONSTRAINED, None, {"ext": CA}),

@@ -215,7 +215,7 @@ fn what_is_refused_is_said_and_left_as_it_was() {
             "a later format",
             |a, _| set_property(a, "wellhead.format", Some("3")),
             &[],
-            &["format \"3\"", "none later than 2", "or a later one"],
+            &["format \"3\"", "supports formats up to 2", "or a later one"],
         ),
         ("no format", |a, _| set_property(a, "wellhead.format", Some("x")), &[], &["format \"x\""]),
         (
@@ -263,7 +263,7 @@ fn what_is_refused_is_said_and_left_as_it_was() {
             &[],
             &["ZooKeeper", "KRaft"],
         ),
-        ("a copy beside it", |a, b| copy(a, b), &[], &["one directory.id", "/a", "/b"]),
+        ("a copy beside it", |a, b| copy(a, b), &[], &["the same directory.id", "/a", "/b"]),
         (
             "a partition twice",
             |a, b| {
@@ -272,7 +272,7 @@ fn what_is_refused_is_said_and_left_as_it_was() {
                 fs::remove_dir_all(b.join("__cluster_metadata-0")).unwrap();
             },
             &[],
-            &["t-0 lies in two", "/a", "/b"],
+            &["t-0 is in two", "/a", "/b"],
         ),
         (
             "the metadata twice",
@@ -281,7 +281,7 @@ fn what_is_refused_is_said_and_left_as_it_was() {
                 set_property(b, "directory.id", None);
             },
             &[],
-            &["__cluster_metadata-0 lies in two", "/a", "/b"],
+            &["__cluster_metadata-0 is in two", "/a", "/b"],
         ),
         ("another cluster's", |_, b| drop(open(&[b])), &[], &["two clusters", "/a", "/b"]),
     ];

@@ -74,7 +74,7 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ("socket.send.buffer.bytes", "the kernel grows it as needed"),
 ];
 
-/// Kafka looks at these values together with others, and so do we: core/broker/src/listeners.rs and
+/// Kafka looks at these values together with others, and so do we: core/broker/src/network/listeners/mod.rs and
 /// config.rs have their own tests. Of the replicas' times the smaller one holds.
 const TOGETHER: &[&str] = &[
     "advertised.listeners",

@@ -113,7 +113,10 @@ fn a_list_without_keys_asks_for_all() {
     assert!(levels.iter().all(|(_, level, _)| level.is_some()));
     // The log is this test's, not the broker's to change.
     let (code, message) = c.alter(BROKER_LOGGER, "1", "wellhead_log", Some("DEBUG"));
-    assert!(code == Code::INVALID_CONFIG && message.contains("belong to the program"), "{message}");
+    assert!(
+        code == Code::INVALID_CONFIG && message.contains("controlled by the program"),
+        "{message}"
+    );
 }
 
 #[test]

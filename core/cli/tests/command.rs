@@ -296,7 +296,7 @@ fn a_data_directory_that_everybody_may_write_to_is_worth_a_warning() {
             String::from_utf8(process.wait_with_output().expect("it ends").stderr).expect("text");
         let told = said.lines().any(|l| {
             l.contains("WARN")
-                && l.contains("may write")
+                && l.contains("world-writable")
                 && l.contains(data.to_str().expect("text"))
         });
         assert_eq!(told, warned, "{mode:o}: {said}");

@@ -24,7 +24,7 @@ pub use wellhead_base::{Code, Error, ErrorLocation, Properties, Result, TopicId}
 #[doc(hidden)]
 pub use wellhead_broker::placement;
 #[cfg(feature = "broker")]
-pub use wellhead_broker::{Broker, care, raise_open_files_limit};
+pub use wellhead_broker::{Broker, raise_open_files_limit, repair};
 pub use wellhead_client::Token;
 /// An async client API, for any runtime.
 pub use wellhead_client::aio::{
@@ -55,6 +55,9 @@ pub mod query {
 pub use wellhead_streams as streams;
 
 // Names of earlier releases.
+#[cfg(feature = "broker")]
+#[allow(deprecated)]
+pub use wellhead_broker::care;
 #[allow(deprecated)]
 pub use wellhead_client::producer::finish_forgotten;
 #[allow(deprecated)]

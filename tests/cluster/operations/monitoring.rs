@@ -4,13 +4,34 @@ use crate::harness::{Cluster, Node, command, wait_for};
 
 const ALERTS: &str = include_str!("../../../packaging/monitoring/alerts.yml");
 const DASHBOARD: &str = include_str!("../../../packaging/monitoring/dashboard.json");
-const MANUAL: &str = include_str!("../../../docs/guides/monitoring.md");
+const MANUAL: &str = include_str!("../../../docs/reference/metrics.md");
 
 /// The values of all series of a metric on these nodes.
 fn values(nodes: &[Node], metric: &str) -> Vec<f64> {
     let pages: String = nodes.iter().map(|node| node.get("/metrics").1).collect();
     let series = pages.lines().filter(|line| line.split(['{', ' ']).next() == Some(metric));
     series.map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect()
+}
+
+/// Every series of the node has a row in the reference, with its type and labels.
+fn assert_all_metrics_are_documented(node: &Node) {
+    let (status, page) = node.get("/metrics");
+    assert_eq!(status, 200);
+    let mut kind = "";
+    for line in page.lines() {
+        if line.starts_with("# TYPE ") {
+            kind = line.rsplit(' ').next().unwrap();
+        }
+        let mut parts = line.split(['{', ',', ' ']);
+        let name = parts.next().unwrap();
+        if name == "#" || kind == "histogram" && !name.ends_with("_bucket") {
+            continue;
+        }
+        let mut labels: Vec<_> = parts.filter_map(|part| Some(part.split_once('=')?.0)).collect();
+        labels.sort_unstable();
+        let row = format!("| `{name}` | {kind} | {} |", labels.join(", "));
+        assert!(MANUAL.contains(&row), "docs/reference/metrics.md lacks {row}");
+    }
 }
 
 fn wait_until_all_can_restart(cluster: &Cluster) {
@@ -80,13 +101,14 @@ fn lag_is_complete_and_every_documented_series_exists() {
     for text in [ALERTS, DASHBOARD, MANUAL] {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         let is_metric = |word: &&str| word.starts_with("wellhead_") || word.starts_with("process_");
-        // The manual also names a log target.
-        let metrics: Vec<&str> = words.filter(is_metric).filter(|w| *w != "wellhead_net").collect();
+        let metrics: Vec<&str> = words.filter(is_metric).collect();
         assert!(metrics.len() > 10);
         for metric in metrics {
             wait_for(metric, || !values(&cluster.nodes, metric).is_empty());
         }
     }
+
+    cluster.nodes.iter().for_each(assert_all_metrics_are_documented);
 
     cluster.node(3).kill();
     wait_for("the gap is reported", || {

@@ -299,7 +299,12 @@ mod tests {
         bearer.refresh("l"); // Nobody is asked, as nothing is new.
         let token = NEW.token();
         let verify = || bearer.verify(&token, 1_800_000_000);
-        assert!(verify().await.expect_err("its key is not known").contains("does not name"));
+        assert!(
+            verify()
+                .await
+                .expect_err("its key is not known")
+                .contains("is not in the identity provider")
+        );
         assert_eq!(check(&OLD), Ok("ann".to_owned()), "what cannot be read changes nothing");
         let (first, second) = tokio::join!(verify(), verify());
         assert!(first.is_ok() && second.is_ok());

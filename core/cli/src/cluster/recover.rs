@@ -7,7 +7,7 @@ use crate::output::Out;
 use crate::serve::{self, Plan};
 use serde_json::json;
 use std::os::unix::fs::MetadataExt;
-use wellhead::care::{self, Outcome, RecoveryOptions, RecoveryReport};
+use wellhead::repair::{self, Outcome, RecoveryOptions, RecoveryReport};
 use wellhead::streams::calendar;
 
 /// The text names this many partitions of each kind; `--json` names all.
@@ -33,7 +33,7 @@ pub fn run(out: &mut Out, args: Recover) -> CommandResult {
         return run_rejoin(out, &plan, execute);
     }
     let options = RecoveryOptions { keep, new_cluster, execute };
-    let report = care::recover(&plan.data, &plan.properties, &options)?;
+    let report = repair::recover(&plan.data, &plan.properties, &options)?;
     if out.json {
         return out.value(&json!({
             "executed": execute,
@@ -67,7 +67,7 @@ fn run_rejoin(out: &mut Out, plan: &Plan, execute: bool) -> CommandResult {
         Failure::new("--rejoin needs the recovered cluster's token in WELLHEAD_TOKEN")
             .hint("`wellhead cluster token --data DIR` prints it on the recovered node.")
     })?;
-    let node = care::rejoin(&plan.data, &plan.properties, &token, execute)?;
+    let node = repair::rejoin(&plan.data, &plan.properties, &token, execute)?;
     if out.json {
         return out.value(&json!({ "executed": execute, "node": node }));
     }

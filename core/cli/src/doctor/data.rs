@@ -8,15 +8,15 @@ use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use wellhead::Broker;
-use wellhead::care::{self, Finding, Severity};
+use wellhead::repair::{self, Finding, Severity};
 
 const ABOUT: &str = "data directory";
 
 /// `quick`: without reading every record.
 pub fn check(found: &mut Findings, plan: &Plan, quick: bool) {
     // What a start would say of wrong properties is said below.
-    let dirs =
-        care::directories(&plan.data, &plan.properties).unwrap_or_else(|_| vec![plan.data.clone()]);
+    let dirs = repair::directories(&plan.data, &plan.properties)
+        .unwrap_or_else(|_| vec![plan.data.clone()]);
     let in_use: Vec<_> = dirs.iter().filter(|d| is_in_use(d)).collect();
     if in_use.is_empty() {
         let mut refused = String::new();
@@ -37,7 +37,7 @@ pub fn check(found: &mut Findings, plan: &Plan, quick: bool) {
         for dir in &dirs {
             contents(found, dir, quick, &refused);
         }
-        if care::is_member(&plan.data) {
+        if repair::is_member(&plan.data) {
             found.ok(
                 "cluster",
                 "this node is a cluster member, and serves only with a majority of the voters. If \
@@ -69,7 +69,7 @@ fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
         Ok(m) if m.is_dir() => {}
         _ => return,
     }
-    let all = care::findings(dir, !quick);
+    let all = repair::findings(dir, !quick);
     let new =
         |f: &Finding| known.is_empty() || !(known.contains(&f.what) || f.what.contains(known));
     let (repairable, wrong): (Vec<_>, Vec<_>) =
@@ -117,18 +117,18 @@ fn advice(f: &Finding, dir: &Path, one: bool) -> String {
     let mut way = way.chars();
     let way: String = way.next().into_iter().flat_map(char::to_uppercase).chain(way).collect();
     match &f.partition {
-        Some((topic, _)) if care::is_member(dir) && care::is_metadata(topic) => {
+        Some((topic, _)) if repair::is_member(dir) && repair::is_metadata(topic) => {
             "Start the node: it sets damaged metadata aside and fetches it from the other voters. \
              If none of them has it, run `wellhead cluster recover` (docs/guides/recovery.md)."
                 .to_owned()
         }
-        Some(_) if f.passable && care::is_member(dir) => format!(
+        Some(_) if f.passable && repair::is_member(dir) => format!(
             "Start the node: it repairs a replicated partition from the other replicas. Only \
              if there is no other copy, this shows what is lost: wellhead doctor --data {} \
              --skip-corrupt TOPIC-NUMBER",
             dir.display()
         ),
-        Some(_) if care::is_member(dir) => format!(
+        Some(_) if repair::is_member(dir) => format!(
             "Start the node: it repairs a replicated partition from the other replicas. Only if \
              there is no other copy: {way}."
         ),

@@ -5,7 +5,7 @@ use crate::global::Global;
 use crate::output::Out;
 use crate::serve::Plan;
 use serde_json::json;
-use wellhead::care::{self, Passed};
+use wellhead::repair::{self, Passed};
 
 /// Says which offsets are lost by it, and with `execute` does it.
 pub fn run(global: &Global, plan: &Plan, partition: &str, execute: bool) -> CommandResult {
@@ -15,8 +15,12 @@ pub fn run(global: &Global, plan: &Plan, partition: &str, execute: bool) -> Comm
         return Err(Failure::new(format!("\"{partition}\" is not a partition"))
             .hint("Name it as its folder is named: TOPIC-NUMBER."));
     };
-    let passed =
-        care::give_up(&care::directories(&plan.data, &plan.properties)?, topic, number, execute)?;
+    let passed = repair::skip_corrupt(
+        &repair::directories(&plan.data, &plan.properties)?,
+        topic,
+        number,
+        execute,
+    )?;
     let mut out = Out::stdout(global.json);
     if out.json {
         let row = |p: &Passed| json!({ "from": p.first, "to": p.next - 1, "kept": p.kept });
