@@ -162,7 +162,7 @@ impl Admin {
         let engine = wellhead::Admin::new(pairs).map_err(|e| errors::raise(&e))?;
         let troubles = troubles.then(|| {
             let (tx, rx) = mpsc::sync_channel(BACKGROUND_ERRORS_MAX);
-            engine.watch_troubles(move |e| {
+            engine.watch_connection_errors(move |e| {
                 let _ = tx.try_send(e);
             });
             Mutex::new(rx)

@@ -22,7 +22,7 @@ use pyo3::types::{PyDict, PyList, PyString, PyTuple};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use wellhead::{Event, Loan, TopicPartitionOffset};
+use wellhead::{BorrowedBatch, Event, TopicPartitionOffset};
 use wellhead_base::Code;
 
 /// The most messages one `consume()` may ask for.
@@ -39,7 +39,7 @@ pub struct Consumer {
     client_log: OnceLock<log::ClientLog>,
     /// The batch that `poll()` returns record by record. The core client tracks the position in it,
     /// and invalidates it on a seek or a revocation.
-    borrowed: Mutex<Option<Loan>>,
+    borrowed: Mutex<Option<BorrowedBatch>>,
     /// Set by `assign`, `unassign` and their incremental forms.
     rebalance_handled: AtomicBool,
     /// An async rebalance callback is running. No records are delivered until it finishes.
@@ -157,7 +157,7 @@ impl Consumer {
             c.error = error_cb;
         }
         *lock(&self.logger) = logger;
-        let _ = self.client_log.set(log::ClientLog::register(engine.speaker()));
+        let _ = self.client_log.set(log::ClientLog::register(engine.log_context()));
         let _ = self.stats.set(StatsCallback::new(stats_cb, stats_interval_ms));
         let handle = Arc::new(ConsumerHandle {
             engine: ForkGuard::new(engine),
@@ -353,7 +353,7 @@ impl Consumer {
         let engine = self.engine()?;
         let chosen = Self::offsets_argument(py, message, offsets, "commit")?;
         if asynchronous {
-            let asked = py.detach(|| engine.commit_async_told(chosen.as_deref()));
+            let asked = py.detach(|| engine.commit_async_with_event(chosen.as_deref()));
             return asked.map(|()| None).map_err(|e| errors::raise_with(&e, "Commit failed"));
         }
         let (engine, timeout) = (engine.clone(), wait::seconds(Some(timeout)));

@@ -11,12 +11,12 @@ use wellhead::streams::run;
 #[pyclass(name = "_Told", module = "wellhead._wellhead", frozen)]
 pub struct ScanReport {
     log_warnings: bool,
-    last: Mutex<run::Told>,
+    last: Mutex<run::DroppedRecords>,
 }
 
 impl ScanReport {
     /// Stores the report of a finished scan.
-    pub fn store(&self, dropped: run::Told) {
+    pub fn store(&self, dropped: run::DroppedRecords) {
         if self.log_warnings {
             dropped.entries().iter().for_each(|e| tracing::warn!("{e}"));
         }

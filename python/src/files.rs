@@ -108,7 +108,7 @@ impl Files {
             current: None,
             columns: self.columns.clone(),
             schema: self.schema.clone(),
-            skipped: run::Told::default(),
+            skipped: run::DroppedRecords::default(),
             dropped: self.dropped.clone_ref(py),
             read: self.read.clone(),
         };
@@ -141,7 +141,7 @@ struct FileBatchReader {
     current: Option<Part>,
     columns: Vec<usize>,
     schema: SchemaRef,
-    skipped: run::Told,
+    skipped: run::DroppedRecords,
     dropped: Py<ScanReport>,
     read: Arc<Mutex<(u64, Progress)>>,
 }

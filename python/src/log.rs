@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, Once};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
-use wellhead_base::log_context::Speaker;
+use wellhead_base::log_context::LogContext;
 use wellhead_base::process::PerProcess;
 
 const QUEUED_LINES_MAX: usize = 100;
@@ -51,7 +51,7 @@ impl LogQueue {
 #[derive(Default)]
 struct LogRouter {
     /// The queues of clients that forward their own lines.
-    clients: Mutex<BTreeMap<Speaker, Arc<LogQueue>>>,
+    clients: Mutex<BTreeMap<LogContext, Arc<LogQueue>>>,
     shared: LogQueue,
     /// Held while the background thread forwards the shared queue.
     forwarding: Mutex<()>,
@@ -73,10 +73,10 @@ pub fn install_subscriber() {
 }
 
 /// The log queue of one client.
-pub struct ClientLog(Speaker, Arc<LogQueue>);
+pub struct ClientLog(LogContext, Arc<LogQueue>);
 
 impl ClientLog {
-    pub fn register(client: Speaker) -> Self {
+    pub fn register(client: LogContext) -> Self {
         install_subscriber();
         let queue = Arc::new(LogQueue::default());
         lock(&router().clients).insert(client, queue.clone());
@@ -179,7 +179,7 @@ impl Subscriber for LogSubscriber {
         let mut text = EventText { message: String::new(), fields: String::new() };
         event.record(&mut text);
         let line = (*event.metadata().level() == Level::ERROR, text.message + &text.fields);
-        let client = lock(&router().clients).get(&Speaker::current()).cloned();
+        let client = lock(&router().clients).get(&LogContext::current()).cloned();
         match client {
             Some(queue) => queue.push(line),
             None => queue_shared(line),

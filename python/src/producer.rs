@@ -171,7 +171,7 @@ impl Producer {
         let Some(callback) = lock(&self.error_cb).as_ref().map(|c| c.clone_ref(py)) else {
             return Ok(0);
         };
-        let errors = inner.engine.get().take_troubles();
+        let errors = inner.engine.get().take_connection_errors();
         let mut raised = Ok(errors.len());
         for e in &errors {
             if raised.is_ok() {
@@ -284,11 +284,11 @@ impl Producer {
         engine.set_reports(reports);
         *lock(&self.on_delivery) = on_delivery;
         if error_cb.is_some() {
-            engine.watch_troubles(true);
+            engine.watch_connection_errors(true);
         }
         *lock(&self.error_cb) = error_cb;
         *lock(&self.logger) = logger;
-        let voice = log::ClientLog::register(engine.speaker());
+        let voice = log::ClientLog::register(engine.log_context());
         let inner = Inner {
             client_log: voice,
             engine: ForkGuard::new(engine),

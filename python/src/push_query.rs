@@ -78,8 +78,9 @@ impl PushQuery {
     }
     /// The records dropped so far, as JSON.
     fn told(&self, py: Python<'_>) -> PyResult<String> {
-        let told =
-            py.detach(|| lock(self.query.get()).as_ref().map(Query::told)).unwrap_or_default();
+        let told = py
+            .detach(|| lock(self.query.get()).as_ref().map(Query::dropped_records))
+            .unwrap_or_default();
         serde_json::to_string(&told).map_err(|e| PyValueError::new_err(e.to_string()))
     }
     fn close(&self, py: Python<'_>) {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::Duration;
 use wellhead::streams::chunk::kernel;
-use wellhead::streams::sql::{Catalog, Question};
+use wellhead::streams::sql::{Catalog, OneOffQuery};
 use wellhead::streams::{Field, Schema, Type};
 use wellhead_base::{Code, Error, Result};
 use wellhead_cli::{Engine, ResultStream};
@@ -53,7 +53,7 @@ struct PythonQueryEngine {
 }
 
 /// Converts a Python exception to an error at the query's position in the script.
-fn query_error(py: Python<'_>, e: &PyErr, q: &Question) -> Error {
+fn query_error(py: Python<'_>, e: &PyErr, q: &OneOffQuery) -> Error {
     let text = e.value(py).to_string();
     let text = [
         "Error during planning: ",
@@ -64,7 +64,7 @@ fn query_error(py: Python<'_>, e: &PyErr, q: &Question) -> Error {
     ]
     .iter()
     .fold(text.as_str(), |t, p| t.strip_prefix(p).unwrap_or(t));
-    q.place.of(&Error::invalid_arg(text.replace('\n', " ")))
+    q.place.annotate(&Error::invalid_arg(text.replace('\n', " ")))
 }
 
 impl PythonQueryEngine {
@@ -72,7 +72,7 @@ impl PythonQueryEngine {
     fn start_query(
         &self,
         py: Python<'_>,
-        q: &Question,
+        q: &OneOffQuery,
         catalog: &Catalog,
     ) -> Result<(Py<PyAny>, Py<PyAny>)> {
         let mut sources = HashMap::new();
@@ -87,7 +87,7 @@ impl PythonQueryEngine {
                 None if name.contains(['.', '/']) => {}
                 None => {
                     let no = || Error::invalid_arg(format!("{name} is not a readable topic"));
-                    return Err(place.of(&catalog.find(&name).err().unwrap_or_else(no)));
+                    return Err(place.annotate(&catalog.find(&name).err().unwrap_or_else(no)));
                 }
             }
         }
@@ -108,7 +108,7 @@ impl Engine for PythonQueryEngine {
         self.memory = Some(MemoryLimit::new(bytes)?);
         Ok(())
     }
-    fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String> {
+    fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String> {
         Python::attach(|py| {
             let (frame, _) = self.start_query(py, q, catalog)?;
             let text =
@@ -118,7 +118,7 @@ impl Engine for PythonQueryEngine {
     }
     fn execute<'a>(
         &'a self,
-        q: &'a Question,
+        q: &'a OneOffQuery,
         catalog: &Catalog,
     ) -> Result<Box<dyn ResultStream + 'a>> {
         let (rows, dropped) = Python::attach(|py| {
@@ -173,7 +173,7 @@ struct ResultBatches<'a> {
     memory: MemoryLimit,
     receiver: Receiver<std::result::Result<RecordBatch, ArrowError>>,
     dropped: Py<PyAny>,
-    query: &'a Question,
+    query: &'a OneOffQuery,
 }
 
 impl ResultBatches<'_> {
@@ -219,7 +219,7 @@ impl ResultStream for ResultBatches<'_> {
                     return Err(Error::new(Code::FAIL, self.memory.exceeded("the query")));
                 }
                 Ok(Err(e)) => {
-                    return Err(self.query.place.of(&Error::invalid_arg(e.to_string())));
+                    return Err(self.query.place.annotate(&Error::invalid_arg(e.to_string())));
                 }
                 Err(RecvTimeoutError::Disconnected) => return Ok(None),
                 Err(RecvTimeoutError::Timeout) if !keep_going() => return Ok(None),

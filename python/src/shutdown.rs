@@ -28,20 +28,20 @@ pub fn _end_clients(
         // Start all flushes before waiting for any.
         for p in &producers {
             p.set_reports(false);
-            p.hurry();
+            p.disable_linger();
         }
         let mut lost = 0;
         for p in &producers {
             lost += p.flush(left());
             p.close(Duration::ZERO);
         }
-        lost += wellhead::finish_forgotten(left());
+        lost += wellhead::flush_dropped_producers(left());
         std::thread::scope(|s| {
             for c in &consumers {
                 // If no thread can be spawned, close sequentially.
                 let close = || {
                     drop(if failed {
-                        c.give_up(CONSUMER_CLOSE_TIMEOUT)
+                        c.close_without_commit(CONSUMER_CLOSE_TIMEOUT)
                     } else {
                         c.close(CONSUMER_CLOSE_TIMEOUT)
                     });

@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use wellhead::streams::expr::Bound;
-use wellhead::streams::sql::{Question, Statement as Asked, parse_script};
+use wellhead::streams::sql::{OneOffQuery, Statement as Asked, parse_script};
 use wellhead::streams::{Chunk, Expr, Field, Schema, Type};
 use wellhead_base::Error;
 use wellhead_query::limits::{MemoryLimit, check_literal_ranges};
@@ -45,7 +45,7 @@ fn value_error(e: &dyn std::fmt::Display) -> PyErr {
 }
 
 /// Parses one query. A dotted table name becomes one identifier, since topic names may have dots.
-fn parse_query(text: &str) -> PyResult<Question> {
+fn parse_query(text: &str) -> PyResult<OneOffQuery> {
     const NONE: &str = "a query must begin with SELECT, WITH, VALUES or COPY: run other statements with \
          `wellhead sql`";
     let first = text.split_whitespace().next().unwrap_or_default().to_ascii_uppercase();
@@ -72,7 +72,7 @@ fn parse_query(text: &str) -> PyResult<Question> {
 }
 
 /// Pads a query's text so that error positions match the script that it came from.
-pub fn text_at_script_position(q: &Question) -> String {
+pub fn text_at_script_position(q: &OneOffQuery) -> String {
     let lines = q.place.line.saturating_sub(1) as usize;
     let columns = q.place.column.saturating_sub(1) as usize;
     format!("{}{}{}", "\n".repeat(lines), " ".repeat(columns), q.text)
@@ -181,7 +181,7 @@ pub fn _sql_ready(
     let _ = walk(&mut statement, &mut CastRewriter);
     let _ = walk(&mut statement, &mut TableOptionsExtractor::default());
     let windows =
-        window_bounds::assign_windows(&mut statement).map_err(|e| raise(&q.place.of(&e)))?;
+        window_bounds::assign_windows(&mut statement).map_err(|e| raise(&q.place.annotate(&e)))?;
     let mut names = StatementNames::default();
     let _ = walk(&mut statement, &mut names);
     resolve_column_case(&mut statement, &names, &tables);

@@ -343,7 +343,7 @@ impl App {
     /// The dropped records, as JSON.
     fn told(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<String> {
         let timeout = wait::seconds(timeout);
-        let dropped = self.request(py, move |a| a.told(timeout))?;
+        let dropped = self.request(py, move |a| a.dropped_records(timeout))?;
         serde_json::to_string(&dropped).map_err(|e| PyValueError::new_err(e.to_string()))
     }
 }
@@ -455,7 +455,7 @@ impl TestDriver {
         serde_json::to_string(&c).map_err(|e| PyValueError::new_err(e.to_string()))
     }
     fn told(&self, py: Python<'_>) -> PyResult<String> {
-        let dropped = self.with(py, |d| Ok(d.told()))?;
+        let dropped = self.with(py, |d| Ok(d.dropped_records()))?;
         serde_json::to_string(&dropped).map_err(|e| PyValueError::new_err(e.to_string()))
     }
     fn restart(

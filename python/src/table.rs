@@ -196,7 +196,7 @@ impl TopicBatchReader {
                 q.next(wait::SIGNAL_CHECK_INTERVAL)?
             };
             if whole || chunks.is_none() {
-                self.dropped.get().store(q.told());
+                self.dropped.get().store(q.dropped_records());
                 *query = None;
             }
             let Some(chunks) = chunks else { break };
@@ -219,7 +219,7 @@ impl Drop for TopicBatchReader {
         if self.query.in_owning_process()
             && let Some(q) = &*lock(self.query.get())
         {
-            self.dropped.get().store(q.told());
+            self.dropped.get().store(q.dropped_records());
         }
     }
 }

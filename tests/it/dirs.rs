@@ -102,9 +102,9 @@ fn copy(from: &Path, to: &Path) {
     for (path, bytes) in files(from) {
         let to = to.join(path.strip_prefix(from).expect("it is below"));
         if path.is_dir() {
-            fs::create_dir_all(to).expect("a directory")
+            fs::create_dir_all(to).expect("a directory");
         } else {
-            fs::write(to, bytes).expect("a copy")
+            fs::write(to, bytes).expect("a copy");
         }
     }
 }

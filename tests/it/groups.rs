@@ -88,7 +88,7 @@ impl Member {
                 for e in events {
                     match e {
                         Event::Records(set) => set.iter().for_each(|r| {
-                            *seen.records.entry((set.partition, r.offset)).or_default() += 1
+                            *seen.records.entry((set.partition, r.offset)).or_default() += 1;
                         }),
                         Event::Error(e) => panic!("{name}: {e}"),
                         _ => {}

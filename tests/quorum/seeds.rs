@@ -158,7 +158,7 @@ impl Args {
                 "--threads" => a.threads = number()?.max(1) as usize,
                 "--bug" => {
                     (a.mode, a.bug) =
-                        ("bugs".into(), Some(words.next().ok_or("--bug needs a name")?))
+                        ("bugs".into(), Some(words.next().ok_or("--bug needs a name")?));
                 }
                 other => match other
                     .strip_prefix("--")

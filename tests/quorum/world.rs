@@ -185,7 +185,7 @@ impl World {
                 life.wire.answered(id, Ok(bytes));
             }
             Payload::Refused => {
-                life.wire.answered(id, Err(io::ErrorKind::ConnectionRefused.into()))
+                life.wire.answered(id, Err(io::ErrorKind::ConnectionRefused.into()));
             }
             Payload::Request(bytes, _) => {
                 let (quorum, wire) = (life.quorum.clone(), life.wire.clone());
@@ -300,7 +300,7 @@ impl World {
                         Ok(committed) => history.answered(value, committed),
                         Err(QuorumError::NotLeader(_)) => history.refused(value),
                         Err(QuorumError::Invalid(e)) => {
-                            history.broke(format!("proposal {value} is refused: {e}"))
+                            history.broke(format!("proposal {value} is refused: {e}"));
                         }
                         Err(_) => {}
                     }

@@ -420,10 +420,10 @@ impl Sim {
             if let Some((pending, version)) = self.pending.remove(&tag) {
                 match pending {
                     Pending::Produce(producer, lanes) => {
-                        self.produced(producer, &lanes, outcome)?
+                        self.produced(producer, &lanes, outcome)?;
                     }
                     Pending::Fetch(part, asked, before) => {
-                        self.fetched(part, asked, before, version, outcome)?
+                        self.fetched(part, asked, before, version, outcome)?;
                     }
                 }
             } else {

@@ -219,7 +219,7 @@ impl World {
                             }
                         }
                         ServiceReply::Later(later) | ServiceReply::Exclusive(later) => {
-                            answer = later.await
+                            answer = later.await;
                         }
                         ServiceReply::NoResponse => break None,
                         ServiceReply::Close(why) => break Some(Outcome::Closed(why.into_owned())),

@@ -62,7 +62,7 @@ pub fn try_connect(address: &str, timeout: Duration) -> Result<(), String> {
                 "connection refused".clone_into(&mut why);
             }
             Err(e) if e.kind() == std::io::ErrorKind::TimedOut => {
-                "the connection timed out".clone_into(&mut why)
+                "the connection timed out".clone_into(&mut why);
             }
             Err(e) => why = e.to_string(),
         }

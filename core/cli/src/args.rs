@@ -104,7 +104,7 @@ pub struct Serve {
     pub sasl: bool,
     /// Deprecated alias of --sasl
     #[arg(long)]
-    login: bool,
+    pub login: bool,
     /// Serve /metrics, /healthz and /readyz over HTTP at this address [default: nowhere]
     #[arg(long, value_name = "HOST:PORT")]
     pub admin: Option<String>,
@@ -595,7 +595,7 @@ pub fn read(
     match &mut cli.command {
         Command::Serve(serve) => serve.sasl |= serve.login,
         Command::Doctor(doctor) if doctor.give_up.is_some() => {
-            doctor.skip_corrupt = doctor.give_up.take()
+            doctor.skip_corrupt = doctor.give_up.take();
         }
         _ => {}
     }

@@ -100,7 +100,7 @@ impl DeliveryCounts {
     }
     /// Retrying with wrong credentials cannot succeed.
     fn abort_on_auth_failure(&mut self, producer: &Producer) {
-        for e in producer.take_troubles() {
+        for e in producer.take_connection_errors() {
             match e.code {
                 Code::AUTHENTICATION | Code::SSL => self.auth_error = Some(e),
                 Code::ALL_BROKERS_DOWN => self.all_brokers_down = true,
@@ -331,7 +331,7 @@ pub fn run(global: &Global, args: &Produce) -> CommandResult {
     }
     cluster.check_reachable()?;
     let producer = Producer::new(cluster.properties(&ours))?;
-    producer.watch_troubles(true);
+    producer.watch_connection_errors(true);
     let reading = Arc::new(AtomicBool::new(false));
     let (last, waits) = (producer.clone(), reading.clone());
     let stop = stop::listen(move |stop| end_while_reading(&last, &waits, &stop))?;

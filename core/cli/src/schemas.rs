@@ -5,12 +5,12 @@ use crate::fail::Result;
 use crate::stderr::note;
 use std::collections::BTreeSet;
 use wellhead::RecordRef;
-use wellhead::streams::format::Whole;
+use wellhead::streams::format::JsonRenderer;
 
 const ERRORS_REPORTED_MAX: usize = 20;
 
 pub struct Schemas {
-    decoder: Whole,
+    decoder: JsonRenderer,
     reported: BTreeSet<String>,
 }
 
@@ -30,7 +30,7 @@ impl DecodedRecord {
 
 impl Schemas {
     pub fn at(registry: &str) -> Result<Schemas> {
-        Ok(Schemas { decoder: Whole::new(registry)?, reported: BTreeSet::new() })
+        Ok(Schemas { decoder: JsonRenderer::new(registry)?, reported: BTreeSet::new() })
     }
     /// Fails where the registry does not answer.
     pub fn show(&mut self, topic: &str, r: &RecordRef<'_>) -> Result<DecodedRecord> {

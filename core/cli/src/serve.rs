@@ -290,6 +290,7 @@ mod tests {
             join: None,
             tls: false,
             tls_name: Vec::new(),
+            sasl: false,
             login: false,
             admin: None,
             registry: None,

@@ -13,7 +13,7 @@ use sqlparser::ast::{
 use sqlparser::parser::Parser;
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
-use wellhead_streams::sql::{Dialect, Place};
+use wellhead_streams::sql::{Dialect, Position};
 
 /// What others call a file that is read.
 const READERS: [&str; 8] = [
@@ -107,7 +107,7 @@ impl AstVisitor for DialectRewriter {
         let _ = walk_items(
             &mut s.projection,
             &mut ExprVisitor(|e: &mut Expr| {
-                windows |= matches!(e, Expr::Function(f) if f.over.is_some())
+                windows |= matches!(e, Expr::Function(f) if f.over.is_some());
             }),
         );
         if let (true, Some(where_), [one]) = (windows, &mut s.selection, s.from.as_slice())
@@ -196,7 +196,9 @@ impl AstVisitor for DialectRewriter {
             _ => return ControlFlow::Continue(()),
         };
         let at = e.span().start;
-        ControlFlow::Break(Place { line: at.line, column: at.column }.of(&Error::invalid_arg(no)))
+        ControlFlow::Break(
+            Position { line: at.line, column: at.column }.annotate(&Error::invalid_arg(no)),
+        )
     }
 }
 

@@ -36,7 +36,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::sql::memory::rlimit_bytes;
-use wellhead_streams::sql::{Catalog, Question};
+use wellhead_streams::sql::{Catalog, OneOffQuery};
 use wellhead_streams::{Field, Schema, Type};
 
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -102,15 +102,15 @@ impl Engine {
     }
 
     /// Starts a query. `catalog` declares the topics' columns.
-    pub fn execute(&self, q: &Question, catalog: &Catalog) -> Result<QueryResult> {
+    pub fn execute(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<QueryResult> {
         with_large_stack(|| self.begin(q, catalog))
     }
     #[deprecated(since = "0.3.0", note = "use `execute`")]
-    pub fn ask(&self, q: &Question, catalog: &Catalog) -> Result<QueryResult> {
+    pub fn ask(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<QueryResult> {
         self.execute(q, catalog)
     }
 
-    fn begin(&self, q: &Question, catalog: &Catalog) -> Result<QueryResult> {
+    fn begin(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<QueryResult> {
         let warnings = QueryWarnings::default();
         let (context, plan, copy) = self.plan(q, catalog, &warnings)?;
         let names = plan.schema().clone();
@@ -135,7 +135,7 @@ impl Engine {
     #[cfg(test)]
     pub fn execute_over(
         &self,
-        q: &Question,
+        q: &OneOffQuery,
         name: &str,
         table: Arc<dyn TableProvider>,
     ) -> Result<QueryResult> {
@@ -163,10 +163,10 @@ impl Engine {
     }
 
     /// The physical plan as text.
-    pub fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String> {
+    pub fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String> {
         with_large_stack(|| self.explain_plan(q, catalog))
     }
-    fn explain_plan(&self, q: &Question, catalog: &Catalog) -> Result<String> {
+    fn explain_plan(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String> {
         let (context, plan, _) = self.plan(q, catalog, &QueryWarnings::default())?;
         let memory = self.memory;
         let plan = self.runtime.block_on(
@@ -180,7 +180,7 @@ impl Engine {
 
     fn plan(
         &self,
-        q: &Question,
+        q: &OneOffQuery,
         catalog: &Catalog,
         warnings: &QueryWarnings,
     ) -> Result<(SessionContext, LogicalPlan, Option<TextExport>)> {
@@ -205,12 +205,11 @@ impl Engine {
                     self.memory.partitions(),
                 )),
                 None if name.contains(['.', '/']) => {
-                    Self::file(&context, &name, &tree, warnings).map_err(|e| place.of(&e))?
+                    Self::file(&context, &name, &tree, warnings).map_err(|e| place.annotate(&e))?
                 }
                 None => {
-                    return Err(
-                        place.of(&catalog.find(&name).err().unwrap_or_else(|| no_topic(&name)))
-                    );
+                    return Err(place
+                        .annotate(&catalog.find(&name).err().unwrap_or_else(|| no_topic(&name))));
                 }
             };
             context
@@ -222,9 +221,9 @@ impl Engine {
             let state = context.state();
             let mut marked = json_order::case::mark(&tree);
             let flattened = flatten && chain::flatten(&mut marked);
-            chain::check_depth(&mut marked).map_err(|e| q.place.of(&e))?;
+            chain::check_depth(&mut marked).map_err(|e| q.place.annotate(&e))?;
             let (parsed, copy) =
-                copy::plan_copy(&marked, q.escape_formulas).map_err(|e| q.place.of(&e))?;
+                copy::plan_copy(&marked, q.escape_formulas).map_err(|e| q.place.annotate(&e))?;
             let planned = self.runtime.block_on(self.runtime.spawn(async move {
                 let plan = json_order::accept_json(state)?.statement_to_plan(parsed).await?;
                 sums::exact(json_order::rewrite(windows::assign(plan)?)?)
@@ -357,7 +356,7 @@ impl QueryResult {
     /// the query.
     pub fn next(
         &mut self,
-        q: &Question,
+        q: &OneOffQuery,
         mut keep_waiting: impl FnMut() -> bool,
     ) -> Result<Option<Vec<ArrayRef>>> {
         loop {

@@ -4,7 +4,7 @@ use crate::limits::MemoryLimit;
 use crate::tree;
 use datafusion::common::{Column, DataFusionError, SchemaError};
 use wellhead_base::{Code, Error};
-use wellhead_streams::sql::Question;
+use wellhead_streams::sql::OneOffQuery;
 
 /// Wraps an error; [`user_error`] unwraps it.
 pub fn external(e: Error) -> DataFusionError {
@@ -39,7 +39,7 @@ pub fn message_of(e: &DataFusionError) -> String {
 }
 
 /// Like [`user_error`], for an error of a running query.
-pub fn execution_error(e: &DataFusionError, q: &Question, limit: MemoryLimit) -> Error {
+pub fn execution_error(e: &DataFusionError, q: &OneOffQuery, limit: MemoryLimit) -> Error {
     let DataFusionError::ResourcesExhausted(why) = e.find_root() else { return user_error(e, q) };
     if why.contains("disk space") {
         return Error::new(Code::FAIL, format!("the query cannot spill more to disk: {why}"));
@@ -52,7 +52,7 @@ pub fn execution_error(e: &DataFusionError, q: &Question, limit: MemoryLimit) ->
 }
 
 /// A user-facing error, with its position in the query if that is known.
-pub fn user_error(e: &DataFusionError, q: &Question) -> Error {
+pub fn user_error(e: &DataFusionError, q: &OneOffQuery) -> Error {
     if let Some((name, valid)) = missing(e) {
         let names: Vec<&str> =
             valid.iter().map(|c| c.name.as_str()).filter(|n| !n.starts_with("wellhead_")).collect();
@@ -62,11 +62,11 @@ pub fn user_error(e: &DataFusionError, q: &Question) -> Error {
         let among =
             if names.is_empty() { String::new() } else { format!(" among {}", names.join(", ")) };
         return tree::position_of(q, &name)
-            .of(&Error::invalid_arg(format!("there is no column \"{name}\"{among}{near}")));
+            .annotate(&Error::invalid_arg(format!("there is no column \"{name}\"{among}{near}")));
     }
     match e.find_root() {
         DataFusionError::External(inner) => match inner.downcast_ref::<Error>() {
-            Some(ours) if ours.code == Code::INVALID_ARG => q.place.of(ours),
+            Some(ours) if ours.code == Code::INVALID_ARG => q.place.annotate(ours),
             Some(ours) => ours.clone(),
             None => Error::new(Code::FAIL, inner.to_string()),
         },
@@ -75,19 +75,19 @@ pub fn user_error(e: &DataFusionError, q: &Question) -> Error {
             if text.contains("unnest() can only be applied") {
                 let why =
                     "unnest() takes a list: cast JSON first, as unnest(CAST(tags AS string[]))";
-                return q.place.of(&Error::invalid_arg(why));
+                return q.place.annotate(&Error::invalid_arg(why));
             }
             if text.contains("OuterReferenceColumn") {
                 let why = "a correlated subquery cannot have LIMIT or an aggregate over several \
                      outer rows: number the rows, as row_number() OVER (PARTITION BY ... \
                      ORDER BY ...), and join";
-                return q.place.of(&Error::invalid_arg(why));
+                return q.place.annotate(&Error::invalid_arg(why));
             }
             let text = message_of(root);
             if text.contains("Physical plan does not support logical expression") {
                 let why = "a correlated subquery must compare with = and be in WHERE or a scalar \
                      value: use a join instead";
-                return q.place.of(&Error::invalid_arg(why));
+                return q.place.annotate(&Error::invalid_arg(why));
             }
             // A function that is not there has a place, if a name in the text is one of the
             // question.
@@ -95,7 +95,7 @@ pub fn user_error(e: &DataFusionError, q: &Question) -> Error {
                 .strip_prefix("Invalid function '")
                 .and_then(|t| t.split('\'').next())
                 .map_or(q.place, |n| tree::position_of(q, n));
-            place.of(&Error::invalid_arg(text))
+            place.annotate(&Error::invalid_arg(text))
         }
     }
 }

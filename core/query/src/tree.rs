@@ -30,7 +30,7 @@ use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
 use wellhead_streams::expr::{PSEUDO, functions};
 use wellhead_streams::sql::names::ordinal;
-use wellhead_streams::sql::{Place, Question, WINDOWS, like_pattern, type_of};
+use wellhead_streams::sql::{OneOffQuery, Position, WINDOWS, like_pattern, type_of};
 use wildcards::WildcardExpander;
 
 /// What stands for CAST, by `functions`: its second argument is the name of the type.
@@ -48,15 +48,15 @@ pub struct RewrittenQuery {
 
 /// `known` says what a name in FROM is; None: no topic.
 pub fn rewrite(
-    q: &Question,
+    q: &OneOffQuery,
     known: &dyn Fn(&str) -> Option<RelationInfo>,
 ) -> Result<RewrittenQuery> {
     let mut tree = match &*q.tree {
         Statement::Explain { statement, .. } => (**statement).clone(),
         other => other.clone(),
     };
-    dialects::normalize(&mut tree).map_err(|e| q.place.of(&e))?;
-    crate::limits::check_expansion(&mut tree).map_err(|e| q.place.of(&e))?;
+    dialects::normalize(&mut tree).map_err(|e| q.place.annotate(&e))?;
+    crate::limits::check_expansion(&mut tree).map_err(|e| q.place.annotate(&e))?;
     check_clauses(q, &mut tree, &|_| false, &|_| false)?;
     let mut w = QueryRewriter {
         known,
@@ -68,10 +68,10 @@ pub fn rewrite(
         pseudo: false,
     };
     if let ControlFlow::Break(e) = walk(&mut tree, &mut w) {
-        return Err(q.place.of(&e));
+        return Err(q.place.annotate(&e));
     }
     if let Some((at, _)) = w.within.first() {
-        return Err(at.of(&Error::invalid_arg(
+        return Err(at.annotate(&Error::invalid_arg(
             "WITHIN is not supported in this join: a one-off query needs JOIN name WITHIN '10s' ON \
              ..., without USING or parentheses; or compare the times in ON",
         )));
@@ -87,7 +87,7 @@ pub fn rewrite(
 struct QueryRewriter<'a> {
     known: &'a dyn Fn(&str) -> Option<RelationInfo>,
     /// The WITHIN clauses that have not been applied yet.
-    within: Vec<(Place, (i64, i64))>,
+    within: Vec<(Position, (i64, i64))>,
     ctes: Vec<String>,
     /// Of the queries around: the event time of what they read, where that is a stream.
     times: Vec<Option<Ident>>,
@@ -266,7 +266,7 @@ impl QueryRewriter<'_> {
                 };
                 let (mut named, mut other) = (groups.clone(), false);
                 let mut look = ExprVisitor(|e: &mut Expr| {
-                    other |= matches!(e, Expr::Identifier(i) if taken(i))
+                    other |= matches!(e, Expr::Identifier(i) if taken(i));
                 });
                 for e in &mut named {
                     let _ = walk_expr(e, &mut look);
@@ -349,7 +349,7 @@ fn is_deterministic(e: &Expr) -> bool {
     let mut draws = false;
     let one = |e: &mut Expr| {
         if let Expr::Function(f) = e {
-            draws |= called(f).is_some_and(|n| functions::of_questions(&n).is_some());
+            draws |= called(f).is_some_and(|n| functions::deterministic_alternative(&n).is_some());
         }
     };
     let _ = walk_expr(&mut e.clone(), &mut ExprVisitor(one));

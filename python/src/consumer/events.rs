@@ -75,7 +75,7 @@ pub fn end_of_partition(
 
 /// Wraps an error in a message with its topic, partition and offset.
 fn error_message(py: Python<'_>, e: &Error) -> PyResult<Message> {
-    let place = e.place();
+    let place = e.location();
     Ok(Message::from_fields(OwnedFields {
         topic: place.map(|p| PyString::new(py, &p.topic).into_any().unbind()),
         // Topic-level errors use partition 0, as in confluent-kafka: applications print it with %d.

@@ -123,7 +123,7 @@ impl Consumer {
                 return Ok(Some(PolledMessage { message, error: None }));
             }
             let found = me.poll_engine(py, wait, |engine, slice| {
-                let (mut events, borrowed) = engine.poll_loan(slice)?;
+                let (mut events, borrowed) = engine.poll_borrowed(slice)?;
                 Ok(match (events.pop(), borrowed) {
                     (None, None) => None,
                     found => Some(found),

@@ -159,7 +159,7 @@ impl Sim {
             }
             None => {
                 self.positions[part] =
-                    self.parts[part].start().max(asked.min(self.parts[part].start_asked))
+                    self.parts[part].start().max(asked.min(self.parts[part].start_asked));
             }
         }
         Ok(())

@@ -4,7 +4,7 @@
 use crate::connect::{Cluster, no_majority};
 use crate::fail::Result;
 use std::collections::BTreeMap;
-use wellhead::admin::{Moving, WantedState};
+use wellhead::admin::{PartitionReassignment, WantedState};
 use wellhead::placement::Placer;
 use wellhead::{Admin, Code, Metadata, PartitionMetadata, TopicMetadata, TopicPartition};
 
@@ -17,7 +17,7 @@ pub struct Layout {
     pub metadata: Metadata,
     /// None if the cluster keeps none, or this user may not read it.
     pub wanted: Option<WantedState>,
-    pub moving: BTreeMap<TopicPartition, Moving>,
+    pub moving: BTreeMap<TopicPartition, PartitionReassignment>,
 }
 
 impl Layout {
@@ -34,7 +34,7 @@ impl Layout {
         };
         // Metadata lists both old and new replicas of a moving partition. A reassignment may start
         // or end while it is read, so they are listed before and after.
-        let moves = || admin.moves(cluster.timeout).map_err(|e| cluster.failure(&e));
+        let moves = || admin.list_reassignments(cluster.timeout).map_err(|e| cluster.failure(&e));
         let (before, metadata, after) = (moves()?, metadata()?, moves()?);
         let moving = before.into_iter().chain(after).map(|m| (m.partition.clone(), m)).collect();
         Ok(Layout { metadata, wanted, moving })

@@ -159,7 +159,7 @@ fn run(
     start(cluster, admin, moves, keep_factor)?;
     let bar = progress("partitions", Some(moves.len() as u64));
     loop {
-        let left = admin.moves(cluster.timeout).map_err(|e| cluster.failure(&e))?;
+        let left = admin.list_reassignments(cluster.timeout).map_err(|e| cluster.failure(&e))?;
         let ours = left.iter().filter(|m| moves.iter().any(|(p, _)| *p == m.partition)).count();
         bar.set_position((moves.len() - ours) as u64);
         if ours == 0 {

@@ -15,7 +15,7 @@ const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> CommandResult {
     let metadata = admin.metadata(None, cluster.timeout).map_err(|e| cluster.failure(&e))?;
-    let quorum = match admin.keepers(cluster.timeout.min(CONTROLLER_TIMEOUT)) {
+    let quorum = match admin.describe_quorum(cluster.timeout.min(CONTROLLER_TIMEOUT)) {
         // Kafka's dedicated controllers are not brokers, so their liveness is unknown here.
         Ok((voters, _)) if voters.iter().all(|v| metadata.brokers.iter().all(|b| b.id != *v)) => {
             Some(Default::default())
@@ -34,7 +34,7 @@ pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> CommandResult {
         // The rest of the report holds without these, which need further ACLs.
         let timeout = cluster.timeout.min(CONTROLLER_TIMEOUT);
         layout.wanted = admin.wanted_state(timeout).unwrap_or_default();
-        let moves = admin.moves(timeout).unwrap_or_default();
+        let moves = admin.list_reassignments(timeout).unwrap_or_default();
         layout.moving = moves.into_iter().map(|m| (m.partition.clone(), m)).collect();
     }
     status(out, &layout, quorum.as_ref())

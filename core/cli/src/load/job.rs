@@ -472,7 +472,7 @@ impl FileSender<'_> {
                 Ok(()) => return Ok(()),
                 // It waits for room.
                 Err(e) if e.code == Code::QUEUE_FULL => {
-                    self.poll_reports(Duration::from_millis(100))
+                    self.poll_reports(Duration::from_millis(100));
                 }
                 Err(e) if matches!(e.code, Code::MSG_SIZE_TOO_LARGE | Code::INVALID_MSG_SIZE) => {
                     let text = String::from_utf8_lossy(record.value.unwrap_or_default());

@@ -17,7 +17,7 @@ pub fn values(
     rows: &[Vec<Expr>],
 ) -> Outcome<String> {
     let (entry, _, schema) = catalog.find(into)?;
-    let records = sql::rows_of(entry, schema, columns, rows)?;
+    let records = sql::encode_rows(entry, schema, columns, rows)?;
     let topic = entry.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
     let producer =
         Producer::new(cluster.properties(&[("message.timeout.ms", "30000"), ("linger.ms", "1")]))?;

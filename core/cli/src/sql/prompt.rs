@@ -18,7 +18,7 @@ use rustyline::{Config, Context, Editor, Helper};
 use std::io::{IsTerminal, Write};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
-use wellhead::streams::sql::ended;
+use wellhead::streams::sql::is_complete;
 
 pub const HELP: &str = "Statements end with ;
   CREATE STREAM | TABLE name (column type [KEY], ...) WITH (topic = '...', format = 'json', \
@@ -138,7 +138,7 @@ impl Helper for EditorHelper {}
 /// Whether a text can be run: it is a word for the prompt itself, nothing at all, or ends with a
 /// semicolon that ends a statement.
 fn complete(text: &str) -> bool {
-    text.trim().is_empty() || parse_meta_command(text).is_some() || ended(text)
+    text.trim().is_empty() || parse_meta_command(text).is_some() || is_complete(text)
 }
 
 /// To the terminal; one that was closed meanwhile ends the session when the next line is read.

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use wellhead::streams::ops::Functions;
 use wellhead::streams::plan::{NodeOp, Plan};
-use wellhead::streams::run::{App, Config, ExistingOutput, State, Told};
+use wellhead::streams::run::{App, Config, DroppedRecords, ExistingOutput, State};
 use wellhead::streams::sql::{Catalog, Statement};
 use wellhead::{Code, Error};
 use wellhead_base::fnv::Fnv;
@@ -39,14 +39,14 @@ struct Running {
     app: App,
     failure_reported: bool,
     /// The dropped records that were reported so far.
-    dropped: Told,
+    dropped: DroppedRecords,
 }
 impl Running {
     /// What its rows came to that are in no answer. Nothing where it does not run.
-    fn dropped(&self) -> Told {
+    fn dropped(&self) -> DroppedRecords {
         let wait = Duration::from_secs(1);
         if self.app.state() == State::Running {
-            self.app.told(wait).unwrap_or_default()
+            self.app.dropped_records(wait).unwrap_or_default()
         } else {
             self.dropped.clone()
         }
@@ -169,7 +169,7 @@ impl ContinuousQueries {
             reads: sources(&plan),
             app,
             failure_reported: false,
-            dropped: Told::default(),
+            dropped: DroppedRecords::default(),
         });
         Ok(line)
     }

@@ -15,7 +15,7 @@ use wellhead::streams::array::ArrayRef;
 use wellhead::streams::plan::Plan;
 use wellhead::streams::run::{Query, Until};
 use wellhead::streams::sql::memory::MemoryLimit;
-use wellhead::streams::sql::{self, Catalog, Item, QueryResult, Question, Statement};
+use wellhead::streams::sql::{self, Catalog, Item, OneOffQuery, QueryResult, Statement};
 use wellhead::streams::{Chunk, Schema};
 use wellhead::{Error, Result};
 
@@ -26,11 +26,11 @@ pub trait Engine {
         Err(Error::invalid_arg("this SQL engine does not support --memory-limit"))
     }
     /// What would run, as text.
-    fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String>;
+    fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String>;
     /// Starts a query. `catalog` declares the topics' columns.
     fn execute<'a>(
         &'a self,
-        q: &'a Question,
+        q: &'a OneOffQuery,
         catalog: &Catalog,
     ) -> Result<Box<dyn ResultStream + 'a>>;
 }
@@ -79,19 +79,19 @@ fn engine(
 
 #[cfg(feature = "sql")]
 mod built_in {
-    use super::{ArrayRef, Catalog, Engine, Question, Result, ResultStream, Schema};
+    use super::{ArrayRef, Catalog, Engine, OneOffQuery, Result, ResultStream, Schema};
     use std::sync::Arc;
 
     pub struct DataFusion(pub wellhead_query::Engine);
-    struct RunningQuery<'a>(wellhead_query::QueryResult, &'a Question);
+    struct RunningQuery<'a>(wellhead_query::QueryResult, &'a OneOffQuery);
 
     impl Engine for DataFusion {
-        fn explain(&self, q: &Question, catalog: &Catalog) -> Result<String> {
+        fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String> {
             self.0.explain(q, catalog)
         }
         fn execute<'a>(
             &'a self,
-            q: &'a Question,
+            q: &'a OneOffQuery,
             catalog: &Catalog,
         ) -> Result<Box<dyn ResultStream + 'a>> {
             Ok(Box::new(RunningQuery(self.0.execute(q, catalog)?, q)))
@@ -132,7 +132,7 @@ impl SelectRunner {
     /// Runs a one-off query.
     pub fn execute(
         &mut self,
-        q: &Question,
+        q: &OneOffQuery,
         catalog: &Catalog,
         queries: &mut ContinuousQueries,
     ) -> Outcome {
@@ -171,7 +171,7 @@ impl SelectRunner {
     /// Answers with the streams engine, as release 0.1.0 answered every SELECT.
     fn by_streams(
         &self,
-        question: &Question,
+        question: &OneOffQuery,
         catalog: &Catalog,
         queries: &mut ContinuousQueries,
     ) -> Outcome {
@@ -236,7 +236,7 @@ impl SelectRunner {
                 rows.more(&c, limit)?;
                 rows.finish()?;
             }
-            query.told().entries().iter().for_each(note);
+            query.dropped_records().entries().iter().for_each(note);
             return Ok(());
         }
         while rows.printed < limit && keep_waiting() {
@@ -250,7 +250,7 @@ impl SelectRunner {
             rows.flush()?;
             queries.failed()?;
         }
-        query.told().entries().iter().for_each(note);
+        query.dropped_records().entries().iter().for_each(note);
         Ok(())
     }
 }

@@ -85,7 +85,7 @@ impl Session {
                 break;
             }
             self.run(&statement).map_err(|e| match e {
-                StatementError::Sql(e) => Failure::new(place.of(&e).message()),
+                StatementError::Sql(e) => Failure::new(place.annotate(&e).message()),
                 StatementError::Other(f) => f,
             })?;
         }

@@ -259,7 +259,7 @@ impl ColumnStats {
         } else if self.all(self.point.fit) || self.all(self.comma.fit) {
             match &self.number_differs {
                 Some(text) if decimal.is_none() => {
-                    m.ambiguity = Some(Ambiguity::Number(text.clone()))
+                    m.ambiguity = Some(Ambiguity::Number(text.clone()));
                 }
                 _ if self.other_currency.is_some() => {
                     m.ambiguity = self

@@ -102,7 +102,7 @@ pub fn open(
         .map(|(f, m)| Column { field: f.clone(), date: m.ty == Type::Timestamp && m.date })
         .collect();
     let mut found = layout_guesses(&head, &dialect, all);
-    found.extend(self::table_findings(&dialect, &guesses, &inferred, options));
+    found.extend(table_findings(&dialect, &guesses, &inferred, options));
     let rows = read::CsvSource::new(text, skipped as u64, dialect, fields, cells, options)?;
     Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }

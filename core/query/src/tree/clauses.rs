@@ -6,13 +6,13 @@ use crate::walk::{AstVisitor, walk};
 use sqlparser::ast::{Expr, Query, Select, Statement, TableFactor};
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
-use wellhead_streams::sql::Question;
+use wellhead_streams::sql::OneOffQuery;
 use wellhead_streams::sql::clauses::{Checked, Engine::OneOff, scalar_function, topic_options};
 
 /// `is_scalar` names the scalar functions that the engine has beside ours, and `is_topic` the
 /// declared streams and tables, whose names may look like those of files.
 pub fn check_clauses(
-    q: &Question,
+    q: &OneOffQuery,
     tree: &mut Statement,
     is_scalar: &dyn Fn(&str) -> bool,
     is_topic: &dyn Fn(&str) -> bool,
@@ -21,7 +21,7 @@ pub fn check_clauses(
 }
 
 struct Check<'a> {
-    q: &'a Question,
+    q: &'a OneOffQuery,
     is_scalar: &'a dyn Fn(&str) -> bool,
     is_topic: &'a dyn Fn(&str) -> bool,
 }

@@ -1,7 +1,7 @@
 //! The relations of a FROM clause.
 
 use sqlparser::ast::{Ident, Select, TableFactor};
-use wellhead_streams::sql::Place;
+use wellhead_streams::sql::Position;
 
 /// A stream or table that a name stands for.
 #[derive(Clone, Debug, Default)]
@@ -15,7 +15,7 @@ pub struct RelationInfo {
 pub struct Relation {
     pub qualifier: Ident,
     pub known: Option<RelationInfo>,
-    pub place: Place,
+    pub place: Position,
 }
 
 pub fn relation(
@@ -33,10 +33,14 @@ pub fn relation(
                 None
             };
             let qualifier = alias.as_ref().map_or(last, |a| a.name.clone());
-            Some(Relation { qualifier, known, place: Place { line: at.line, column: at.column } })
+            Some(Relation {
+                qualifier,
+                known,
+                place: Position { line: at.line, column: at.column },
+            })
         }
         TableFactor::Derived { alias: Some(a), .. } => {
-            Some(Relation { qualifier: a.name.clone(), known: None, place: Place::default() })
+            Some(Relation { qualifier: a.name.clone(), known: None, place: Position::default() })
         }
         _ => None,
     }

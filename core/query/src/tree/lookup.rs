@@ -5,7 +5,7 @@ use sqlparser::ast::{Expr, Ident, Query, Statement, TableFactor};
 use std::ops::ControlFlow;
 use wellhead_base::Error;
 use wellhead_streams::plan::Source;
-use wellhead_streams::sql::{Catalog, Place, Question, names};
+use wellhead_streams::sql::{Catalog, OneOffQuery, Position, names};
 
 /// What a name stands for in a catalog: as it is written, else the only one that is equal but for
 /// case.
@@ -22,8 +22,8 @@ pub fn match_ignoring_case<'a>(name: &str, names: impl Iterator<Item = &'a str>)
 }
 
 /// The names in FROM that are no subquery's, each once, and where they stand.
-pub fn relations_of(tree: &Statement) -> Vec<(String, Place)> {
-    struct Names(Vec<String>, Vec<(String, Place)>);
+pub fn relations_of(tree: &Statement) -> Vec<(String, Position)> {
+    struct Names(Vec<String>, Vec<(String, Position)>);
     impl AstVisitor for Names {
         fn pre_visit_query(&mut self, q: &mut Query) -> ControlFlow<Error> {
             self.0.extend(
@@ -40,7 +40,7 @@ pub fn relations_of(tree: &Statement) -> Vec<(String, Place)> {
             {
                 self.1.push((
                     i.value.clone(),
-                    Place { line: i.span.start.line, column: i.span.start.column },
+                    Position { line: i.span.start.line, column: i.span.start.column },
                 ));
             }
             ControlFlow::Continue(())
@@ -70,7 +70,7 @@ pub fn rename(tree: &mut Statement, name: &str, to: &str) -> bool {
 }
 
 /// Where the name of a column or function stands in a question.
-pub fn position_of(q: &Question, name: &str) -> Place {
+pub fn position_of(q: &OneOffQuery, name: &str) -> Position {
     let mut at = None;
     let one = |e: &mut Expr| {
         let part = match e {
@@ -85,7 +85,7 @@ pub fn position_of(q: &Question, name: &str) -> Place {
             _ => None,
         };
         if let Some(i) = part.filter(|i| i.span.start.line > 0) {
-            at.get_or_insert(Place { line: i.span.start.line, column: i.span.start.column });
+            at.get_or_insert(Position { line: i.span.start.line, column: i.span.start.column });
         }
     };
     let _ = walk(&mut (*q.tree).clone(), &mut ExprVisitor(one));

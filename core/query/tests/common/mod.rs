@@ -7,7 +7,7 @@ use wellhead_client::admin::NewTopic;
 use wellhead_client::{Admin, Producer, ProducerRecord};
 use wellhead_query::Engine;
 use wellhead_streams::plan::Plan;
-use wellhead_streams::sql::{Catalog, Statement, parse_script, rows_of};
+use wellhead_streams::sql::{Catalog, Statement, encode_rows, parse_script};
 use wellhead_streams::{Chunk, Format};
 
 pub const WAIT: Duration = Duration::from_secs(30);
@@ -52,12 +52,12 @@ impl Session {
         for (s, at) in parse_script(text).map_err(|e| e.message().to_owned())? {
             match s {
                 Statement::Ask(q) => {
-                    lines.extend(self.ask(&q).map_err(|e| at.of(&e).message().to_owned())?);
+                    lines.extend(self.ask(&q).map_err(|e| at.annotatenotate(&e).message().to_owned())?);
                 }
                 Statement::Values { into, columns, rows } => {
                     let (entry, _, schema) = self.catalog.find(&into).expect("it is declared");
                     let topic = entry.sink.as_ref().expect("a topic").topic.clone();
-                    for r in rows_of(entry, schema, columns.as_deref(), &rows).expect("rows") {
+                    for r in encode_rows(entry, schema, columns.as_deref(), &rows).expect("rows") {
                         let (key, value) = (r.key.as_deref(), r.value.as_deref());
                         let record = ProducerRecord {
                             key,
@@ -92,7 +92,10 @@ impl Session {
             NewTopic { name: name.to_owned(), partitions, replication: -1, ..NewTopic::default() };
         self.admin.create_topics(&[new], WAIT, false).expect("an answer");
     }
-    pub fn ask(&self, q: &wellhead_streams::sql::Question) -> wellhead_base::Result<Vec<String>> {
+    pub fn ask(
+        &self,
+        q: &wellhead_streams::sql::OneOffQuery,
+    ) -> wellhead_base::Result<Vec<String>> {
         let mut answer = self.engine.execute(q, &self.catalog)?;
         let schema = answer.schema().clone();
         let mut lines = Vec::new();
