@@ -4,7 +4,7 @@
 
 package kafka
 
-// Codes from -1 up are the broker's, below -100 this side's.
+// Codes from -1 up are the broker's, below -100 the client's.
 const (
 	// ErrBadMsg: Local: Bad message format
 	ErrBadMsg ErrorCode = -199

@@ -52,7 +52,7 @@ impl Session {
         for (s, at) in parse_script(text).map_err(|e| e.message().to_owned())? {
             match s {
                 Statement::Ask(q) => {
-                    lines.extend(self.ask(&q).map_err(|e| at.annotatenotate(&e).message().to_owned())?);
+                    lines.extend(self.ask(&q).map_err(|e| at.annotate(&e).message().to_owned())?);
                 }
                 Statement::Values { into, columns, rows } => {
                     let (entry, _, schema) = self.catalog.find(&into).expect("it is declared");
