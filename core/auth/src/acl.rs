@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_denied_goes_before_what_is_allowed() {
+    fn deny_overrides_allow() {
         let all = acls(&[
             "ALLOW ann READ TOPIC orders",
             "ALLOW ann WRITE TOPIC ord..",
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_finds_what_it_names() {
+    fn a_filter_selects_matching_acls() {
         let a = acl("ALLOW ann READ TOPIC ord..");
         let any = Filter {
             kind: None,
@@ -273,7 +273,7 @@ mod tests {
         assert!(!Filter { operation: Some(Operation::Write), ..any }.matches(&a));
     }
 
-    /// What the authorizer's documentation says, in as few words as possible.
+    /// A minimal model of the authorizer's documented behaviour.
     fn model(all: &[Acl], user: &Principal, operation: Operation, name: &str) -> bool {
         let about = |a: &&Acl| match a.pattern {
             Pattern::Literal => a.name == ANY || a.name == name,
@@ -293,7 +293,7 @@ mod tests {
         /// Removing one entry took others of the resource with it, in another broker
         /// (CVE-2024-27309).
         #[test]
-        fn entries_come_and_go_one_by_one(steps in proptest::collection::vec((0u8..12, 0usize..6, 0usize..3, 0usize..4, any::<bool>(), any::<bool>()), 1..60)) {
+        fn acls_are_added_and_removed_individually(steps in proptest::collection::vec((0u8..12, 0usize..6, 0usize..3, 0usize..4, any::<bool>(), any::<bool>()), 1..60)) {
             let (mut all, mut list) = (Acls::default(), BTreeMap::new());
             for (id, name, user, operation, prefixed, deny) in steps {
                 let id = TopicId([id; 16]);

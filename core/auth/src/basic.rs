@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn encoding_round_trips() {
         // RFC 7617, 2.
         assert_eq!(write(b"Aladdin:open sesame"), "Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==");
         let words = read("basic  QWxhZGRpbjpvcGVuIHNlc2FtZQ==").expect("two words");

@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_and_the_rest_is_refused() {
+    fn valid_input_round_trips_and_invalid_input_is_rejected() {
         let words = read(&write("ann", "pass word")).unwrap();
         assert_eq!((words.user.as_str(), words.password.0.as_str()), ("ann", "pass word"));
         assert!(read(b"ann\0ann\0x").is_ok());

@@ -97,7 +97,7 @@ mod tests {
 
     /// The examples of Kafka's documentation.
     #[test]
-    fn a_subject_becomes_a_name_as_kafkas_documentation_says() {
+    fn subjects_map_to_names_as_kafka_documents() {
         let rules = PrincipalMapper::parse(
             "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/,RULE:^CN=(.*?),OU=(.*?),O=(.*?),L=(.*?),ST=(.*?),C=(.*?)$/$1@$2/L,\
              RULE:^.*[Cc][Nn]=([a-zA-Z0-9.]*).*$/$1/L, DEFAULT",

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn topic_ids_read_back_what_they_print() {
+    fn topic_ids_round_trip_as_text() {
         let drawn = TopicId::from_random([7; 16]);
         for id in [TopicId::ZERO, TopicId::METADATA, TopicId([0xff; 16]), drawn] {
             assert_eq!(TopicId::parse(&id.to_string()), Some(id));

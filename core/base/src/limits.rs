@@ -29,7 +29,7 @@ pub const UNKNOWN_TAGS_MAX: usize = 1_024;
 pub const REQUEST_ELEMENTS_MAX: usize = 250_000;
 /// Partitions, topics or groups per request of our clients. Larger calls are split.
 pub const CLIENT_REQUEST_ELEMENTS_MAX: usize = 50_000;
-/// What one compressed batch may decompress to, whatever it claims.
+/// The maximum decompressed size of one batch, regardless of its declared size.
 pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// A produced batch that decompresses to more than this is validated as a stream, to bound memory.
 pub const BUFFERED_VALIDATION_BYTES_MAX: usize = 4 * 1024 * 1024;

@@ -153,7 +153,7 @@ fn forgiven(kind: Kind, probe: &str) -> bool {
 }
 
 #[test]
-fn our_tables_take_what_kafka_takes() {
+fn property_tables_accept_kafkas_values() {
     let (probes, all) = kafka();
     assert!(all.len() > 300, "{} properties", all.len());
     let mut wrong = String::new();

@@ -10,10 +10,10 @@ use wellhead_wire::messages::{
 };
 use wellhead_wire::{ApiKey, Request, Writer};
 
-/// What a client says before it has logged in.
+/// Requests sent before authentication.
 const BEFORE_LOGIN: [ApiKey; 3] =
     [ApiKey::SaslHandshake, ApiKey::ApiVersions, ApiKey::SaslAuthenticate];
-/// What asks for a token that one has, or names the nodes of the cluster.
+/// Requests that concern the caller's own token or list the cluster's nodes.
 const NO_RIGHT: [ApiKey; 3] =
     [ApiKey::RenewDelegationToken, ApiKey::ExpireDelegationToken, ApiKey::DescribeCluster];
 

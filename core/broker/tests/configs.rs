@@ -120,7 +120,7 @@ fn a_list_without_keys_asks_for_all() {
 }
 
 #[test]
-fn what_kafka_changes_live_changes_here() {
+fn kafkas_dynamic_configs_are_dynamic() {
     let dir = tempfile::tempdir().unwrap();
     let broker = open(dir.path(), &[("listeners", "127.0.0.1:0")]);
     let address = broker.listen_addrs()[0];
@@ -140,7 +140,7 @@ fn what_kafka_changes_live_changes_here() {
     assert!(Client::new(address).call(0, &api).is_none(), "a second connection is one too many");
     assert_eq!(c.alter(BROKER, "1", "max.connections.per.ip", None), DONE);
     assert!(Client::new(address).call(0, &api).is_some());
-    // What stays as it was at the start, and what means nothing.
+    // Properties that are fixed at startup, and those without effect.
     for (name, value) in
         [("num.partitions", "3"), ("listeners", "h:1"), ("ssl.keystore.location", "/k")]
     {
@@ -153,7 +153,7 @@ fn what_kafka_changes_live_changes_here() {
     }
     broker.close().unwrap();
     drop(broker);
-    // What was set lives on in the metadata.
+    // The settings persist in the metadata.
     let broker = open(dir.path(), &[("listeners", "127.0.0.1:0")]);
     let mut c = Client::new(broker.listen_addrs()[0]);
     assert_eq!(

@@ -29,7 +29,7 @@ impl Node {
         self.broker.take().expect("running").close().expect("a clean end");
         self.broker = Some(open(self.dir.path(), properties));
     }
-    /// What the machine would find after a kill -9 now: a copy of the files, opened.
+    /// Opens a copy of the files, as a kill -9 would leave them now.
     fn crashed(&self) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         copy(self.dir.path(), dir.path());
@@ -611,7 +611,7 @@ fn three_clients_share_a_group_and_go_on_when_one_leaves() {
 }
 
 #[test]
-fn the_group_goes_on_where_it_was_after_a_restart_and_after_a_crash() {
+fn a_group_resumes_after_a_restart_and_after_a_crash() {
     let mut node = Node::start(&[]);
     let mut c = node.client();
     c.create("t", 1);
@@ -675,7 +675,7 @@ fn a_static_member_returns_after_a_restart_without_a_rebalance() {
 }
 
 #[test]
-fn a_silent_member_is_out_and_one_that_waits_is_answered() {
+fn a_silent_member_is_evicted_and_a_waiting_one_gets_a_response() {
     let node = Node::start(&[("group.min.session.timeout.ms", "50")]);
     let (mut a, mut b) = (node.client(), node.client());
     a.create("t", 1);

@@ -122,7 +122,7 @@ fn a_timeout_is_lost_and_not_refused() {
             .await
             .unwrap_err();
         assert!(matches!(&e, LinkError::Lost(reason) if reason.contains("50 ms")), "{e:?}");
-        // One of its addresses refuses, the other one is silent: nobody has proven to be dead.
+        // One address refuses and the other is silent, so the node is not proven dead.
         let refusing = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let both = NodeAddress {
             node: 6,
@@ -348,7 +348,7 @@ async fn knows(client: &Connection, id: i32, name: &str) -> bool {
 }
 
 #[test]
-fn any_node_makes_a_topic_and_knows_it_when_it_says_so() {
+fn any_node_creates_a_topic_and_knows_it_before_responding() {
     let dirs: Vec<_> = (0..3).map(|_| tempfile::tempdir().expect("a directory")).collect();
     let first = member(dirs[0].path(), 1, "127.0.0.1:0", None);
     let (at, token) =
@@ -394,7 +394,7 @@ async fn call<R: Request>(client: &Connection, id: i32, request: &R, version: i1
     decode_response::<R::Response>(&response, version).unwrap().1
 }
 
-/// What a broker of Apache Kafka's asks first of all, from this epoch and offset on.
+/// An Apache Kafka broker's first request, from this epoch and offset.
 fn metadata_from(
     replica_id: i32,
     current_leader_epoch: i32,
@@ -433,7 +433,8 @@ fn a_listed_address_is_trusted_only_as_its_kafka_broker() {
         let refused = call(&client, 1, &metadata_from(102, 0, 0, 0), 17).await;
         assert_eq!(Code(refused.error_code), Code::CLUSTER_AUTHORIZATION_FAILED);
 
-        // It learns who leads, then what there is: the first of a cluster begins behind a snapshot.
+        // It discovers the leader, then the log: on a cluster's first node that starts after a
+        // snapshot.
         let (mut epoch, began) = (0, Instant::now());
         let found = loop {
             assert!(began.elapsed() < SOON, "the node leads the cluster that it began");
@@ -516,7 +517,7 @@ fn a_listed_address_is_trusted_only_as_its_kafka_broker() {
             }
             assert_eq!(response, code, "{request:?}");
         }
-        // What only a proven node may say ends the connection.
+        // A request reserved for authenticated nodes closes the connection.
         let mut w = Writer::with_capacity(64);
         encode_request_header(&mut w, 0x5748, 0, 5, None).unwrap();
         assert!(client.call(vec![w.into_bytes()]).await.is_err());

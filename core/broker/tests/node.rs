@@ -293,7 +293,7 @@ fn records_come_back_in_order_and_survive_a_restart() {
 /// DeleteRecords right behind it did not know of the record, as its sync was still under way. All
 /// three are sent before any is answered.
 #[test]
-fn an_acks_1_record_is_known_to_what_asks_behind_it() {
+fn an_acks_1_record_is_visible_to_later_requests() {
     let node = Node::start(&[]);
     let mut c = node.client();
     c.create("t", 1, &[]);
@@ -573,7 +573,7 @@ fn an_unclean_end_loses_nothing_that_was_acknowledged() {
 }
 
 #[test]
-fn a_second_broker_on_the_directory_or_port_is_told_why_not() {
+fn a_second_broker_on_the_directory_or_port_fails_with_the_reason() {
     let node = Node::start(TCP);
     let e = Broker::open(node.dir.path(), &[]).expect_err("the directory is taken");
     assert!(e.message().contains("in use"), "{e}");
@@ -586,7 +586,7 @@ fn a_second_broker_on_the_directory_or_port_is_told_why_not() {
     Broker::open(other.path(), &[]).expect("opening").close().expect("closing");
 }
 
-/// What was closed can be opened at once, under the same name and on the same port.
+/// A closed broker can be reopened immediately, with the same name and port.
 #[test]
 fn a_closed_broker_has_given_up_its_name_and_port() {
     let mut node = Node::start(TCP);

@@ -263,7 +263,7 @@ mod tests {
     use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS, TimestampType};
 
     #[test]
-    fn a_header_says_what_record_reads_from_the_whole_batch() {
+    fn a_header_matches_the_fully_parsed_batch() {
         let plain = BuilderOptions {
             base_offset: 1 << 40,
             leader_epoch: 3,

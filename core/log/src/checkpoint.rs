@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_marker_tells_the_broker_epoch() {
+    fn the_marker_stores_the_broker_epoch() {
         assert_eq!(clean_shutdown(-1), "{\"version\":0,\"brokerEpoch\":-1}");
         for (text, epoch) in [
             (clean_shutdown(42).as_str(), 42),

@@ -277,7 +277,7 @@ mod tests {
 
     /// A descriptor that another process inherited kept the lock of a directory that was closed.
     #[test]
-    fn a_lock_ends_with_its_object_whoever_has_the_file_open() {
+    fn dropping_a_lock_releases_it_while_the_file_is_open_elsewhere() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(".lock");
         let disk = real_disk();

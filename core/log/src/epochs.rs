@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_kafkas() {
+    fn results_match_kafka() {
         let mut c = LeaderEpochCache::default();
         assert_eq!(c.end_of(0, 0), EpochEnd { epoch: -1, end_offset: -1 });
         assert!(c.assign(2, 0) && c.assign(4, 10) && c.assign(7, 25));

@@ -346,7 +346,7 @@ mod tests {
     use crate::sim::SimDisk;
 
     #[test]
-    fn after_a_shortage_files_are_closed_as_they_come_to_rest() {
+    fn after_a_shortage_files_are_closed_when_idle() {
         let sim = SimDisk::new();
         let disk: Arc<dyn Disk> = Arc::new(sim.clone());
         let path = |i: usize| PathBuf::from(format!("/data/{i}"));

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_transactions_left_is_seen_in_log_snapshot_and_index() {
+    fn transaction_remnants_are_detected_in_log_snapshot_and_index() {
         let dir = tempfile::tempdir().unwrap();
         let look = |batches: &[Vec<u8>]| {
             fs::write(dir.path().join(file_name(0, "log")), batches.concat()).unwrap();

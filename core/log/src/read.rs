@@ -19,7 +19,7 @@ use wellhead_record::{BatchRef, TimestampType};
 /// How far a read may go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadUpTo {
-    /// Consumers: what is visible.
+    /// Consumers: visible records only.
     HighWatermark,
     /// Followers: everything appended.
     LogEnd,

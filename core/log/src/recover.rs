@@ -79,8 +79,7 @@ pub(crate) fn recover(
     }
     segments.retain(|s| !orphans.iter().any(|o| Arc::ptr_eq(o, s)));
     if unsynced || cut.is_some() {
-        // What was read came from the page cache perhaps; it becomes visible, so it has to be
-        // durable.
+        // The data may have come from the page cache; it becomes visible, so it must be durable.
         for s in &segments[first.min(segments.len() - 1)..] {
             s.log
                 .open()?
@@ -342,9 +341,8 @@ fn skip_durable(
         && let Some(e) = segment.index.floor_key(recovery_point - 1)?
         && segment.entry_is_valid(file, e)?
     {
-        // What is skipped must be known by offset and by time. After a power cut either index may
-        // have lost its end: the last time entry that the log confirms says how far the times are
-        // whole.
+        // Skipped batches must be indexed by offset and by time. A power failure may truncate
+        // either index: the time index is complete up to the last entry that the log confirms.
         let times = if segment.time.needs_rebuild()? {
             Vec::new()
         } else {

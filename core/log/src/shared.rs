@@ -16,7 +16,7 @@ use std::sync::Arc;
 use wellhead_base::lock::Mutex;
 use wellhead_base::meter::Histogram;
 
-/// What the directory and its commit thread share.
+/// State shared by the directory and its commit thread.
 pub(crate) struct DirShared {
     pub store: Arc<Store>,
     pub queue: Arc<CommitQueue<Arc<Syncer>>>,

@@ -18,7 +18,7 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wellhead_base::env::{Disk, DiskFile, OpenMode, Rng};
 
-/// What a power cut keeps or drops as one.
+/// The unit that a power failure keeps or drops atomically.
 pub const SECTOR: usize = 512;
 
 /// The operations that faults can be put on.
@@ -36,7 +36,7 @@ pub enum Op {
     Remove,
 }
 
-/// What happens instead of the operation.
+/// The fault injected in place of the operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     Eio,
@@ -48,14 +48,14 @@ pub enum Fault {
     NoFiles,
 }
 
-/// What this process may do with a file that is somebody else's.
+/// This process's permissions on a file owned by another user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     Nothing,
     Reading,
 }
 
-/// What goes wrong by chance, in parts of a million operations.
+/// Random fault rates, per million operations.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Chaos {
     /// A read gives fewer bytes than asked for (at least one), which the contract allows.
@@ -123,7 +123,7 @@ struct World {
     /// Files that are open, and how many may be.
     open: usize,
     open_max: Option<usize>,
-    /// What lies below it is on another file system.
+    /// The mount point of another file system.
     mount: Option<PathBuf>,
 }
 impl std::fmt::Debug for World {
@@ -206,7 +206,7 @@ impl SimDisk {
     pub fn set_on_sync(&self, hook: Option<OnSync>) {
         self.lock().on_sync = hook;
     }
-    /// Prints every change from now on, for who looks at one run.
+    /// Prints every later change, for debugging a single run.
     pub fn set_verbose(&self, verbose: bool) {
         self.lock().verbose = verbose;
     }
@@ -255,7 +255,7 @@ impl SimDisk {
         (w.open, w.open_max) = (0, None);
     }
 
-    /// The power goes and comes back. What was not synced survives as `seed` says.
+    /// Simulates a power failure. `seed` decides which unsynced data survives.
     pub fn power_cut(&self, seed: u64) {
         self.kill();
         let mut rng = Rng::seeded(seed);
@@ -286,14 +286,13 @@ impl SimDisk {
         w.count_bytes();
     }
 
-    /// From now on the file is somebody else's.
+    /// Makes another user the file's owner.
     pub fn set_access(&self, path: &Path, access: Access) {
         let mut w = self.lock();
         let id = w.find(path).expect("the file is there");
         w.access.insert(id, access);
     }
-    /// From now on a file system can be synced as a whole, and what lies below `path` is on another
-    /// one.
+    /// Enables syncing a whole file system, and makes `path` the mount point of another one.
     pub fn mount(&self, path: &Path) {
         self.lock().mount = Some(path.to_owned());
     }
@@ -310,7 +309,7 @@ impl SimDisk {
             Node::Dir { .. } => None,
         }
     }
-    /// Changes a file's content behind everybody's back, durably: bit rot, or somebody else's hand.
+    /// Changes a file's content silently and durably, like bit rot or an external edit.
     pub fn damage(&self, path: &Path, f: impl FnOnce(&mut Vec<u8>)) {
         let mut w = self.lock();
         let id = w.find(path).expect("the file to damage is there");
@@ -479,7 +478,7 @@ impl World {
         };
         self.bytes = reached.iter().map(len).sum();
     }
-    /// What chance says to an operation.
+    /// Draws a random fault for an operation.
     fn chance(&mut self, op: Op) -> io::Result<()> {
         let Some(rng) = &mut self.rng else { return Ok(()) };
         let c = self.chaos;

@@ -101,7 +101,7 @@ impl Syncer {
     pub(crate) fn folder(&self) -> &PartitionDir {
         &self.folder
     }
-    /// What readers see. No other method is called while it is held.
+    /// The state visible to readers. No other method is called while it is held.
     pub(crate) fn view(&self) -> RwLockReadGuard<'_, LogView> {
         self.view.read()
     }
@@ -390,7 +390,7 @@ impl Syncer {
                 view.hw = view.end;
             }
         }
-        // What is not durable yet becomes visible by its sync.
+        // Data that is not durable yet becomes visible when it is synced.
         self.request_sync(false);
         self.call_hook();
     }
@@ -407,7 +407,7 @@ impl Syncer {
 
     // ---- jobs ----
 
-    /// What a job would have to do.
+    /// The work pending for a job.
     pub(crate) fn sync_cost(&self) -> SyncCost {
         let fsync = self.folder.config().durability == Durability::Fsync;
         let sync = self.sync.lock();

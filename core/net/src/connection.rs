@@ -85,7 +85,7 @@ impl Default for ConnectOptions {
 
 type Reply = oneshot::Sender<Result<Bytes, NetError>>;
 
-/// What the handle and its two tasks share.
+/// State shared by the handle and its two tasks.
 #[derive(Debug, Default)]
 struct Shared {
     /// In-flight calls by correlation id. Locked only for single map operations.

@@ -115,7 +115,7 @@ impl<'a> BatchRef<'a> {
     pub fn delete_horizon_ms(&self) -> Option<i64> {
         self.has_delete_horizon().then(|| self.base_timestamp())
     }
-    /// What the records' timestamp deltas count from, in ms since the epoch.
+    /// The base of the records' timestamp deltas, in ms since the epoch.
     pub fn base_timestamp(&self) -> i64 {
         i64::from_be_bytes(field(self.head, AT_BASE_TIMESTAMP))
     }
@@ -146,11 +146,11 @@ impl<'a> BatchRef<'a> {
     pub fn len(&self) -> usize {
         self.bytes.len()
     }
-    /// The batch as it lies in the buffer.
+    /// The batch's raw bytes.
     pub fn bytes(&self) -> &'a [u8] {
         self.bytes
     }
-    /// The records as they lie in the buffer: compressed by [`Self::codec`].
+    /// The records' raw bytes, compressed by [`Self::codec`].
     pub fn body(&self) -> &'a [u8] {
         &self.bytes[HEADER_LEN..]
     }

@@ -92,7 +92,7 @@ pub fn compress(
         }
         Codec::Snappy => compress_snappy(input, out),
         Codec::Lz4 => {
-            // What Java's reader takes: independent blocks of 64 kB, no content size.
+            // The format that Java's reader accepts: independent blocks of 64 kB, no content size.
             let info = lz4_flex::frame::FrameInfo::new()
                 .block_size(lz4_flex::frame::BlockSize::Max64KB)
                 .block_mode(lz4_flex::frame::BlockMode::Independent);

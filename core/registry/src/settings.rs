@@ -4,7 +4,7 @@ use crate::compat::{self, CompatibilityLevel};
 use crate::json::{Json, ObjectBuilder};
 use crate::model::{Metadata, RuleSet, text_of};
 
-/// What requests call `compatibilityLevel`.
+/// Named `compatibilityLevel` in requests.
 const REQUEST_LEVEL: &str = "compatibility";
 const LEVEL: &str = "compatibilityLevel";
 
@@ -26,7 +26,8 @@ const NAMES: [&str; 13] = [
 ];
 /// Every setting but the aliases is inherited from the enclosing scope.
 pub const INHERITED: &[&str] = NAMES.split_at(2).1;
-/// What a configured subject of any context takes from the default context, as in Confluent's.
+/// The settings that a configured subject of any context inherits from the default context, as in
+/// Confluent's registry.
 pub const ACROSS_CONTEXTS: [&str; 6] = [
     "normalize",
     "validateFields",

@@ -39,7 +39,7 @@ impl Deref for StoredVersion {
     }
 }
 
-/// What an id means, and which subjects use it.
+/// The schema of an id, and the subjects that use it.
 #[derive(Debug, Clone)]
 struct IdEntry {
     /// The first version that had the id. No later record changes this.

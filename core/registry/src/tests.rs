@@ -65,7 +65,7 @@ impl Registry {
         self.topic.push(Record { key: key.clone(), value: value.clone() });
         self.state.replay(key.as_bytes(), value.as_deref().map(str::as_bytes), 0)
     }
-    /// What is left when the topic is read from its start, whole and compacted.
+    /// The state after replaying the topic from its start, both whole and compacted.
     fn again(&self) -> [Registry; 2] {
         let newest = |i: usize| self.topic[i + 1..].iter().all(|r| r.key != self.topic[i].key);
         let compacted = (0..self.topic.len())
@@ -342,7 +342,7 @@ fn deletion_is_soft_first() {
 }
 
 #[test]
-fn references_are_followed_and_hold_what_they_need() {
+fn references_are_resolved_and_protect_their_targets() {
     let mut r = Registry::default();
     r.id("inner", &record("n.Inner", INT));
     let outer = record("Outer", r#"{"name":"i","type":"n.Inner"}"#);
@@ -501,7 +501,7 @@ fn error_of(protobuf: &str) -> String {
     answer
 }
 
-/// Defaults of bytes were kept without quotation marks, which nobody could read again.
+/// Regression: bytes defaults were stored unquoted and could not be parsed again.
 #[test]
 fn canonical_protobuf_can_be_parsed() {
     let file = r#"message M { optional bytes a = 1 [default = ""];

@@ -397,7 +397,7 @@ fn f_arg(f: &Field) -> &'static str {
     if f.always_classic { "false" } else { "f" }
 }
 
-/// What begins and ends the code for tagged fields; `None` when the struct never has any.
+/// The prologue and epilogue of the code for tagged fields; `None` when the struct never has any.
 fn tags_block(m: &Message, s: &Struct) -> Option<(&'static str, &'static str)> {
     match cond(Range { lo: m.flexible_from, hi: i16::MAX }, s.versions).as_str() {
         "false" => None,

@@ -476,7 +476,7 @@ impl Writer {
     pub fn as_slice(&self) -> &[u8] {
         &self.buf
     }
-    /// What was written and not yet taken; for patches of fixed-size fields.
+    /// The bytes written and not yet taken, for patching fixed-size fields.
     pub fn as_mut_slice(&mut self) -> &mut [u8] {
         &mut self.buf
     }

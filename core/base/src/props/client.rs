@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn our_defaults_that_differ_say_so() {
+    fn defaults_that_differ_are_documented() {
         for name in ["enable.idempotence", "check.crcs"] {
             let p = find(TABLE, name).unwrap();
             assert!(p.default == "true" && p.doc.contains("librdkafka"), "{name}");

@@ -274,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nearest_offers_what_was_meant_and_nothing_far_off() {
+    fn nearest_suggests_only_close_matches() {
         let names = ["bootstrap.servers", "group.id", "acks"];
         assert_eq!(nearest(names.iter().copied(), "bootstrap.server"), Some("bootstrap.servers"));
         assert_eq!(nearest(names.iter().copied(), "bootstrap_servers"), Some("bootstrap.servers"));

@@ -29,7 +29,7 @@ pub(super) fn ignored_by_first_release(p: &Property) -> bool {
 }
 
 impl Property {
-    /// What a value does that is outside the property's kind and still accepted.
+    /// The effect of a value that is accepted although it does not match the property's kind.
     pub(super) fn tolerates(&self, value: &str) -> Option<&'static str> {
         let zero = value.trim().parse() == Ok(0);
         match self.name {

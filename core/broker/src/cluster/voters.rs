@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_vote_as_are_asked_for_and_always_an_odd_number() {
+    fn the_voter_count_follows_the_setting_and_is_odd() {
         let six = status(&[1, 2, 3], &[4, 5, 6]);
         assert_eq!(chosen_of(5, &six, &[1, 2, 3, 4, 5, 6], &[]), Some(vec![1, 2, 3, 4, 5]));
         assert_eq!(chosen_of(6, &six, &[1, 2, 3, 4, 5, 6], &[]), Some(vec![1, 2, 3, 4, 5]));

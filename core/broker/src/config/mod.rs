@@ -405,8 +405,8 @@ mod tests {
         assert_eq!(read(&[("log.retention.hours", "-1")]), -1);
     }
 
-    /// What a topic's config comes from is named as the broker's property and in its unit; what it
-    /// means is in the topic's.
+    /// A topic config's source uses the broker property's name and unit; its effective value uses
+    /// the topic's.
     #[test]
     fn synonyms_of_a_topics_config_are_the_brokers_properties() {
         let given = |pairs: &[(&str, &str)], name: &str| {
@@ -462,7 +462,7 @@ mod tests {
 
     /// sarama's functional tests change this one while the broker runs.
     #[test]
-    fn a_period_follows_what_is_set_while_the_node_runs() {
+    fn a_period_follows_dynamic_config_changes() {
         let config = Config::read([("log.cleaner.backoff.ms", "7")]).unwrap();
         let mut image = image();
         let mut set = |broker: &str, value: Option<&str>| {
@@ -486,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named_and_what_kafka_knows_is_let_through() {
+    fn config_errors_are_reported_and_kafka_properties_accepted() {
         let error = |k: &str, v: &str| {
             Config::read([(k, v)]).err().map(|e| e.message().to_owned()).unwrap_or_default()
         };

@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_says_what_it_is_and_is_read_back() {
+    fn the_file_is_self_describing_and_round_trips() {
         let text = secret(1).to_text();
         assert!(
             text.starts_with("# ") && text.ends_with('\n') && text.lines().all(|l| l.len() <= 100),
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_one_word_and_survives_what_people_do_to_it() {
+    fn a_token_is_one_word_and_survives_copy_and_paste() {
         for cluster in ["AAAAAAAAAAAAAAAAAAAAAQ", "MkU3OEVBNTcwNTJENDM2Qk", "my cluster, ä", ""] {
             let token = Token { secret: secret(2), cluster: cluster.into() }.to_string();
             assert!(

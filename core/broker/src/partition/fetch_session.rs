@@ -407,8 +407,8 @@ mod tests {
         assert_eq!((emptied.id, s.len()), (0, 0));
     }
 
-    /// A leader told the watermark while the role changed. The follower did not take it on, and
-    /// heard it no more until the next record.
+    /// Regression: the follower ignored a watermark sent during a role change, and the leader did
+    /// not resend it until the next record.
     #[test]
     fn offsets_are_resent_in_a_new_leader_epoch() {
         let mut session = FetchSession::default();
@@ -470,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_cache_gives_up_only_what_is_stale() {
+    fn a_full_cache_evicts_only_stale_sessions() {
         let (mut s, mut rng) = (FetchSessionCache::new(2), Rng::seeded(3));
         let a = s.request(ask(0, 0, &[("a", 0)], &[]), 0, &mut rng).unwrap();
         let b = s.request(ask(0, 0, &[("a", 0)], &[]), 5, &mut rng).unwrap();

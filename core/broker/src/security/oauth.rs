@@ -273,7 +273,7 @@ mod tests {
     async fn the_first_token_with_a_rotated_key_is_accepted() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}/keys", listener.local_addr().expect("an address"));
-        // What it says to whoever comes next; then it is away.
+        // The responses to the next requests, after which the server is unavailable.
         let provider = std::thread::spawn(move || {
             for keys in [OLD.document(), "no keys".into(), NEW.document()] {
                 let (mut client, _) = listener.accept().expect("a client");
@@ -296,7 +296,7 @@ mod tests {
             OAuthValidator::new(&of, &|_| Vec::new()).map_err(|e| e.1).expect("a provider");
         let check = |key: &Key| bearer.check(&key.token(), 1_800_000_000).map(|b| b.subject);
         assert_eq!(check(&OLD), Ok("ann".to_owned()));
-        bearer.refresh("l"); // Nobody is asked, as nothing is new.
+        bearer.refresh("l"); // Nothing is new, so no request is sent.
         let token = NEW.token();
         let verify = || bearer.verify(&token, 1_800_000_000);
         assert!(

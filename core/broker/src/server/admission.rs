@@ -465,7 +465,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_on_every_address_is_where_its_connection_comes_from() {
+    fn a_wildcard_node_uses_its_connections_source_address() {
         let endpoint = |host: Option<&str>| AdvertisedEndpoint {
             listener: "PLAINTEXT".into(),
             host: host.map(str::to_owned),

@@ -206,7 +206,7 @@ impl Node {
 
 fn options(config: &Config) -> LogDirOptions {
     LogDirOptions {
-        // An I/O error on a map ends the process, which may be somebody else's program.
+        // An I/O error on a memory map kills the process, which may be an embedding application.
         mmap_indexes: false,
         journal_bytes: config.int("wellhead.journal.bytes").max(0) as u64,
         ..LogDirOptions::default()

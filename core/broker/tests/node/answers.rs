@@ -13,7 +13,7 @@ fn received(r: &FetchResponse) -> Vec<usize> {
 
 /// phpkafka leaves the limit of a partition at 0 and reads batch by batch.
 #[test]
-fn the_first_batch_comes_whatever_the_limits_say() {
+fn the_first_batch_is_returned_regardless_of_limits() {
     let node = Node::start(&[]);
     let mut c = node.client();
     c.create("t", 2, &[]);
@@ -135,9 +135,9 @@ fn records_without_a_clean_up_policy_are_deleted_by_hand() {
     }
 }
 
-/// Tools ask for these at every turn, and log the stack of an exception where nobody answers.
+/// Tools send these requests often, and log a stack trace if they are unsupported.
 #[test]
-fn what_is_switched_off_says_so() {
+fn disabled_features_report_that_they_are_disabled() {
     let node = Node::start(&[]);
     let mut c = node.client();
     let off = Code::SECURITY_DISABLED.get();

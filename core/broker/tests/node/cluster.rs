@@ -184,7 +184,7 @@ fn the_quorum_is_this_node_and_its_log_is_where_it_is() {
 }
 
 #[test]
-fn features_are_what_api_versions_says_they_are() {
+fn features_match_api_versions() {
     use update_features_request::FeatureUpdateKey;
     let node = Node::start(&[]);
     let mut c = node.client();

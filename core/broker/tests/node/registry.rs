@@ -74,7 +74,7 @@ fn schemas_that_many_register_at_once_have_one_id_each() {
 }
 
 #[test]
-fn what_was_answered_is_in_the_topic_and_there_after_a_restart() {
+fn acknowledged_writes_are_in_the_topic_and_survive_a_restart() {
     let mut node = Node::start(REGISTRY);
     assert_eq!(ask(&node.registry(), "GET /subjects", "", ""), (200, "[]".into()));
     assert_eq!(id(&register(&node.registry(), "t-value", r#""string""#)), 1);
@@ -106,7 +106,7 @@ fn what_was_answered_is_in_the_topic_and_there_after_a_restart() {
 
 /// A record that another program wrote is followed, and one that makes no sense is passed over.
 #[test]
-fn the_topic_is_what_counts() {
+fn the_topic_is_the_source_of_truth() {
     let node = Node::start(REGISTRY);
     let mut c = node.client();
     c.create("_schemas", 1, &[("cleanup.policy", "compact")]);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn metadata_makes_a_topic_that_is_asked_for_when_that_is_allowed() {
+fn metadata_auto_creates_a_topic_when_allowed() {
     let node = Node::start(&[("num.partitions", "3")]);
     let mut c = node.client();
     let ask = |name: &str, allow| MetadataRequest {

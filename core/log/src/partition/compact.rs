@@ -40,7 +40,7 @@ pub struct CompactionStats {
     pub more: bool,
 }
 
-/// What one key takes in the map, with its share of free slots.
+/// The size of one key in the map, including its share of free slots.
 const ENTRY_BYTES: usize = 64;
 /// Output is written in pieces of about this size.
 const WRITE_BYTES: usize = 1 << 20;

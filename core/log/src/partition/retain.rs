@@ -181,7 +181,8 @@ impl PartitionLog {
         if count > 0 {
             self.invalidate_journal(true)?;
             let start = self.syncer.view().segments.get(count).map(|s| s.base);
-            // Tells a restart that they were not lost. On a full disk they go nevertheless.
+            // Records for a restart that they were not lost. On a full disk they are deleted
+            // anyway.
             if let Some(start) = start.filter(|_| self.folder.has_peers()) {
                 let _ = self.record_start(start);
             }

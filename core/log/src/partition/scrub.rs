@@ -55,7 +55,7 @@ impl PartitionLog {
         stop: u64,
     ) -> Result<(), LogError> {
         let path = segment.log.path();
-        // An open descriptor still reads a file that somebody removed.
+        // An open descriptor can still read an unlinked file.
         if !self.folder.store.disk.exists(path) {
             return Err(LogError::corrupt(path, "the file is missing"));
         }

@@ -102,7 +102,7 @@ impl LogState {
         if let Some(active) = syncer.view().segments.last()
             && let Err(e) = active.write_indexes(&*p.store.disk, true)
         {
-            // What an index lacks is read from the log.
+            // Entries missing from an index are read from the log.
             tracing::warn!("{e}");
         }
         Ok(end)

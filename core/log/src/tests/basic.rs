@@ -118,7 +118,7 @@ fn many_small_segments_are_read_in_any_step() {
 }
 
 #[test]
-fn the_lock_keeps_others_out() {
+fn the_lock_is_exclusive() {
     let f = Fixture::real();
     let dir = f.open();
     assert!(matches!(f.try_open(), Err(LogError::Locked(_))));
@@ -366,7 +366,7 @@ fn leader_epochs_are_kept() {
 }
 
 #[test]
-fn a_partition_is_deleted_and_made_again() {
+fn a_partition_is_deleted_and_recreated() {
     let f = Fixture::real();
     let dir = f.open();
     let p = log(&dir, LogConfig::default());

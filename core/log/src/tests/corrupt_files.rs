@@ -48,7 +48,7 @@ fn answers(p: &PartitionLog) -> Vec<String> {
 }
 
 #[test]
-fn damaged_derived_files_change_no_answer() {
+fn damaged_derived_files_change_no_result() {
     let kinds = ["index", "timeindex", "snapshot", "leader-epoch-checkpoint"];
     type Damage = (&'static str, fn(&mut Vec<u8>, &mut Rng));
     let damages: [Damage; 6] = [

@@ -20,10 +20,10 @@ fn config(durability: Durability) -> LogConfig {
     }
 }
 
-/// What a run of the workload has done so far.
+/// The progress of a workload run.
 #[derive(Default)]
 struct Model {
-    /// What was appended, by offset. A crash takes off its end.
+    /// The appended records, by offset. A crash truncates them.
     appended: BTreeMap<i64, String>,
     /// Up to here it was seen visible.
     visible: i64,
@@ -165,7 +165,7 @@ fn run(seed: u64, durability: Durability, off_at: Option<u64>) -> u64 {
         }
         sim.power_cut(seed ^ off_at.unwrap_or(0) << 8 ^ round);
         if durability == Durability::PageCache {
-            // Nothing was promised; what is there must still be right.
+            // Durability was not guaranteed, but surviving data must be correct.
             m.visible = 0;
         }
         // The next life is cut as well, during recovery or soon after.
@@ -262,7 +262,7 @@ fn a_log_that_ends_below_its_recovery_point_serves_what_is_there() {
 }
 
 #[test]
-fn past_the_recovery_point_a_torn_tail_is_cut_and_a_damaged_middle_is_an_error() {
+fn past_the_recovery_point_a_torn_tail_is_truncated_and_other_damage_is_an_error() {
     // (what happens to the third of five batches, its class, records left or None for an error)
     type Damage = fn(&mut Vec<u8>, usize);
     let flip: Damage = |b, at| b[at + 100] ^= 1;
@@ -306,7 +306,7 @@ fn past_the_recovery_point_a_torn_tail_is_cut_and_a_damaged_middle_is_an_error()
 }
 
 #[test]
-fn recovery_reads_only_what_lies_past_the_recovery_point() {
+fn recovery_reads_only_past_the_recovery_point() {
     let sim = SimDisk::new();
     let f = fixture(&sim);
     let dir = f.open();
@@ -340,7 +340,7 @@ fn recovery_reads_only_what_lies_past_the_recovery_point() {
 }
 
 #[test]
-fn a_close_does_not_wait_for_a_long_recovery_and_the_next_open_goes_on_with_it() {
+fn close_interrupts_a_long_recovery_and_the_next_open_resumes_it() {
     let sim = SimDisk::new();
     let mut f = fixture(&sim);
     let big = "v".repeat(100_000);

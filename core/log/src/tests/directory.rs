@@ -101,7 +101,7 @@ enum Left {
     UpTo(usize),
     /// Those from the second segment on.
     FromSecondSegment,
-    /// Nothing is served, and nothing is taken for empty, until somebody decides.
+    /// Nothing is served or treated as empty until an operator decides.
     OutOfService,
     /// Readers stop somewhere, with an error.
     StopsInTheMiddle,
@@ -111,7 +111,7 @@ struct Kind {
     name: &'static str,
     done: fn(&SimDisk),
     left: Left,
-    /// What is said, at least.
+    /// The minimum that must be reported.
     told: &'static str,
     /// There is a way past it, which costs no more records than this.
     past: Option<usize>,
@@ -322,7 +322,7 @@ const KINDS: &[Kind] = &[
     ),
 ];
 
-/// What a reader gets from the log's start on, and why it stops if it does.
+/// The records readable from the log start, and the error that stops the read, if any.
 fn read_all(p: &PartitionLog) -> (Vec<Record>, Option<String>) {
     let (mut out, mut next) = (Vec::new(), p.log_start_offset());
     loop {
@@ -441,7 +441,7 @@ fn check(kind: &Kind, clean: bool) {
 }
 
 #[test]
-fn what_directories_go_through() {
+fn directory_fault_scenarios() {
     for kind in KINDS {
         for clean in [true, false] {
             check(kind, clean);
@@ -452,12 +452,12 @@ fn what_directories_go_through() {
 /// The server put records aside whose topic it did not know, and removed them when the next thing
 /// of that name was put aside.
 #[test]
-fn what_was_put_aside_stays() {
+fn files_moved_aside_are_kept() {
     let sim = SimDisk::new();
     let f = fixture(&sim);
     for i in 0..3 {
         let dir = f.open();
-        // Each time it is somebody else's.
+        // Each time it has a different owner.
         dir.clear(&[("t".to_owned(), 0)]).unwrap();
         let p = open_log(&dir, "t");
         p.append(&mut batch(&[&value(i)]), info()).unwrap();
@@ -526,7 +526,7 @@ fn a_deletion_takes_its_own_topic_alone() {
 /// Many partitions are synced by a sync of their whole file system, which does not reach one on
 /// another disk.
 #[test]
-fn what_lies_on_another_disk_is_synced_there() {
+fn data_on_another_disk_is_synced_there() {
     const N: i32 = 40;
     for (clean, cut) in
         [true, false].into_iter().flat_map(|clean| (0..8).map(move |cut| (clean, cut)))
@@ -582,7 +582,7 @@ fn a_shortage_of_files_is_over_when_there_are_some_again() {
     assert_eq!(dir.partition("wide", 0, ID, config()).unwrap().offsets().unwrap().log_end, 3);
 }
 
-/// The producer heard "timed out" after half a minute, and nobody else heard anything.
+/// Regression: the producer timed out after 30 seconds, and nothing else reported the error.
 #[test]
 fn a_full_disk_fails_fast_and_recovers() {
     let sim = SimDisk::new();
@@ -634,7 +634,7 @@ mod linked {
     }
 
     #[test]
-    fn it_is_followed_and_goes_on() {
+    fn the_link_is_followed_and_the_log_continues() {
         let (f, elsewhere) = moved();
         for n in 1..3 {
             let dir = f.open();
@@ -652,7 +652,7 @@ mod linked {
     }
 
     #[test]
-    fn a_deletion_removes_what_is_behind_it_and_nothing_else() {
+    fn a_deletion_removes_only_the_link_target() {
         for with_more in [false, true] {
             let (f, elsewhere) = moved();
             if with_more {

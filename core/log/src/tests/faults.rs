@@ -18,7 +18,7 @@ fn fixture(sim: &SimDisk, commit: CommitMode) -> Fixture {
 }
 
 #[test]
-fn a_full_disk_refuses_and_goes_on() {
+fn a_full_disk_rejects_appends_and_recovers() {
     for fault in [Fault::Enospc, Fault::Short(1), Fault::Short(40), Fault::Short(70)] {
         let sim = SimDisk::new();
         let f = fixture(&sim, CommitMode::Thread);
@@ -108,7 +108,7 @@ fn a_failed_sync_takes_the_directory_offline_and_acknowledges_nothing() {
         }
         assert!(p.flush().is_err() && dir.checkpoint().is_err() && dir.commit_now().is_err());
         assert_eq!(sim.changes(), syncs, "nothing is written or synced any more");
-        // What was visible is read on; what was not stays so.
+        // Visible records stay readable; the others stay invisible.
         assert_eq!(p.high_watermark(), 1);
         assert_eq!(values(&p), ["a"]);
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);

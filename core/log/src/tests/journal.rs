@@ -39,7 +39,7 @@ fn config(i: usize) -> LogConfig {
     }
 }
 
-/// What was done to one partition so far.
+/// The history of one partition.
 #[derive(Clone, Default)]
 struct Model {
     id: u8,
@@ -238,7 +238,7 @@ fn a_power_cut_at_every_step_loses_nothing_that_was_visible() {
 }
 
 #[test]
-fn a_power_cut_somewhere_in_many_lives_loses_nothing_that_was_visible() {
+fn repeated_power_failures_lose_no_visible_record() {
     // WELLHEAD_SEEDS=20000 for a long run.
     let seeds: u64 =
         std::env::var("WELLHEAD_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(60);
@@ -287,7 +287,7 @@ fn one_sync_makes_many_partitions_durable() {
 }
 
 #[test]
-fn the_rule_takes_the_cheaper_way() {
+fn the_rule_picks_the_cheaper_strategy() {
     for (files, bytes, journal) in [
         (1, 100, false),
         (2, 2_000, true),
@@ -389,7 +389,7 @@ fn a_journal_from_before_a_clean_stop_is_not_believed() {
     p.truncate_to(1).unwrap();
     dir.close().unwrap();
     drop((p, dir));
-    // Somebody put it back.
+    // It is restored externally.
     sim.disk().open(&path, wellhead_base::env::OpenMode::Create).unwrap();
     sim.damage(&path, |b| *b = old);
     let dir = f.open();
@@ -431,7 +431,7 @@ fn a_full_disk_makes_the_segments_be_synced_instead() {
 }
 
 #[test]
-fn a_segment_that_others_shortened_puts_its_partition_out_of_service_and_no_other() {
+fn an_externally_truncated_segment_takes_only_its_partition_offline() {
     let (sim, f) = stopped();
     // The first group's bytes were at the start; the others' place is behind what is left.
     let dir = f.open();
@@ -450,9 +450,8 @@ fn a_segment_that_others_shortened_puts_its_partition_out_of_service_and_no_othe
     assert_eq!(values(&dir.partition("p", 0, ID, LogConfig::default()).unwrap()).len(), 5);
 }
 
-/// A killed process leaves directories whose names are in memory only. The replay found them there,
-/// synced what lies in them and emptied the journal, and a power cut took them (seed 1629 of the
-/// simulation).
+/// Regression (simulation seed 1629): a killed process leaves unsynced directory entries. Replay
+/// found them, synced their contents and emptied the journal; a power failure then lost them.
 #[test]
 fn directories_that_a_replay_finds_in_memory_are_made_durable() {
     let sim = SimDisk::new();
@@ -493,9 +492,9 @@ fn a_ring_that_was_emptied_begins_at_the_start_of_its_file() {
     }
 }
 
-/// A full disk refused what fills the last page of a group: the group was whole, and nobody knew.
-/// The segments were synced instead, the partition was deleted without a void, and a replay brought
-/// it back.
+/// Regression: a full disk rejected the padding of a group's last page, so a complete group was
+/// treated as unwritten. The segments were synced instead, the partition was deleted without a
+/// void, and replay restored it.
 #[test]
 fn a_group_that_was_refused_is_not_replayed() {
     // The group has two pages.

@@ -51,7 +51,7 @@ fn cuts() -> impl Iterator<Item = u64> {
 /// The refused batch had made a new segment, which then stood empty behind a log that went on in
 /// the segment before it. The next recovery took its base offset for the log's end.
 #[test]
-fn a_refused_batch_that_rolled_leaves_no_segment_in_the_way() {
+fn a_rejected_batch_that_rolled_leaves_no_stray_segment() {
     for cut in cuts() {
         let sim = SimDisk::new();
         let f = fixture(&sim);
@@ -96,10 +96,10 @@ fn the_beginning_of_a_refused_batch_costs_nothing_behind_it() {
     }
 }
 
-/// `load_all` opened the files of a topic that had been deleted; the topic made anew under its name
-/// could not be used.
+/// `load_all` opened the files of a deleted topic, which made a recreated topic of that name
+/// unusable.
 #[test]
-fn the_files_of_a_deleted_topic_make_way() {
+fn the_files_of_a_deleted_topic_do_not_block_recreation() {
     let sim = SimDisk::new();
     let f = fixture(&sim);
     let dir = f.open();
@@ -119,8 +119,8 @@ fn the_files_of_a_deleted_topic_make_way() {
     assert_eq!(values(&f.open().partition("t", 0, OTHER, config()).unwrap()), ["new"]);
 }
 
-/// The directory of a deleted topic could not be removed; the topic made anew under its name found
-/// the old segments at the next start.
+/// The directory of a deleted topic could not be removed; a recreated topic of that name found the
+/// old segments at the next start.
 #[test]
 fn a_directory_that_was_not_removed_is_not_taken_over() {
     let sim = SimDisk::new();
@@ -141,9 +141,8 @@ fn a_directory_that_was_not_removed_is_not_taken_over() {
     assert_eq!(values(&f.open().partition("t", 0, OTHER, config()).unwrap()), ["new"]);
 }
 
-/// The process died before the first commit of a partition. The next one made its records durable
-/// and not its topic id, which a power cut then took; the directory was somebody else's from then
-/// on.
+/// The process died before a partition's first commit. The next process synced the records but not
+/// the topic id, which a power failure then lost; the directory no longer matched its topic.
 #[test]
 fn the_topic_id_is_as_durable_as_the_records() {
     for cut in cuts() {
@@ -166,8 +165,8 @@ fn the_topic_id_is_as_durable_as_the_records() {
     }
 }
 
-/// The process died between making a partition's directory and writing its topic id; `load_all`
-/// then opened it for nobody, and the id was never written.
+/// The process died between creating a partition's directory and writing its topic id; `load_all`
+/// then opened it without an id, and none was ever written.
 #[test]
 fn the_topic_id_is_written_even_when_the_maker_of_the_directory_died() {
     for changes in 1..8 {
@@ -267,8 +266,8 @@ fn a_segment_that_cannot_be_removed_leaves_no_hole() {
     assert_eq!(log(&f.open(), config()).offsets().unwrap().log_end, end);
 }
 
-/// A sync failed, the process was started again on the same running machine, and its recovery's
-/// sync said "durable" of pages that the kernel held for clean.
+/// A sync failed and the process restarted without a reboot. Recovery's sync then reported
+/// unwritten pages as durable, because the kernel had marked them clean.
 #[test]
 fn after_a_failed_sync_a_new_process_writes_again_what_it_makes_visible() {
     let sim = SimDisk::new();
@@ -324,7 +323,7 @@ fn every_remembered_batch_is_remembered_after_a_restart() {
 /// The batches of a producer were compacted or deleted, and the snapshots that knew them were not
 /// durable.
 #[test]
-fn producers_survive_what_takes_their_batches_away() {
+fn producer_state_survives_removal_of_its_batches() {
     for (cut, compact) in cuts().flat_map(|c| [(c, false), (c, true)]) {
         let sim = SimDisk::new();
         let f = fixture(&sim);
@@ -420,9 +419,9 @@ fn a_time_index_that_lost_its_end_hides_no_record() {
     }
 }
 
-/// Reads may give less than was asked for; nobody may take that for the end of a file.
+/// A short read must not be treated as the end of the file.
 #[test]
-fn short_reads_change_no_answer() {
+fn short_reads_change_no_result() {
     let sim = SimDisk::new();
     let f = fixture(&sim);
     let dir = f.open();
@@ -456,8 +455,8 @@ fn segment(f: &Fixture, base: i64) -> PathBuf {
     f.path.join("t-0").join(segment_file_name(base, "log"))
 }
 
-/// The segment in which the recovery point lies had lost its records, others followed. Recovery
-/// first removed those that followed, and then said that something was missing.
+/// The segment containing the recovery point had lost its records. Recovery removed the later
+/// segments before it reported the loss.
 #[test]
 fn a_segment_that_lost_durable_records_takes_no_others_with_it() {
     for keep in [0, 1, 100] {
@@ -492,8 +491,8 @@ fn a_segment_that_lost_durable_records_takes_no_others_with_it() {
     }
 }
 
-/// A closed segment that had lost its end, or everything, was passed over: who read in sequence got
-/// the records behind it and no word.
+/// A truncated or emptied closed segment was skipped: a sequential reader got the later records and
+/// no error.
 #[test]
 fn a_gap_between_segments_is_reported() {
     for (which, batches) in [(1, 0), (1, 1), (3, 0), (0, 1)] {

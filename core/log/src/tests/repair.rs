@@ -67,7 +67,7 @@ fn a_repair_survives_a_power_cut_at_every_step() {
 }
 
 #[test]
-fn only_a_sole_replica_goes_on_behind_a_gap() {
+fn only_a_sole_replica_continues_after_a_gap() {
     let sim = damaged(true, |b| b.truncate(200));
     let dir = in_memory(&sim).open();
     assert!(matches!(open(&dir).load(), Err(LogError::Corrupt { .. })));

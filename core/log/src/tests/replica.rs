@@ -213,7 +213,7 @@ fn a_node_without_replicas_notes_no_watermark() {
     assert!(!listing(&*f.disk, &f.path).iter().any(|n| n == "replication-offset-checkpoint"));
 }
 
-/// What a follower was told to hold, step by step, with the power cut at every change on the disk.
+/// Replicates to a follower step by step, with a power failure at every disk change.
 #[derive(Default)]
 struct FollowerModel {
     /// The epoch of each record, from the first offset on.
@@ -244,8 +244,8 @@ fn follow(
         },
     )?;
     let o = p.offsets()?;
-    // The follower's first question after a restart: the log has all that it said it holds. Behind
-    // that may be what was there before a cut; its epoch tells the leader so.
+    // After a restart the follower's log has everything that it acknowledged. Records from before a
+    // truncation may follow; the leader detects them by their epoch.
     assert!(o.log_end >= m.held, "it said that it holds {}, and ends at {}", m.held, o.log_end);
     assert!(o.log_end == o.log_start || o.log_start >= m.first, "{o:?} from {}", m.first);
     for offset in o.log_start..m.held {
@@ -254,7 +254,7 @@ fn follow(
     assert!(p.checkpointed_watermark() <= o.log_end);
     m.records = (m.first..o.log_end).map(|offset| p.epoch_of(offset)).collect();
     if o.log_end == o.log_start {
-        // It may have begun anew, or have lost its way there.
+        // The log may have been reset, or the reset may have been interrupted.
         (m.first, m.records) = (o.log_end, Vec::new());
     }
     p.set_high_watermark(p.checkpointed_watermark())?;

@@ -121,7 +121,7 @@ fn a_rewritten_batch_respects_the_size_limit() {
 }
 
 #[test]
-fn a_broken_record_is_refused_with_its_place() {
+fn a_corrupt_record_is_rejected_with_its_index() {
     let f = Fixture::real_manual();
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
@@ -147,8 +147,8 @@ fn a_broken_record_is_refused_with_its_place() {
     assert_eq!(stored(&p, 0), (NOW + 2, 0));
 }
 
-/// Five batches of one record in one closed segment and some behind it, on a disk where nobody
-/// looked for a while; `spoil` changes the segment's bytes, given where each batch begins.
+/// Five one-record batches in a closed segment, and some after it, with undetected damage: `spoil`
+/// changes the segment's bytes, given each batch's position.
 fn found(
     config: &LogConfig,
     spoil: impl Fn(&mut [u8], &[usize]),
@@ -185,7 +185,8 @@ fn flip(bytes: &mut [u8], begins: &[usize]) {
 fn a_bit_that_flipped_on_the_disk_is_not_served() {
     let (_f, _dir, p) = found(&LogConfig::default(), flip);
     for _ in 0..2 {
-        // What stands before it, in one read; then the damage, by name; then what is behind it.
+        // One read returns the batches before the damage, the next reports it, then the rest
+        // follows.
         let before = p.read(0, 1 << 20, ReadUpTo::HighWatermark, true).unwrap();
         let bytes = before.to_bytes().unwrap();
         assert_eq!(
@@ -208,7 +209,7 @@ fn a_bit_that_flipped_on_the_disk_is_not_served() {
 }
 
 #[test]
-fn what_cannot_be_read_does_not_stop_retention_or_compaction() {
+fn unreadable_data_does_not_stop_retention_or_compaction() {
     let wreck = |bytes: &mut [u8], begins: &[usize]| bytes[begins[2]..begins[2] + 20].fill(0xff);
     let (_f, _dir, p) = found(&LogConfig { retention_ms: 1_000, ..LogConfig::default() }, wreck);
     p.retain(NOW + 500).unwrap();
@@ -223,7 +224,7 @@ fn what_cannot_be_read_does_not_stop_retention_or_compaction() {
     };
     let (_f, _dir, p) = found(&compact, flip);
     let done = p.compact(NOW).unwrap();
-    // Of five records under one key the last stays, and the one that nobody can read.
+    // Of five records with one key, the last and the unreadable one remain.
     assert!(done.ran && done.records_removed == 3, "{done:?}");
     assert!(p.read(2, 1 << 20, ReadUpTo::HighWatermark, true).is_err());
     assert_eq!(scan_from(&p, 3, 1 << 20).iter().map(|r| r.0).collect::<Vec<_>>(), [4, 5, 6]);

@@ -17,7 +17,7 @@ async fn read_request(s: &mut TcpStream) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn answers_find_their_calls_in_any_order_and_large_ones_come_whole() {
+async fn responses_match_their_calls_in_any_order_and_large_ones_arrive_whole() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let server = tokio::spawn(async move {
@@ -42,10 +42,10 @@ async fn answers_find_their_calls_in_any_order_and_large_ones_come_whole() {
     assert!(c.is_closed());
 }
 
-/// Each had 64 KiB of its own: what a slow consumer kept was hundreds of times what its limit
-/// counted.
+/// Regression: each had its own 64 KiB buffer, so a slow consumer retained hundreds of times the
+/// memory that its limit counted.
 #[tokio::test]
-async fn small_answers_that_are_kept_share_their_memory() {
+async fn retained_small_responses_share_memory() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = Address::parse(&listener.local_addr().unwrap().to_string()).unwrap();
     let server = tokio::spawn(async move {
@@ -77,7 +77,7 @@ async fn small_answers_that_are_kept_share_their_memory() {
 }
 
 #[tokio::test]
-async fn a_hostile_length_or_an_unasked_answer_ends_the_connection() {
+async fn a_hostile_length_or_unsolicited_response_closes_the_connection() {
     for frame in [
         &0x7fff_ffffi32.to_be_bytes()[..],
         &[0xff; 4],

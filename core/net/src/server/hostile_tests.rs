@@ -13,7 +13,7 @@ async fn connect(server: &TcpStream) -> TcpStream {
     TcpStream::connect(server.peer_addr().expect("a peer")).await.expect("connecting")
 }
 
-/// Until the server closes it; what else came is an error of the test.
+/// Waits until the server closes it; anything else fails the test.
 async fn closed_after(client: &mut TcpStream) -> Duration {
     let began = Instant::now();
     assert_eq!(client.read(&mut [0; 8]).await.unwrap_or(0), 0, "an answer to half a request");
@@ -30,7 +30,7 @@ fn room_for(n: usize) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_healthy_client_goes_on_under_a_thousand_slow_ones_and_they_are_closed() {
+async fn a_thousand_slow_clients_are_closed_without_blocking_a_healthy_one() {
     let (server, mut healthy) = start(Arc::new(Echo::default()), ServerOptions::default()).await;
     let count = room_for(1_000);
     assert!(count >= 200, "this machine lets a process open {count} connections only");
@@ -177,8 +177,8 @@ async fn half_requests_that_wait_for_each_others_memory_are_completed() {
     assert_eq!(server.shared.budget.available_permits(), 512);
 }
 
-/// A peer holds the lane and all the budget it got before, and sends just fast enough to be left
-/// alone: it is closed when somebody else waits, and only then.
+/// A peer holds the lane and its budget, and sends just fast enough to avoid the timeout. It is
+/// closed only when another connection is waiting.
 #[tokio::test(start_paused = true)]
 async fn memory_that_others_wait_for_is_not_held_for_long() {
     let partial_request_timeout = Duration::from_secs(5);
@@ -229,7 +229,7 @@ async fn memory_that_others_wait_for_is_not_held_for_long() {
 }
 
 #[tokio::test]
-async fn what_a_peer_has_of_ipv6_counts_as_one_address() {
+async fn an_ipv6_prefix_counts_as_one_address() {
     let options = ServerOptions {
         admission: Arc::new(ConnectionQuotas { per_ip_max: 2, ..ConnectionQuotas::default() }),
         connections_max: 5,
@@ -258,7 +258,7 @@ async fn what_a_peer_has_of_ipv6_counts_as_one_address() {
     drop(places);
 }
 
-/// What `f` logs on this thread.
+/// Captures the log output of `f` on this thread.
 fn logged(f: impl FnOnce()) -> String {
     #[derive(Clone, Default)]
     struct Buffer(Arc<Mutex<Vec<u8>>>);

@@ -99,7 +99,7 @@ pub(super) async fn receive(client: &mut TcpStream) -> io::Result<Vec<u8>> {
 }
 
 #[tokio::test]
-async fn answers_keep_the_order_of_requests_while_a_later_one_is_called() {
+async fn pipelined_responses_keep_request_order() {
     let service = Arc::new(Echo::default());
     let (_server, mut client) = start(service.clone(), ServerOptions::default()).await;
     let bytes = [framed(b"00000001l"), framed(b"00000002s"), framed(b"00000003x")].concat();
@@ -126,7 +126,7 @@ async fn a_pipelined_request_sees_the_preceding_change() {
 }
 
 #[tokio::test]
-async fn no_more_than_the_bound_is_under_way_and_the_rest_is_served_afterwards() {
+async fn in_flight_requests_are_bounded_and_the_rest_are_served_later() {
     let service = Arc::new(Echo::default());
     let (_server, mut client) =
         start(service.clone(), ServerOptions { in_flight_max: 3, ..Default::default() }).await;
@@ -277,7 +277,7 @@ async fn connection_limits_may_differ_by_address() {
         let mut refused = false;
         while !refused {
             let mut c = TcpStream::connect(address).await.unwrap();
-            // A connection that was closed may tell so at the write already.
+            // On a closed connection the write may already fail.
             refused =
                 c.write_all(&framed(b"00000001x")).await.is_err() || receive(&mut c).await.is_err();
             open.push(c);
@@ -287,7 +287,7 @@ async fn connection_limits_may_differ_by_address() {
 }
 
 #[tokio::test]
-async fn stopping_lets_what_is_under_way_be_answered() {
+async fn shutdown_completes_in_flight_requests() {
     let service = Arc::new(Echo::default());
     let (server, mut client) = start(service.clone(), ServerOptions::default()).await;
     client.write_all(&framed(b"00000001l")).await.unwrap();

@@ -250,7 +250,7 @@ async fn inter_node_tls_requires_the_cluster_key() {
 
 /// Half a handshake holds its place for ten seconds at most, and no other connection.
 #[tokio::test]
-async fn an_unfinished_handshake_holds_up_nobody() {
+async fn an_unfinished_handshake_blocks_no_other_client() {
     let made = own();
     let (echo, _server, port) =
         listen(Echo { tls: server(&made, ClientAuth::None, &[]), ..Echo::default() });
@@ -258,7 +258,7 @@ async fn an_unfinished_handshake_holds_up_nobody() {
     half.write_all(&[0x16, 0x03, 0x01]).await.unwrap();
     talk(port, "localhost", Some(Client::new(&trusting(&made)).unwrap())).await.unwrap();
     assert_eq!(echo.subjects.lock().len(), 1);
-    // What is no TLS at all gets an alert and the end.
+    // Non-TLS input gets an alert, and the connection is closed.
     half.write_all(&[0xff; 64]).await.unwrap();
     let mut rest = Vec::new();
     let _ = half.read_to_end(&mut rest).await;
@@ -336,7 +336,7 @@ fn keys_are_read_whatever_became_of_their_lines() {
             })
             .is_ok()
     );
-    // What is wrong with it is reported without it.
+    // The error does not include the value itself.
     for broken in [
         made.identity.replace("-----END", "----END"),
         made.identity.replacen("MI", "M?", 1),
@@ -348,7 +348,7 @@ fn keys_are_read_whatever_became_of_their_lines() {
 }
 
 #[test]
-fn keys_that_cannot_be_read_say_what_to_do() {
+fn unreadable_keys_give_actionable_errors() {
     let made = own();
     let both = made.identity.as_bytes();
     let message = |r: Result<Identity, String>| r.unwrap_err();
@@ -364,7 +364,7 @@ fn keys_that_cannot_be_read_say_what_to_do() {
     for n in (0..both.len()).step_by(50) {
         let _ = identity(&both[..n], None, None);
     }
-    // A certificate of somebody else.
+    // A certificate for another identity.
     let other = own();
     let mixed = identity(both, Some(other.identity.as_bytes()), None).unwrap();
     let settings = ServerSettings {

@@ -280,8 +280,8 @@ impl Monitor {
         self.diverged().map(|_| Rejection::Stopped)
     }
 
-    /// A follower probes its leader, and a leader the voters that are silent. Without a working
-    /// leader, and while the gate is closed, a member probes everybody.
+    /// A follower probes its leader, and a leader probes silent voters. Without a working leader,
+    /// and while the gate is closed, a member probes all others.
     fn due_probes(&self, mine: &PeerStatus) -> Vec<Member> {
         let State { gate, next_probe, inbound, .. } = &mut *self.state.lock();
         let members = gate.as_ref().map_or(&mine.members, |gate| &gate.members).membership();

@@ -235,7 +235,7 @@ fn lengths_are_not_trusted() {
         );
     }
     assert_eq!(Request::decode(Bytes::from_static(&[9, 0, 0])), Err(Rejection::Version(VERSION)));
-    // What a later version answers can be read as far as it must be.
+    // The required part of a later version's response can be decoded.
     assert_eq!(
         Response::decode(Bytes::from_static(&[9, 255, 1, 3, 77])),
         Ok(Response::Rejected(Rejection::Version(3)))
@@ -417,7 +417,7 @@ fn directory(n: u8) -> TopicId {
     TopicId::from_random(id)
 }
 
-/// What is committed is in the status a moment later.
+/// The status reflects a commit shortly afterwards.
 async fn learns(quorum: &Quorum, learners: &[Member]) {
     let mut now = quorum.status();
     while now.learners != learners {
@@ -428,7 +428,7 @@ async fn learns(quorum: &Quorum, learners: &[Member]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_come_change_and_go() {
+async fn members_are_added_changed_and_removed() {
     let dir = tempfile::tempdir().unwrap();
     let (o, _) = options(dir.path(), member(1));
     Quorum::begin(&o, None).unwrap();
@@ -465,7 +465,7 @@ fn near() -> impl Strategy<Value = LogId> {
     (0..5u64, 0..14u64).prop_map(|(t, i)| log_id(t, i))
 }
 
-/// Others, and the voter itself, for which nobody else may speak.
+/// Other nodes, and the voter itself, which no peer may impersonate.
 fn speakers() -> impl Strategy<Value = u64> {
     prop_oneof![5 => 7..9u64, 1 => Just(member(1).number())]
 }
@@ -525,9 +525,9 @@ fn odd_asks() -> impl Strategy<Value = RequestBody> {
     ]
 }
 
-/// Whatever others say, openraft goes on: what it would stumble over does not reach it.
+/// Invalid peer messages are rejected before they can stop openraft.
 #[test]
-fn nothing_that_others_say_ends_a_voter() {
+fn no_peer_message_crashes_a_voter() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let config = ProptestConfig { cases: 60, ..ProptestConfig::default() };
     proptest!(config, |(asks in vec(odd_asks(), 1..40))| {

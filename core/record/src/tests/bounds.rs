@@ -39,7 +39,7 @@ fn with_body(batch: &[u8], body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn cut_anywhere_is_incomplete() {
+fn any_truncation_is_incomplete() {
     for codec in Codec::ALL {
         let batch = sample(codec);
         for n in 0..batch.len() {
@@ -54,7 +54,7 @@ fn cut_anywhere_is_incomplete() {
 }
 
 #[test]
-fn a_body_cut_anywhere_is_an_error() {
+fn a_truncated_body_is_an_error() {
     for codec in Codec::ALL {
         let batch = sample(codec);
         let body = &batch[HEADER_LEN..];
@@ -107,11 +107,11 @@ fn random_bodies_never_panic() {
         patch::set_crc(&mut batch);
         let _ = read(&batch).map(|r| assert!(r.len() <= 1_000, "seed 0x5eed, round {round}"));
         if let Ok(b) = BatchRef::parse(&batch) {
-            // What a broker takes its consumers can read, and the other way round.
+            // Consumers can read every batch that a broker accepts, and vice versa.
             let opened = b.validate_produced(&ANY);
             let there = read(&batch);
             if matches!(opened, Err((BatchError::BadCompression("lz4"), _))) {
-                // A frame that has lost its end mark is refused, and still read where it lies.
+                // A frame without its end mark is rejected, but stays readable if already stored.
                 continue;
             }
             assert_eq!(

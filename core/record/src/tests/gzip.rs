@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn members_are_joined_and_what_follows_the_last_is_no_matter() {
+fn members_are_concatenated_and_trailing_bytes_ignored() {
     let part = |text: &[u8]| {
         let mut out = Vec::new();
         compress(Codec::Gzip, LEVEL_DEFAULT, text, &mut out).unwrap();

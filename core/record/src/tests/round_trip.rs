@@ -87,7 +87,7 @@ proptest! {
     }
 
     #[test]
-    fn varints_read_what_they_write(v: i64, w: i32) {
+    fn varints_round_trip(v: i64, w: i32) {
         for v in [v, i64::from(w), v >> 33, 0, -1, i64::MIN, i64::MAX] {
             let mut s = varint::Scratch::new();
             s.put_i64(v);
@@ -116,7 +116,7 @@ proptest! {
 }
 
 #[test]
-fn patches_change_what_they_say_and_keep_the_crc_right() {
+fn patches_change_their_fields_and_keep_the_crc_valid() {
     let records = [Owned::value(b"one"), Owned::value(b"two")];
     for codec in Codec::ALL {
         let mut batch = build(BuilderOptions { codec, ..BuilderOptions::default() }, &records);
@@ -171,7 +171,7 @@ fn a_builder_is_used_again() {
 }
 
 #[test]
-fn batches_end_quietly_at_a_cut_tail() {
+fn batches_end_without_error_at_a_truncated_tail() {
     let one = build(BuilderOptions::default(), &[Owned::value(b"x")]);
     let buf = [one.as_slice(), &one, &one].concat();
     for cut in 0..=buf.len() {

@@ -125,7 +125,7 @@ impl Proto {
     }
 }
 
-/// What a field's type is on the wire.
+/// A field's wire type.
 enum Shape {
     /// A group of wire-compatible scalar types.
     Scalar(&'static str),

@@ -88,7 +88,7 @@ impl Reader<'_> {
         }
     }
 
-    /// What stands in braces, a declaration after the other.
+    /// Parses the declarations between braces.
     fn body(&mut self, mut one: impl FnMut(&mut Self, String) -> Read<()>) -> Read<()> {
         self.tokens.need('{')?;
         while !self.tokens.take('}') {

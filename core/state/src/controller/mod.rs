@@ -118,7 +118,7 @@ pub struct Controller {
     session_ms: i64,
     sessions: BTreeMap<i32, BrokerSession>,
     last_tick_ms: i64,
-    /// What the convergence step remembers between ticks.
+    /// Convergence state kept between ticks.
     reconciler: reconcile::Reconciler,
     recovery: recovery::Recovery,
     /// Each broker's last registration error.

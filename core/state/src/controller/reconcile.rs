@@ -33,7 +33,7 @@ pub struct ReconcilePolicy {
     pub return_leaders: bool,
 }
 
-/// What the controller remembers between steps.
+/// Controller state kept between steps.
 #[derive(Debug, Default)]
 pub(super) struct Reconciler {
     /// The metadata offset at which the replicas last needed no change.

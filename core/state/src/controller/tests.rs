@@ -151,7 +151,7 @@ impl Cluster {
     fn p(&self, topic: &str) -> &Partition {
         self.image.partition(topic, 0).unwrap()
     }
-    /// Leader, ISR and who is eligible.
+    /// The leader, the ISR and the eligible leader replicas.
     fn state(&self, topic: &str) -> (i32, Vec<i32>, Vec<i32>) {
         let p = self.p(topic);
         (p.leader, p.isr.to_vec(), p.eligible.clone())
@@ -186,7 +186,7 @@ impl Cluster {
 const TWO: &[(&str, &str)] = &[("min.insync.replicas", "2")];
 
 #[test]
-fn the_first_node_goes_on_leading_when_it_becomes_a_cluster() {
+fn the_first_node_stays_leader_when_it_becomes_a_cluster() {
     let mut c = Cluster::empty();
     c.topic("t", &[1], &[]);
     let before = c.p("t").clone();
@@ -348,7 +348,7 @@ fn a_rejected_registration_explains_the_fix() {
 }
 
 #[test]
-fn silence_fences_and_counts_only_while_somebody_listened() {
+fn missed_heartbeats_fence_only_while_a_controller_is_listening() {
     let mut c = Cluster::of(3);
     c.topic("t", &[3, 1, 2], &[]);
     for _ in 0..8 {
@@ -457,7 +457,7 @@ fn a_replica_that_leaves_below_min_isr_stays_eligible() {
     c.join(2, 22, -1).unwrap();
     assert_eq!(c.state("t"), (2, vec![2], vec![1]));
     assert!(!c.p("t").recovering && c.p("t").last_known.is_empty());
-    // Now one alone may acknowledge, so that nobody else holds everything.
+    // Now a single replica may acknowledge, so no other has every record.
     let change = AlterConfig {
         name: "min.insync.replicas".into(),
         op: AlterOp::Set,
@@ -484,7 +484,7 @@ fn of_two_that_went_at_once_only_the_new_leader_counts() {
 }
 
 #[test]
-fn a_power_cut_costs_what_its_class_says() {
+fn loss_on_power_failure_follows_the_durability_class() {
     let mut c = Cluster::of(3);
     c.topic("synced", &[1, 2], TWO);
     c.topic("cached", &[1, 2], &[TWO[0], ("wellhead.durability", "page-cache")]);
@@ -517,7 +517,7 @@ fn a_power_cut_costs_what_its_class_says() {
 }
 
 #[test]
-fn a_failed_directory_takes_what_lies_in_it_along() {
+fn a_failed_directory_takes_its_replicas_offline() {
     let mut c = Cluster::of(3);
     c.die(1);
     c.register_with(1, 11, -1, &[8, 9]).unwrap();
@@ -539,7 +539,7 @@ fn a_failed_directory_takes_what_lies_in_it_along() {
     let before = c.offset;
     c.beat_without(1, &[9]);
     assert_eq!(c.offset, before, "nothing new");
-    // Who is left alone with it keeps what it has synced, and leads again when the disk is back.
+    // The last replica keeps its synced records, and leads again when the disk returns.
     c.topic("alone", &[1], &[]);
     c.place(1, "alone", 9).unwrap();
     assert_eq!(c.state("alone"), (-1, vec![], vec![1]));
@@ -553,7 +553,7 @@ fn a_failed_directory_takes_what_lies_in_it_along() {
 }
 
 #[test]
-fn a_new_disk_holds_nothing_of_what_was_on_the_old_one() {
+fn a_replaced_disk_counts_as_empty() {
     let mut c = Cluster::of(3);
     for id in [1, 2] {
         c.die(id);
@@ -589,7 +589,7 @@ fn a_member_without_room_leaves_by_itself() {
 }
 
 #[test]
-fn a_power_cut_takes_from_apache_kafkas_brokers_what_another_class_keeps() {
+fn apache_kafka_brokers_lose_data_on_power_failure_regardless_of_class() {
     let mut c = Cluster::of(1);
     let join = |c: &mut Cluster, life: u8| {
         let new = BrokerRegistration {
@@ -621,7 +621,7 @@ fn a_power_cut_takes_from_apache_kafkas_brokers_what_another_class_keeps() {
 }
 
 #[test]
-fn a_stop_that_was_asked_for_leaves_no_gap() {
+fn a_controlled_shutdown_leaves_no_gap() {
     let mut c = Cluster::of(3);
     c.topic("t", &[1, 2, 3], &[]);
     assert!(!c.beat(1, true).stop);
@@ -649,7 +649,7 @@ fn elections_are_held_when_they_are_needed() {
     assert_eq!(c.alter(2, c.ask("t", &[1, 2])), Ok(vec![1, 2]));
     assert_eq!(elect(&mut c, Election::Preferred), Ok(()));
     assert_eq!(c.state("t").0, 1);
-    // Nobody who holds everything is there.
+    // No replica with all records is available.
     c.die(2);
     c.die(1);
     c.join(2, 22, -1).unwrap();
@@ -796,7 +796,7 @@ fn new_partitions_are_spread_over_brokers_and_racks() {
 }
 
 #[test]
-fn what_one_broker_cannot_read_is_not_switched_on() {
+fn a_feature_that_one_broker_lacks_is_not_enabled() {
     let mut c = Cluster::empty();
     let level = |level| vec![Record::Feature { name: METADATA_VERSION.0.into(), level }];
     c.run(|_, _, _| Decision { records: level(27), response: () });

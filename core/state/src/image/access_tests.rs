@@ -11,7 +11,7 @@ fn replayed<R>(image: &mut MetadataImage, d: Decision<R>) -> R {
 }
 
 #[test]
-fn entries_are_made_once_and_deleted_by_filter() {
+fn acls_are_created_once_and_deleted_by_filter() {
     let (mut image, mut rng) = (MetadataImage::new(settings()), Rng::seeded(1));
     let acl = |principal: &str, name: &str| Acl {
         kind: Kind::Topic,

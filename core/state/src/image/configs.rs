@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::props::{self, Kind, Property, broker};
 use wellhead_base::{Code, Error};
 
-/// What a config belongs to.
+/// The resource that a config belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Resource {
     Topic(String),
@@ -69,7 +69,7 @@ pub struct AlterConfig {
     pub value: Option<String>,
 }
 
-/// What one resource of IncrementalAlterConfigs asks for.
+/// The changes requested for one resource of IncrementalAlterConfigs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlterResource {
     pub resource: Resource,
@@ -130,7 +130,7 @@ fn check_value(row: &Property, value: &str) -> Result<String, Error> {
     row.check(value).map_err(|_| invalid_config(value_message(row, value)))
 }
 
-/// Kafka's words for a value that does not parse or is out of bounds.
+/// Kafka's message for a value that does not parse or is out of bounds.
 fn value_message(row: &Property, value: &str) -> String {
     let why = match row.kind {
         Kind::IntOr(apart, lo, hi) => format!("Value must be {apart} or from {lo} to {hi}"),

@@ -57,7 +57,7 @@ pub struct PartitionTarget {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DataLoss {
     Nothing,
-    /// What it had not synced, which matters to class `page-cache` and to Apache Kafka's brokers.
+    /// Its unsynced data, which matters to class `page-cache` and to Apache Kafka's brokers.
     Unsynced(i32),
     /// Everything: none of its directories is there any more.
     All(i32),

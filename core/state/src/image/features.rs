@@ -168,7 +168,7 @@ impl MetadataImage {
                 self.settings.node_id, feature.min, feature.max
             ));
         }
-        // What one node cannot read must not be written.
+        // Every node must be able to read the records that are written.
         let behind = |b: &&Broker| !b.supports(&update.name, update.level);
         if let Some(b) = self.nodes().find(behind) {
             return Err(format!(

@@ -73,8 +73,8 @@ pub fn is_internal(topic: &str) -> bool {
     topic == OFFSETS_TOPIC || topic == TRANSACTIONS_TOPIC
 }
 
-/// What a command decided: append `records` as one batch, and once they are durable replay them and
-/// answer `response`. Nothing is to be appended when `records` is empty.
+/// A command's result: append `records` as one batch, and once they are durable replay them and
+/// send `response`. Nothing is appended when `records` is empty.
 #[derive(Debug, Clone, PartialEq)]
 #[must_use]
 pub struct Decision<R> {
@@ -293,7 +293,7 @@ pub struct Topic {
     pub name: Arc<str>,
     pub id: TopicId,
     pub partitions: Vec<Partition>,
-    /// What was set on the topic, by canonical name; defaults are not here.
+    /// The topic's overrides, by canonical name, without defaults.
     pub configs: BTreeMap<String, String>,
 }
 

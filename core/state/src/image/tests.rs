@@ -62,7 +62,7 @@ impl World {
 }
 
 #[test]
-fn create_answers_in_kafkas_words() {
+fn create_returns_kafkas_error_messages() {
     let mut w = World::new(1);
     assert_eq!(w.create(vec![topic("a", -1)])[0].as_ref().unwrap().num_partitions, 3);
     w.create(vec![topic("x.y", 1)])[0].as_ref().unwrap();
@@ -156,7 +156,7 @@ fn create_answers_in_kafkas_words() {
 
 /// Kafka's limit: the records that one request brings into the metadata log.
 #[test]
-fn what_is_too_much_together_is_refused_whole() {
+fn a_request_over_the_total_limit_is_rejected_entirely() {
     let mut w = World::new(9);
     let r = w.create(vec![topic("c", 0), topic("a", 6_000), topic("b", 6_000)]);
     let codes: Vec<Code> = r.into_iter().map(|t| t.unwrap_err().0).collect();
@@ -207,7 +207,7 @@ fn a_topic_that_a_request_names_twice_stays() {
 }
 
 #[test]
-fn two_colliding_topics_of_one_request_do_not_both_come() {
+fn colliding_topics_in_one_request_are_not_both_created() {
     let mut w = World::new(2);
     let r = w.create(vec![topic("p.q", 1), topic("p_q", 1)]);
     assert!(r[0].is_ok());
@@ -215,7 +215,7 @@ fn two_colliding_topics_of_one_request_do_not_both_come() {
 }
 
 #[test]
-fn whatever_a_client_names_the_refusal_fits_an_answer() {
+fn errors_fit_a_response_for_any_client_supplied_name() {
     let w = World::new(8);
     let long = "é".repeat(16_000);
     let d = w.image.create_topics(
@@ -252,7 +252,7 @@ fn validate_only_makes_nothing() {
 }
 
 #[test]
-fn a_topic_grows_and_goes_by_name_or_id() {
+fn a_topic_is_expanded_and_deleted_by_name_or_id() {
     let mut w = World::new(4);
     let id = w.create(vec![topic("g", 2), topic("h", 1)])[0].as_ref().unwrap().id;
     let grow = |w: &mut World, count| {
@@ -360,7 +360,7 @@ fn configs_are_checked_and_changed_one_by_one_or_all() {
 }
 
 #[test]
-fn producer_ids_come_in_blocks_and_never_twice() {
+fn producer_ids_are_allocated_in_unique_blocks() {
     let mut w = World::new(6);
     for i in 0..3 {
         let d = w.image.allocate_producer_ids();
@@ -443,8 +443,7 @@ fn the_frame_is_krafts() {
     assert_eq!(v, want);
 }
 
-/// The values of a Kafka controller's log, made of the wire's own encoder: what we never write
-/// ourselves.
+/// Records that only a Kafka controller writes, built with the wire encoder.
 fn kafkas(
     records: impl IntoIterator<Item = wellhead_wire::records::MetadataRecord>,
 ) -> Vec<Vec<u8>> {
@@ -508,8 +507,8 @@ fn kafkas_own_metadata_makes_an_image() {
         BeginTransactionRecord::default().into(),
         topic(2).into(),
         AbortTransactionRecord::default().into(),
-        // The broker stops: nobody leads; comes back, stops again. A change without a leader is no
-        // new epoch.
+        // The broker stops, leaving no leader, then returns and stops again. A change without a
+        // leader does not bump the epoch.
         change(-1, None).into(),
         change(1, None).into(),
         change(-2, Some(vec![1])).into(),
@@ -572,7 +571,7 @@ fn entry(n: u8, resource_type: i8) -> wellhead_wire::records::AccessControlEntry
     }
 }
 
-/// Whoever was kept out by Kafka is kept out here.
+/// Principals that Kafka denied are still denied.
 #[test]
 fn kafkas_users_entries_and_quotas_are_in_force() {
     use wellhead_auth::acl::{Kind, Operation};
@@ -718,7 +717,8 @@ fn a_replica_change_has_one_directory_per_replica() {
     }
 }
 
-/// A directory of an older Kafka: its level is told, can be raised to ours, and is never lowered.
+/// A directory of an older Kafka: its level is reported, can be raised to ours, and is never
+/// lowered.
 #[test]
 fn an_older_metadata_version_can_be_raised() {
     let mut w = World::new(1);
@@ -755,12 +755,13 @@ fn an_older_metadata_version_can_be_raised() {
 /// The records of one node, byte for byte as the released version wrote them: what a cluster adds
 /// is absent.
 #[test]
-fn a_node_that_is_alone_writes_what_it_always_wrote() {
+fn a_standalone_node_writes_the_released_format() {
     let mut w = World::new(11);
     let id = w.create(vec![topic("t", 1)])[0].as_ref().unwrap().id;
     let ids = |head: [u8; 3]| -> Vec<u8> { head.into_iter().chain([0; 4]).chain(id.0).collect() };
     let mut partition = ids([1, 3, 2]);
-    // Replicas and ISR, nobody removed or added, leader, both epochs, no directories, no tags.
+    // Replicas and ISR, no removing or adding replicas, leader, both epochs, no directories, no
+    // tags.
     partition
         .extend([2, 0, 0, 0, 1, 2, 0, 0, 0, 1, 1, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0]);
     assert_eq!(w.log[1], partition);
@@ -777,8 +778,7 @@ fn a_node_that_is_alone_writes_what_it_always_wrote() {
     assert_eq!(encode_records(&[change]), [bytes]);
 }
 
-/// What Kafka's controller noted for elections is not in the image of a node that is alone, nor in
-/// its snapshots.
+/// A standalone node omits the Kafka controller's election state from its image and snapshots.
 #[test]
 fn registrations_count_in_a_cluster_alone() {
     use wellhead_wire::records::*;

@@ -42,7 +42,7 @@ pub struct TopicCreated {
     pub id: TopicId,
     pub num_partitions: i32,
     pub replication_factor: i16,
-    /// What was set on the topic; the broker adds defaults for the response.
+    /// The topic's overrides; the broker adds defaults for the response.
     pub configs: BTreeMap<String, String>,
 }
 

@@ -14,7 +14,7 @@ pub struct Repair {
     retry_ms: i64,
 }
 
-/// What the node knows at one moment.
+/// The node's current view.
 #[derive(Debug, Clone, Copy)]
 pub struct RepairInput<'a> {
     pub now_ms: i64,
@@ -30,7 +30,7 @@ pub struct RepairInput<'a> {
     pub lag_ms: i64,
 }
 
-/// What the driver does next.
+/// The driver's next action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RepairStep {
     Wait,

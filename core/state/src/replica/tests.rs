@@ -70,7 +70,7 @@ fn the_watermark_waits_for_every_electable_replica() {
 }
 
 #[test]
-fn a_page_cache_leader_counts_what_is_written() {
+fn a_page_cache_leader_counts_written_records() {
     let mut l =
         Leader::new(0, 1, PartitionRole { page_cache: true, ..role(&[1], 1) }, ends(3, 0), 0);
     l.on_log_advanced(ends(5, 0));
@@ -105,7 +105,8 @@ fn a_lagging_follower_shrinks_the_isr() {
     );
     assert_eq!(l.shrink_or_expand_isr(1_400, 1_000), None, "the answer is awaited");
     assert!(l.shrink_or_expand_isr(2_300, 1_000).is_some(), "and asked for again");
-    // The watermark is easily reached, but who would leave at once is not taken in.
+    // Reaching the watermark is not enough: a replica that would be removed immediately does not
+    // join the ISR.
     l.assign(2_400, PartitionRole { partition_epoch: 8, ..role(&[1, 2], 2) });
     l.fetch(2_400, &fetch(2, 1_200), all_of_five).unwrap();
     l.on_log_advanced(ends(2_000, 2_000));

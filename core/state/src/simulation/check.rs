@@ -37,8 +37,8 @@ impl World {
         Ok(())
     }
 
-    /// Whoever may lead has everything that was visible, by the class of its topic; and nobody is
-    /// in an ISR who is fenced or stopping.
+    /// Every electable replica has all records that were visible, subject to its topic's durability
+    /// class; no ISR contains a fenced or stopping broker.
     fn members_hold_all(&mut self) -> Result<(), String> {
         for topic in self.image.topics() {
             let page_cache = self.image.rules(topic).page_cache;

@@ -82,7 +82,7 @@ fn every_planted_bug_is_found() {
             bugs::switch_on(Some(*bug));
             let found = run(seed, false).err();
             bugs::switch_on(None);
-            // What fails without the bug has not found it.
+            // A run that also fails without the bug has not detected it.
             found.filter(|_| run(seed, false).is_ok()).map(|(why, _)| why)
         });
         match found {

@@ -31,7 +31,7 @@ pub(super) enum Message {
         epoch: i64,
         answer: Result<HeartbeatResult, Code>,
     },
-    /// What the sender has of the metadata log, and up to where it may read now.
+    /// The sender's position in the metadata log, and its current read limit.
     ReadLog {
         applied: usize,
     },
@@ -64,7 +64,7 @@ pub(super) enum Message {
 
 #[derive(Debug, Default)]
 pub(super) struct Network {
-    /// By time of arrival and a number that tells apart.
+    /// Keyed by arrival time and a tie-breaker.
     under_way: BTreeMap<(i64, u64), (i32, i32, Message)>,
     sent: u64,
     /// One way: nothing gets from the first to the second.

@@ -65,7 +65,7 @@ pub(super) struct Part {
     pub replica: Replica,
     /// The fetch that waits for its answer.
     asked: Option<(u64, i64)>,
-    /// What the last checkpoint says of the watermark.
+    /// The last checkpointed watermark.
     saved: i64,
     /// Up to here the log was compared with what was visible.
     pub good: usize,
@@ -97,7 +97,7 @@ pub(super) struct Node {
     pub batch: u64,
     next_ms: i64,
     numbers: u64,
-    /// Leader epochs that began here since somebody looked.
+    /// Leader epochs that began here since the last check.
     pub led: Vec<(Key, i32)>,
 }
 
@@ -147,12 +147,12 @@ impl Node {
         }
     }
 
-    /// Every other broker says where its data lie, and has two directories.
+    /// Every second broker has two log directories and reports its replicas' assignments.
     fn directories(&self) -> Vec<TopicId> {
         let id = self.id as u8;
         if self.id % 2 == 0 { vec![TopicId([id; 16]), TopicId([id + 100; 16])] } else { Vec::new() }
     }
-    /// Odd partitions lie in the second directory.
+    /// Odd partitions are in the second directory.
     fn directory(&self, key: &Key) -> TopicId {
         self.directories().get(key.1 as usize % 2).copied().unwrap_or(TopicId::ZERO)
     }
@@ -163,7 +163,7 @@ impl Node {
     pub fn failed(&self, key: &Key) -> bool {
         self.disk_failed && key.1 % 2 == 1
     }
-    /// The replicas of which the controller does not know yet where they lie.
+    /// The replicas whose directory the controller does not know yet.
     fn misplaced(&self) -> Vec<DirAssignment> {
         let noted = |key: &Key| {
             self.image
@@ -206,7 +206,7 @@ impl Node {
 
     /// The end that was asked for: everything is synced and noted.
     pub fn end(&mut self, rng: &mut Rng, back_at: i64) {
-        // Who could not sync everything does not say that it ended in order.
+        // A broker that could not sync everything does not report a clean shutdown.
         self.ended_epoch = if self.disk_failed { -1 } else { self.epoch };
         let disk_failed = self.disk_failed;
         for (key, part) in &mut self.parts {

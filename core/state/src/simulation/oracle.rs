@@ -5,20 +5,20 @@ use super::node::Node;
 use crate::replica::Replica;
 use std::collections::BTreeMap;
 
-/// What readers have seen of one partition: acknowledged is no more than that.
+/// The records of one partition that readers have seen, which include all acknowledged ones.
 #[derive(Debug, Default)]
 pub(super) struct Truth {
     pub records: Vec<(i32, u64)>,
     /// The last leader epoch that began with a loss that was allowed; earlier leaders do not count
     /// any more.
     pub since: i32,
-    /// What was visible before each such loss. It may turn out not to be lost: who still has it may
-    /// lead later.
+    /// The records visible before each such loss. They may reappear: a replica that still has them
+    /// may lead later.
     pub before: Vec<Vec<(i32, u64)>>,
     pub broken: Option<String>,
 }
 
-/// What a broker shows is the same everywhere, and for ever.
+/// Visible records are identical on all brokers and never change.
 pub(super) fn same_visible(
     node: &mut Node,
     truths: &mut BTreeMap<Key, Truth>,

@@ -17,11 +17,12 @@ const SESSION_MS: i64 = 3_000;
 const FAULTS_MS: i64 = 20_000;
 const QUIET_MS: i64 = 30_000;
 
-/// What may happen in a seed. Whole classes are on or off, so that a seed goes deep into a few.
+/// The faults enabled for a seed. Whole classes are on or off, so that a seed explores a few in
+/// depth.
 #[derive(Debug)]
 struct Plan {
     power: bool,
-    /// Who comes back often goes again soon.
+    /// A restarted broker often fails again soon.
     flaps: bool,
     kills: bool,
     all_at_once: bool,
@@ -47,10 +48,10 @@ pub(super) struct World {
     /// When the next controller has taken over.
     elected_at: i64,
     pub nodes: BTreeMap<i32, Node>,
-    /// When somebody goes again.
+    /// The time of a repeated failure.
     doomed: BTreeMap<i32, i64>,
     pub truths: BTreeMap<Key, Truth>,
-    /// Who led in which leader epoch.
+    /// The leader of each leader epoch.
     pub leaders: BTreeMap<(Key, i32), i32>,
     values: u64,
     pub elections: usize,
@@ -181,8 +182,8 @@ impl World {
         Some(response)
     }
 
-    /// Whoever asked for an unclean election, or trusted the page cache, has said goodbye to what
-    /// the new leader lacks.
+    /// An unclean election or page-cache durability accepts the loss of records that the new leader
+    /// lacks.
     fn before(&mut self, record: &Record) {
         let Record::PartitionChange(u) = record else { return };
         let Some(leader) = u.leader else { return };
@@ -273,7 +274,7 @@ impl World {
                     self.net.send(&mut self.rng, later, from, to, message);
                     continue;
                 }
-                // What was visible until now, before the role may change.
+                // The records visible so far, before the role may change.
                 same_visible(node, &mut self.truths)?;
                 if let Message::Log { end } = message {
                     node.read(self.now, &self.history, end);
@@ -329,7 +330,7 @@ impl World {
                     self.decide(|c, _, image| c.alter_partitions(image, (from, epoch), &[ask]));
                 let one = |a: Result<Vec<_>, _>| a.and_then(|mut all| all.remove(0)).map(drop);
                 let answer = code(one(answer?));
-                // What the leader knows of a broker ends with that broker's life.
+                // The leader's state for a broker is valid only for that incarnation.
                 let other = |(b, epoch): &&(i32, i64)| {
                     *epoch != -1 && self.image.node(*b).is_none_or(|n| n.epoch != *epoch)
                 };
@@ -346,7 +347,7 @@ impl World {
         }
     }
 
-    /// Clients write to whoever says that it leads.
+    /// Clients write to any broker that claims leadership.
     fn write(&mut self) {
         for node in self.nodes.values_mut().filter(|n| n.up && n.stuck_until <= self.now) {
             let (disk_failed, full) = (node.disk_failed, self.now < node.full_until);
@@ -374,7 +375,7 @@ impl World {
         (["synced", "cached"][self.rng.below(2) as usize].to_owned(), self.rng.below(2) as i32)
     }
 
-    /// What nobody ordered, and what people ask for.
+    /// Random faults and operator requests.
     fn befall(&mut self) {
         let mut happens = |on: bool, of: u64| self.rng.below(of) == 0 && on;
         let plan = &self.plan;

@@ -35,7 +35,7 @@ pub struct ProduceTopicView<'a> {
     partitions: Items<'a, ProducePartitionView<'a>>,
 }
 
-/// What is produced to one partition.
+/// The produce data of one partition.
 #[derive(Debug, Clone)]
 pub struct ProducePartitionView<'a> {
     pub index: i32,

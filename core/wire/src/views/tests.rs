@@ -41,7 +41,7 @@ fn produce_request(version: i16) -> ProduceRequest {
 }
 
 #[test]
-fn produce_request_view_says_what_the_struct_says() {
+fn produce_request_view_matches_the_struct() {
     for v in ProduceRequest::MIN_VERSION..=ProduceRequest::MAX_VERSION {
         let mut m = produce_request(v);
         m.topic_data[0].partition_data[0].records = None;
@@ -69,7 +69,7 @@ fn produce_request_view_says_what_the_struct_says() {
 }
 
 #[test]
-fn produce_request_writer_writes_what_the_struct_writes() {
+fn produce_request_writer_matches_the_struct() {
     for v in ProduceRequest::MIN_VERSION..=ProduceRequest::MAX_VERSION {
         let m = produce_request(v);
         let mut w = Writer::new();
@@ -103,7 +103,7 @@ fn produce_request_writer_writes_what_the_struct_writes() {
 }
 
 #[test]
-fn produce_response_writer_writes_what_the_struct_writes() {
+fn produce_response_writer_matches_the_struct() {
     for v in ProduceResponse::MIN_VERSION..=ProduceResponse::MAX_VERSION {
         let (name, topic_id) = named(v, 13, "topic");
         let partition_responses = vec![
@@ -158,7 +158,7 @@ fn produce_response_writer_writes_what_the_struct_writes() {
 }
 
 #[test]
-fn fetch_request_view_says_what_the_struct_says() {
+fn fetch_request_view_matches_the_struct() {
     for v in FetchRequest::MIN_VERSION..=FetchRequest::MAX_VERSION {
         let (topic, topic_id) = named(v, 13, "t");
         let mut m = FetchRequest {
@@ -313,7 +313,7 @@ fn diverging(p: &fetch_response::PartitionData) -> Option<(i32, i64)> {
 }
 
 #[test]
-fn fetch_response_writer_writes_what_the_struct_writes_and_the_view_reads_it() {
+fn fetch_response_writer_and_view_match_the_struct() {
     for v in FetchResponse::MIN_VERSION..=FetchResponse::MAX_VERSION {
         let m = fetch_response(v);
         let mut w = Writer::new();

@@ -37,7 +37,7 @@ fn body(what: String, name: &str, r: &mut Reader<'_>, w: Writer, version: i16, f
 }
 
 #[test]
-fn what_real_clients_send_is_read_and_written_back() {
+fn real_client_frames_round_trip() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/vectors/clients.jsonl");
     let text = fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
     let (mut clients, mut apis) = (BTreeSet::new(), BTreeSet::new());

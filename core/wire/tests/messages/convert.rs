@@ -7,7 +7,7 @@ use serde_json::Value;
 use wellhead_base::TopicId;
 use wellhead_wire::Message;
 
-/// What a test does with each message.
+/// A test's action on each message.
 pub trait Run {
     fn message<M: Message + FromJson>(&mut self);
 }

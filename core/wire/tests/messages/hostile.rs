@@ -52,11 +52,11 @@ impl Run for Attack<'_> {
     }
 }
 
-/// Reads as a message and, where there is one, as a view; what both say must agree.
+/// Decodes as a message and, where there is one, as a view; the results must agree.
 fn try_all<M: Message>(b: &[u8], v: i16) {
     let m = M::decode(&mut Reader::from_slice(b), v);
     if let Ok(m) = &m {
-        // What was read can be written, and what was written is read as the same.
+        // A decoded message survives a round trip.
         let mut w = Writer::new();
         m.encode(&mut w, v).unwrap_or_else(|e| panic!("{} v{v}: {e}: {m:?}", M::NAME));
         let again = M::decode(&mut Reader::new(&w.into_bytes()), v)

@@ -41,7 +41,7 @@ impl Run for Encode<'_> {
     }
 }
 
-/// What the oracle makes of the bytes; `None` where it does not know the message or the version.
+/// The oracle's decoding of the bytes; `None` if it does not know the message or the version.
 fn theirs(m: &Definition, version: i16, bytes: &Bytes) -> Option<Result<Bytes, String>> {
     let key = ApiKey::try_from(m.api_key).ok()?;
     let range = key.valid_versions();

@@ -20,7 +20,7 @@ struct First {
     _dir: tempfile::TempDir,
     broker: Broker,
     cluster: Arc<Cluster>,
-    /// Where the other broker is said to be.
+    /// The other broker's advertised address.
     port: Option<TcpListener>,
 }
 
@@ -54,7 +54,7 @@ async fn bytes(mut response: ServiceReply) -> Option<Bytes> {
 }
 
 impl First {
-    /// A node that another has asked who it shall be: that makes it the first of a cluster.
+    /// A node that has received a join request, which makes it the first node of a cluster.
     fn start() -> First {
         let dir = tempfile::tempdir().unwrap();
         // Nothing happens here by itself, however slow the machine is.
@@ -81,7 +81,7 @@ impl First {
         let cluster = node.cluster().unwrap().clone();
         First { _dir: dir, broker, cluster, port: Some(TcpListener::bind("127.0.0.1:0").unwrap()) }
     }
-    /// What is answered to this node, or to a client; None where the connection is closed.
+    /// The response to this node or to a client; None if the connection is closed.
     fn ask<R: Request>(&self, from: Option<i32>, version: i16, request: &R) -> Option<R::Response> {
         let frame = encode_request(request, version, 1, Some("test")).unwrap();
         let node = self.broker.node();

@@ -50,7 +50,7 @@ pub(super) struct Bootstrap {
     ballot: Arc<Mutex<Ballot>>,
 }
 
-/// What an empty node answers; see [`JoinResponse::Empty`].
+/// An empty node's response; see [`JoinResponse::Empty`].
 #[derive(Debug, Clone, Default)]
 struct Ballot {
     node: Option<i32>,

@@ -137,8 +137,7 @@ mod tests {
         }
         open.commit_now().unwrap();
         open.close().unwrap();
-        // Damage that comes while the log is open: what it finds when it is opened is its own
-        // matter.
+        // Damages the log while it is open; damage found on opening is handled by the log itself.
         let (_open, log) = logs(dir.path());
         log.load().unwrap();
         let path = dir.path().join("__consumer_offsets-0/00000000000000000000.log");

@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_other_machines_are_told_apart() {
+    fn remote_host_names_are_recognized() {
         for (host, ours) in [
             ("localhost", true),
             ("LocalHost:9644", true),

@@ -385,7 +385,7 @@ mod tests {
                 &["broker 9092", "kafka.example 9094"][..],
             ),
             (two, "EXTERNAL://[::1]:9094", map, &["10.0.0.1 7", "::1 9094"]),
-            // Nowhere to connect to, and a port that nobody knows yet.
+            // An address that cannot be connected to, and a port that is not known yet.
             (two, "INTERNAL://:0,EXTERNAL://0.0.0.0:5", map, &["10.0.0.1 7", "10.0.0.1 5"]),
             ("127.0.0.1:1,127.0.0.1:2", "h:5", "", &["h 5", "h 5"]),
             ("127.0.0.1:1", "EXTERNAL://h:5", "", &["h 5"]),
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_say_what_is_missing() {
+    fn errors_name_the_missing_setting() {
         for (listeners, advertised, map, part) in [
             ("EXTERNAL://:1", "", "", "add EXTERNAL:PLAINTEXT"),
             ("EXTERNAL://:1", "", "EXTERNAL:TLS", "SASL_SSL after the colon"),

@@ -33,7 +33,7 @@ impl Broker {
         let log = logs.partition("t", 0, TopicId([7; 16]), config).unwrap();
         self.open = Some((logs, Partition::new(log, 0)));
     }
-    /// The process is killed: what was written stays.
+    /// Kills the process; written data survives.
     fn kill(&mut self) {
         self.open = None;
     }
@@ -109,7 +109,7 @@ impl Cluster {
     fn now(&self) -> i64 {
         self.clock.mono_ms()
     }
-    /// Everybody who is up reads the metadata log.
+    /// Every live broker reads the metadata log.
     fn tell(&self) {
         for b in self.brokers.iter().filter(|b| b.open.is_some()) {
             b.p().assign(self.now(), b.id, self.role.clone());
@@ -166,7 +166,7 @@ impl Cluster {
         Partition::adopt_starts(&[follower]).remove(0).unwrap();
         true
     }
-    /// Everybody syncs and fetches until all have everything.
+    /// All replicas sync and fetch until they have caught up.
     fn settle(&self) {
         for _ in 0..10 {
             for b in self.brokers.iter().filter(|b| b.open.is_some()) {
@@ -407,8 +407,8 @@ fn a_stale_role_is_ignored() {
     assert!(c.broker(3).p().fetch_position().is_some_and(|a| (a.leader, a.leader_epoch) == (2, 2)));
 }
 
-/// Elections, kills, slow disks and slow followers by chance: what was acknowledged stays, in its
-/// place, on everybody who may lead.
+/// Under random elections, kills, slow disks and slow followers, acknowledged records keep their
+/// offsets on every electable replica.
 #[test]
 fn acknowledged_records_survive_every_election() {
     let mut all_acknowledged = 0;
@@ -432,7 +432,7 @@ fn acknowledged_records_survive_every_election() {
                 }
                 35 | 36 if up(&c, c.role.leader) => c.grow(),
                 37 if up(&c, any) => {
-                    // Somebody else of the ISR takes over from who dies.
+                    // Fails over to another ISR member.
                     if rng.below(2) == 0 {
                         c.broker(any).open.as_ref().unwrap().0.checkpoint().unwrap();
                     }
@@ -537,7 +537,7 @@ fn consumers_fetch_committed_records_from_followers() {
         (serves(&c, &[3], 1), serves(&c, &[1], 1), c.broker(2).p().select_replica(&[1], 1)),
         (None, None, None)
     );
-    // What the new leader has may be another log.
+    // The new leader's log may have diverged.
     c.elect(2);
     assert_eq!(readable(&c), [unknown, leads, unknown]);
     c.settle();

@@ -136,7 +136,7 @@ impl ClassicGroup {
         }
     }
 
-    /// What a restart would know of the group, for comparing.
+    /// The group state that a restart would restore, for comparison.
     #[cfg(test)]
     pub(crate) fn durable_view(&self) -> String {
         let mut members: Vec<_> = self.members.iter().collect();

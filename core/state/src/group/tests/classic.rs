@@ -21,7 +21,7 @@ fn three_members_join_sync_and_beat() {
     assert_eq!(d.members[1].member_assignment, Bytes::from_static(b"1"));
     assert_eq!(World::view(&w.restarted()), World::view(&w.groups));
 
-    // While they join anew it is still told who reads what.
+    // Assignments are still reported while the members rejoin.
     assert_eq!(w.leave(&[(&ids[0], None)]), [Code::NONE]);
     let d = w.groups.describe(G, 6);
     assert_eq!(
@@ -43,7 +43,7 @@ fn the_first_join_needs_an_id_from_version_4_on_and_none_before() {
 }
 
 #[test]
-fn the_longest_names_fit_the_log_and_the_answers() {
+fn the_longest_names_fit_the_log_and_the_responses() {
     let mut w = World::new();
     let long = "é".repeat(16_383);
     let client = MemberClient { id: long.clone(), host: "/127.0.0.1".into() };
@@ -105,7 +105,7 @@ fn an_id_that_is_never_used_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_new_member_makes_the_others_join_again_and_the_late_are_out() {
+fn a_new_member_triggers_a_rebalance_that_evicts_late_members() {
     let mut w = World::new();
     let ids = w.stable(2);
     let generation = w.generation();
@@ -193,7 +193,7 @@ fn the_leader_leaves_while_the_others_wait_for_its_assignment() {
 }
 
 #[test]
-fn a_leader_that_never_syncs_is_out() {
+fn a_leader_that_never_syncs_is_evicted() {
     let mut w = World::new();
     let ids = w.stable(2);
     let t1 = w.join(Join { member: &ids[1], topics: &["u"], ..Join::default() });
@@ -265,8 +265,8 @@ fn a_static_member_returns_without_a_rebalance() {
         let s = w.sync_as(&back.member_id, Some("i2"), generation, &[]);
         assert_eq!(w.synced(s), Ok("y".into()));
 
-        // The leader restarts: a new client leads without assigning, an old one is told of another
-        // leader.
+        // The leader restarts: a new client leads without assigning; an old one is given another
+        // leader's id.
         let t = w.join(join("i1"));
         let back = w.joined(t);
         assert_eq!(back.generation_id, generation);
@@ -316,8 +316,8 @@ fn a_cooperative_member_joins_again_after_giving_up() {
     let s2 = w.sync(&second, generation, &[]);
     let s1 = w.sync(&ids[0], generation, &[(&ids[0], "half"), (&second, "")]);
     assert_eq!((w.synced(s1), w.synced(s2)), (Ok("half".into()), Ok(String::new())));
-    // The first has revoked its half, says so in its metadata and joins again; the other hears of
-    // it by heartbeat.
+    // The first has revoked its half, reports that in its metadata and rejoins; the other is
+    // notified by heartbeat.
     let t1 = w.join(Join { member: &ids[0], topics: &["t", "revoked"], ..Join::default() });
     assert_eq!(w.beat(&second, generation), Code::REBALANCE_IN_PROGRESS);
     let t2 = w.join(Join { member: &second, ..Join::default() });
@@ -423,8 +423,8 @@ fn a_crowd_that_keeps_coming_does_not_keep_a_group_from_its_records() {
     assert!(waited > 75);
 }
 
-/// A consumer that closes after its group was deleted has left, and hears that of each member and
-/// not of the whole.
+/// A consumer that closes after its group was deleted gets a per-member result, not a top-level
+/// error.
 #[test]
 fn leaving_an_unknown_group_gives_member_errors() {
     let mut w = World::new();

@@ -3,7 +3,7 @@
 use super::*;
 use proptest::prelude::*;
 
-/// What a random client does.
+/// A random client action.
 #[derive(Debug, Clone)]
 enum Act {
     Join(usize, bool),
@@ -49,7 +49,7 @@ proptest! {
     fn replay_equals_the_live_state(acts in acts()) {
         let mut w = World::new();
         w.auto = false;
-        // What each client believes: its id and generation.
+        // Each client's view of its id and generation.
         let mut ids = vec![(String::new(), -1); 4];
         let mut joins: BTreeMap<Token, usize> = BTreeMap::new();
         let mut asked = std::collections::BTreeSet::new();
@@ -100,7 +100,7 @@ proptest! {
                 Act::Pass(ms) => w.pass(ms),
                 Act::Durable => w.durable(Ok(())),
                 Act::Fail => {
-                    // What was refused is not in the log; the log before it is.
+                    // Rejected records are not in the log; earlier ones are.
                     failed |= !w.waiting.is_empty();
                     w.durable(Err(Code::KAFKA_STORAGE_ERROR));
                 }

@@ -203,7 +203,7 @@ fn offsets_expire_after_the_group_was_empty_for_the_retention() {
 }
 
 #[test]
-fn a_restart_goes_on_where_the_group_was() {
+fn a_restart_restores_the_group() {
     let mut w = World::new();
     let ids = w.stable(2);
     let generation = w.generation();
@@ -219,7 +219,7 @@ fn a_restart_goes_on_where_the_group_was() {
     let t = w.commit(&ids[1], generation, "t", 43);
     assert_eq!(w.committed(t), Code::NONE);
     assert_eq!(w.offset("t"), Some(43));
-    // Those who do not come back lose their session.
+    // The sessions of members that do not return expire.
     w.pass(9_000);
     w.beat(&ids[0], generation);
     w.pass(2_000);
@@ -227,7 +227,7 @@ fn a_restart_goes_on_where_the_group_was() {
 }
 
 #[test]
-fn stopping_answers_everyone() {
+fn shutdown_completes_all_pending_requests() {
     let mut w = World::new();
     let ids = w.stable(2);
     let t = w.join(Join { member: &ids[0], ..Join::default() });
