@@ -475,13 +475,13 @@ mod tests {
             assert!(
                 credential.verify_password(m, "pass,=word") && !credential.verify_password(m, "x")
             );
-            let nobody = Credential::decoy(m, "bob", b"secret");
+            let unknown_user = Credential::decoy(m, "bob", b"secret");
             assert_eq!(
-                nobody,
+                unknown_user,
                 Credential::decoy(m, "bob", b"secret"),
                 "else asking twice would tell"
             );
-            assert!(log_in(m, "bob", "x", nobody).is_err());
+            assert!(log_in(m, "bob", "x", unknown_user).is_err());
         }
     }
 

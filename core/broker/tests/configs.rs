@@ -199,7 +199,7 @@ fn a_topics_settings_are_checked_and_unknown_ones_can_go() {
 }
 
 #[test]
-fn each_listener_tells_its_own_address() {
+fn metadata_returns_the_listeners_own_address() {
     let dir = tempfile::tempdir().unwrap();
     let properties = [
         ("listeners", "INTERNAL://127.0.0.1:0,EXTERNAL://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
@@ -215,10 +215,10 @@ fn each_listener_tells_its_own_address() {
     let [internal, external] = *broker.listen_addrs() else {
         panic!("two listeners: {:?}", broker.listen_addrs())
     };
-    let told = |address| {
+    let advertised_at = |address| {
         let response = Client::new(address).call(12, &MetadataRequest::default()).unwrap();
         (response.brokers[0].host.clone(), response.brokers[0].port)
     };
-    assert_eq!(told(internal), ("broker".into(), i32::from(internal.port())));
-    assert_eq!(told(external), ("kafka.example".into(), 9094));
+    assert_eq!(advertised_at(internal), ("broker".into(), i32::from(internal.port())));
+    assert_eq!(advertised_at(external), ("kafka.example".into(), 9094));
 }

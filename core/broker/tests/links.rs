@@ -232,16 +232,16 @@ fn inter_broker_apis_require_node_authentication() {
             .await
             .unwrap();
         let versions = decode_response::<ApiVersionsResponse>(&response, 0).unwrap().1;
-        let told: Vec<i16> = versions.api_keys.iter().map(|a| a.api_key).collect();
+        let supported: Vec<i16> = versions.api_keys.iter().map(|a| a.api_key).collect();
         assert_eq!(
-            told,
+            supported,
             TABLE
                 .iter()
                 .filter(|r| r.audience == Audience::Clients)
                 .map(|r| r.key as i16)
                 .collect::<Vec<_>>()
         );
-        assert!(!told.contains(&(ApiKey::Envelope as i16)));
+        assert!(!supported.contains(&(ApiKey::Envelope as i16)));
     });
 }
 

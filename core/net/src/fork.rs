@@ -45,7 +45,7 @@ fn replace_fd(source: RawFd, fd: RawFd) {
 }
 
 fn close(fd: RawFd) {
-    // SAFETY: either opened above, or as in `put_over` (tested:
+    // SAFETY: either opened above, or as in `replace_fd` (tested:
     // a_child_keeps_nothing_of_its_parent).
     unsafe { libc::close(fd) };
 }

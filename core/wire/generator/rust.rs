@@ -113,8 +113,8 @@ fn body(out: &mut String, m: &Message, pad: &str) {
         );
     }
     if m.kind == "response" {
-        let told = m.find(&m.name).fields.iter().any(|f| f.name == "ThrottleTimeMs");
-        let ms = if told { "self.throttle_time_ms" } else { "0" };
+        let has_throttle = m.find(&m.name).fields.iter().any(|f| f.name == "ThrottleTimeMs");
+        let ms = if has_throttle { "self.throttle_time_ms" } else { "0" };
         let _ = writeln!(
             s,
             "impl Response for {} {{\n    fn throttle_ms(&self) -> i32 {{\n        {ms}\n    }}\n}}",

@@ -103,8 +103,8 @@ mod tests {
             assert_eq!(may, ids, "{from}");
         }
         assert!(nodes.contains(6) && !nodes.contains(1));
-        let nobody = KafkaNodes::read("", 1).unwrap();
-        assert!(nobody.ids_at(&peer("127.0.0.1:1")).next().is_none());
+        let no_nodes = KafkaNodes::read("", 1).unwrap();
+        assert!(no_nodes.ids_at(&peer("127.0.0.1:1")).next().is_none());
         let embedded =
             Peer::new(1, Endpoint::Embedded("x".into()), Endpoint::Embedded("x".into()), 0);
         assert!(nodes.ids_at(&embedded).next().is_none());

@@ -138,7 +138,7 @@ fn a_topic_that_would_lose_schemas_takes_none() {
 }
 
 #[test]
-fn strangers_get_answers_and_no_more() {
+fn invalid_requests_fail_and_change_nothing() {
     let node = Node::start(REGISTRY);
     let address = node.registry();
     let post = "POST /subjects/a/versions";

@@ -652,7 +652,7 @@ mod linked {
     }
 
     #[test]
-    fn a_deletion_removes_only_the_link_target() {
+    fn a_deletion_removes_the_linked_log_and_keeps_other_files() {
         for with_more in [false, true] {
             let (f, elsewhere) = moved();
             if with_more {
@@ -673,7 +673,7 @@ mod linked {
     }
 
     #[test]
-    fn put_aside_it_still_leads_to_its_records() {
+    fn a_link_moved_aside_still_points_to_its_records() {
         let (f, elsewhere) = moved();
         let dir = f.open();
         dir.clear(&[("t".to_owned(), 0)]).unwrap();

@@ -442,9 +442,9 @@ async fn members_are_added_changed_and_removed() {
     quorum.add(moved.clone()).await.unwrap();
     learns(&quorum, &[moved]).await;
     // Its directory was wiped: it is another member, and the old one goes.
-    let anew = Member { directory_id: directory(77), ..member(2) };
-    quorum.add(anew.clone()).await.unwrap();
-    assert_eq!(quorum.status().learners, std::slice::from_ref(&anew));
+    let replacement = Member { directory_id: directory(77), ..member(2) };
+    quorum.add(replacement.clone()).await.unwrap();
+    assert_eq!(quorum.status().learners, std::slice::from_ref(&replacement));
     for (refused, expected) in [
         (quorum.set_voters(Vec::new()).await, "needs a voter"),
         (quorum.set_voters(vec![member(5)]).await, "is not in this cluster yet"),
@@ -453,8 +453,8 @@ async fn members_are_added_changed_and_removed() {
         let refused = refused.unwrap_err().to_string();
         assert!(refused.contains(expected), "{refused}");
     }
-    quorum.remove(&anew).await.unwrap();
-    quorum.remove(&anew).await.unwrap();
+    quorum.remove(&replacement).await.unwrap();
+    quorum.remove(&replacement).await.unwrap();
     assert_eq!(quorum.status().members().collect::<Vec<_>>(), [&member(1)]);
 }
 

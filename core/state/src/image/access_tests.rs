@@ -88,8 +88,8 @@ fn a_user_is_changed_whole_or_not_at_all() {
         alter("sue", 1, None),
         alter("max", 1, Some(20_000)),
     ]);
-    let said = replayed(&mut image, d);
-    let codes: Vec<(&str, i16)> = said
+    let outcomes = replayed(&mut image, d);
+    let codes: Vec<(&str, i16)> = outcomes
         .iter()
         .map(|(n, r)| (n.as_str(), r.as_ref().err().map_or(0, |e| e.code.get())))
         .collect();
