@@ -143,7 +143,7 @@ fn checked(p: &Property, value: &str) -> bool {
     p.check(value).is_ok() && p.warning(value).is_none()
 }
 
-/// Words in other capitals and the many ways to say yes are understood here; Kafka refuses them.
+/// We accept other letter cases and other spellings of true; Kafka rejects them.
 fn forgiven(kind: Kind, probe: &str) -> bool {
     match kind {
         Kind::Bool => ["0", "1", "yes"].contains(&probe),
@@ -168,7 +168,7 @@ fn property_tables_accept_kafkas_values() {
         let same = |p: &&String| {
             checked(row.unwrap(), p) == k.taken.contains(p) || forgiven(row.unwrap().kind, p)
         };
-        // What has no effect is not compared with the others, so that more may be taken.
+        // Properties without effect are not checked against the others, so we may accept more.
         let more = |probe: &&String| !p.has_effect && checked(p, probe);
         let probes = if TOGETHER.contains(&p.name) { &[] } else { &probes[..] };
         let other: Vec<&String> = probes.iter().filter(|p| !same(p) && !more(p)).collect();

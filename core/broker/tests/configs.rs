@@ -103,7 +103,7 @@ fn a_list_without_keys_asks_for_all() {
     let all = c.describe(BROKER, "1", None);
     assert!(all.len() > 300);
     assert_eq!(c.describe(BROKER, "1", Some(&[])), all);
-    // Also what has no effect here, as it was set.
+    // Properties without effect also keep their configured values.
     assert_eq!(
         c.describe(BROKER, "1", Some(&["num.io.threads"])),
         [("num.io.threads".into(), Some("9".into()), false)]

@@ -360,7 +360,7 @@ fn any_node_creates_a_topic_and_knows_it_before_responding() {
     runtime().unwrap().block_on(async {
         for (i, node) in nodes.iter().enumerate() {
             let client = as_client(node.listen_addrs()[0]).await;
-            // A member that has just been let in may have no place for a topic yet.
+            // A member that has just joined may not be able to place a topic yet.
             let began = Instant::now();
             for id in 1000.. {
                 let name = format!("by-node-{i}-{id}");

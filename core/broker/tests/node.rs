@@ -289,9 +289,9 @@ fn records_come_back_in_order_and_survive_a_restart() {
     assert_eq!((metadata.topics.len(), metadata.topics[0].topic_id), (1, id));
 }
 
-/// sarama's functional tests found it: acks=1 was answered at the append, and ListOffsets or
-/// DeleteRecords right behind it did not know of the record, as its sync was still under way. All
-/// three are sent before any is answered.
+/// Found by sarama's functional tests: acks=1 was acknowledged at the append, and an immediate
+/// ListOffsets or DeleteRecords missed the record because its sync was in progress. All three
+/// requests are pipelined.
 #[test]
 fn an_acks_1_record_is_visible_to_later_requests() {
     let node = Node::start(&[]);
@@ -493,7 +493,7 @@ fn fetch_errors_and_limits() {
     let mut epoch = fetch_request(0, -1, &[("t", 0, 0)]);
     epoch.topics[0].partitions[0].current_leader_epoch = 3;
     assert_eq!(code(&c.call(12, &epoch)), Code::UNKNOWN_LEADER_EPOCH);
-    // The first batch comes whatever its size, and only the first.
+    // Only the first batch is returned regardless of its size.
     let mut small = fetch_request(0, -1, &[("t", 0, 0), ("t", 1, 0)]);
     small.max_bytes = 100;
     let r = c.call(12, &small);
@@ -612,7 +612,7 @@ fn unknown_versions_and_apis_are_answered_as_kafka_does() {
     let advertised: Vec<_> =
         r.api_keys.iter().map(|a| (a.api_key, a.min_version, a.max_version)).collect();
     assert!(advertised.contains(&(0, 0, 13)) && advertised.contains(&(1, 4, 18)));
-    // The connection goes on, until something that is not known at all.
+    // The connection stays open until an entirely unknown request arrives.
     s.send(
         &encode_request(
             &ApiVersionsRequest {

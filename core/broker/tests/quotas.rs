@@ -71,7 +71,7 @@ fn partitions_count_when_they_are_made_and_when_they_are_deleted() {
         )
         .await;
         assert!(gone.responses[0].error_code == 0 && gone.throttle_time_ms > 0, "{gone:?}");
-        // Of what is not there, nothing is taken.
+        // Removing a missing quota has no effect.
         let state = DeleteTopicState { name: Some("t".into()), ..Default::default() };
         let gone = ask(
             &at,

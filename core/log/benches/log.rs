@@ -47,7 +47,7 @@ fn benches(c: &mut Criterion) {
     for (name, records, value, codec) in sizes.into_iter().chain(packed) {
         let bytes = batch(records, value, codec);
         group.throughput(Throughput::Elements(records as u64));
-        // A coordinator's batch is not opened: the difference is what looking at the records costs.
+        // A coordinator's batch is not parsed, so the difference is the cost of record validation.
         for (who, origin) in [("", AppendOrigin::Client), (", unopened", AppendOrigin::Coordinator)]
         {
             let info = AppendInfo { origin, ..info };

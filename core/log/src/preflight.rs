@@ -156,7 +156,7 @@ mod tests {
         assert_eq!(look(&[data(0, 7, true), marker(1, 7, true)]), TransactionScan::None);
         assert_eq!(look(&[data(0, 7, true), marker(1, 7, false)]), TransactionScan::Aborted);
         assert_eq!(look(&[data(0, 7, true), data(1, 8, true), marker(2, 7, true)]), open(8, 1));
-        // A snapshot says how it stood before: only what follows is read.
+        // A snapshot covers the earlier state; only later batches are read.
         let log = [data(0, 7, true), data(1, 9, false), marker(2, 7, true)];
         let snapshot = |txn: i64| {
             let mut entry = Vec::new();

@@ -65,8 +65,7 @@ pub struct Chaos {
     pub eio_syncs: u64,
     /// Of creations, renames, removals, changes of length and syncs of directories.
     pub eio_entries: u64,
-    /// Bytes of all files together; a write past it puts down what fits and then finds the disk
-    /// full.
+    /// The total capacity in bytes; a write beyond it stores what fits, then fails as disk full.
     pub capacity: Option<u64>,
 }
 
@@ -94,7 +93,7 @@ enum FileOp {
 struct World {
     nodes: BTreeMap<u64, Node>,
     next: u64,
-    /// Handles of an earlier life are dead.
+    /// Handles from before a restart are invalid.
     life: u64,
     /// Changes made so far.
     changes: u64,
@@ -114,7 +113,7 @@ struct World {
     digest: u64,
     /// Of all files.
     bytes: u64,
-    /// Errors given by chance since the last start.
+    /// Random errors injected since the last start.
     errors: u64,
     /// Every change is printed.
     verbose: bool,
@@ -187,7 +186,7 @@ impl SimDisk {
     pub fn count(&self, op: Op) -> u64 {
         self.lock().counts.get(&op).copied().unwrap_or(0)
     }
-    /// From now on operations fail by chance. A kill and a power cut end it.
+    /// Enables random faults until the next kill or power failure.
     pub fn set_chaos(&self, chaos: Chaos, seed: u64) {
         let mut w = self.lock();
         w.chaos = chaos;
@@ -201,8 +200,8 @@ impl SimDisk {
     pub fn bytes(&self) -> u64 {
         self.lock().bytes
     }
-    /// `hook` runs in the middle of every sync of a file, before its content is durable, with no
-    /// lock of the disk held: what others do while the disk is slow.
+    /// `hook` runs during every file sync, before the content is durable and with no disk lock
+    /// held, to simulate concurrent work on a slow disk.
     pub fn set_on_sync(&self, hook: Option<OnSync>) {
         self.lock().on_sync = hook;
     }
@@ -498,7 +497,7 @@ impl World {
         Ok(())
     }
 
-    /// Counts an operation and lets it fail where that was asked for. `Some(n)`: a short write.
+    /// Counts an operation and injects its fault, if any. `Some(n)`: a short write.
     fn step(&mut self, op: Op) -> io::Result<Option<usize>> {
         if self.off {
             return Err(gone());
@@ -817,8 +816,8 @@ impl DiskFile for SimFile {
         match failed {
             Some(e) if off => Err(e),
             Some(e) => {
-                // Linux marks the pages clean after telling once: they are in memory, not on the
-                // disk, and no sync comes back to them.
+                // Linux reports the error once and marks the pages clean: they are only in memory,
+                // and no later sync writes them.
                 pending.clear();
                 Err(e)
             }

@@ -341,7 +341,7 @@ mod tests {
         );
     }
 
-    /// The right side is what Java says.
+    /// The right side is Java's output.
     #[test]
     fn numbers_are_written_as_java_does() {
         let mixed = r#"["1\"2\\",3.0,{"4é":-5}]"#;

@@ -189,7 +189,7 @@ pub fn of_subject(subject: &str) -> ObjectBuilder {
 mod tests {
     use super::*;
 
-    /// The texts are what the original's own classes wrote.
+    /// The texts were written by Confluent's own classes.
     #[test]
     fn records_match_confluent_byte_for_byte() {
         let s = || "s".to_owned();

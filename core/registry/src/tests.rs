@@ -264,7 +264,7 @@ fn protobuf_changes_by_level() {
     assert_eq!(fits("PROTOBUF", &[string, number], more), ["NONE", "BACKWARD", "FORWARD", "FULL"]);
 }
 
-/// Confluent's Python client takes the answer's text for what it sent.
+/// Confluent's Python client assumes that the response has the text that it sent.
 #[test]
 fn registering_a_descriptor_returns_no_text() {
     let mut r = Registry::default();
@@ -480,8 +480,8 @@ fn invalid_records_are_ignored() {
 const JSON: &str = r#","schemaType":"JSON""#;
 const PROTOBUF: &str = r#","schemaType":"PROTOBUF""#;
 
-/// The text that is kept of a descriptor of protoc's. The file that it was made of, and the
-/// descriptor that is given out, are the same schema.
+/// The stored text of a protoc descriptor. Its source file and the returned descriptor are the same
+/// schema.
 fn kept(descriptor: &str, file: &str) -> String {
     let mut r = Registry::default();
     let (status, answer) = r.ask("POST", "/subjects/a/versions", &body(descriptor, PROTOBUF));
@@ -514,7 +514,7 @@ fn canonical_protobuf_can_be_parsed() {
     assert!(error_of("IgUKA2EgYg==").contains("cannot be stored as a .proto file"));
 }
 
-/// Older versions of the original take such schemas, and so they are in use.
+/// Older versions of Confluent's registry accept such schemas, so they are in use.
 #[test]
 fn invalid_avro_defaults_need_validation_off() {
     for (type_, default, strict) in [
@@ -538,7 +538,7 @@ fn invalid_avro_defaults_need_validation_off() {
     }
 }
 
-/// A group became a field with a message, which stands otherwise on the wire.
+/// A group became a message field, which has a different wire encoding.
 #[test]
 fn a_group_of_a_descriptor_stays_one_or_is_refused() {
     let file = "message M { message N {} repeated group G = 1 { optional int32 a = 2; }

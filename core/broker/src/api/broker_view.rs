@@ -203,7 +203,7 @@ mod tests {
                     .collect::<Vec<_>>(),
             )
         };
-        // Alone: itself, where the client came.
+        // Standalone: only this broker, at the address that the client connected to.
         let alone = response(&image, &by(0));
         assert_eq!((alone.0[0], alone.2), (Ok(1), vec!["1 127.0.0.1:7".to_owned()]));
         for r in [

@@ -250,7 +250,7 @@ mod tests {
         assert_eq!(chosen_of(6, &six, &[1, 2, 3, 4, 5, 6], &[]), Some(vec![1, 2, 3, 4, 5]));
         assert_eq!(chosen_of(5, &six, &[1, 2, 3, 4], &[]), None, "one of them is not there yet");
         assert_eq!(chosen_of(5, &status(&[1, 2, 3], &[4]), &[1, 2, 3, 4], &[]), None);
-        // One of five was taken out, or fewer are asked for: those stay that are there.
+        // When one of five is removed or fewer are requested, the available voters stay.
         assert_eq!(chosen_of(5, &status(&[1, 2, 3, 4], &[]), &[1, 3, 4], &[]), Some(vec![1, 3, 4]));
         assert_eq!(
             chosen_of(3, &status(&[5, 1, 2, 3, 4], &[]), &[1, 2, 3, 4, 5], &[]),

@@ -231,7 +231,7 @@ mod tests {
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
 
-    /// A key of a provider, with what ann's token by it has of its own.
+    /// A provider's key, with the parts of ann's token that are specific to it.
     struct Key {
         id: &'static str,
         x: &'static str,

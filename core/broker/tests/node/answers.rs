@@ -55,8 +55,8 @@ fn a_backlog_does_not_wait_for_the_least_size() {
     assert_eq!(received(&c.call(12, &request)), [1], "the last one waits for more, and comes");
 }
 
-/// A session is kept for minutes after its consumer is gone. It owned the files of what it had
-/// read, deleted or not.
+/// Regression: a session, which outlives its consumer by minutes, kept the files that it had read
+/// open, even deleted ones.
 #[cfg(target_os = "linux")]
 #[test]
 fn a_session_keeps_no_deleted_topic_on_the_disk() {

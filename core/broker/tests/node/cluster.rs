@@ -106,7 +106,7 @@ fn a_partition_can_be_assigned_to_its_one_holder_only() {
             );
             assert_eq!(p.error_message.is_none(), row.3.is_ok(), "{row:?}");
         }
-        // Nothing is under way, whatever was asked for.
+        // Nothing is in progress, regardless of the request.
         let requested = list_partition_reassignments_request::ListPartitionReassignmentsTopics {
             name: "t".into(),
             partition_indexes: vec![0],

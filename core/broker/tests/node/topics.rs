@@ -31,8 +31,8 @@ fn metadata_auto_creates_a_topic_when_allowed() {
     );
 }
 
-/// Java's admin client asks for an id under the name "", which was taken for the name: the answer
-/// had no id, and the client threw.
+/// Java's admin client requests a topic id with the name "". That was treated as a name, so the
+/// response had no id and the client threw.
 #[test]
 fn metadata_by_id_does_not_look_at_the_name() {
     let node = Node::start(&[]);

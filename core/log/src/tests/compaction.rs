@@ -97,7 +97,7 @@ fn tombstones_stay_for_their_time_and_then_go() {
     seal(&p);
     p.compact(NOW).unwrap();
     assert_eq!(pairs(&p), kept(&[(1, "b", Some("1")), (2, "a", None)]));
-    // The batch carries the time at which the tombstone may go; its records' times did not change.
+    // The batch carries the delete horizon; its records' timestamps are unchanged.
     let bytes = p.read(2, 1, ReadUpTo::HighWatermark, true).unwrap().to_bytes().unwrap();
     let b = Batches::new(&bytes).next().unwrap().unwrap();
     assert_eq!(b.delete_horizon_ms(), Some(NOW + DAY));
@@ -276,7 +276,7 @@ fn table<'r>(records: impl Iterator<Item = (&'r str, Option<&'r str>)>) -> Table
     t
 }
 
-/// One life: records come in, compaction runs between, until the machine stops.
+/// One run: appends interleaved with compaction, until the machine stops.
 fn live(
     sim: &SimDisk,
     rng: &mut Rng,

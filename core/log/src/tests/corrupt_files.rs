@@ -10,7 +10,7 @@ fn config() -> LogConfig {
     LogConfig { segment_bytes: 2_000, index_interval_bytes: 200, ..LogConfig::default() }
 }
 
-/// A closed log of several segments, and what it answers.
+/// A closed log of several segments, and its query results.
 fn filled() -> (Fixture, Vec<String>) {
     let f = Fixture::real();
     let dir = f.open();
@@ -88,7 +88,7 @@ fn damaged_derived_files_change_no_result() {
                 let dir = f.open();
                 let p = log(&dir, config());
                 assert_eq!(answers(&p), want, "{kind} {name}, clean {clean}, seed {seed}");
-                // And it goes on.
+                // The log remains usable.
                 assert_eq!(
                     p.append(&mut sequenced(3, 0, 60, &["next"]), info()).unwrap().base_offset,
                     60

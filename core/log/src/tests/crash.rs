@@ -27,7 +27,7 @@ struct Model {
     appended: BTreeMap<i64, String>,
     /// Up to here it was seen visible.
     visible: i64,
-    /// Asked for by DeleteRecords or retention: the log start is between these.
+    /// Bounds on the log start offset, from DeleteRecords or retention.
     start_asked: i64,
     start_done: i64,
     /// The next sequence of the one producer, and the number of the next payload.
@@ -35,7 +35,7 @@ struct Model {
     payload: u64,
 }
 
-/// Without the journal (which has tests of its own): what the segments' own syncs keep.
+/// Disables the journal, which has its own tests, to check the durability of segment syncs.
 fn fixture(sim: &SimDisk) -> Fixture {
     let options = LogDirOptions {
         commit: CommitMode::Manual,
@@ -46,7 +46,7 @@ fn fixture(sim: &SimDisk) -> Fixture {
     Fixture::on(sim.disk(), PathBuf::from("/data"), options, None)
 }
 
-/// One seeded life of a data directory: until its steps are done or the machine stops.
+/// One seeded run on a data directory, until its steps are done or the machine stops.
 fn live(
     sim: &SimDisk,
     rng: &mut Rng,
@@ -114,7 +114,7 @@ fn live(
     Ok(())
 }
 
-/// Compares what the log serves with what may be there, and takes the model back to it.
+/// Checks the log's records against the model, then truncates the model to match.
 fn check(p: &Arc<PartitionLog>, m: &mut Model) -> Result<(), LogError> {
     let o = p.offsets()?;
     assert_eq!(o.high_watermark, o.log_end, "after an open everything there is visible");
@@ -143,7 +143,7 @@ fn check(p: &Arc<PartitionLog>, m: &mut Model) -> Result<(), LogError> {
     m.appended.retain(|&offset, _| offset < o.log_end);
     m.visible = o.log_end;
     (m.start_asked, m.start_done) = (o.log_start, m.start_done);
-    // The producer goes on where the log does: one sequence a record.
+    // The producer resumes at the log end, with one sequence number per record.
     m.sequence = o.log_end as i32;
     if o.log_end > 0 {
         assert_eq!(p.active_producers()?[0].last_sequence + 1, m.sequence);
@@ -168,7 +168,7 @@ fn run(seed: u64, durability: Durability, off_at: Option<u64>) -> u64 {
             // Durability was not guaranteed, but surviving data must be correct.
             m.visible = 0;
         }
-        // The next life is cut as well, during recovery or soon after.
+        // The next run crashes too, during recovery or soon after.
         if round < 2 {
             let more = rng.below(30);
             sim.power_off_at(sim.changes() + more);
@@ -230,7 +230,7 @@ fn a_log_that_ends_below_its_recovery_point_serves_what_is_there() {
     p.flush().unwrap();
     dir.checkpoint().unwrap();
     drop((p, dir));
-    // The file ends below what the checkpoint says was durable.
+    // The file ends below the checkpointed recovery point.
     sim.kill();
     let path = f.file("00000000000000000000.log");
     sim.damage(&path, |b| b.truncate(b.len() - 5));

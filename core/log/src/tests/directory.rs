@@ -92,12 +92,12 @@ fn base(path: &Path) -> i64 {
     path.file_stem().unwrap().to_str().unwrap().parse().unwrap()
 }
 
-/// What can be read of the topic afterwards.
+/// The records of the topic that remain readable.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Left {
-    /// Every record, and new ones go on behind them.
+    /// Every record; new ones are appended after them.
     All,
-    /// The first ones, up to here; new ones go on behind those that are lost.
+    /// A prefix, up to here; new records get offsets after the lost ones.
     UpTo(usize),
     /// Those from the second segment on.
     FromSecondSegment,
@@ -508,7 +508,7 @@ fn a_topic_is_deleted_with_a_few_syncs() {
     }
 }
 
-/// A topic's folder may hold what another topic of that name left: that is not what is deleted.
+/// A topic's folder may hold files of another topic of that name, which are not deleted.
 #[test]
 fn a_deletion_takes_its_own_topic_alone() {
     let sim = filled(true);

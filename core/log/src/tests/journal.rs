@@ -43,7 +43,7 @@ fn config(i: usize) -> LogConfig {
 #[derive(Clone, Default)]
 struct Model {
     id: u8,
-    /// Key and value by offset. A crash takes off its end.
+    /// Key and value by offset. A crash truncates the list.
     appended: BTreeMap<i64, (String, String)>,
     /// Up to here it was seen visible.
     visible: i64,
@@ -142,7 +142,7 @@ fn live(sim: &SimDisk, rng: &mut Rng, models: &mut [Model], steps: usize) -> Res
     Ok(())
 }
 
-/// Compares what the logs serve with what may be there, and takes the models back to it.
+/// Checks the logs' records against the models, then truncates the models to match.
 fn check(dir: &LogDir, models: &mut [Model]) -> Result<(), LogError> {
     let on_disk: BTreeSet<i32> = dir.partitions_on_disk().into_iter().map(|p| p.1).collect();
     for (i, m) in models.iter_mut().enumerate() {
@@ -189,7 +189,7 @@ fn check(dir: &LogDir, models: &mut [Model]) -> Result<(), LogError> {
     Ok(())
 }
 
-/// Says which run failed.
+/// Identifies the failing run.
 struct Named(u64, usize, Option<u64>);
 impl Drop for Named {
     fn drop(&mut self) {
@@ -199,7 +199,7 @@ impl Drop for Named {
     }
 }
 
-/// Returns how many changes the first life made.
+/// Returns the number of changes in the first run.
 fn run(seed: u64, steps: usize, off_at: Option<u64>) -> u64 {
     let _named = Named(seed, steps, off_at);
     let sim = SimDisk::new();
@@ -214,7 +214,7 @@ fn run(seed: u64, steps: usize, off_at: Option<u64>) -> u64 {
             break;
         }
         sim.power_cut(seed ^ off_at.unwrap_or(0) << 8 ^ round);
-        // The next life is cut as well, during the replay or soon after.
+        // The next run crashes too, during the replay or soon after.
         if round < 2 {
             let more = rng.below(40);
             sim.power_off_at(sim.changes() + more);
@@ -469,8 +469,8 @@ fn directories_that_a_replay_finds_in_memory_are_made_durable() {
     }
 }
 
-/// A ring that was emptied because no void found room went on behind its old groups, which the next
-/// start took for damage.
+/// Regression: a ring that was emptied for lack of space for a void continued after its old groups,
+/// which the next start treated as damage.
 #[test]
 fn a_ring_that_was_emptied_begins_at_the_start_of_its_file() {
     let sim = SimDisk::new();
@@ -544,6 +544,6 @@ fn idle_journaled_partitions_are_synced() {
     group(&dir, 3, "two");
     assert_eq!(idle(), Some(100), "just written to");
     f.clock.advance(100);
-    // One at a time, since somebody may come.
+    // One at a time, since new work may arrive.
     assert_eq!((idle(), idle(), idle()), (Some(0), Some(0), None));
 }

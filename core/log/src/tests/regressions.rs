@@ -28,7 +28,7 @@ fn fixture(sim: &SimDisk) -> Fixture {
         None,
     )
 }
-/// Without the journal, which would put back what a test takes away.
+/// Disables the journal, which would restore the data that a test removes.
 fn without_journal(sim: &SimDisk) -> Fixture {
     Fixture::on(
         sim.disk(),
@@ -48,8 +48,8 @@ fn cuts() -> impl Iterator<Item = u64> {
     0..40
 }
 
-/// The refused batch had made a new segment, which then stood empty behind a log that went on in
-/// the segment before it. The next recovery took its base offset for the log's end.
+/// The rejected batch had rolled a new segment, which stayed empty while appends continued in the
+/// previous one. The next recovery mistook its base offset for the log end.
 #[test]
 fn a_rejected_batch_that_rolled_leaves_no_stray_segment() {
     for cut in cuts() {
@@ -71,9 +71,8 @@ fn a_rejected_batch_that_rolled_leaves_no_stray_segment() {
     }
 }
 
-/// Half of the refused batch was in the file, cut off but not durably. With a later segment behind
-/// it recovery took it for the place where the log ended and dropped what had been acknowledged
-/// since.
+/// Half of the rejected batch was in the file, and its truncation was not durable. Despite a later
+/// segment, recovery treated it as the log end and dropped acknowledged records.
 #[test]
 fn the_beginning_of_a_refused_batch_costs_nothing_behind_it() {
     for cut in cuts() {
@@ -388,8 +387,8 @@ fn a_data_directory_is_durable_even_when_its_maker_died() {
     }
 }
 
-/// A power cut took the end of the time index and left the offset index whole: the times of what
-/// lay between were not looked at.
+/// A power failure truncated the time index but not the offset index, and the timestamps in between
+/// were ignored.
 #[test]
 fn a_time_index_that_lost_its_end_hides_no_record() {
     for sealed in [false, true] {
@@ -517,8 +516,7 @@ fn a_gap_between_segments_is_reported() {
             let dir = f.open();
             let p = log(&dir, config());
             let end = bases[which] + batches as i64;
-            // In one go and from each offset on its own, with what is known of earlier reads and
-            // without.
+            // Reads all at once and from each offset, with and without state from earlier reads.
             for max_bytes in [1, 1 << 20] {
                 let mut next = 0;
                 let e = loop {
@@ -584,9 +582,9 @@ fn a_tear_of_the_last_bytes_before_another_segment_is_a_tear() {
     assert!((2..=3).all(|over| seen.contains(&(over, true))), "{seen:?}");
 }
 
-/// Of the batch behind a sector that was never written the first bytes may be in it: the upper ones
-/// of its offset, zeros anyhow. The sector then did not count as one that reads as zeros, and
-/// recovery put the partition out of service.
+/// An unwritten sector may hold the first bytes of the next batch: the high bytes of its offset,
+/// which are zero anyway. Recovery did not count it as a zeroed sector and took the partition
+/// offline.
 #[test]
 fn a_tear_that_takes_the_zeros_of_the_next_batch_is_a_tear() {
     let config = LogConfig { segment_bytes: 10_000, ..config() };

@@ -278,7 +278,7 @@ fn follow(
             10 => {
                 m.epoch += 1;
                 let to = end - rng.below((end - p.offsets()?.log_start) as u64 / 3 + 1) as i64;
-                // A batch goes whole, and no batch here has more than 4 records.
+                // Batches are removed whole, and none here has more than 4 records.
                 let held = m.held;
                 m.held = held.min(to - 3);
                 p.truncate_as_follower(to, m.epoch)?;

@@ -40,7 +40,7 @@ fn old_segments_go() {
         assert_eq!(logs, left);
         dir.close().unwrap();
     }
-    // Everything is old: the log goes on at its end in a new segment.
+    // Everything has expired: the log continues at its end in a new segment.
     let (f, dir, p) = ten(&LogConfig { retention_ms: hour, ..LogConfig::default() });
     assert_eq!(p.retain(NOW + 50 * hour).unwrap().segments_deleted, 10);
     assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 10, high_watermark: 10, log_end: 10 });

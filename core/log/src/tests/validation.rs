@@ -131,11 +131,11 @@ fn a_corrupt_record_is_rejected_with_its_index() {
     let e = p.append(&mut with(good.clone(), at, &[good[at] + 2]), info()).unwrap_err();
     assert_eq!(e.code, Code::INVALID_RECORD);
     assert!(e.message.starts_with("record 1 of the batch cannot be read"), "{e}");
-    // Says gzip and is none: no code that has the producer try again.
+    // Marked as gzip but is not: the error code must not be retriable.
     let e = p.append(&mut with(good.clone(), 22, &[1]), info()).unwrap_err();
     assert_eq!(e.code, Code::INVALID_RECORD);
     assert_eq!(p.log_end_offset(), 0);
-    // All offsets are 0, and the flag of a delete horizon: taken, and made right.
+    // All offsets are 0 and the delete horizon flag is set: accepted and corrected.
     let mut odd = with(good.clone(), 22, &[0x40]);
     for i in 0..3 {
         odd[HEADER_LEN + (good.len() - HEADER_LEN) / 3 * i + 3] = 0;

@@ -164,7 +164,7 @@ async fn half_a_response_ends_the_connection_and_silence_before_one_does_not() {
     let response = c.call(request(1, b"x"));
     read_request(&mut s).await;
     tokio::time::sleep(Duration::from_secs(600)).await;
-    // It comes slowly, and comes.
+    // The data arrives slowly but steadily.
     for b in [0, 0, 0, 4, 0, 0, 0, 1u8] {
         s.write_all(&[b]).await.unwrap();
         tokio::time::sleep(Duration::from_secs(4)).await;

@@ -85,8 +85,8 @@ async fn a_thousand_slow_clients_are_closed_without_blocking_a_healthy_one() {
     assert!(served >= 30, "{served}");
 }
 
-/// Before, each byte that had come bought its time for good: 1 MiB kept its memory for 94 seconds
-/// of silence.
+/// Regression: every received byte extended the deadline permanently, so 1 MiB held its memory
+/// through 94 seconds of silence.
 #[tokio::test(start_paused = true)]
 async fn bytes_that_came_fast_do_not_buy_a_long_silence() {
     let partial_request_timeout = Duration::from_secs(5);

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
-/// Answers with the request; the 9th byte of a request says how.
+/// Echoes the request; its 9th byte selects the behaviour.
 #[derive(Default)]
 pub(super) struct Echo {
     pub(super) release: Arc<Notify>,

@@ -13,8 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// Answers each request with its own bytes from the correlation id on, and notes whose certificate
-/// came.
+/// Echoes each request from the correlation id on, and records the peer certificate's identity.
 #[derive(Default)]
 struct Echo {
     tls: Option<Server>,
@@ -322,7 +321,7 @@ fn keys_are_read_whatever_became_of_their_lines() {
         assert!(read.chain == whole.chain && read.key == whole.key, "{text}");
         assert!(read_ca_certificates(text.as_bytes(), None).is_ok());
     }
-    // The key's own certificate goes first, wherever it stands.
+    // The key's own certificate is placed first, regardless of its input position.
     let turned =
         identity(format!("{}\n{}", made.ca_certificate, made.identity).as_bytes(), None, None)
             .unwrap();

@@ -195,7 +195,7 @@ proptest! {
     }
 }
 
-/// Voters of different versions read each other, so that the bytes stay what they are.
+/// Voters of different versions interoperate, so the encoding must not change.
 #[test]
 fn a_request_for_votes_in_bytes() {
     let ask = VoteRequest {
@@ -383,7 +383,7 @@ async fn a_node_alone_becomes_the_first_voter() {
     }
 }
 
-/// A later lead of the same voter does not take what was decided in an earlier one.
+/// A re-elected leader rejects decisions from its earlier term.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_decision_belongs_to_its_term() {
     let dir = tempfile::tempdir().unwrap();
@@ -410,7 +410,7 @@ async fn a_decision_belongs_to_its_term() {
     }
 }
 
-/// Directory ids are random; the number that a voter has is made of all of it.
+/// Directory ids are random; a voter's number is derived from the whole id.
 fn directory(n: u8) -> TopicId {
     let mut id = [0; 16];
     id[0] = n;
@@ -441,7 +441,7 @@ async fn members_are_added_changed_and_removed() {
     let moved = Member { addresses: member(1).addresses, ..member(2) };
     quorum.add(moved.clone()).await.unwrap();
     learns(&quorum, &[moved]).await;
-    // Its directory was wiped: it is another member, and the old one goes.
+    // Its directory was wiped, so it is a new member that replaces the old one.
     let replacement = Member { directory_id: directory(77), ..member(2) };
     quorum.add(replacement.clone()).await.unwrap();
     assert_eq!(quorum.status().learners, std::slice::from_ref(&replacement));
@@ -458,7 +458,7 @@ async fn members_are_added_changed_and_removed() {
     assert_eq!(quorum.status().members().collect::<Vec<_>>(), [&member(1)]);
 }
 
-// ---- what others say ----
+// ---- peer messages ----
 
 /// Log ids as they are near the log of a young voter.
 fn near() -> impl Strategy<Value = LogId> {

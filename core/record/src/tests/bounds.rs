@@ -3,7 +3,7 @@
 use super::{Owned, build, read};
 use crate::*;
 
-/// No more is asked of records than that they can be read.
+/// Records only need to be decodable.
 pub(super) const ANY: ValidationRules = ValidationRules {
     keys_required: false,
     timestamp_min: i64::MIN,
@@ -28,8 +28,8 @@ fn sample(codec: Codec) -> Vec<u8> {
     )
 }
 
-/// Changes the bytes behind the header and makes length and CRC right again, so that only the
-/// records are wrong.
+/// Changes the bytes after the header and fixes the length and CRC, so that only the records are
+/// invalid.
 fn with_body(batch: &[u8], body: &[u8]) -> Vec<u8> {
     let mut out = [&batch[..HEADER_LEN], body].concat();
     let len = (out.len() - LOG_OVERHEAD) as i32;
@@ -67,7 +67,7 @@ fn a_truncated_body_is_an_error() {
                 "{codec:?} cut at {n}"
             );
         }
-        // Gzip and lz4 say themselves where they end; readers stop there, as Java's do.
+        // Gzip and lz4 are self-delimiting; readers stop at their end, as Java's do.
         let ends_itself = matches!(codec, Codec::Gzip | Codec::Lz4);
         assert!(
             ends_itself
@@ -156,7 +156,7 @@ fn headers_that_lie_are_refused() {
     for codec in 5..8 {
         assert_eq!(patched(21, &[0, codec]), Err(BatchError::UnknownCodec(codec)));
     }
-    // The offset after the last one must be an offset too: it is where a reader goes on.
+    // The offset after the last must be valid too, because a reader resumes there.
     for base in [i64::MAX, i64::MAX - 1] {
         assert!(matches!(patched(0, &base.to_be_bytes()), Err(BatchError::BadHeader(_))), "{base}");
     }

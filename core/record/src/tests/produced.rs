@@ -162,7 +162,7 @@ fn nonstandard_batches_are_rewritten() {
 
 #[test]
 fn an_lz4_frame_without_its_end_is_refused() {
-    // Our readers take it and Java's do not.
+    // Our readers accept it and Java's do not.
     let good = build(
         BuilderOptions { codec: Codec::Lz4, ..BuilderOptions::default() },
         &[Owned::value(&vec![7; 200_000])],

@@ -92,8 +92,8 @@ fn kafkas_batches_are_read_and_written_again() {
             "{what}"
         );
 
-        // With LogAppendTime the records keep deltas to the times they were made at: what the batch
-        // said before its append.
+        // With LogAppendTime the records keep their create-time deltas, relative to the batch's
+        // timestamp before the append.
         let mut created = bytes.clone();
         set_max_timestamp(&mut created, TimestampType::CreateTime, b.max_timestamp());
         let mut builder = BatchBuilder::new(BuilderOptions {

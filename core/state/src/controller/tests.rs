@@ -249,8 +249,7 @@ fn a_broker_is_unfenced_after_replaying_its_fencing() {
     }
 }
 
-/// A killed broker that is started again at once: its directory says that the process of before has
-/// ended.
+/// A killed broker restarts immediately: its directory proves that the previous process has ended.
 #[test]
 fn a_directory_keeps_its_broker_id() {
     let mut c = Cluster::of(1);
@@ -338,7 +337,7 @@ fn a_rejected_registration_explains_the_fix() {
         assert!(e.message().contains(why), "{e}");
         assert_eq!(c.image, before);
     }
-    // The same process listens elsewhere: its life goes on.
+    // The same process changes its address and keeps its incarnation.
     let endpoint =
         Endpoint { listener: "PLAINTEXT".into(), host: "there".into(), port: 9, protocol: 0 };
     let epoch = c.image.node(3).unwrap().epoch;
@@ -419,7 +418,7 @@ fn an_isr_is_taken_from_its_leader_of_this_moment_only() {
     }
     assert_eq!(c.alter(1, good.clone()), Ok(vec![1, 2]));
     assert_eq!(c.alter(1, good), Err(Code::INVALID_UPDATE_VERSION), "the same again");
-    // A broker in another life, and one that is fenced.
+    // A broker with another incarnation, and a fenced one.
     let old = c.ask("t", &[1, 2, 3]);
     c.die(3);
     assert_eq!(c.alter(1, c.ask("t", &[1, 2, 3])), Err(Code::INELIGIBLE_REPLICA));
@@ -503,8 +502,7 @@ fn loss_on_power_failure_follows_the_durability_class() {
         (c.state("synced"), c.state("cached")),
         ((1, vec![1], vec![2]), (1, vec![1], vec![]))
     );
-    // The last leader is the last resort of a class that may lose records, and says that it
-    // recovers.
+    // A class that may lose records elects the last leader as a last resort, marked as recovering.
     c.die(1);
     assert_eq!(
         (c.state("synced"), c.state("cached")),
@@ -762,7 +760,7 @@ fn new_partitions_are_spread_over_brokers_and_racks() {
             .unwrap();
     }
     assert_eq!(refused(&c, new("x", 9_000, 2)).code, Code::POLICY_VIOLATION);
-    // With one of five fenced the others take its part.
+    // With one of five fenced, the others take over its share.
     c.die(5);
     let command = CreateTopics { topics: vec![new("y", 4, 4)], validate_only: false };
     c.run(|_, _, image| image.create_topics(&command, &mut Rng::seeded(1)))[0]

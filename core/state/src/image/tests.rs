@@ -752,8 +752,8 @@ fn an_older_metadata_version_can_be_raised() {
     w.check();
 }
 
-/// The records of one node, byte for byte as the released version wrote them: what a cluster adds
-/// is absent.
+/// A standalone node's records match the released version byte for byte, without the cluster's
+/// additions.
 #[test]
 fn a_standalone_node_writes_the_released_format() {
     let mut w = World::new(11);

@@ -44,7 +44,7 @@ fn the_watermark_waits_for_every_electable_replica() {
     assert_eq!(l.watermark(), 4, "class fsync: the leader's own sync counts, too");
     l.on_log_advanced(ends(10, 10));
     assert_eq!((l.watermark(), l.acknowledged(8), l.acknowledged(9)), (8, true, false));
-    // Broker 3 has come near: from the proposal on it counts.
+    // Broker 3 has nearly caught up, and counts from the time of the proposal.
     l.fetch(2, &fetch(3, 8), all_of_five).unwrap();
     let p = l.shrink_or_expand_isr(3, 1_000).unwrap();
     assert_eq!(

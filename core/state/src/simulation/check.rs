@@ -86,8 +86,8 @@ impl World {
         Ok(())
     }
 
-    /// Whether every partition takes writes, every ISR is whole and every move has ended; `before`
-    /// is what was visible when the faults ended.
+    /// Whether every partition accepts writes, every ISR is complete and every reassignment has
+    /// ended; `before` is what was visible when the faults ended.
     pub fn whole(&self, before: &BTreeMap<Key, usize>) -> Result<(), String> {
         for topic in self.image.topics() {
             for (i, p) in topic.partitions.iter().enumerate() {

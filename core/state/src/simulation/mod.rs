@@ -16,7 +16,7 @@ mod world;
 use crate::bugs::{self, Bug};
 use world::World;
 
-/// Runs one seed; the error says what is broken, and when.
+/// Runs one seed; the error names the violation and its time.
 fn run(seed: u64, traced: bool) -> Result<World, (String, Vec<String>)> {
     let mut world = World::new(seed, traced);
     match world.live() {

@@ -81,19 +81,19 @@ pub(super) struct Node {
     incarnation: TopicId,
     /// -1 while it is not registered.
     pub epoch: i64,
-    /// On disk: the broker epoch of a life that ended in order.
+    /// On disk: the broker epoch at a clean shutdown.
     ended_epoch: i64,
     pub wants_stop: bool,
     /// The broker epoch under which pages were lost.
     pub lost_epoch: Option<i64>,
-    /// The second data directory takes nothing any more, until the next start.
+    /// The second data directory rejects writes until the next start.
     pub disk_failed: bool,
     /// Until then no disk has room for records.
     pub full_until: i64,
     pub applied: usize,
     pub image: MetadataImage,
     pub parts: BTreeMap<Key, Part>,
-    /// A fetch returns fewer records than this: newcomers take their time.
+    /// A fetch returns fewer records than this, so new replicas catch up slowly.
     pub batch: u64,
     next_ms: i64,
     numbers: u64,
@@ -159,7 +159,7 @@ impl Node {
     pub fn has_two_disks(&self) -> bool {
         !self.directories().is_empty()
     }
-    /// Whether this partition's directory takes nothing any more.
+    /// Whether this partition's directory has failed.
     pub fn failed(&self, key: &Key) -> bool {
         self.disk_failed && key.1 % 2 == 1
     }
@@ -182,8 +182,8 @@ impl Node {
             .collect()
     }
 
-    /// The process ends. A power cut takes what was not synced, or some of it, and so does a disk
-    /// that failed. `registered` is the epoch under which the controller knows it.
+    /// Ends the process. A power or disk failure loses some or all unsynced data. `registered` is
+    /// the epoch under which the controller knows it.
     pub fn stop(&mut self, rng: &mut Rng, power: bool, registered: i64, back_at: i64) {
         self.up = false;
         self.back_at = back_at;
@@ -204,7 +204,7 @@ impl Node {
         }
     }
 
-    /// The end that was asked for: everything is synced and noted.
+    /// A controlled shutdown: everything is synced and recorded.
     pub fn end(&mut self, rng: &mut Rng, back_at: i64) {
         // A broker that could not sync everything does not report a clean shutdown.
         self.ended_epoch = if self.disk_failed { -1 } else { self.epoch };
@@ -232,7 +232,7 @@ impl Node {
         }
     }
 
-    /// Reads the metadata log on and takes up its roles.
+    /// Reads further in the metadata log and applies its roles.
     pub fn read(&mut self, now: i64, history: &[Record], end: usize) {
         if end <= self.applied {
             return;
@@ -241,7 +241,7 @@ impl Node {
             self.image.replay(r).expect("committed records fit");
         }
         self.applied = end;
-        // An earlier life's roles are not this one's.
+        // The roles of an earlier incarnation do not apply.
         if self.image.node(self.id).is_none_or(|b| b.epoch != self.epoch) {
             return;
         }
@@ -464,7 +464,7 @@ impl Node {
                     part.log.end_of(epoch)
                 }) {
                     FollowerStep::Ignore | FollowerStep::Refuse(_) => {}
-                    // Its disk takes neither.
+                    // Its disk accepts neither.
                     FollowerStep::Truncate(_) if failed => {}
                     FollowerStep::Append if failed && !records.is_empty() => {}
                     FollowerStep::Truncate(end) => {

@@ -197,7 +197,7 @@ impl World {
         if leader != p.leader {
             self.elections += 1;
         }
-        // A new replica may lead as a move ends: it is in the ISR that the leader asked for.
+        // A new replica may lead as a reassignment ends: it is in the ISR that the leader proposed.
         let torn = u.recovering.unwrap_or(p.recovering);
         if leader < 0 || !torn || p.isr.contains(&leader) || p.eligible.contains(&leader) {
             return;
@@ -356,7 +356,7 @@ impl World {
                 if disk_failed && key.1 % 2 == 1 || full {
                     continue;
                 }
-                // acks=1 does not ask how large the ISR is.
+                // acks=1 ignores the size of the ISR.
                 let takes = leader.writable().is_ok() || self.rng.below(4) == 0;
                 if takes && self.rng.below(6) == 0 {
                     self.values += 1;

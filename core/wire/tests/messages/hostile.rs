@@ -16,7 +16,7 @@ struct Attack<'a> {
     version: i16,
 }
 
-/// Bytes that, put over a count or a length, say very many: classic 32 and 16 bits, and varints.
+/// Huge values to overwrite a count or length with: classic 32 and 16 bits, and varints.
 const LIES: [&[u8]; 8] = [
     &[0x7f, 0xff, 0xff, 0xff],
     &[0x7f, 0xff],
@@ -88,7 +88,7 @@ fn try_all<M: Message>(b: &[u8], v: i16) {
     }
 }
 
-/// Peak of the address space in KiB: memory that was only asked for shows too.
+/// Peak address space in KiB, including memory that was reserved but never touched.
 fn peak_kib() -> Option<usize> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     status.lines().find_map(|l| l.strip_prefix("VmPeak:"))?.trim().split(' ').next()?.parse().ok()
@@ -118,8 +118,7 @@ fn hostile_bytes_are_errors_and_take_little_memory() {
     }
     println!("{count} broken messages");
     if let (Some(before), Some(after)) = (before, peak_kib()) {
-        // Other tests of this process run beside this one; a frame that was believed would ask for
-        // gigabytes.
+        // Other tests run concurrently in this process; trusting a frame would allocate gigabytes.
         assert!(after < before + 1024 * 1024, "address space grew from {before} to {after} KiB");
     }
 }

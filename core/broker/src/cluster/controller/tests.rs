@@ -116,7 +116,7 @@ impl First {
             ..BrokerRegistrationRequest::default()
         }
     }
-    /// The other broker takes part: its epoch.
+    /// Adds the other broker and returns its epoch.
     fn join(&self) -> i64 {
         let r = self.ask(Some(OTHER), 4, &self.registration()).unwrap();
         assert_eq!(Code(r.error_code), Code::NONE);

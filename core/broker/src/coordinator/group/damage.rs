@@ -163,7 +163,7 @@ mod tests {
             (0..60).map(|i| (["g", "h", "i"][i % 3], i as i64)).collect();
         let all = |groups: &Shard<GroupMachine>| ["g", "h", "i"].map(|g| committed(groups, g));
         assert_eq!(all(&load(&commits, &[], 0)), [Some(57), Some(58), Some(59)]);
-        // A record, and a header behind which nothing can be found but by the index.
+        // A record, and a header after which batches can only be found through the index.
         for at in [HEADER_LEN + 9, 8, 16] {
             assert_eq!(all(&load(&commits, &[0], at)), [Some(57), Some(58), Some(59)], "at {at}");
         }

@@ -171,7 +171,7 @@ fn a_commit_is_seen_and_acknowledged_when_it_is_durable_and_after_closing_nothin
         (first.try_recv(), b.committed()),
         (Ok(Ok(Reply::Commit(vec![Code::NONE]))), Some(10))
     );
-    // The directory is gone under it: the commit fails and what was committed stays.
+    // With the directory removed, the commit fails and earlier commits remain.
     b.logs.close().unwrap();
     let mut late = b.commit(11);
     let Ok(Ok(Reply::Commit(codes))) = late.try_recv() else { panic!("not answered") };

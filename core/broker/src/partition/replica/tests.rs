@@ -123,7 +123,7 @@ impl Cluster {
     fn elect(&mut self, leader: i32) {
         self.change(|r| (r.leader, r.leader_epoch) = (leader, r.leader_epoch + 1));
     }
-    /// One fetch of a follower, with so many bytes at most. False: it asked nothing.
+    /// One follower fetch with a byte limit. Returns false if no request was made.
     fn fetch(&self, id: i32, bytes: usize) -> bool {
         let follower = self.broker(id).p();
         let Some(ask) = follower.fetch_position() else { return false };
@@ -177,7 +177,7 @@ impl Cluster {
             }
         }
     }
-    /// The leader asks for the ISR that it wants, and gets it.
+    /// The leader proposes an ISR change, which is accepted.
     fn grow(&mut self) {
         if let Some(p) = self.leader().p().propose_isr(self.now(), LAG_MS) {
             assert_eq!(
@@ -255,7 +255,7 @@ fn followers_truncate_to_the_new_leaders_log() {
         c.leader().produce(&format!("first {i}")).unwrap();
     }
     c.settle();
-    // Broker 1 writes on alone, is replaced, and comes back.
+    // Broker 1 keeps writing alone, is replaced, and returns.
     for i in 0..60 {
         c.leader().produce(&format!("lost {i}")).unwrap();
     }
@@ -345,8 +345,7 @@ fn a_new_replica_accepts_a_batch_that_spans_the_log_start() {
     assert_eq!(c.leader().p().log.delete_records(2).unwrap(), 2);
     c.brokers[2].start();
     c.tell();
-    // The leader says where its log starts with the records, and not again before there are new
-    // ones.
+    // The leader sends its log start offset with records, and not again until there are new ones.
     let newcomer = c.broker(3);
     while newcomer.p().log.log_end_offset() < 4 {
         newcomer.sync();

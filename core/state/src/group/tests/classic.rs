@@ -392,7 +392,7 @@ fn a_group_that_begins_in_company_gathers_for_a_moment_and_one_alone_does_not() 
     let ta = w.join(Join { member: &a, ..Join::default() });
     assert_eq!(w.joined(ta).generation_id, 1, "nobody else is there");
 
-    // Each member that comes stretches the wait.
+    // Each joining member extends the delay.
     let mut w = gathering();
     w.company = true;
     let (a, b, c) = (w.new_id(), w.new_id(), w.new_id());

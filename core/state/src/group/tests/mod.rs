@@ -81,7 +81,7 @@ impl World {
             self.absorb(fx);
         }
     }
-    /// Time passes, and the shell wakes the group whenever it asked for it.
+    /// Advances time, waking the group at each deadline that it requested.
     fn pass(&mut self, ms: i64) {
         let end = self.now.mono_ms + ms;
         while let Some(at) = self.groups.wake_at(G).filter(|at| *at <= end) {

@@ -42,9 +42,8 @@ fn acts() -> impl Strategy<Value = Vec<Act>> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
 
-    /// Whatever clients do and whenever appends become durable: no illegal transition, no token
-    /// answered twice, all are answered in the end; and while the group is at rest, what the log
-    /// says is what the machine knows.
+    /// For any client actions and append timing: no transition is illegal, every token gets exactly
+    /// one response, and an idle group's state matches its log.
     #[test]
     fn replay_equals_the_live_state(acts in acts()) {
         let mut w = World::new();

@@ -155,7 +155,7 @@ fn offsets_expire_after_the_group_was_empty_for_the_retention() {
     let ids = w.stable(1);
     let t = w.commit(&ids[0], w.generation(), "t", 1);
     w.committed(t);
-    // A member that lives keeps what it reads, however old.
+    // The offsets of a live member's subscription never expire.
     for _ in 0..(8 * DAY / 9_000) {
         w.now.mono_ms += 9_000;
         w.now.wall_ms += 9_000;
@@ -171,7 +171,7 @@ fn offsets_expire_after_the_group_was_empty_for_the_retention() {
     expire(&mut w);
     assert!(w.groups.is_empty() && w.restarted().is_empty());
 
-    // A commit with its own retention goes after that.
+    // A commit with its own retention expires accordingly.
     let token = w.token();
     let offsets = vec![NewOffset {
         topic: "t".into(),
