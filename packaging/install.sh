@@ -1,6 +1,6 @@
 #!/bin/bash
-# Puts everything below a prefix: install.sh PREFIX BUILT, where BUILT has the release binaries of
-# `make build`. What it leaves may be moved; the tarball and the .deb are made of the same.
+# Installs under a prefix: install.sh PREFIX BUILT, where BUILT holds the release binaries of `make
+# build`. The result is relocatable; the tarball and the .deb are built from it.
 set -euo pipefail
 to=$(realpath -m "$1") built=$(realpath "$2")
 cd "$(dirname "$0")/.."
@@ -16,8 +16,8 @@ for pc in wellhead.pc wellhead-static.pc; do
     sed "s|@VERSION@|$version|" "ffi/$pc.in" >"$to/lib/pkgconfig/$pc"
 done
 
-# The command writes its own completions and manual. Another machine's cannot run here: then
-# WELLHEAD names one that does.
+# The binary generates its completions and man pages. When cross-compiling, set WELLHEAD to a binary
+# that runs on this host.
 command=${WELLHEAD:-$built/wellhead}
 for shell in \
     bash:bash-completion/completions/wellhead \

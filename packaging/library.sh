@@ -1,8 +1,7 @@
 #!/bin/bash
-# The static library as people link it: library.sh BUILT TO. What cargo makes is two thousand
-# objects, most of them never asked for. Here it becomes one, which has what the functions of
-# wellhead.h need and shows no other name: it may stand beside another library made of Rust.
-# LD, OBJCOPY and AR name the tools for another machine's library.
+# Builds the distributed static library: library.sh BUILT TO. Cargo emits about 2,000 objects,
+# mostly unused. This merges the needed ones into one that exports only the functions of wellhead.h,
+# so it can be linked alongside another Rust library. Set LD, OBJCOPY and AR when cross-compiling.
 set -euo pipefail
 from=$(realpath "$1") to=$(realpath -m "$2")
 work=$(mktemp -d)
@@ -12,7 +11,7 @@ nm --defined-only --extern-only "$from" 2>/dev/null | sed -n 's/.* T \(wh_.*\)/\
 grep -q wh_version "$work/names" || { echo "$from is not the library of wellhead.h" >&2; exit 1; }
 sed 's/^/--undefined=/' "$work/names" >"$work/wanted"
 "${LD:-ld}" -r --gc-sections "@$work/wanted" -o "$work/wellhead.o" "$from"
-# The bitcode is the standard library's, for who links with LLVM.
+# The bitcode comes from the standard library and is used only when linking with LLVM.
 "${OBJCOPY:-objcopy}" --keep-global-symbols="$work/names" --strip-unneeded \
     --remove-section=.llvmbc --remove-section=.llvmcmd "$work/wellhead.o"
 mkdir -p "$(dirname "$to")"

@@ -1,11 +1,11 @@
 #!/bin/bash
-# Lays out what people install without a toolchain: make.sh OUT BUILT, where BUILT has the release
+# Builds the binary packages: make.sh OUT BUILT, where BUILT holds the release
 # binaries of `make build`.
 #   OUT/wellhead-VERSION-linux-ARCH.tar.gz   unpack anywhere: command, C library, completions, unit
 #   OUT/wellhead_VERSION_ARCH.deb            the same below /usr, and a service to be started
 #   OUT/go/                                  the Go module with its library: packaging/go.py
 #   OUT/image/                               a container file and what goes into it
-# Each ends with a line that says what it needs of the machine it goes to.
+# Prints each package's system requirements.
 set -euo pipefail
 out=$(realpath -m "$1") built=$(realpath "$2")
 cd "$(dirname "$0")/.."
@@ -18,7 +18,7 @@ esac
 rm -rf "$out"
 mkdir -p "$out"
 
-# The newest version of a symbol that the binaries ask glibc for.
+# The newest glibc symbol version that the binaries require.
 glibc=$(readelf -VW "$built/wellhead" "$built/libwellhead_c.so" | grep -o 'GLIBC_[0-9.]*' |
     sort -Vu | tail -1 | cut -d_ -f2)
 

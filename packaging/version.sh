@@ -1,7 +1,7 @@
 #!/bin/bash
-# Gives all parts a new version: version.sh 0.2.0. It stands in Cargo.toml; what is built from there
-# (the command, the C library, the Python package, packages of all kinds) tells it by itself, and the
-# places that cannot are written here. tests/packages/test_version.py compares what all of them say.
+# Sets the version everywhere: version.sh 0.2.0. The binary, the C library and the packages take it
+# from Cargo.toml; this script also updates the files that cannot. tests/packages/test_version.py
+# checks that they all agree.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 new=${1:?the new version, as 0.2.0}

@@ -2,9 +2,9 @@
 # The Python package as wheels, and its source distribution: wheels.sh OUT [TARGET...]
 #   wheels.sh OUT native    for machines like this one; what `make wheel` does
 #   wheels.sh OUT           for x86-64 and arm64, old glibc and musl: compiles everything four times
-# Zig's C compiler, a package of PyPI, links for the other machines and for the old glibc that a
-# wheel's tag promises; it needs no image and no second machine. Each target has two wheels: for
-# every CPython from 3.10, and for the free-threaded 3.14.
+# Zig's C compiler (from PyPI) links for other architectures and for the old glibc in a wheel's tag,
+# so no container or second machine is needed. Each target has two wheels: one for CPython 3.10 and
+# later, and one for free-threaded 3.14.
 set -euo pipefail
 out=$(realpath -m "$1")
 shift
@@ -43,7 +43,7 @@ for target in "${targets[@]}"; do
     test -d "$(rustc --print sysroot)/lib/rustlib/$target/lib" || rustup target add "$target"
     cross=(build --release --locked --zig --target "$target" --compatibility "$tag")
     maturin "${cross[@]}"
-    # A Python without its global lock takes no abi3 wheel. Only the module is compiled again.
+    # Free-threaded Python does not support abi3 wheels. Only the extension module is recompiled.
     maturin "${cross[@]}" --interpreter python3.14t
 done
 ls -sh "$out"

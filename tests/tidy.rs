@@ -45,7 +45,7 @@ fn files(dir: &Path, endings: &[&str]) -> Vec<(PathBuf, String)> {
     out
 }
 
-/// Which rooms a room may depend on: the table of docs/ARCHITECTURE.md.
+/// The allowed dependencies between crates, as in docs/ARCHITECTURE.md.
 const ARROWS: &[(&str, &[&str])] = &[
     ("core/base", &[]),
     ("core/auth", &["base"]),
@@ -73,7 +73,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("examples", &["wellhead"]),
 ];
 
-/// The crates named in a manifest's `[dependencies]` that are rooms of ours.
+/// The workspace crates in a manifest's `[dependencies]`.
 fn arrows_of(manifest: &str) -> Vec<String> {
     let mut section = "";
     let mut out = Vec::new();
@@ -209,7 +209,7 @@ const FENCES: &[&str] = &[
     "core/net/src/sigpipe.rs",
     "tests/fuzz/fuzz_targets/c_abi_sequence.rs",
 ];
-/// Folders of which every file may (the extern "C" border itself).
+/// Directories in which every file may use it (the FFI layer).
 const FENCED_FOLDERS: &[&str] = &["ffi/src/", "ffi/tests/"];
 
 fn unsafe_offences(path: &str, text: &str) -> Vec<String> {
@@ -239,8 +239,8 @@ fn unsafe_offences(path: &str, text: &str) -> Vec<String> {
     out
 }
 
-/// How many blocks of unsafe each file has. This is a bar: whoever adds one writes it here, where a
-/// reader of the change sees it, and whoever removes one lowers it.
+/// The number of unsafe blocks per file. Adding or removing one requires an edit here, which makes
+/// the change visible in review.
 const UNSAFE_BLOCKS: &[(&str, usize)] = &[
     ("core/log/src/map.rs", 1),
     ("core/net/src/fork.rs", 6),
@@ -292,8 +292,7 @@ fn tests_named(path: &str, text: &str) -> Result<Vec<String>, Vec<String>> {
     if bad.is_empty() { Ok(names) } else { Err(bad) }
 }
 
-/// Where the operating system may be asked for time or randomness: the Env seam and the shells at
-/// the rim.
+/// The files that may read the system's time or randomness: the Env seam and the outermost layers.
 const ENV_RIM: &[&str] = &[
     "core/base/src/env.rs",
     "core/base/src/lock.rs", // waits until a time that the rim gave
@@ -386,7 +385,7 @@ fn check(rule: impl Fn(&str, &str) -> Vec<String>, folders: &[&str]) {
 const ALL: &[&str] = &["core", "ffi", "python", "tests", "examples"];
 
 #[test]
-fn arrows_run_only_upward() {
+fn crate_dependencies_follow_the_layers() {
     let root = root();
     let table: BTreeMap<_, _> = ARROWS.iter().copied().collect();
     let mut bad = Vec::new();
@@ -473,7 +472,7 @@ fn nothing_is_a_stub() {
 }
 
 #[test]
-fn modules_say_what_they_own() {
+fn modules_have_headers() {
     check(header_offences, &["core", "ffi/src", "python/src", "examples"]);
 }
 
@@ -497,8 +496,8 @@ fn every_dependency_says_why() {
     assert!(bad.is_empty(), "no sentence says why: {bad:?}");
 }
 
-/// Who may ask for the simulated disk and the deliberate bugs, which must not reach what others
-/// build. (tests/fuzz is a workspace of its own.)
+/// The crates that may enable the simulated disk and the deliberate bugs, which must not reach
+/// users' builds. (tests/fuzz is a separate workspace.)
 const TEST_FEATURES: &[(&str, &[&str])] = &[
     (
         "\"bugs\"",

@@ -1,8 +1,8 @@
 #!/bin/bash
-# The flights through Go, Python and Rust over three nodes, of which one is killed while Go produces.
+# Runs the flights example on three nodes, and kills one while the Go program produces.
 # usage: run.sh DATA BIN PYTHON FLIGHTS_GO
-# The nodes are processes on this machine, on free ports and with data directories of their own; they
-# end with this script.
+# The nodes are local processes with free ports and separate data directories. They stop when this
+# script exits.
 set -euo pipefail
 data=$1 bin=$2 python=$3 flights_go=$4
 here=$(cd "$(dirname "$0")" && pwd)
@@ -15,7 +15,7 @@ finish() {
 }
 trap finish EXIT
 
-# begin N LISTEN [MORE...]: starts node N, and waits until it says where it listens.
+# begin N LISTEN [MORE...]: starts node N and waits until it prints its address.
 begin() {
     local n=$1 listen=$2
     shift 2
@@ -31,8 +31,8 @@ begin() {
     cat "$tmp/log$n"
     exit 1
 }
-# status EXPRESSION: what `wellhead cluster status` says, s in the expression. The command fails where
-# replicas are behind, which they are for moments here.
+# status EXPRESSION: evaluates the expression with the output of `wellhead cluster status` as s. The
+# command fails while replicas lag, which happens briefly here.
 status() {
     { "$bin/wellhead" --json cluster status -b "$bootstrap" 2>/dev/null || true; } |
         "$python" -c "import json, sys; s = json.loads(sys.stdin.read() or '{}'); print($1)"
@@ -61,7 +61,7 @@ until_is "a cluster of three that decide together" "len(s.get('voters') or []) =
 echo "== Go produces the departures; a node that leads some of them is killed meanwhile"
 "$flights_go" -bootstrap "$bootstrap" -data "$data" &
 producer=$!
-# Some megabytes of the thirty are there.
+# A few of the 30 MB have been written.
 while kill -0 "$producer" 2>/dev/null; do
     written=$({ cat "$tmp"/1/flights-*/*.log 2>/dev/null || true; } | wc -c)
     [ "$written" -gt 4000000 ] && break

@@ -1,8 +1,8 @@
 #!/bin/bash
-# The flights through Go, Python and Rust.
+# Runs the flights example in Go, Python and Rust.
 # usage: run.sh serve|embedded|HOST:PORT DATA BIN PYTHON FLIGHTS_GO
-# serve: against `wellhead serve`; embedded: one process (the Rust program) opens the broker and listens for the others;
-# HOST:PORT: against that Kafka. Both servers are started on a free port with a data directory of their own, and ended.
+# serve: uses `wellhead serve`. embedded: the Rust program hosts the broker for the others.
+# HOST:PORT: uses that Kafka cluster. The first two start a temporary broker on a free port.
 # REPLAY=1 also reads the departures back with consumer groups and by replay.
 set -euo pipefail
 mode=$1 data=$2 bin=$3 python=$4 flights_go=$5

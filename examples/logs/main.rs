@@ -1,8 +1,7 @@
-//! Log aggregation. `logs follow` reads log files, goes on as they grow, and produces each line
-//! keyed by its file's path, so that the lines of one file stay in order. `logs tail` prints what
-//! arrives, from any other process. `logs rates` counts the lines and the errors of each file and
-//! minute with a program of streams. `logs broker DIR` hosts an embedded broker for all of them and
-//! prints its address.
+//! Log aggregation. `logs follow` follows log files and produces each line keyed by its file's
+//! path, which keeps a file's lines in order. `logs tail` prints the lines from another process.
+//! `logs rates` is a streams application that counts lines and errors per file and minute. `logs
+//! broker DIR` hosts an embedded broker for them and prints its address.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -25,15 +24,14 @@ const USAGE: &str = "usage: logs follow --bootstrap B --topic T [--once] FILE...
        logs rates --bootstrap B --topic T [--count N]
        logs broker DIR";
 
-/// What is an error in a line, in lower case.
+/// The lowercase text that marks a line as an error.
 const BAD: &str = "error|fail|fatal|panic";
-/// How often a file is looked at again once its end was reached.
+/// The poll interval at the end of a file.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
-/// A line longer than this is cut, so that it fits a record.
+/// Longer lines are truncated to fit in a record.
 const LINE_BYTES_MAX: usize = 900_000;
 
-/// One followed file: what was read of it, and the beginning of a line whose end is not written
-/// yet.
+/// A followed file, with its read position and any incomplete last line.
 struct Followed {
     path: PathBuf,
     inode: u64,
@@ -80,7 +78,7 @@ impl Followed {
     }
 }
 
-/// Sends one line; a full queue is waited out, which slows the reading of files and loses nothing.
+/// Sends one line. A full queue blocks, which applies backpressure to the file reader.
 fn send(producer: &Producer, topic: &str, key: &[u8], value: &[u8]) -> Anyhow<()> {
     let record = ProducerRecord::to(topic).key(key).value(value);
     loop {
@@ -91,7 +89,7 @@ fn send(producer: &Producer, topic: &str, key: &[u8], value: &[u8]) -> Anyhow<()
     }
 }
 
-/// Takes the delivery reports that are there; a line that could not be delivered ends the program.
+/// Drains the available delivery reports. A failed delivery is fatal.
 fn reports(producer: &Producer, wait: Duration) -> Anyhow<()> {
     for report in producer.poll_reports(1_000, wait) {
         if let Some(e) = report.error {
@@ -172,7 +170,7 @@ fn tail(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
                         seen += 1;
                     }
                 }
-                // Nobody has followed a file into the topic yet: it is asked for every second.
+                // The topic does not exist yet. The consumer retries every second.
                 Event::Error(e) if e.code == Code::UNKNOWN_TOPIC_OR_PART => {
                     eprintln!("logs: waiting for the topic {topic}");
                 }
@@ -186,8 +184,8 @@ fn tail(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
     Ok(())
 }
 
-/// Lines and errors of each file and minute of arrival, printed anew every second; with a limit
-/// once, when so many lines were counted.
+/// Prints line and error counts per file and minute of arrival, every second. With a limit, prints
+/// once, after counting that many lines.
 fn rates(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
     let b = Builder::new();
     let lines = b.stream(Source::text(topic).key("file", Type::String));
@@ -272,7 +270,7 @@ fn run(args: &[&str]) -> Anyhow<()> {
 fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
     if let Err(e) = run(&args.iter().map(String::as_str).collect::<Vec<_>>()) {
-        // A reader that went away (head, less) is no mistake.
+        // A closed pipe (head, less) is not an error.
         if e.downcast_ref::<std::io::Error>()
             .is_some_and(|e| e.kind() == std::io::ErrorKind::BrokenPipe)
         {

@@ -31,7 +31,7 @@ lines=${said%% *}
 "$bin/logs" tail --bootstrap "$bootstrap" --topic machine-logs --count "$lines" >"$tmp/tailed"
 tail -5 "$tmp/tailed" | cut -c1-160
 [ "$(wc -l <"$tmp/tailed")" -eq "$lines" ] || { echo "tailed $(wc -l <"$tmp/tailed") lines, not $lines"; exit 1; }
-# What a program of streams counts is what grep counts; a line that is no UTF-8 is neither.
+# The streams application's counts must match grep's. Both skip lines with invalid UTF-8.
 "$bin/logs" rates --bootstrap "$bootstrap" --topic machine-logs --count "$lines" >"$tmp/rates"
 sort -rn "$tmp/rates" | head -3
 bad=$(cat "${files[@]}" | iconv -f UTF-8 -t UTF-8 -c | LC_ALL=C.UTF-8 grep -ciE 'error|fail|fatal|panic' || true)

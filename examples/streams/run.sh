@@ -1,7 +1,8 @@
 #!/bin/bash
-# Every example of streams in every language, and the notebook: each checks itself.
+# Runs the streams examples in every language, and the notebook. Each checks its own results.
 # usage: run.sh serve|embedded DATA BIN PYTHON
-# embedded: the broker is in the program's own process; serve: each program has a `wellhead serve` of its own, as they use the same topics.
+# embedded: each example hosts its broker. serve: each gets a separate `wellhead serve`, because
+# they use the same topic names.
 set -euo pipefail
 mode=$1 data=$(realpath "$2") bin=$3 python=$4
 here=$(cd "$(dirname "$0")" && pwd)
@@ -18,7 +19,7 @@ esac
 (cd "$here/go" && for p in wordcount flights account; do go build -o "$tmp/go-$p" "./$p"; done)
 
 passed=0
-# Runs a program; in mode serve with the option and the address of a server.
+# Runs an example. In serve mode, passes the option with a server's address.
 run() {
     local title=$1 option=$2
     shift 2

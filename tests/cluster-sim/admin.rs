@@ -22,7 +22,7 @@ const DELETE: i16 = 6;
 /// Name, partitions, `min.insync.replicas`.
 pub const TOPICS: [(&str, i32, &str); 2] = [("a", 2, "2"), ("b", 1, "1")];
 
-/// Is made and deleted again and again; nobody writes to it.
+/// Repeatedly created and deleted, and never written to.
 const PASSING: &str = "passing";
 
 fn topic(name: &str, partitions: i32, configs: Vec<CreatableTopicConfig>) -> CreateTopicsRequest {
@@ -48,7 +48,7 @@ impl Admin {
         self.made == TOPICS.len()
     }
 
-    /// Makes one topic after the other, however often it has to ask.
+    /// Creates the topics in turn, retrying indefinitely.
     pub fn create(&mut self, world: &mut World) -> Result<(), String> {
         let Some((name, partitions, min_isr)) = TOPICS.get(self.made) else { return Ok(()) };
         if self.line.is_none() {
@@ -90,8 +90,8 @@ impl Admin {
         Ok(())
     }
 
-    /// Asks for another set of replicas for a partition, for the preferred leaders, or for a topic
-    /// to come or go. What becomes of it is seen in the end.
+    /// Requests a reassignment, a preferred leader election, or a topic creation or deletion. The
+    /// outcome is checked at the end of the run.
     pub fn disturb(&mut self, world: &mut World) -> Result<(), String> {
         let nodes = world.machines.len() as u64;
         let slot = world.rng.below(nodes) as usize;

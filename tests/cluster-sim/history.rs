@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, HashMap};
 use wellhead_record::{BatchError, Batches};
 
-/// A record that a producer made up.
+/// A generated record.
 #[derive(Debug, Clone, Copy)]
 pub struct Sent {
     pub producer: usize,
-    /// Its place among the producer's records.
+    /// Its index among the producer's records.
     pub index: u64,
 }
 
@@ -17,12 +17,12 @@ pub struct Sent {
 pub struct Part {
     pub topic: String,
     pub index: i32,
-    /// By offset: the record that everybody must see there.
+    /// The record that every node must expose at each offset.
     seen: Vec<u64>,
     at: HashMap<u64, i64>,
     /// Acknowledged with acks=all, by offset.
     acked: BTreeMap<i64, u64>,
-    /// Who led each leader epoch.
+    /// The leader of each epoch.
     leaders: BTreeMap<i32, usize>,
 }
 

@@ -24,13 +24,13 @@ use wellhead_net::{Address, Server, ServerOptions};
 pub const DATA: &str = "/data";
 /// At the beginning of every run.
 pub const WALL_MS: i64 = 1_700_000_000_000;
-/// Requests under way at an orderly end may take so long.
+/// The time allowed for in-flight requests during a graceful shutdown.
 const CLOSE_GRACE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 struct SimClock {
     mono_ms: AtomicI64,
-    /// What the wall clock is off.
+    /// The wall clock skew.
     skew_ms: AtomicI64,
 }
 impl Clock for SimClock {
@@ -42,12 +42,12 @@ impl Clock for SimClock {
     }
 }
 
-/// What a life's tasks and the world tell each other.
+/// State shared between an incarnation's tasks and the simulation.
 #[derive(Default)]
 struct Shared {
     /// The disk does not sync.
     stuck: AtomicBool,
-    /// How its start went, and its orderly end.
+    /// The results of startup and graceful shutdown.
     started: Mutex<Option<Result<Vec<JoinHandle<()>>, String>>>,
     ended: Mutex<Option<Result<(), String>>>,
 }
@@ -59,7 +59,7 @@ struct Incarnation {
     shared: Arc<Shared>,
     up: bool,
     stopping: bool,
-    /// Last: tasks go before what they use.
+    /// Declared last for drop order: tasks go before the resources that they use.
     runtime: Runtime,
 }
 
@@ -110,8 +110,8 @@ impl Machine {
         write().map_err(|e: std::io::Error| format!("the secret: {e}"))
     }
 
-    /// Starts the process; it is up some steps later. `cluster` is what it joins if it is nobody
-    /// yet.
+    /// Starts the process, which is ready some steps later. A node without an identity joins
+    /// `cluster`.
     pub fn start(
         &mut self,
         seed: u64,
@@ -188,7 +188,7 @@ impl Machine {
         Ok(())
     }
 
-    /// The process is gone, and with the power what was not synced.
+    /// Kills the process. A power loss also discards unsynced data.
     pub fn end(&mut self, power: Option<u64>) {
         if let Some(Incarnation { node, server, shared, runtime, .. }) = self.incarnation.take() {
             // Nothing of what it was doing may reach the disk any more.
@@ -208,7 +208,7 @@ impl Machine {
         (self.paused_until, self.owed_ms, self.stuck_until) = (0, 0, 0);
     }
 
-    /// Begins the orderly end; [`Self::ended`] tells when it is over.
+    /// Begins a graceful shutdown; [`Self::ended`] reports its completion.
     pub fn stop(&mut self) {
         let Some(life) = self.incarnation.as_mut().filter(|l| l.up && !l.stopping) else { return };
         life.stopping = true;
@@ -226,7 +226,7 @@ impl Machine {
         self.incarnation.as_ref().and_then(|l| lock(&l.shared.ended).take())
     }
 
-    /// Time goes on by `ms`, and the process does what is due. An error is why it did not start.
+    /// Advances time by `ms` and runs due tasks. Returns any startup error.
     pub fn step(&mut self, ms: i64, now_ms: i64) -> Result<(), String> {
         self.clock.mono_ms.fetch_add(ms, Ordering::Relaxed);
         let Some(life) = &mut self.incarnation else { return Ok(()) };
@@ -280,7 +280,7 @@ impl Machine {
         self.incarnation.as_ref().is_some_and(|l| l.up && !l.stopping)
             && now_ms >= self.paused_until
     }
-    /// A connection with the node's server; None where nobody listens.
+    /// Connects to the node. Returns `None` if it is not listening.
     pub fn connect(&self) -> Option<ClientEnd> {
         self.incarnation.as_ref().and_then(|l| in_process::connect(&l.name).ok())
     }

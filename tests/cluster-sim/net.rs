@@ -21,11 +21,11 @@ pub fn host(slot: usize) -> String {
 }
 pub const PORT: u16 = 9092;
 
-/// Somebody wants a connection.
+/// A connection attempt.
 pub struct Dialing {
     pub from: usize,
     pub to: Address,
-    /// Dropped where nobody answers at all.
+    /// Dropped if the peer is unreachable.
     pub answer: oneshot::Sender<Result<ClientEnd, NetError>>,
 }
 
@@ -58,7 +58,7 @@ pub fn refused() -> NetError {
     NetError::Io { kind: ErrorKind::ConnectionRefused, reason: "nobody listens there".into() }
 }
 
-/// What is under way in one direction, with the time at which it arrives.
+/// In-flight data in one direction, with arrival times.
 #[derive(Default)]
 struct DeliveryQueue {
     queue: VecDeque<(i64, Bytes)>,
@@ -70,7 +70,7 @@ impl DeliveryQueue {
         self.last = self.last.max(now_ms + rng.below(delay_ms) as i64);
         self.queue.push_back((self.last, bytes));
     }
-    /// Hands over what has arrived. False: nobody takes it any more.
+    /// Delivers due data. Returns false if the receiver is closed.
     fn arrive(
         &mut self,
         now_ms: i64,
@@ -189,7 +189,7 @@ impl Net {
         });
     }
 
-    /// The machine lost its power: nothing that it had sent arrives, and nobody is told.
+    /// Simulates power loss: drops the machine's in-flight data without notifying its peers.
     pub fn silence(&mut self, slot: usize) {
         self.pipes
             .iter_mut()

@@ -46,8 +46,7 @@ impl Offsets {
         (self.line, self.pending, self.coordinator) = (None, PendingRequest::Nothing, None);
     }
 
-    /// It waits for each answer as long as the connection lasts: a commit that it had given up
-    /// could else be written behind a later one.
+    /// Requests never time out, since an abandoned commit could be written after a later one.
     pub fn turn(&mut self, world: &mut World) -> Result<(), String> {
         let topic = world.parts[0].topic.clone();
         if self.pending != PendingRequest::Nothing {
@@ -147,8 +146,7 @@ impl Offsets {
                     self.again();
                     return Ok(());
                 };
-                // Who is cut off, or stood still, may not know yet that another one coordinates the
-                // group.
+                // An isolated or paused node may not know yet that the coordinator has moved.
                 if p.committed_offset < known && world.calm() {
                     return Err(format!(
                         "offset {known} was committed, and machine {slot} says {}",

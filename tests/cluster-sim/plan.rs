@@ -6,20 +6,20 @@ use wellhead_base::env::Rng;
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub nodes: usize,
-    /// How long things go wrong, in milliseconds.
+    /// The duration of the fault phase, in milliseconds.
     pub faults_ms: i64,
-    // Chances in a second, in parts of a thousand.
+    // Probabilities per second, in thousandths.
     pub kills: u64,
     pub power_cuts: u64,
     /// All nodes lose power at once.
     pub blackouts: u64,
     /// A machine stops in the middle of what it writes.
     pub crashes: u64,
-    /// A process stands still for a while.
+    /// A process pauses.
     pub pauses: u64,
     pub isolations: u64,
     pub stuck_disks: u64,
-    /// Orderly ends.
+    /// Graceful shutdowns.
     pub stops: u64,
     /// Partitions move to other nodes, and leaders to those that are preferred.
     pub moves: u64,

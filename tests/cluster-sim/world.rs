@@ -27,9 +27,9 @@ use wellhead_state::image::{METADATA_TOPIC, MetadataImage, Record};
 const QUORUM_TOPIC: &str = "__cluster_quorum";
 /// Until three nodes are one cluster with its topics.
 const BEGIN_MS: i64 = 30_000;
-/// After the faults everything must be whole again within this time.
+/// The cluster must recover within this time after the faults stop.
 const QUIET_MS: i64 = 30_000;
-/// Longer than anybody believes what he last heard.
+/// Longer than any node trusts stale state.
 const CALM_MS: i64 = 4_000;
 /// How much of a log is looked at in one step.
 const LOOK_BYTES: usize = 64 * 1024;
@@ -49,11 +49,11 @@ pub struct World {
     lives: u64,
     cluster: Option<String>,
     producer_ids: BTreeSet<i64>,
-    /// What of each machine's logs was looked at.
+    /// How far each machine's logs have been checked.
     looked: Vec<Vec<i64>>,
-    /// Where each machine's logs ended, and who led as it knew.
+    /// Each machine's log end offsets and its view of the leaders.
     ends: Vec<Vec<(i64, bool)>>,
-    /// When last somebody was cut off or stood still.
+    /// When a node was last isolated or paused.
     disturbed_at: i64,
     disk_faults: disk_faults::DiskFaults,
 }
@@ -94,7 +94,7 @@ impl World {
         *self.marks.entry(what).or_default() += 1;
     }
 
-    /// The whole course: a cluster is made, things go wrong, then nothing does.
+    /// Forms a cluster, injects faults, then lets it recover.
     pub fn run(&mut self) -> Step {
         for m in &self.machines {
             m.trust()?;
@@ -207,7 +207,7 @@ impl World {
         self.trace.line(|| format!("{} end {slot}, power {power}", self.now_ms));
     }
 
-    /// Starts what should run, ends what has failed.
+    /// Starts nodes that are due and stops failed ones.
     fn look_after(&mut self, slot: usize) -> Step {
         let machine = &self.machines[slot];
         if machine.alive() && machine.disk.is_off() {
@@ -299,7 +299,7 @@ impl World {
             Err(format!("producer id {id} was given out twice"))
         }
     }
-    /// Nobody was cut off or stood still for a while.
+    /// Whether no node was isolated or paused recently.
     pub fn calm(&self) -> bool {
         self.now_ms > self.disturbed_at + CALM_MS
     }
@@ -307,7 +307,7 @@ impl World {
     // ---- faults ----
 
     fn go_wrong(&mut self, admin: &mut Admin) -> Step {
-        // Chances are in thousandths of a second's, and a step has some milliseconds.
+        // Scale the per-second probabilities (in thousandths) to the step length.
         let step = self.plan.step_ms.div_ceil(2);
         let mut happens = |rate: u64| self.rng.below(1_000_000) < rate * step;
         let p = &self.plan;
@@ -383,8 +383,7 @@ impl World {
 
     // ---- checks ----
 
-    /// What a node shows as visible is what everybody else sees there, and nobody else leads in its
-    /// epoch.
+    /// Checks that nodes agree on visible records, and that each epoch has one leader.
     fn look(&mut self, slot: usize) -> Step {
         let Some(node) = self.machines[slot].node().cloned() else { return Ok(()) };
         for (i, part) in self.parts.iter_mut().enumerate() {
@@ -459,7 +458,7 @@ impl World {
         Ok(())
     }
 
-    /// Nothing goes wrong any more: everything must be whole again.
+    /// Stops the faults and requires full recovery.
     fn settle(
         &mut self,
         producers: &mut [Producer],
@@ -474,8 +473,7 @@ impl World {
         while self.now_ms < until {
             self.step()?;
             self.clients(producers, readers, offsets, quiet)?;
-            // All partitions take writes again. From here on nobody makes up more, so that there is
-            // an end.
+            // All partitions accept writes again. Stop generating records so that the run ends.
             quiet = quiet || producers.iter().zip(&before).all(|(p, b)| p.acknowledged > *b);
             if quiet
                 && producers.iter().all(Producer::idle)
@@ -497,7 +495,7 @@ impl World {
         ))
     }
 
-    /// All nodes take part, all replicas are in sync and have the same, and all images are one.
+    /// All nodes are active, all replicas are in sync and identical, and metadata images match.
     fn whole(&self) -> bool {
         let nodes: Vec<_> = self.machines.iter().filter_map(Machine::node).collect();
         if nodes.len() < self.machines.len() {
@@ -558,7 +556,7 @@ impl World {
             && nodes.iter().all(|n| tidy(n))
     }
 
-    /// Prints the batches of all replicas, for who looks at one seed.
+    /// Prints the batches of all replicas, for debugging a seed.
     pub fn show_logs(&self) {
         println!("{}", self.standing().replace(" | ", "\n"));
         for (m, part) in self.machines.iter().flat_map(|m| self.parts.iter().map(move |p| (m, p))) {
@@ -589,7 +587,7 @@ impl World {
         }
     }
 
-    /// How things are, for who reads why a seed failed.
+    /// Describes the cluster state for a failure report.
     fn standing(&self) -> String {
         let of = |m: &Machine| {
             let Some(n) = m.any_node() else { return format!("{}: down", m.slot) };

@@ -8,21 +8,21 @@ use wellhead_cluster_tests::workload::{self, Group, Writer};
 use wellhead_cluster_tests::{STUCK, until};
 use wellhead_wire::messages::{DescribeTopicPartitionsRequest, MetadataRequest, MetadataResponse};
 
-/// How long who gets no answer waits for it.
+/// The timeout for calls that get no response.
 const ASKED: Duration = Duration::from_secs(6);
 /// Enough to fill several batches of each partition.
 const SOME: usize = 3_000;
-/// So long a node that starts again holds back what it knows, for want of news.
+/// How long a restarted node withholds its metadata while it waits for an update.
 const RETURN: Duration = Duration::from_secs(2);
 
-/// What this very node tells a client of Kafka's.
+/// The metadata that this particular node returns to a Kafka client.
 fn told_by(node: &Broker) -> MetadataResponse {
     let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
     until("an answer", || workload::ask(&node.address(), &all, 12))
 }
 
 #[test]
-fn a_node_that_is_back_tells_what_happened_meanwhile() {
+fn a_restarted_node_serves_current_metadata() {
     let mut nodes: Nodes<Broker> = Nodes::start();
     let (_, admin) = workload::together_on_t(&nodes);
     for i in 0..NODES {
@@ -95,7 +95,7 @@ fn each_node_decides_on_its_own_log() {
 }
 
 #[test]
-fn a_node_to_spare_votes_in_the_place_of_one_that_is_gone() {
+fn a_spare_node_replaces_a_lost_voter() {
     let mut nodes: Nodes<Broker> = Nodes::start();
     let admin = workload::admin(&nodes.bootstrap());
     workload::voters(&nodes.life(0).address(), NODES);
@@ -147,7 +147,7 @@ fn all_nodes_come_back_at_other_addresses() {
 }
 
 #[test]
-fn what_no_majority_can_decide_is_not_decided_later() {
+fn a_change_rejected_without_a_quorum_is_not_applied_later() {
     let mut nodes: Nodes<Broker> = Nodes::start();
     workload::together_on_t(&nodes);
     let leads = |i: &usize| nodes.life(*i).node().cluster().expect("a member").is_controller();
@@ -161,7 +161,7 @@ fn what_no_majority_can_decide_is_not_decided_later() {
     let named = told_by(nodes.life(left)).controller_id;
     assert!(named >= 0, "Kafka's clients are told where to ask all the same");
     assert!(alone.voters(ASKED).is_err(), "who votes is said by a leader, and there is none");
-    // Where the end of the time cuts off a call's last attempt, it says so and promises nothing.
+    // If the deadline interrupts the last attempt, the call reports an unknown outcome.
     let refused = |n: u32| {
         let name = format!("late-{n}");
         let late =
@@ -185,7 +185,7 @@ fn what_no_majority_can_decide_is_not_decided_later() {
 }
 
 #[test]
-fn a_directory_joins_what_its_token_says_or_is_left_alone() {
+fn a_directory_joins_the_cluster_of_its_token_or_is_unchanged() {
     let mut nodes: Nodes<Broker> = Nodes::start();
     workload::together(&nodes);
     let other = tempfile::tempdir().expect("a directory");

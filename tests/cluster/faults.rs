@@ -16,16 +16,16 @@ const SOME: usize = 1_000;
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
-    /// A leader and everybody else hear nothing of each other.
+    /// A leader is isolated in both directions.
     CutOff,
-    /// Its clients and the others hear a leader, and it hears nobody.
+    /// A leader can send but receives nothing.
     Deaf,
-    /// A leader goes on with its clients and does not know that others lead.
+    /// A deposed leader still reaches its clients and is unaware of the failover.
     WithoutController,
     /// So does the controller itself.
     ControllerAlone,
     ControllerStill,
-    /// Nobody but the others can tell a group's members that another has its place.
+    /// Group members can learn of the new coordinator only from the other nodes.
     CoordinatorStill,
     FullDisk,
 }
@@ -57,35 +57,35 @@ impl Cluster {
         Cluster { nodes, admin, writer, group }
     }
 
-    /// The controller, and who leads the first partition.
+    /// The controller and the leader of the first partition.
     fn heads(&self) -> (usize, usize) {
         until("a controller and a leader", || {
-            let told = self.admin.metadata(Some("t"), STUCK).ok()?;
-            let leader = told.topics.first()?.partitions.first()?.leader;
-            Some((usize::try_from(told.controller_id).ok()?, usize::try_from(leader).ok()?))
+            let response = self.admin.metadata(Some("t"), STUCK).ok()?;
+            let leader = response.topics.first()?.partitions.first()?.leader;
+            Some((usize::try_from(response.controller_id).ok()?, usize::try_from(leader).ok()?))
         })
     }
 
     /// Waits until others lead all that this node led.
     fn others_lead(&self, id: usize) {
         until(&format!("others lead what node {id} led"), || {
-            let told = self.admin.metadata(Some("t"), STUCK).ok()?;
-            let partitions = &told.topics.first()?.partitions;
+            let response = self.admin.metadata(Some("t"), STUCK).ok()?;
+            let partitions = &response.topics.first()?.partitions;
             (partitions.len() == workload::PARTITIONS as usize
                 && partitions.iter().all(|p| p.leader >= 0 && p.leader != id as i32))
             .then_some(())
         });
     }
 
-    /// Something happens to a node and is over again: others lead meanwhile, records are written
-    /// and read all the time, and in the end the node is as before.
+    /// Injects and heals a fault. Leadership must fail over, clients must keep making progress, and
+    /// the node must recover.
     fn outlives(&self, what: &str, id: usize, begin: impl FnOnce(), end: impl FnOnce()) {
-        // It has something to lose. A node that was away may have told that all are in sync before
-        // they were, so one election may not be enough.
+        // The node must lead a partition. A returning node may have reported a stale, full ISR, so
+        // one election may not be enough.
         until(&format!("node {id} leads"), || {
             self.admin.elect_leaders(false, None, STUCK).expect("preferred leaders");
-            let told = self.admin.metadata(Some("t"), STUCK).ok()?;
-            told.topics.first()?.partitions.iter().any(|p| p.leader == id as i32).then_some(())
+            let response = self.admin.metadata(Some("t"), STUCK).ok()?;
+            response.topics.first()?.partitions.iter().any(|p| p.leader == id as i32).then_some(())
         });
         let began = Instant::now();
         self.writer.gap();
@@ -156,8 +156,8 @@ impl Cluster {
     }
 
     fn outlives_its_coordinator(&self) {
-        let told = self.admin.describe_groups(&["g"], STUCK).expect("the group");
-        let coordinator = told[0].1.as_ref().expect("its description").coordinator.id;
+        let response = self.admin.describe_groups(&["g"], STUCK).expect("the group");
+        let coordinator = response[0].1.as_ref().expect("its description").coordinator.id;
         let coordinator = usize::try_from(coordinator).expect("a node");
         let process = &self.nodes.life(coordinator - 1).0;
         let go_on = || {

@@ -12,16 +12,16 @@ use wellhead_wire::messages::{
 /// Waits until the node `id` at `address` keeps no client of the topic `t` or of a group.
 pub fn misleads_nobody(address: &str, id: i32) {
     let all = MetadataRequest { topics: None, ..Default::default() };
-    let told = until("it sends changes to another node", || {
-        let told = ask(address, &all, 12)?;
-        assert!(told.controller_id >= 0, "Kafka's clients would wait for a controller");
-        (told.controller_id != id).then_some(told)
+    let response = until("it sends changes to another node", || {
+        let response = ask(address, &all, 12)?;
+        assert!(response.controller_id >= 0, "Kafka's clients would wait for a controller");
+        (response.controller_id != id).then_some(response)
     });
     until("a new client that knows only this node hears of the new leaders at once", || {
-        let told = admin(address).metadata(Some("t"), STUCK).ok()?;
-        told.topics.first()?.partitions.iter().all(|p| p.leader != id).then_some(())
+        let response = admin(address).metadata(Some("t"), STUCK).ok()?;
+        response.topics.first()?.partitions.iter().all(|p| p.leader != id).then_some(())
     });
-    let t = told.topics.iter().filter(|t| t.name.as_deref() == Some("t"));
+    let t = response.topics.iter().filter(|t| t.name.as_deref() == Some("t"));
     for led in t.flat_map(|t| &t.partitions).filter(|p| p.leader_id == id) {
         let partition = led.partition_index;
         let gives_way = |code: i16| (Code(code) == Code::NOT_LEADER_FOR_PARTITION).then_some(());
@@ -49,15 +49,15 @@ fn produced(address: &str, index: i32) -> Option<i16> {
     let partition_data = vec![PartitionProduceData { index, records: None }];
     let topic_data =
         vec![TopicProduceData { name: "t".into(), partition_data, ..Default::default() }];
-    let told = ask(address, &ProduceRequest { acks: 1, topic_data, ..Default::default() }, 9)?;
-    Some(told.responses.first()?.partition_responses.first()?.error_code)
+    let response = ask(address, &ProduceRequest { acks: 1, topic_data, ..Default::default() }, 9)?;
+    Some(response.responses.first()?.partition_responses.first()?.error_code)
 }
 
 /// The code of a fetch, and the end of the log.
 fn fetched(address: &str, partition: i32, fetch_offset: i64) -> Option<(i16, i64)> {
     let partitions = vec![FetchPartition { partition, fetch_offset, ..Default::default() }];
     let topics = vec![FetchTopic { topic: "t".into(), partitions, ..Default::default() }];
-    let told = ask(address, &FetchRequest { topics, ..Default::default() }, 12)?;
-    let told = told.responses.first()?.partitions.first()?;
-    Some((told.error_code, told.high_watermark))
+    let response = ask(address, &FetchRequest { topics, ..Default::default() }, 12)?;
+    let response = response.responses.first()?.partitions.first()?;
+    Some((response.error_code, response.high_watermark))
 }

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::OnceLock;
 
-/// The last number of the address of whoever is no node.
+/// The last octet of the clients' address.
 pub const CLIENTS: usize = 254;
 const INSIDE: &str = "WELLHEAD_FAULTS_INSIDE";
 /// The node whose data directory is a file system of its own, and how large that is.
@@ -40,9 +40,8 @@ fn run(program: &str, args: &[&str]) {
     );
 }
 
-/// Runs the test of this name again within namespaces: true there. Outside it is false, when that
-/// has ended well. A machine that does not let this process make namespaces skips the test and says
-/// so.
+/// Reruns the named test inside namespaces. Returns true inside, and false outside once the inner
+/// run has passed. Reports a skip if namespaces cannot be created.
 ///
 /// # Panics
 /// When the test fails.
@@ -165,7 +164,7 @@ impl Net {
         net
     }
 
-    /// What a command begins with that is to run in this node's network.
+    /// The command prefix for running in this node's network namespace.
     fn within(&self, id: usize) -> Vec<String> {
         vec!["nsenter".into(), format!("--net=/proc/{}/ns/net", self.holders[id - 1].id())]
     }

@@ -9,16 +9,16 @@ use wellhead_broker::Broker;
 /// How many there are; they are numbered from 0, and their ids from 1.
 pub const NODES: usize = 3;
 
-/// One node's life, from its start to its end.
+/// One incarnation of a node.
 pub trait RunningNode: Sized {
     /// Opens `dir` and listens on `listen`; `join` is the address of a node of the cluster.
     fn begin(dir: &Path, id: usize, listen: &str, join: Option<&str>, secret: Option<&str>)
     -> Self;
     /// `HOST:PORT`
     fn address(&self) -> String;
-    /// What the others must know to join.
+    /// The token that other nodes need to join.
     fn secret(&self, dir: &Path) -> String;
-    /// The orderly end.
+    /// Shuts down gracefully.
     fn stop(self);
 }
 
@@ -70,17 +70,17 @@ impl<L: RunningNode> Nodes<L> {
     pub fn life(&self, i: usize) -> &L {
         self.lives[i].as_ref().expect("it runs")
     }
-    /// Takes the node out, for who ends it.
+    /// Removes the node so that the caller can stop it.
     pub fn take(&mut self, i: usize) -> L {
         self.lives[i].take().expect("it runs")
     }
-    /// The node's next life, on the same directory and at another address.
+    /// Restarts the node with the same directory and a new address.
     pub fn elsewhere(&mut self, i: usize) {
         let life = self.begin(i, "127.0.0.1:0");
         self.addresses[i] = life.address();
         self.lives[i] = Some(life);
     }
-    /// The node's next life, on the same directory and at the same address.
+    /// Restarts the node with the same directory and address.
     pub fn again(&mut self, i: usize) {
         let life = self.begin(i, &self.addresses[i]);
         self.lives[i] = Some(life);

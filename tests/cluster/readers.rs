@@ -108,8 +108,8 @@ fn create(admin: &Admin, name: &str, replicas: &[i32], configs: &[(&str, &str)])
 
 fn in_sync(admin: &Admin, topic: &str, isr: usize) {
     until(&format!("{topic} has {isr} replicas in sync"), || {
-        let told = admin.metadata(Some(topic), STUCK).ok()?;
-        let p = told.topics.first()?.partitions.first()?;
+        let response = admin.metadata(Some(topic), STUCK).ok()?;
+        let p = response.topics.first()?.partitions.first()?;
         (p.leader >= 0 && p.isr.len() == isr).then_some(())
     });
 }
@@ -151,9 +151,9 @@ fn a_consumer_reads_in_its_rack_and_goes_on_at_the_leader_when_that_node_stops()
     assert_eq!(read(&c, 100), (1_100..1_200).collect::<Vec<_>>());
 }
 
-/// A consumer that had read what an unclean election lost passed over as much of what came after.
+/// Regression: after an unclean election, a consumer skipped as many records as were truncated.
 #[test]
-fn after_an_unclean_election_a_consumer_goes_on_where_the_logs_part() {
+fn a_consumer_resumes_at_the_divergence_after_an_unclean_election() {
     let mut nodes: Nodes<Racked> = Nodes::start();
     let (bootstrap, admin) = workload::together(&nodes);
     create(&admin, "t", &[3, 2], &[("unclean.leader.election.enable", "true")]);
@@ -170,8 +170,8 @@ fn after_an_unclean_election_a_consumer_goes_on_where_the_logs_part() {
     nodes.take(2).stop();
     nodes.again(1);
     until("node 2 leads", || {
-        let told = admin.metadata(Some("t"), STUCK).ok()?;
-        (told.topics.first()?.partitions.first()?.leader == 2).then_some(())
+        let response = admin.metadata(Some("t"), STUCK).ok()?;
+        (response.topics.first()?.partitions.first()?.leader == 2).then_some(())
     });
     produce(&bootstrap, "t", 200..230);
     assert_eq!(

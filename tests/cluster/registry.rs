@@ -14,7 +14,7 @@ fn registered(url: &str, name: &str) -> i32 {
 }
 
 #[test]
-fn what_one_node_has_confirmed_every_other_knows() {
+fn an_acknowledged_schema_is_visible_on_every_node() {
     let mut nodes: Nodes<Broker> = Nodes::start();
     let (_, admin) = workload::together(&nodes);
     // One of four has no replica.

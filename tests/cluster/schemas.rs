@@ -8,15 +8,15 @@ use wellhead_net::http::{HttpEndpoint, HttpRequest};
 pub fn ask(url: &str, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
     let headers = &[("Content-Type", "application/json")];
     let place = HttpEndpoint::parse(url).expect("an address");
-    let said = place.request(&HttpRequest { method, path, headers, body }, None).ok()?;
-    Some((said.status, String::from_utf8(said.body).expect("text")))
+    let response = place.request(&HttpRequest { method, path, headers, body }, None).ok()?;
+    Some((response.status, String::from_utf8(response.body).expect("text")))
 }
 
 fn schema(name: &str) -> String {
     format!(r#"{{"type":"fixed","name":"{name}","size":1}}"#)
 }
 
-/// Registers the schema of this name under a subject of the same; its id, or what was said instead.
+/// Registers the named schema under a subject of that name. Returns its id or the error.
 pub fn register(url: &str, name: &str) -> Result<i32, String> {
     let body = format!("{{\"schema\":{:?}}}", schema(name));
     let said = ask(url, "POST", &format!("/subjects/{name}/versions"), &body);
@@ -37,8 +37,8 @@ pub fn knows(url: &str, name: &str, id: i32) {
 /// Waits until the registry's topic has a leader and so many replicas in sync.
 pub fn in_sync(admin: &Admin, replicas: usize) -> PartitionMetadata {
     until(&format!("the schemas have {replicas} replicas in sync"), || {
-        let mut told = admin.metadata(Some("_schemas"), STUCK).ok()?;
-        let partition = told.topics.pop()?.partitions.pop()?;
+        let mut response = admin.metadata(Some("_schemas"), STUCK).ok()?;
+        let partition = response.topics.pop()?.partitions.pop()?;
         (partition.leader >= 0 && partition.isr.len() == replicas).then_some(partition)
     })
 }

@@ -25,8 +25,7 @@ use wellhead_wire::messages::DescribeQuorumRequest;
 use wellhead_wire::messages::describe_quorum_request::{PartitionData, TopicData};
 
 pub const PARTITIONS: i32 = 6;
-/// How long clients wait for a node that says nothing. By default that is half a minute, too long
-/// for a test.
+/// The client timeout for an unresponsive node. The default of 30 s is too long for a test.
 const PATIENCE_MS: &str = "4000";
 /// Records that may wait for their acknowledgement: enough to have several batches under way.
 const UNDER_WAY_MAX: usize = 2_000;
@@ -36,8 +35,8 @@ pub fn admin(bootstrap: &str) -> Admin {
         .expect("an admin")
 }
 
-/// Waits until all nodes take part and decide together, so that any one may go. Gives their
-/// addresses, and an admin.
+/// Waits until all nodes are active voters, so that any one may fail. Returns their addresses and
+/// an admin client.
 pub fn together<L: RunningNode>(nodes: &Nodes<L>) -> (String, Admin) {
     let bootstrap = nodes.bootstrap();
     let admin = admin(&bootstrap);
@@ -69,12 +68,12 @@ pub fn voters(address: &str, count: usize) {
     };
     let request = DescribeQuorumRequest { topics: vec![log] };
     until(&format!("{count} nodes vote"), || {
-        let told = ask(address, &request, 2)?;
-        (told.topics.first()?.partitions.first()?.current_voters.len() == count).then_some(())
+        let response = ask(address, &request, 2)?;
+        (response.topics.first()?.partitions.first()?.current_voters.len() == count).then_some(())
     });
 }
 
-/// What this very node answers; a client would ask others, too.
+/// Queries only this node; a client would also try others.
 pub fn ask<R: Request>(address: &str, request: &R, version: i16) -> Option<R::Response> {
     let address = Address::parse(address).expect("an address");
     wellhead_net::runtime().expect("a runtime").block_on(async {
@@ -106,8 +105,8 @@ pub fn create_on(admin: &Admin, name: &str, replicas: i32) {
 /// Waits until every partition of the topic has a leader and `isr` replicas in sync.
 pub fn in_sync(admin: &Admin, topic: &str, isr: usize) {
     until(&format!("{topic} has {isr} replicas in sync"), || {
-        let told = admin.metadata(Some(topic), STUCK).ok()?;
-        let partitions = &told.topics.first()?.partitions;
+        let response = admin.metadata(Some(topic), STUCK).ok()?;
+        let partitions = &response.topics.first()?.partitions;
         let whole = partitions.len() == PARTITIONS as usize
             && partitions.iter().all(|p| p.leader >= 0 && p.isr.len() == isr);
         whole.then_some(())
@@ -134,7 +133,7 @@ struct Acknowledged {
     gap: Duration,
 }
 
-/// Writes numbered records until it is told to end.
+/// Produces numbered records until stopped.
 pub struct Writer {
     acknowledged: Arc<Mutex<Acknowledged>>,
     ends: Arc<AtomicBool>,
@@ -191,7 +190,7 @@ impl Writer {
         std::mem::take(&mut self.acknowledged.lock().gap)
     }
 
-    /// Ends it, and gives where each record was said to be. No error may have reached it.
+    /// Stops the producer and returns the acknowledged offsets. No delivery may have failed.
     pub fn finish(self) -> RecordsByOffset {
         self.ends.store(true, Ordering::Relaxed);
         let sent = self.thread.join().expect("the writer");

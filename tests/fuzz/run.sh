@@ -14,7 +14,7 @@ rm -rf "$TMPDIR"; mkdir -p "$TMPDIR"; trap 'rm -rf "$TMPDIR"' EXIT
 host=$(rustc -vV | sed -n 's/^host: //p')
 flags="--cfg fuzzing -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters"
 flags+=" -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares -Ccodegen-units=4"
-# The one stable toolchain has the sanitizers, behind this door.
+# This enables the sanitizers on the stable toolchain.
 if [ -n "${FUZZ_ASAN:-}" ]; then flags+=" -Zsanitizer=address"; export RUSTC_BOOTSTRAP=1; fi
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/wellhead/target}/fuzz"
 RUSTFLAGS="$flags" cargo build --locked --quiet --release --target "$host" || exit 1
@@ -25,7 +25,7 @@ WELLHEAD_SEEDS="$work/seeds" "$bin/seeds" -runs=0 >"$work/log/seeds" 2>&1 || { c
 run() {
     local t=$1 dir="$work/corpus/$1"
     mkdir -p "$dir" "$work/seeds/$t"
-    # Ten seconds for one input is a hang; a gigabyte is no proportion to any of them.
+    # Ten seconds for one input counts as a hang, and a gigabyte as excessive memory use.
     if "$bin/$t" "$dir" "$work/seeds/$t" -max_total_time="$seconds" ${FUZZ_SEED:+-seed=$FUZZ_SEED} -max_len=8192 -timeout=10 -rss_limit_mb=1024 -print_final_stats=1 \
         -artifact_prefix="$work/artifacts/$t-" >"$work/log/$t" 2>&1; then
         echo "$t: $(sed -n 's/^stat::number_of_executed_units: *//p' "$work/log/$t") inputs"

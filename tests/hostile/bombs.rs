@@ -47,7 +47,7 @@ fn zstd_window(bits: u8) -> Vec<u8> {
     out
 }
 
-/// Lies of a few bytes: sizes that are claimed and never come.
+/// Tiny batches that declare sizes they do not contain.
 fn claims() -> Vec<(&'static str, Vec<u8>)> {
     let with_header = |records: i32, body: &[u8]| {
         let mut packed = Vec::new();
@@ -94,7 +94,7 @@ struct Node {
 }
 
 impl Node {
-    /// Topics that are opened for each reason there is, and one that is not.
+    /// One topic for each reason to decompress, and one that needs no decompression.
     fn start() -> Node {
         let dir = directory();
         let broker = Broker::open(dir.path(), &[]).expect("an open broker");
@@ -151,7 +151,7 @@ impl Node {
             .error_code
     }
 
-    /// The node anew, with `batch` at offset 1 of these topics.
+    /// Restarts the node with `batch` at offset 1 of these topics.
     fn with_stored(self, topics: &[&str], batch: &[u8]) -> Node {
         let mut first = BatchBuilder::new(BuilderOptions::default());
         first.append(1, Some(b"k"), Some(b"v"), NO_HEADERS).expect("room");
@@ -173,7 +173,7 @@ impl Node {
         Node { broker: Broker::open(dir.path(), &[]).expect("an open broker"), dir }
     }
 
-    /// What a consumer is told first of this topic: its records, or an error.
+    /// A consumer's first result from this topic: records or an error.
     fn consume(&self, topic: &str) -> Result<usize, wellhead_client::Error> {
         self.consume_from(topic, 0)
     }
@@ -208,7 +208,7 @@ fn peak_of<T>(f: impl FnOnce() -> T) -> (T, usize) {
 }
 
 #[test]
-fn a_broker_opens_no_bomb_and_a_consumer_neither() {
+fn brokers_and_consumers_reject_compression_bombs() {
     let alone = run_exclusively();
     let node = Node::start();
     let opened = ["opened-compacted", "opened-uncompressed", "opened-gzip", "opened-times"];
@@ -232,13 +232,13 @@ fn a_broker_opens_no_bomb_and_a_consumer_neither() {
             );
         }
     }
-    // What is only passed on is looked through in pieces.
+    // Pass-through batches are validated in chunks.
     let small = bomb(Codec::Zstd, DECOMPRESSED_BATCH_BYTES_MAX + 1);
     for topic in ["not-opened", "append-time"] {
         let (code, peak) = peak_of(|| node.produce(topic, &small));
         assert!(code != 0 && peak < 16 << 20, "{topic}: {code}, {peak} bytes");
     }
-    // One that lies in the log from before it was looked at finds a consumer that looks.
+    // The consumer also rejects a bomb that was stored before the broker validated batches.
     let node = node.with_stored(&["not-opened", "append-time"], &small);
     for topic in ["not-opened", "append-time"] {
         let (read, peak) = peak_of(|| node.consume_from(topic, 1));
@@ -250,7 +250,7 @@ fn a_broker_opens_no_bomb_and_a_consumer_neither() {
 }
 
 #[test]
-fn claims_are_not_believed_by_a_broker_or_a_consumer() {
+fn brokers_and_consumers_do_not_trust_declared_sizes() {
     let _alone = run_exclusively();
     for (what, batch) in claims() {
         let node = Node::start();
@@ -268,9 +268,9 @@ fn claims_are_not_believed_by_a_broker_or_a_consumer() {
     }
 }
 
-/// Many batches of a response, each within its bound: before, all of them were opened at once.
+/// Regression: all batches of a response, each within the limit, were decompressed at once.
 #[test]
-fn many_small_bombs_in_one_answer_are_opened_one_by_one() {
+fn small_bombs_in_one_response_are_decompressed_one_at_a_time() {
     let _alone = run_exclusively();
     let node = Node::start();
     let mut plain =

@@ -137,7 +137,7 @@ fn admin(fake: &Fake) -> Admin {
 }
 
 #[test]
-fn a_cluster_of_a_million_brokers_is_not_believed() {
+fn metadata_with_a_million_brokers_is_rejected() {
     let _alone = run_exclusively();
     let fake = Fake::start(metadata(1_000_000));
     let a = admin(&fake);
@@ -183,7 +183,7 @@ fn leaders_that_lead_back_to_the_same_broker_take_few_connections() {
 }
 
 #[test]
-fn an_answer_that_drips_is_given_up_in_time() {
+fn a_trickling_response_times_out() {
     let _alone = run_exclusively();
     let fake = Fake::start(Arc::new(|h, _| {
         let r = MetadataResponse {

@@ -60,8 +60,7 @@ fn decode(name: &str, version: i16, body: Vec<u8>, what: &str) -> Result<usize, 
     let mut run =
         Decode { body: &body, version, request, outcome: Err(DecodeError::Null), peak: 0 };
     assert!(with_message(name, &mut run), "no message {name}");
-    // A broker is believed a little more than anybody who connects to one: its answers are long by
-    // nature.
+    // Responses get a larger budget than requests, because they are naturally longer.
     let may = if request {
         allowed(body.len())
     } else {
@@ -77,7 +76,7 @@ fn decode(name: &str, version: i16, body: Vec<u8>, what: &str) -> Result<usize, 
 }
 
 #[test]
-fn every_place_of_every_message_in_every_version() {
+fn every_field_of_every_message_is_mutated_in_every_version() {
     let _alone = run_exclusively();
     let (mut lied, mut cut, mut refused) = (0, 0, 0);
     for m in definitions().iter().filter(|m| m.kind == "request" || m.kind == "response") {

@@ -88,7 +88,7 @@ fn filled(dir: &Path) {
 
 /// Reads a topic to its end; what comes must be what was written. The records read.
 fn check(broker: &Broker, topic: &str, story: &str) -> Result<i64, String> {
-    // A client tries again for ever what a storage error stopped, so the log itself is asked first.
+    // Clients retry storage errors indefinitely, so check the log directly first.
     let found = broker.node().partition(topic, 0).map_err(|e| e.to_string())?;
     found.log.offsets().map_err(|e| e.to_string())?;
     let at = broker.embedded_address();
@@ -164,7 +164,7 @@ fn damage(what: &str, path: &Path, victim: &Path, rng: &mut Rng) {
         "cut" => fs::write(path, &bytes[..bytes.len() * 2 / 3]).expect("written"),
         "longer" => fs::write(path, [&bytes[..], &random(rng, 100)].concat()).expect("written"),
         "ones" => fs::write(path, vec![0xff; bytes.len().max(50)]).expect("written"),
-        // A hole: it takes no room on the disk and says that it is a terabyte.
+        // A sparse file of one terabyte.
         "huge" => fs::OpenOptions::new()
             .write(true)
             .open(path)
@@ -187,7 +187,7 @@ fn damage(what: &str, path: &Path, victim: &Path, rng: &mut Rng) {
 }
 
 #[test]
-fn whatever_was_done_to_a_file_the_truth_or_a_clear_error_comes() {
+fn a_tampered_file_yields_correct_data_or_a_clear_error() {
     let alone = run_exclusively();
     let seed: u64 =
         std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_128);
@@ -243,7 +243,7 @@ fn whatever_was_done_to_a_file_the_truth_or_a_clear_error_comes() {
             match open(&dir) {
                 Err(e) => {
                     told += 1;
-                    // It says where to look.
+                    // The error names the location.
                     let parent = name
                         .parent()
                         .and_then(|p| p.file_name())
@@ -272,7 +272,7 @@ fn whatever_was_done_to_a_file_the_truth_or_a_clear_error_comes() {
                     }
                     whole += usize::from(good);
                     told += usize::from(!good);
-                    // An end that is not clean is said; it must come.
+                    // Shutdown may report an error, but must complete.
                     let _ = broker.close();
                 }
             }
@@ -294,7 +294,7 @@ fn whatever_was_done_to_a_file_the_truth_or_a_clear_error_comes() {
 }
 
 #[test]
-fn what_is_made_is_for_its_owner_alone() {
+fn created_files_are_private_to_their_owner() {
     let _alone = run_exclusively();
     let root = directory();
     let dir = root.path().join("data");
@@ -306,7 +306,7 @@ fn what_is_made_is_for_its_owner_alone() {
 }
 
 #[test]
-fn a_partition_that_is_a_link_is_put_aside_and_names_with_paths_in_them_are_refused() {
+fn symlinked_partitions_are_set_aside_and_path_traversal_is_rejected() {
     let _alone = run_exclusively();
     let root = directory();
     let (dir, elsewhere) = (root.path().join("data"), root.path().join("elsewhere"));

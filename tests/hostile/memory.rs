@@ -62,7 +62,7 @@ pub fn allowed(frame: usize) -> usize {
 }
 
 #[test]
-fn the_allocator_counts_what_is_only_asked_for() {
+fn the_allocator_counts_untouched_allocations() {
     let _alone = run_exclusively();
     let ((), n) = peak(|| drop(Vec::<u8>::with_capacity(300 << 20)));
     // A thread of an earlier test may give a little back meanwhile.

@@ -13,16 +13,16 @@ use tokio::net::{TcpListener, TcpStream};
 use wellhead_broker::Broker;
 use wellhead_wire::headers::response_header_version;
 
-/// What is wrong with an answer.
+/// A corruption of a response.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ResponseFault {
-    /// The n-th lie about the n-th place.
+    /// The n-th mutation of the n-th position.
     Place(usize, usize),
     /// Ends after so many bytes, and its length says so.
     Cut(usize),
     /// A byte changed.
     Flip(usize, u8),
-    /// Another request's number.
+    /// A wrong correlation id.
     Correlation,
     /// The length field, and nothing behind it.
     Length(i32),
@@ -44,10 +44,10 @@ struct Plan {
 #[derive(Default)]
 struct State {
     plan: Option<Plan>,
-    /// Lies told since the plan was made, and the last one in words.
+    /// The number of corruptions under this plan, and a description of the last.
     injected: usize,
     what: String,
-    /// The last honest answer of each API: version and body.
+    /// The last unmodified response of each API: version and body.
     seen: BTreeMap<i16, (i16, Vec<u8>)>,
 }
 
@@ -96,40 +96,39 @@ impl Proxy {
         Proxy { state, address, broker, _dir: dir, task }
     }
 
-    /// Where the liar listens.
+    /// The proxy's address.
     pub fn address(&self) -> String {
         self.address.to_string()
     }
-    /// Where the truth is.
+    /// The real broker's address.
     pub fn behind(&self) -> String {
         self.broker.bootstrap_servers()
     }
 
-    /// From now on the next `times` answers of an API are wrong.
+    /// Corrupts the next `times` responses of an API.
     pub fn lie(&self, key: i16, wrong: ResponseFault, times: usize) {
         let mut s = self.state.lock();
         s.plan = Some(Plan { key, wrong, times });
         s.injected = 0;
         s.what.clear();
     }
-    /// Lies told since `lie`, and the last one in words. Ends them.
+    /// Stops corrupting. Returns the number of corruptions and a description of the last.
     pub fn honest(&self) -> (usize, String) {
         let mut s = self.state.lock();
         s.plan = None;
         (s.injected, s.what.clone())
     }
-    /// The last lie.
+    /// The last corruption.
     pub fn words(&self) -> String {
         self.state.lock().what.clone()
     }
-    /// The last honest answers by API: version and body.
+    /// The last unmodified responses by API: version and body.
     pub fn seen(&self) -> BTreeMap<i16, (i16, Vec<u8>)> {
         self.state.lock().seen.clone()
     }
 }
 
-/// The places of an answer, one for each field: of the elements of an array the first one stands
-/// for all.
+/// The mutable positions of a response, one per field. Only an array's first element is used.
 pub fn places(m: &Message, version: i16, body: &[u8]) -> Vec<Mark> {
     let mut out: Vec<Mark> = Vec::new();
     for mark in walk::marks(m, version, body).map(|m| m.0).unwrap_or_default() {
@@ -195,8 +194,8 @@ async fn pass(
     }
 }
 
-/// What goes out instead of an answer, its length field included; nothing ends the connection.
-/// None: the answer as it is.
+/// The replacement frame, including its length. An empty one closes the connection, and `None`
+/// leaves the response unchanged.
 fn changed(
     state: &Mutex<State>,
     definitions: &[Message],

@@ -20,10 +20,10 @@ use wellhead_client::{
 const PATIENCE: Duration = Duration::from_secs(30);
 /// How long the calls of one attempt may take.
 const CALL: Duration = Duration::from_secs(2);
-/// What all lanes together may take at a time. A length that is believed is one of gigabytes.
+/// The memory limit for all lanes together. Trusting a corrupt length would allocate gigabytes.
 const MEMORY_MAX: usize = 400 << 20;
 
-/// What clients are configured with: as ever, but impatient.
+/// The default client configuration with short timeouts.
 const PAIRS: [(&str, &str); 8] = [
     ("reconnect.backoff.ms", "1"),
     ("reconnect.backoff.max.ms", "10"),
@@ -47,7 +47,7 @@ fn next(name: &str) -> String {
     format!("{name}-{}", N.fetch_add(1, Ordering::Relaxed))
 }
 
-/// One use of a client: an error must be one, with a code and words.
+/// One client operation. Any error must have a code and a message.
 type ClientOperation = fn(&Proxy) -> Result<(), Error>;
 
 fn produce(proxy: &Proxy) -> Result<(), Error> {
@@ -120,13 +120,12 @@ fn read_one(c: &Consumer, proxy: &Proxy) -> Result<(), Error> {
         if let Some(e) = last.take_if(|e| {
             proxy.words().starts_with("API 18 ") && e.code == Code::UNSUPPORTED_FEATURE
         }) {
-            // The broker said that it cannot do what a consumer needs, which is believed for as
-            // long as the connection lasts.
+            // The broker advertised no support for a required API. The client caches that per
+            // connection.
             return Err(e);
         }
         if c.assignment().iter().any(|p| *p != TopicPartition::new("abc", 0)) {
-            // The group gave it a partition that there is not. It waits for that one to come, as it
-            // was told.
+            // The group assigned a nonexistent partition, so the consumer waits for it.
             return Err(Error::new(
                 Code::UNKNOWN_PARTITION,
                 format!("assigned {:?}", c.assignment()),
@@ -185,7 +184,7 @@ fn administer(proxy: &Proxy) -> Result<(), Error> {
     first.map_or(Ok(()), Err)
 }
 
-/// A lie, and the client that is told it.
+/// A corruption and the client that receives it.
 struct Case {
     what: &'static str,
     run: ClientOperation,
@@ -212,8 +211,7 @@ fn lane(all: &Arc<Vec<Message>>, stop: &Arc<AtomicBool>) -> (Proxy, std::thread:
     p.send(&ProducerRecord::to("abc").partition(0).value(b"zero")).expect("room");
     assert_eq!(p.flush(PATIENCE), 0);
     let stop = stop.clone();
-    // A lie about an offset may send a consumer to the end of the log: something always comes
-    // behind it.
+    // A corrupt offset may move a consumer to the log end, so keep appending records.
     let feeder = std::thread::spawn(move || {
         while !stop.load(Ordering::SeqCst) {
             let _ = p.send(&ProducerRecord::to("abc").partition(0).value(b"zero"));
@@ -223,7 +221,7 @@ fn lane(all: &Arc<Vec<Message>>, stop: &Arc<AtomicBool>) -> (Proxy, std::thread:
     (proxy, feeder)
 }
 
-/// Every lie about every place of every answer that a use of a client reads.
+/// Every mutation of every field in the responses that an operation reads.
 fn cases(proxy: &Proxy, all: &[Message]) -> Vec<Case> {
     let mut out = Vec::new();
     let mut done = BTreeSet::<i16>::new();
@@ -272,7 +270,7 @@ fn told(proxy: &Proxy, case: &Case) -> (bool, Option<Error>) {
     if let Err(e) = &first {
         assert!(!e.message().is_empty() && e.code != Code::NO_ERROR, "{what}: {e:?}");
         let until = Instant::now() + PATIENCE;
-        // A new client of a broker that is honest again, at once.
+        // Once responses are valid again, a new client works immediately.
         while let Err(again) = (case.run)(proxy) {
             assert!(
                 Instant::now() < until,
@@ -286,7 +284,7 @@ fn told(proxy: &Proxy, case: &Case) -> (bool, Option<Error>) {
 
 /// `WELLHEAD_HOSTILE=n` takes every n-th case (1: all of them), from one that the seed says.
 #[test]
-fn a_lying_broker_gets_errors_and_an_honest_one_works_again() {
+fn clients_report_corrupt_responses_and_recover() {
     let alone = run_exclusively();
     let every: usize =
         std::env::var("WELLHEAD_HOSTILE").ok().and_then(|s| s.parse().ok()).unwrap_or(10);

@@ -29,13 +29,13 @@ use wellhead_wire::{Request, Writer};
 
 /// Longer than any answer that is not asked to wait; a busy machine is not a failure.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How long an answer is waited for whose lie made it wait.
+/// How long to wait for a response that a mutation has delayed.
 const SHORT: Duration = Duration::from_millis(20);
 
-/// Frames under way at a time.
+/// The maximum number of in-flight frames.
 const TOGETHER: usize = 12;
 
-/// What became of a frame.
+/// The outcome of a frame.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Clone, Copy)]
 enum Outcome {
     Answered,
@@ -237,20 +237,20 @@ fn served(node: &Node, all: &[Message]) -> Vec<(Message, i16)> {
     out
 }
 
-/// Whether a request may wait for long because of this lie: it asks to.
+/// Whether this mutation makes the request specify a long wait.
 fn asks_to_wait(path: &str) -> bool {
     let field = path.rsplit('.').next().unwrap_or("");
     field.ends_with("Ms") || field.starts_with("MinBytes")
 }
 
 #[test]
-fn every_lie_is_answered_or_ends_its_connection() {
+fn every_mutated_request_gets_a_response_or_a_disconnect() {
     let alone = run_exclusively();
     let logged = log::capture();
     let node = node();
     let definitions = definitions();
     let requests = served(&node, &definitions);
-    // Everything once as it should be, so that what is made once is there.
+    // Warm up with valid requests, so that one-time initialization is done.
     let rt = runtime();
     for (m, version) in &requests {
         let frame =
@@ -265,8 +265,8 @@ fn every_lie_is_answered_or_ends_its_connection() {
         let (places, _) = marks(m, *version, &body).expect("what was built can be walked");
         let mut frames = Vec::new();
         for place in &places {
-            // Lies about lengths are the decoder's affair, which has seen them all; here they and
-            // the integers go on behind it.
+            // The decoder tests cover all length mutations. Here, lengths and integers reach the
+            // handlers.
             for lie in lies(&body, place) {
                 frames.push((
                     lie.what,
@@ -486,7 +486,7 @@ fn many_small_elements_through_the_handlers() {
     }
 }
 
-/// What a member says of itself is kept as long as the member, with its session of half an hour.
+/// Member metadata is retained for the member's session, which lasts half an hour.
 #[test]
 fn members_of_groups_keep_little_memory() {
     let _alone = run_exclusively();

@@ -10,7 +10,7 @@ pub fn definitions() -> Vec<Message> {
     schema::read_folder(&dir).into_iter().filter(|m| !m.valid.is_empty()).collect()
 }
 
-/// What stands at a place of a message.
+/// The kind of value at a position in a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// A length or count of 16 or 32 bits, -1 for null.
@@ -153,7 +153,7 @@ impl Build<'_> {
     }
 }
 
-/// The places of a body that is right; None when it is not one of `m` in `version`. Also where it ends.
+/// The mutable positions and the end of a valid body. `None` if it is not `m` in `version`.
 pub fn marks(m: &Message, version: i16, body: &[u8]) -> Option<(Vec<Mark>, usize)> {
     let mut w =
         Walk { m, version, flexible: version >= m.flexible_from, body, at: 0, marks: Vec::new() };
@@ -279,7 +279,7 @@ impl Walk<'_> {
     }
 }
 
-/// The same bytes with another value at a place.
+/// The same bytes with one value replaced.
 #[derive(Debug, Clone)]
 pub struct Mutation {
     pub what: String,
@@ -290,8 +290,9 @@ fn replaced(b: &[u8], at: usize, len: usize, by: &[u8]) -> Vec<u8> {
     [&b[..at], by, &b[at + len..]].concat()
 }
 
-/// Everything that a peer may say at a place instead: for lengths {-2, -1, 0, 1, 2^15-1, 2^31-1, more than remains, an overlong
-/// varint}, for integers their ends, for strings what is not UTF-8, for tags unknown, doubled and unordered ones.
+/// The mutations of a position. Lengths: -2, -1, 0, 1, 2^15-1, 2^31-1, more than remains, and an
+/// overlong varint. Integers: their extremes. Strings: invalid UTF-8. Tags: unknown, duplicate and
+/// unordered.
 pub fn lies(body: &[u8], mark: &Mark) -> Vec<Mutation> {
     let mut out = Vec::new();
     let mut lie = |what: String, by: &[u8]| {

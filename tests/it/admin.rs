@@ -47,7 +47,7 @@ fn figures(page: &str) -> BTreeMap<&str, f64> {
 }
 
 #[test]
-fn metrics_tell_of_topics_groups_and_requests() {
+fn metrics_cover_topics_groups_and_requests() {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = open(dir.path());
     let at = broker.admin_addr().expect("it was asked for");
@@ -134,7 +134,7 @@ fn new(name: &str, partitions: i32) -> NewTopic {
 }
 
 #[test]
-fn the_admin_port_answers_what_it_knows_and_refuses_the_rest() {
+fn the_admin_port_serves_known_routes_and_rejects_others() {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = open(dir.path());
     let at = broker.admin_addr().expect("it was asked for");

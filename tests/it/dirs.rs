@@ -203,7 +203,7 @@ fn a_missing_directory_takes_its_own_partitions_out_of_service_and_no_others() {
 /// Each row does something to a directory that was used (and one beside it), which then must not
 /// open, with these words.
 #[test]
-fn what_is_refused_is_said_and_left_as_it_was() {
+fn a_rejected_directory_is_reported_and_unchanged() {
     type Case = (
         &'static str,
         fn(&Path, &Path),

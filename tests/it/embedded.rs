@@ -72,7 +72,7 @@ fn numbers(range: std::ops::Range<u64>) -> Vec<(i64, u64)> {
 }
 
 #[test]
-fn a_group_goes_on_where_it_was_after_a_restart() {
+fn a_group_resumes_after_a_restart() {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = open(dir.path());
     produce(&broker.bootstrap_servers(), "t", 0, 1000, &[]);

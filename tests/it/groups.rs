@@ -65,7 +65,7 @@ impl SharedProgress {
     }
 }
 
-/// A consumer in a thread, until it is told to leave.
+/// A consumer that runs in a thread until stopped.
 struct Member {
     leave: Arc<AtomicBool>,
     thread: JoinHandle<()>,
@@ -78,11 +78,11 @@ impl Member {
         pairs: Vec<(&'static str, String)>,
     ) -> Self {
         let (board, leave) = (board.clone(), Arc::new(AtomicBool::new(false)));
-        let told = leave.clone();
+        let should_leave = leave.clone();
         let thread = std::thread::spawn(move || {
             let c = Consumer::new(pairs).expect("a consumer");
             c.subscribe(&["t"]).expect("subscribe");
-            while !told.load(Ordering::SeqCst) {
+            while !should_leave.load(Ordering::SeqCst) {
                 let events = c.poll(500, std::time::Duration::from_millis(50)).expect("poll");
                 let mut seen = board.seen.lock().expect("the board");
                 for e in events {
@@ -198,7 +198,7 @@ fn members_come_and_go_and_every_record_is_read_once() {
 }
 
 #[test]
-fn a_static_member_comes_back_to_what_it_had() {
+fn a_static_member_regains_its_assignment() {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = open(dir.path());
     let admin = create(&broker);
@@ -241,7 +241,7 @@ fn an_administrator_moves_and_deletes_a_group() {
     let board = Arc::new(SharedProgress::default());
     let a = Member::start("a", &board, pairs(&broker, "g", &[]));
     board.wait_for_records(300);
-    // Nobody moves the offsets of a group that lives.
+    // An active group's offsets cannot be altered.
     let at = |offset| {
         (0..PARTITIONS).map(|p| TopicPartition::new("t", p).at(offset)).collect::<Vec<_>>()
     };
@@ -294,10 +294,10 @@ impl Raw {
     }
 }
 
-/// A leader that could not read what another member wants gave up, joined again, and so on for as
-/// long as that member stayed: the group stood still.
+/// Regression: a leader that could not decode a member's subscription kept rejoining, which stalled
+/// the group until that member left.
 #[test]
-fn a_member_whose_subscription_cannot_be_read_gets_nothing_and_holds_up_nobody() {
+fn an_undecodable_subscription_gets_no_partitions_and_blocks_no_member() {
     let garbage: &[&[u8]] = &[
         b"",
         b"\0",
@@ -361,7 +361,7 @@ fn a_member_whose_subscription_cannot_be_read_gets_nothing_and_holds_up_nobody()
             let got = wellhead_client::assignor::decode_assignment(&synced.assignment)
                 .expect("an assignment");
             assert!(got.is_empty(), "{strategy}, {i}: {got:?}");
-            // The others go on, and nobody asks for another round.
+            // The others continue without another rebalance.
             produce(&broker, 10);
             board.wait_for_records((i + 1) * 10 * PARTITIONS as usize);
             let beat = HeartbeatRequest {

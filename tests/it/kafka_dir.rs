@@ -90,7 +90,7 @@ fn kafkas_records() -> Vec<(i64, i64, i32, String, String, String)> {
 }
 
 #[test]
-fn everything_in_it_is_served_and_goes_on() {
+fn a_kafka_directory_is_readable_and_writable() {
     let dir = kafkas();
     for round in 0..3 {
         let broker = Broker::open(dir.path(), &[]).expect("the directory opens");
@@ -166,7 +166,7 @@ fn everything_in_it_is_served_and_goes_on() {
 }
 
 #[test]
-fn what_cannot_be_served_is_said_and_nothing_is_touched() {
+fn unsupported_data_is_reported_and_unchanged() {
     let dir = kafkas();
     let refused = |properties: &[(&str, &str)]| {
         let properties: Vec<(String, String)> =
@@ -176,8 +176,7 @@ fn what_cannot_be_served_is_said_and_nothing_is_touched() {
     };
     let e = refused(&[("node.id", "2")]);
     assert!(e.message().contains("node.id=1"), "{e}");
-    // Kafka noted an aborted transaction; a reader of committed records would have to be told of
-    // it.
+    // Kafka recorded an aborted transaction, which `read_committed` fetches would have to report.
     let index = dir.path().join("orders-0/00000000000000000000.txnindex");
     std::fs::write(&index, [0; 34]).expect("a transaction index");
     let e = refused(&[]);

@@ -52,7 +52,7 @@ fn produce(bootstrap: &str, records: usize) {
 }
 
 #[test]
-fn what_was_counted_under_another_group_goes_on() {
+fn an_application_resumes_from_its_legacy_group() {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = open(dir.path());
     let bootstrap = broker.bootstrap_servers();

@@ -141,8 +141,8 @@ fn a_word_count_goes_on_after_a_restart_and_counts_nothing_twice() {
     broker.close().expect("a clean stop");
 }
 
-/// A second process of a program takes over some of its tasks, and gives them back: rows move by
-/// topics meanwhile, and nothing is lost or counted twice.
+/// A second instance takes over some tasks and returns them. Meanwhile rows are repartitioned
+/// through topics, without loss or duplicates.
 #[test]
 fn tasks_are_shared_with_a_second_process_and_come_back() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -232,10 +232,10 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
     broker.close().expect("a clean stop");
 }
 
-/// What lies in several partitions when a program starts is worked off in the order of event time,
-/// so that nothing is late where rows of all partitions meet.
+/// A backlog in several partitions is processed in event-time order, so no row is late where the
+/// partitions merge.
 #[test]
-fn a_backlog_of_several_partitions_is_read_as_it_happened() {
+fn a_backlog_is_read_in_event_time_order() {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = open(dir.path());
     let bootstrap = broker.bootstrap_servers();

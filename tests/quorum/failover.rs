@@ -6,14 +6,14 @@ use crate::trace::Trace;
 use crate::world::{Step, World};
 use wellhead_quorum::QuorumTiming;
 
-/// How the leader goes.
+/// How the leader stops.
 #[derive(Debug, Clone, Copy)]
 enum End {
-    /// Killed, and the others are told: its port refuses.
+    /// Killed; its peers detect refused connections.
     Told,
-    /// Killed, and nobody looks at its port.
+    /// Killed; its peers do not probe its port.
     Killed,
-    /// Without power: nobody answers.
+    /// Powered off, and so unresponsive.
     Silent,
     /// It hands over first.
     Orderly,

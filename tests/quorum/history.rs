@@ -8,19 +8,19 @@ use wellhead_record::{BatchRef, crc32c};
 
 #[derive(Debug, Default)]
 pub struct History {
-    /// By the offset of a batch: a figure of its bytes.
+    /// The digest of each batch, by base offset.
     batches: BTreeMap<i64, u64>,
-    /// By the offset behind a batch: a figure of everything up to there.
+    /// The digest of the log prefix, by batch end offset.
     images: BTreeMap<i64, u64>,
     /// Proposals, by their numbers: where they are.
     values: BTreeMap<u64, i64>,
     refused: BTreeSet<u64>,
-    /// Who led a term, by the voter's number.
+    /// The leader of each term, by voter id.
     leaders: BTreeMap<u64, u64>,
     pub end: i64,
     pub acknowledged: u64,
     pub repairs: u64,
-    /// The first promise that was broken.
+    /// The first invariant violation.
     pub broken: Option<String>,
 }
 
@@ -39,7 +39,7 @@ impl History {
         self.broken.get_or_insert(what);
     }
 
-    /// What a batch at this offset must be, for those who look into the files.
+    /// The expected batch at this offset, for checking the files.
     pub fn is(&self, offset: i64, bytes: &[u8]) -> bool {
         self.batches.get(&offset) == Some(&figure(0, bytes))
     }
@@ -114,7 +114,7 @@ fn proposal(batch: &BatchRef<'_>) -> (u64, Option<i64>) {
     (number(0).unwrap_or(u64::MAX), number(8).map(|at| at as i64))
 }
 
-/// One machine's image: where it is, and a figure of all that it has replayed.
+/// One machine's image: its offset and a digest of everything replayed.
 pub struct Model {
     pub who: String,
     pub history: Shared,

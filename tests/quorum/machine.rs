@@ -43,13 +43,13 @@ pub struct Incarnation {
     dir: LogDir,
     pub metadata: Arc<PartitionLog>,
     pub wire: Arc<Wire>,
-    /// Held by who decides.
+    /// Held while deciding a proposal.
     pub turn: Arc<tokio::sync::Mutex<()>>,
     /// The disk does not sync.
     pub stuck: Arc<AtomicBool>,
     /// The disk has failed.
     pub failed: Arc<AtomicBool>,
-    /// Last: tasks go before what they use.
+    /// Declared last for drop order: tasks go before the resources that they use.
     pub runtime: Runtime,
 }
 
@@ -95,7 +95,7 @@ impl Machine {
         self.move_on();
     }
 
-    /// Its next life is where nobody looks for it yet.
+    /// The next incarnation gets an address that its peers do not know yet.
     pub fn move_on(&mut self) {
         self.moved += 1;
         let host = format!("sim-{}-{}", self.slot, self.moved);
@@ -210,7 +210,7 @@ impl Machine {
         Ok(())
     }
 
-    /// The process is gone, and with the power what was not synced.
+    /// Kills the process. A power loss also discards unsynced data.
     pub fn end(&mut self, power: Option<u64>) {
         if let Some(Incarnation { quorum, image, dir, metadata, runtime, .. }) =
             self.incarnation.take()

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn voters_keep_their_promises() {
+    fn quorum_invariants_hold() {
         seeds::note_panics();
         let (failed, met) = seeds::sweep(&quietly, 0, 20, 2, false);
         assert!(failed.is_empty(), "{failed:?}");

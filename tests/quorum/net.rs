@@ -17,7 +17,7 @@ use wellhead_quorum::{Member, Peers};
 pub struct Packet {
     pub from: usize,
     pub to: usize,
-    /// Of the question; unique over all lives.
+    /// The request id, unique across incarnations.
     pub id: u64,
     pub payload: Payload,
 }
@@ -27,11 +27,11 @@ pub enum Payload {
     /// With the host that the sender looks for it on.
     Request(Bytes, String),
     Response(Bytes),
-    /// Nobody listens there.
+    /// Connection refused.
     Refused,
 }
 
-/// One life's end of the network.
+/// One incarnation's network endpoint.
 pub struct Wire {
     pub me: usize,
     pub out: Mutex<Vec<Packet>>,
@@ -48,7 +48,7 @@ impl Wire {
             next: AtomicU64::new(life << 32),
         }
     }
-    /// An answer that nobody waits for any more is nothing.
+    /// Responses to abandoned requests are dropped.
     pub fn answered(&self, id: u64, answer: io::Result<Bytes>) {
         if let Some(to) = lock(&self.waiting).remove(&id) {
             let _ = to.send(answer);
@@ -79,7 +79,7 @@ impl Peers for Wire {
     }
 }
 
-/// What is under way.
+/// The in-flight messages.
 #[derive(Default)]
 pub struct Net {
     under_way: BTreeMap<(i64, u64), Packet>,

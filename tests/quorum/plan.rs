@@ -6,12 +6,12 @@ use wellhead_quorum::QuorumTiming;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// How long things go wrong, in milliseconds.
+    /// The duration of the fault phase, in milliseconds.
     pub faults_ms: i64,
     /// Machines; the first `voters` of them vote at the beginning, the others learn.
     pub machines: usize,
     pub voters: usize,
-    // Chances in a second, in parts of a thousand.
+    // Probabilities per second, in thousandths.
     pub kills: u64,
     pub power_cuts: u64,
     /// All machines lose power at once.
@@ -32,7 +32,7 @@ pub struct Plan {
     pub lost: u64,
     pub doubled: u64,
     pub delay_ms: u64,
-    /// A dead process refuses connections; otherwise nobody answers.
+    /// Whether a dead process refuses connections instead of timing out.
     pub refuses: bool,
     // Work.
     pub step_ms: u64,

@@ -10,7 +10,7 @@ use wellhead_base::bugs::{self, Bug};
 
 /// A deliberate bug must be found within so many seeds.
 const BUG_SEEDS: u64 = 200;
-/// Every so manieth seed is run twice, to see that it repeats.
+/// Every n-th seed runs twice to check determinism.
 const REPEAT: u64 = 20;
 
 thread_local! {
@@ -21,14 +21,14 @@ pub fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
     m.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What happened how often, so that a run shows which rare things it met.
+/// Event counts, which show the rare cases that a run covered.
 pub type Marks = BTreeMap<&'static str, u64>;
 
 /// How a seed went.
 #[derive(Debug)]
 pub struct Run {
     pub result: Result<(), String>,
-    /// A figure of its whole course.
+    /// A digest of the whole run.
     pub digest: u64,
     pub marks: Marks,
 }

@@ -14,15 +14,15 @@ use wellhead_log::ReadUpTo;
 use wellhead_quorum::{CommittedBatch, Member, MetadataBatch, Propose, QuorumError};
 use wellhead_record::Batches;
 
-/// After the faults the voters must be whole again within this time.
+/// The voters must recover within this time after the faults stop.
 const QUIET_MS: i64 = 30_000;
 /// A change of members that has not ended after this is asked for again.
 const CHANGE_MS: i64 = 3_000;
 
-/// How a voter answers what it could not read or believe.
+/// A voter's response to an undecodable or invalid request.
 const MALFORMED: [u8; 3] = [wellhead_quorum::VERSION, 255, 2];
 
-/// What a task in a machine's process says to the world.
+/// An event that a machine's task reports to the simulation.
 enum TaskEvent {
     Proposed(u64, Result<CommittedBatch, QuorumError>),
     Changed(Result<(), QuorumError>),
@@ -77,7 +77,7 @@ impl World {
         }
     }
 
-    /// The whole course: a quorum is made, things go wrong, then nothing does.
+    /// Forms a quorum, injects faults, then lets it recover.
     pub fn run(&mut self) -> Step {
         for slot in 0..self.machines.len() {
             self.start(slot, slot == 0)?;
@@ -202,7 +202,7 @@ impl World {
         }
     }
 
-    /// Starts what should run, ends what has failed, notes who leads.
+    /// Starts voters that are due, stops failed ones and records the leader.
     fn look_after(&mut self, slot: usize) -> Step {
         let now = self.now_ms;
         let machine = &self.machines[slot];
@@ -290,8 +290,8 @@ impl World {
     }
 
     fn listen(&mut self) {
-        let said = std::mem::take(&mut *lock(&self.task_events));
-        for one in said {
+        let pending_events = std::mem::take(&mut *lock(&self.task_events));
+        for one in pending_events {
             match one {
                 TaskEvent::Proposed(value, done) => {
                     self.trace.line(|| format!("{} proposal {value}: {done:?}", self.now_ms));
@@ -353,7 +353,7 @@ impl World {
             quorum.set_voters(voters).await
         };
         life.runtime.spawn(async move {
-            // Who gives up must not go on with what was wanted then.
+            // An abandoned change must not continue with its outdated target.
             if let Ok(done) =
                 tokio::time::timeout(Duration::from_millis(CHANGE_MS as u64), all).await
             {
@@ -372,7 +372,7 @@ impl World {
         if self.healing.is_some() || self.damage() {
             return;
         }
-        // Chances are in thousandths of a second's, and a step has some milliseconds.
+        // Scale the per-second probabilities (in thousandths) to the step length.
         let step = self.plan.step_ms.div_ceil(2);
         let mut happens = |rate: u64| self.rng.below(1_000_000) < rate * step;
         let p = &self.plan;
@@ -514,7 +514,7 @@ impl World {
         self.trace.line(|| format!("{} leave {slot}", self.now_ms));
     }
 
-    /// Nothing goes wrong any more: all machines must come to the same end.
+    /// Stops the faults and requires all machines to converge.
     fn settle(&mut self) -> Step {
         self.trace.line(|| format!("{} quiet", self.now_ms));
         self.net.cut.clear();
@@ -531,7 +531,7 @@ impl World {
                 && history.acknowledged > acknowledged
                 && self.members_are_right()
             {
-                // They take proposals again. From here on nobody asks, so that there is an end.
+                // The quorum accepts proposals again. Stop proposing so that the run ends.
                 (quiet_since, self.propose_at) = (Some(self.now_ms), i64::MAX);
             }
             acknowledged = acknowledged.min(history.acknowledged);

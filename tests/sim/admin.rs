@@ -48,7 +48,7 @@ impl Admin {
             broken(format!("the producer id {id} was given out twice"))
         }
     }
-    /// Nobody knows whether it is there.
+    /// The topic's existence is unknown.
     pub fn is_unsure(&self, topic: &str) -> bool {
         self.topics
             .get(topic)

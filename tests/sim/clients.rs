@@ -19,7 +19,7 @@ use wellhead_wire::messages::*;
 pub const PRODUCE: i16 = 9;
 pub const FETCH: i16 = 12;
 
-/// What happened how often, so that a run shows which rare things it met.
+/// Event counts, which show the rare cases that a run covered.
 #[derive(Debug, Default, Clone)]
 pub struct Marks(pub BTreeMap<&'static str, u64>);
 impl Marks {
@@ -124,7 +124,7 @@ impl Sim {
             self.step = step;
             self.recovering(Self::one_step)?;
         }
-        // The end: everything works again, nobody waits, all is read.
+        // Finally, clear the faults, drain pending requests and read everything.
         self.recovering(|s| {
             s.calm();
             Ok(())
@@ -144,7 +144,7 @@ impl Sim {
         }
     }
 
-    /// The node comes back, and everybody looks at what it has.
+    /// Restarts the node and verifies its state.
     fn come_back(&mut self) -> Step {
         self.chaos_until = None;
         for _ in 0..20 {
@@ -293,7 +293,7 @@ impl Sim {
             80..=83 if self.world.plan.admin => self.admin_step()?,
             84..=86 if self.world.plan.checkpoints => {
                 self.marks.hit("checkpoints");
-                // It may fail under chance's hands; the next one does it then.
+                // An injected fault may fail this attempt; the next one then does the work.
                 let node = self.world.node().clone();
                 let _ = node.dirs.checkpoint();
                 self.world.check_on()?;
@@ -376,7 +376,7 @@ impl Sim {
                 };
                 if plan.full {
                     chaos.capacity = Some(self.world.disk.bytes() + self.world.rng.below(3_000));
-                    // Refusals for want of room are no surprise from here on.
+                    // Disk-full errors are expected from here on.
                     self.world.tainted = true;
                 }
                 self.marks.hit("disks in trouble");
@@ -433,7 +433,7 @@ impl Sim {
         Ok(())
     }
 
-    /// Nobody waits any more.
+    /// Drains all pending requests.
     fn drain(&mut self) -> Step {
         for round in 0.. {
             let mut due = 0;

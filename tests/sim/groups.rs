@@ -19,7 +19,7 @@ const MEMBERS: usize = 2;
 
 #[derive(Debug, Default)]
 struct Committed {
-    /// The largest that was acknowledged or told by the group.
+    /// The highest offset that was acknowledged or fetched.
     known: Option<i64>,
     tried: BTreeSet<i64>,
 }
@@ -232,7 +232,7 @@ impl GroupsClient {
         Ok(())
     }
 
-    /// An answer to one of ours, or to nobody's.
+    /// Handles a response, which may match none of our requests.
     pub fn answered(
         &mut self,
         world: &mut World,
@@ -330,12 +330,12 @@ impl GroupsClient {
                 ..Default::default()
             };
             let request = OffsetFetchRequest { groups: vec![g], ..Default::default() };
-            let mut told = None;
+            let mut response = None;
             for _ in 0..500 {
                 let r = world.call(8, &request)?;
                 let code = Code(r.groups[0].error_code);
                 if code == Code::NO_ERROR {
-                    told = Some(r);
+                    response = Some(r);
                     break;
                 }
                 if world.tainted || world.disk.chaos_errors() > 0 {
@@ -346,10 +346,10 @@ impl GroupsClient {
                 }
                 world.tick(5)?;
             }
-            let Some(told) = told else {
+            let Some(response) = response else {
                 return broken(format!("the offsets of {group} cannot be fetched"));
             };
-            for (p, t) in mine.iter().zip(&told.groups[0].topics) {
+            for (p, t) in mine.iter().zip(&response.groups[0].topics) {
                 let c = self.committed.entry((group, *p)).or_default();
                 let got = Some(t.partitions[0].committed_offset).filter(|o| *o >= 0);
                 let name = parts[*p].name();

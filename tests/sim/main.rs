@@ -24,7 +24,7 @@ use wellhead_base::bugs;
 const STUCK: Duration = Duration::from_secs(300);
 /// A deliberate bug must be found within so many seeds.
 const BUG_SEEDS: u64 = 200;
-/// Every so manieth seed is run twice, to see that it repeats.
+/// Every n-th seed runs twice to check determinism.
 const REPEAT: u64 = 50;
 const STEPS: u64 = 500;
 
@@ -75,7 +75,7 @@ thread_local! {
     static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
-/// One seed to its end: the figure of its trace, what happened, and what was broken.
+/// Runs one seed. Returns its trace digest, events and any violation.
 fn run(
     seed: u64,
     steps: u64,

@@ -13,8 +13,7 @@ use wellhead_record::{BatchError, Batches};
 /// A broken invariant, in words.
 pub type Checked<T = ()> = Result<T, String>;
 
-/// One record that a client made up. Its number travels in a header, and everything else follows
-/// from the number.
+/// A generated record. A header carries its number, from which everything else is derived.
 #[derive(Debug, Clone)]
 pub struct Sent {
     pub part: usize,
@@ -60,7 +59,7 @@ pub struct StateBeforeFetch {
     pub start: i64,
 }
 
-/// What a fetch said of a partition.
+/// The fetch result for a partition.
 #[derive(Debug, Clone)]
 pub struct Page {
     pub asked: i64,
@@ -86,8 +85,7 @@ pub struct Part {
     pub shrinks: bool,
     /// A power cut whose loss is not settled yet.
     pub cut: bool,
-    /// A bit of its log flipped: what is served must be right all the same, and what is missing
-    /// must be told.
+    /// A bit in the log flipped. Served records must still be correct, and losses must be reported.
     pub rotten: bool,
     /// Its topic is there.
     pub alive: bool,
@@ -95,14 +93,14 @@ pub struct Part {
     acked: BTreeMap<i64, u64>,
     /// Acknowledged with acks=1: a power cut may take it.
     appended: BTreeMap<i64, u64>,
-    /// Read by somebody.
+    /// Records that a consumer has read.
     seen: BTreeMap<i64, u64>,
     /// Known records that a complete reading did not find any more.
     /// With the first request that cannot find them.
     gone: BTreeMap<i64, u64>,
     /// Where an idempotent producer's record is.
     at: HashMap<u64, i64>,
-    /// The highest high watermark that anybody was told.
+    /// The largest high watermark in any response.
     pub high: i64,
     /// The log start never lies below what was acknowledged, nor above what was asked for (unless
     /// the partition shrinks).
@@ -160,7 +158,7 @@ impl Part {
         self.start_seen
     }
 
-    /// A producer was told that its records are at these offsets.
+    /// Records an acknowledgement at these offsets.
     pub fn acknowledge(&mut self, base: i64, ids: &[u64], all: bool, sent: &[Sent]) -> Checked {
         if base < 0 {
             return Err(format!("{}: an acknowledgement without an offset", self.name()));
@@ -197,7 +195,7 @@ impl Part {
         Ok(())
     }
 
-    /// Somebody read this.
+    /// Records a fetch result.
     pub fn observe(&mut self, me: usize, page: &Page, sent: &[Sent]) -> Checked {
         let name = self.name();
         if page.log_start < page.before.start {
@@ -393,7 +391,7 @@ impl Part {
         }
     }
 
-    /// Times of what is there, for questions by time.
+    /// The timestamps of existing records, for lookups by time.
     pub fn first_at_or_after(records: &[FetchedRecord], ts: i64) -> Option<&FetchedRecord> {
         records.iter().find(|r| r.ts >= ts)
     }

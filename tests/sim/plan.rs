@@ -5,7 +5,7 @@ use wellhead_base::env::Rng;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
-    // Ends of a life.
+    // Ways to stop the node.
     pub kills: bool,
     pub cuts: bool,
     pub clean_ends: bool,
@@ -109,7 +109,7 @@ impl Plan {
         // Off, a ring that comes round often, one that does not.
         set("wellhead.journal.bytes", [0, 131_072, 4 << 20][rng.below(3) as usize]);
         set("num.recovery.threads.per.data.dir", 1);
-        // Drawn last: what the seeds before it mean stays.
+        // Drawn last, so that existing seeds keep their behaviour.
         plan.log_rot = rng.below(100) < 20;
         plan
     }

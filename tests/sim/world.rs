@@ -84,7 +84,7 @@ struct Connection {
     answers: mpsc::UnboundedSender<(u64, ServiceReply)>,
 }
 
-/// From one start to its end.
+/// One incarnation of the node.
 struct Incarnation {
     node: Arc<Node>,
     tasks: Vec<JoinHandle<()>>,
@@ -106,7 +106,7 @@ pub struct World {
     next_tag: u64,
     /// Monotonic time at which the current life began, or the last one ended.
     now_ms: i64,
-    /// Chance gave an error in this life, so that answers may be errors.
+    /// A fault was injected in this incarnation, so error responses are allowed.
     pub tainted: bool,
     /// A bit of some log has flipped: an end is not clean once that was noticed.
     rotten: bool,
@@ -238,7 +238,7 @@ impl World {
         }
     }
 
-    /// Ends the life as a kill or a power cut does: nothing is told to anybody.
+    /// Stops the node as a kill or power loss would, without notifying clients.
     fn die(&mut self) {
         self.now_ms = self.now_ms();
         self.requests_during_commit.lock().expect("one thread").clear();
@@ -304,7 +304,7 @@ impl World {
         broken("the node does not come up")
     }
 
-    /// An orderly end and a new start.
+    /// Shuts down gracefully and restarts.
     pub fn restart_cleanly(&mut self) -> Step {
         let life = self.incarnation.take().expect("the node is up");
         self.trace.line(|| "-- clean close".to_owned());
@@ -386,7 +386,7 @@ impl World {
         true
     }
 
-    /// Derived files are damaged by somebody: they must be made again.
+    /// Corrupts derived files, which the node must rebuild.
     fn rot(&mut self) {
         let derived = |p: &PathBuf| {
             let name = p.file_name().and_then(|n| n.to_str()).unwrap_or_default();
@@ -502,7 +502,7 @@ impl World {
             })));
             self.in_commit.store(true, Ordering::SeqCst);
         }
-        // A failure takes the directory offline, which whoever waits is told.
+        // A failure takes the directory offline, and pending requests get the error.
         let _ = life.node.dirs.commit_now();
         self.in_commit.store(false, Ordering::SeqCst);
         self.disk.set_on_sync(None);
@@ -518,7 +518,7 @@ impl World {
         self.next_tag
     }
 
-    /// What was answered since the last call. A connection that the node closed is opened anew.
+    /// Returns the responses since the last call, and reopens connections that the node closed.
     pub fn answers(&mut self) -> Vec<(u64, Outcome)> {
         self.inbox.lock().expect("one thread").drain(..).collect()
     }

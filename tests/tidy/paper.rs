@@ -26,7 +26,7 @@ fn missing(page: &Path, text: &str, all: &[String]) -> Vec<String> {
 }
 
 #[test]
-fn what_the_manual_names_is_there() {
+fn files_referenced_by_the_manual_exist() {
     let all: Vec<_> = files(&root(), SOURCES).iter().map(|f| f.0.display().to_string()).collect();
     let pages = files(&root(), &[".md"]);
     let bad: Vec<_> = pages.iter().flat_map(|(page, text)| missing(page, text, &all)).collect();

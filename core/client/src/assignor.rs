@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn cooperative_gives_up_first_and_takes_in_the_next_round() {
+    fn cooperative_revokes_first_and_assigns_in_the_next_round() {
         let own = |id: &str, ps: &[i32]| Member {
             owned: ps.iter().map(|p| ("t".to_owned(), *p)).collect(),
             generation: 4,
@@ -464,7 +464,7 @@ mod tests {
 
     /// Sticky assignments stay complete, even and quiet through random joins, leaves and restarts.
     #[test]
-    fn sticky_keeps_its_promises_through_random_histories() {
+    fn sticky_invariants_hold_over_random_histories() {
         for seed in 0..200 {
             let mut rng = Rng::seeded(seed);
             let topics = ["a", "b", "c"];
@@ -517,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn copartitioned_keeps_tasks_whole_even_and_where_they_were() {
+    fn copartitioned_assignment_is_colocated_balanced_and_sticky() {
         for seed in 0..300 {
             let mut rng = Rng::seeded(seed);
             let rows = counts(&[("a", 1 + rng.below(12) as i32), ("b", 1 + rng.below(12) as i32)]);
@@ -556,7 +556,7 @@ mod tests {
                     "seed {seed}: {}",
                     text(&got)
                 );
-                // Nobody loses one while it has no more than its even share.
+                // A member with at most its even share loses no partition.
                 for m in &members {
                     let had: BTreeSet<i32> = m.owned.iter().map(|(_, p)| *p).collect();
                     let kept = had.iter().filter(|p| owner[p] == m.id).count();
@@ -573,7 +573,7 @@ mod tests {
                 }
             }
         }
-        // A topic that the owner does not know goes to somebody who does.
+        // A topic unknown to its owner moves to a member that knows it.
         let rolled = [member("new", &["a", "c"]), member("old", &["a"])];
         let got = Assignor::Copartitioned.assign(&rolled, &counts(&[("a", 2), ("c", 2)]));
         assert_eq!(text(&got), "new: a0 c0 c1 | old: a1");

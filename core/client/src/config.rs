@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn idempotence_is_on_and_gives_way_only_to_what_excludes_it() {
+    fn idempotence_is_enabled_unless_a_setting_conflicts() {
         assert!(producer(&[]).unwrap().idempotent);
         assert_eq!(producer(&[]).unwrap().in_flight_max, 5);
         for pair in [
@@ -440,7 +440,7 @@ mod tests {
 
     /// Names of librdkafka, and Java's where people copy them.
     #[test]
-    fn logins_are_read_and_what_is_missing_is_named() {
+    fn sasl_settings_are_parsed_and_missing_ones_are_named() {
         let read =
             |pairs: &[(&str, &str)]| Config::read(pairs.iter().copied()).and_then(|c| c.cluster());
         let sasl = ("security.protocol", "SASL_PLAINTEXT");
@@ -507,7 +507,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_doubles_to_its_bound() {
+    fn backoff_doubles_up_to_its_limit() {
         let b = Backoff { first_ms: 100, max_ms: 1000 };
         assert_eq!([1, 2, 3, 4, 5, 90].map(|n| b.after(n)), [100, 200, 400, 800, 1000, 1000]);
     }

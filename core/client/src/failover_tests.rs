@@ -166,7 +166,7 @@ fn brokers() -> (Arc<Shared>, Vec<FakeBroker>) {
 }
 
 #[test]
-fn a_producer_goes_on_at_the_new_leader_and_nothing_is_written_twice() {
+fn producer_failover_writes_no_duplicates() {
     for hands_on in [false, true] {
         let (shared, both) = brokers();
         shared.hands_on.store(hands_on, Ordering::SeqCst);
@@ -196,7 +196,7 @@ fn a_producer_goes_on_at_the_new_leader_and_nothing_is_written_twice() {
 }
 
 #[test]
-fn a_consumer_goes_on_at_the_new_leader_where_it_was() {
+fn consumer_failover_keeps_the_position() {
     let (shared, both) = brokers();
     for from in [0, 3, 6] {
         let mut b = BatchBuilder::new(BuilderOptions {

@@ -44,7 +44,7 @@ async fn glance<T>(work: impl Future<Output = T>) -> Option<T> {
 }
 
 #[test]
-fn what_is_sent_is_received_and_committed_by_futures() {
+fn async_produce_consume_and_commit() {
     let folder = tempfile::tempdir().unwrap();
     let broker = Broker::open(folder.path(), &[]).unwrap();
     let at = broker.bootstrap_servers();
@@ -289,7 +289,7 @@ fn requests_to_the_cluster_are_awaited() {
 
 /// A call that blocked in its first poll would end here with its time-out, not with the close.
 #[test]
-fn a_call_without_an_answer_holds_no_thread_of_its_caller() {
+fn a_pending_call_does_not_block_the_calling_thread() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let at = silent.local_addr().unwrap().to_string();
     let admin = AsyncAdmin::new([("bootstrap.servers", at)]).unwrap();
@@ -303,7 +303,7 @@ fn a_call_without_an_answer_holds_no_thread_of_its_caller() {
 
 #[cfg(feature = "streams")]
 #[test]
-fn a_program_of_streams_is_awaited() {
+fn a_streams_application_can_be_awaited() {
     use wellhead::streams::array::{AsArray, Int64Type};
     use wellhead::streams::build::{Builder, Source, count};
     use wellhead::streams::ops::Functions;

@@ -56,7 +56,7 @@ fn embedded_records_get_the_offsets_of_their_order() {
 }
 
 #[test]
-fn a_restart_of_the_broker_costs_no_record_and_doubles_none() {
+fn a_broker_restart_causes_no_loss_or_duplicates() {
     let dir = tempfile::tempdir().unwrap();
     let b = broker(dir.path(), Some("127.0.0.1:0"));
     let address = b.listen_addrs()[0].to_string();

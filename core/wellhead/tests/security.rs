@@ -68,7 +68,7 @@ fn try_within(
 }
 
 #[test]
-fn users_log_in_by_each_mechanism_and_strangers_do_not() {
+fn each_sasl_mechanism_authenticates_only_valid_users() {
     let dir = tempfile::tempdir().unwrap();
     let line =
         "org.apache.kafka.common.security.plain.PlainLoginModule required user_tom=\"toms\";";
@@ -157,7 +157,7 @@ fn an_expiring_session_reauthenticates_on_the_same_connection() {
 }
 
 #[test]
-fn what_no_entry_allows_is_refused_from_the_first_entry_on() {
+fn access_is_denied_by_default_once_an_acl_exists() {
     let dir = tempfile::tempdir().unwrap();
     let broker = open(
         dir.path(),
@@ -315,7 +315,7 @@ fn a_listener_gets_another_certificate_while_the_node_runs() {
 }
 
 #[test]
-fn schemas_are_guarded_as_their_topic_is() {
+fn schemas_follow_the_acls_of_their_topic() {
     let dir = tempfile::tempdir().unwrap();
     let made = Broker::certificate(dir.path(), &["127.0.0.1".into()]).unwrap();
     let identity = made.identity.to_string_lossy().into_owned();

@@ -1,9 +1,9 @@
-// Produces the flights data set: every departure to the topic flights, keyed by its carrier, and the weather, planes and airlines
-// that belong to them to topics of those names. A record's value is the line of the CSV file as it stands.
+// Produces the flights data set: departures to the topic flights, keyed by carrier, and weather,
+// planes and airlines to topics of those names. Each value is an unmodified CSV line.
 //
 //	flights-go -bootstrap HOST:PORT -data FOLDER
 //
-// The topics keep their records (retention.ms=-1: the data is from 2013). A topic that holds them already is left as it is.
+// The topics have retention.ms=-1 because the data is from 2013. Loaded topics are skipped.
 package main
 
 import (
@@ -108,7 +108,7 @@ func run(bootstrap, folder string, s source) error {
 	return nil
 }
 
-// makeTopic creates the topic if it is not there, and tells how many records it holds.
+// makeTopic creates the topic if needed and returns its record count.
 func makeTopic(producer *kafka.Producer, s source) (int64, error) {
 	admin, err := kafka.NewAdminClientFromProducer(producer)
 	if err != nil {

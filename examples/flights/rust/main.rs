@@ -14,7 +14,7 @@ use wellhead::{Broker, Code, Consumer, Event, OFFSET_BEGINNING, TopicPartition};
 
 type Anyhow<T> = Result<T, Box<dyn Error>>;
 
-/// What is kept per carrier: departures, and minutes of delay over those departures that have one.
+/// Per-carrier totals: departures, and minutes of delay where the delay is known.
 #[derive(Default, Debug, PartialEq, Clone, Copy)]
 struct Delays {
     flights: u64,
@@ -63,7 +63,7 @@ fn expected(path: &str) -> Anyhow<(PerCarrier, u64)> {
     Ok((delays, rows))
 }
 
-/// Reads until `rows` records came; the consumer is assigned or subscribed already.
+/// Reads `rows` records. The consumer must already be assigned or subscribed.
 fn read(consumer: &Consumer, rows: u64) -> Anyhow<PerCarrier> {
     let (mut delays, mut seen, mut last) = (PerCarrier::new(), 0, Instant::now());
     while seen < rows {
@@ -150,8 +150,7 @@ fn run_broker(dir: &str) -> Anyhow<()> {
         &[("listeners".to_owned(), "PLAINTEXT://127.0.0.1:0".to_owned())],
     )?;
     println!("embedded broker on {}", broker.bootstrap_servers());
-    // Like a server this host runs until it is ended; an embedded broker recovers from that as from
-    // a crash.
+    // Runs until the process is killed. The broker performs crash recovery on its next start.
     loop {
         std::thread::park();
     }

@@ -1,12 +1,12 @@
-//! The departures of New York in 2013 as they happen: delays per airline and hour beside the
-//! weather of that hour, checked against the CSV files.
+//! Streams New York's 2013 departures, computes delays per airline and hour with that hour's
+//! weather, and checks the results against the CSV files.
 //!
 //! `stream-flights FOLDER [--bootstrap HOST:PORT] [--rows N]`
 //!
-//! The records are the lines of the CSV files as they stand. Three topics come together: the
-//! departures (a stream), the weather of each airport (a table: a departure finds what it was at
-//! its own hour) and the names of the airlines (a global table). FOLDER has the files (`make
-//! data`). Without an address the broker runs in this process, in a temporary folder.
+//! The records are unmodified CSV lines. It joins three topics: departures (a stream), weather per
+//! airport (a table, joined as of the departure's hour) and airline names (a global table). FOLDER
+//! holds the files (`make data`). Without an address the broker runs in this process, in a
+//! temporary directory.
 
 use std::collections::{BTreeMap, HashMap};
 use std::error::Error;
@@ -21,7 +21,7 @@ use wellhead::{Admin, Broker, Code, Consumer, Event, Producer, ProducerRecord, a
 
 type Anyhow<T> = Result<T, Box<dyn Error>>;
 
-/// After that what is missing is not awaited any longer.
+/// How long to wait for results.
 const PATIENCE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -30,7 +30,7 @@ type Key = (String, String);
 /// Departures, their mean delay and the strongest wind, per airline and hour.
 type Hours = BTreeMap<Key, (u64, Option<f64>, Option<f64>)>;
 
-/// The columns of a file's lines. What may be NA is text here.
+/// A file's columns. Those that may contain NA are read as text.
 fn columns(text: &'static str) -> Vec<(&'static str, Type)> {
     text.split(' ')
         .map(|c| (c, if c == "time_hour" { Type::Timestamp } else { Type::String }))
@@ -76,7 +76,7 @@ fn field(line: &str, at: usize) -> &str {
     line.split(',').nth(at).unwrap_or_default()
 }
 
-/// The same without a program of streams.
+/// Computes the same results without streams.
 fn expected(departures: &[String], weather: &[String], airlines: &[String]) -> Hours {
     let names: HashMap<&str, &str> = airlines.iter().filter_map(|l| l.split_once(',')).collect();
     let mut winds: HashMap<&str, Vec<(&str, Option<f64>)>> = HashMap::new();
@@ -120,7 +120,7 @@ fn send(producer: &Producer, topic: &str, key: Option<&str>, line: &str) -> Anyh
     }
     Ok(())
 }
-/// Takes the delivery reports that are there: they make room for more.
+/// Drains the available delivery reports, which frees queue space.
 fn delivered(producer: &Producer, wait: Duration) -> Anyhow<()> {
     match producer.poll_reports(usize::MAX, wait).into_iter().find_map(|r| r.error) {
         Some(e) => Err(e.into()),
@@ -136,8 +136,7 @@ fn run(
     n: usize,
 ) -> Anyhow<Hours> {
     let admin = Admin::new([("bootstrap.servers", bootstrap)])?;
-    // What they hold has the time of the flights, and topics drop what is older than a week unless
-    // they are told not to.
+    // Override retention: the records are from 2013, and the default is one week.
     let topic = |name: &str| NewTopic {
         name: name.to_owned(),
         partitions: 1,
@@ -169,7 +168,8 @@ fn run(
     for d in departures {
         send(&producer, "departures", None, d)?;
     }
-    // Two of much later: the second lets the first go on to the windows, and that one closes them.
+    // Two much later records: the second releases the first from the join, and the first then
+    // closes the windows.
     for at in ["2014-06-01T00:00:00Z", "2014-06-01T02:00:00Z"] {
         let (before, _) = departures[0].rsplit_once(',').ok_or("a line without a comma")?;
         send(&producer, "departures", None, &format!("{before},{at}"))?;

@@ -1,5 +1,4 @@
-//! Word count: the lines of text files through a topic into a table that follows them, checked
-//! against a count without any of it.
+//! Word count: streams the lines of text files into a table, and checks it against a direct count.
 //!
 //! `wordcount [--bootstrap HOST:PORT] FILE...` Without an address the broker runs in this process,
 //! in a temporary folder.
@@ -15,11 +14,11 @@ use wellhead::{Broker, Code, Producer, ProducerRecord};
 
 type Anyhow<T> = Result<T, Box<dyn Error>>;
 
-/// After that what is missing is not awaited any longer.
+/// How long to wait for results.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn run(bootstrap: &str, lines: &[String]) -> Anyhow<BTreeMap<String, i64>> {
-    // The program.
+    // Define the application.
     let b = Builder::new();
     let words = b
         .stream(Source::text("text-lines"))
@@ -32,7 +31,7 @@ fn run(bootstrap: &str, lines: &[String]) -> Anyhow<BTreeMap<String, i64>> {
     let app = App::start(&b.plan()?, Functions::default(), config)?;
     app.wait_running(PATIENCE)?;
 
-    // The text.
+    // Produce the text.
     let producer = Producer::new([("bootstrap.servers", bootstrap)])?;
     for line in lines {
         let record = ProducerRecord::to("text-lines").value(line.as_bytes());
@@ -40,7 +39,7 @@ fn run(bootstrap: &str, lines: &[String]) -> Anyhow<BTreeMap<String, i64>> {
             if e.code != Code::QUEUE_FULL {
                 return Err(e.into());
             }
-            // they make room for more
+            // Draining delivery reports frees queue space.
             producer.poll_reports(usize::MAX, Duration::from_millis(100));
         }
     }
@@ -48,7 +47,7 @@ fn run(bootstrap: &str, lines: &[String]) -> Anyhow<BTreeMap<String, i64>> {
         return Err("not every line was delivered".into());
     }
 
-    // The table, once the program has seen every line.
+    // Query the table once every line is processed.
     let begun = Instant::now();
     while app.metrics(PATIENCE)?.counters.records_in < lines.len() as u64 {
         if begun.elapsed() > PATIENCE {

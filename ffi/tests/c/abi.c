@@ -25,7 +25,7 @@ static void there_and_back(uint64_t producer, uint64_t consumer) {
     OK(wh_producer_send_batch(producer, arena, n, sends, 3, results, &err));
     CHECK(results[0] == 0 && results[1] == 0 && results[2] == 0);
 
-    /* Reports come behind the descriptor. */
+    /* The descriptor signals delivery reports. */
     int32_t fd = -1;
     OK(wh_event_fd(producer, &fd, &err));
     uint64_t left = 0, batch = 0;
@@ -88,7 +88,7 @@ static void there_and_back(uint64_t producer, uint64_t consumer) {
     CHECK(got[1].offset == 1 && got[1].key_len == -1 && got[1].value_len == -1 && got[1].header_count == 0);
     CHECK(got[2].offset == 2 && got[2].key_len == 0 && got[2].value_len == 0);
 
-    /* What was read is stored, commits, and is there. */
+    /* Store and commit the consumed offset, then read it back. */
     OK(wh_consumer_commit(consumer, NULL, 0, NULL, 0, 1, 20000, &batch, &v, &err));
     CHECK(v.partition_count == 1 && v.partitions[0].code == 0 && v.partitions[0].offset == 3);
     OK(wh_batch_free(batch, &err));
@@ -100,7 +100,7 @@ static void there_and_back(uint64_t producer, uint64_t consumer) {
     CHECK(low == 0 && high == 3);
 }
 
-/* A producer whose cluster nobody can reach says so where its reports come. */
+/* An unreachable cluster is reported through the delivery report queue. */
 static void nobody_there(void) {
     uint64_t producer = open_client(PRODUCER, "embedded:nobody-is-here"), batch = 0;
     wh_send send = {.token = 1, .key_len = -1, .value_len = -1, .topic_len = 1, .partition = -1};

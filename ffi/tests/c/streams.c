@@ -170,7 +170,7 @@ static void driver(void) {
     /* A table outlives its driver. */
     has_row(&s, "a", "b");
 
-    /* A row without a key is in no table, and is told. */
+    /* A row without a key is dropped and reported. */
     d = open_driver(MAP_PLAN, &f);
     OK(wh_driver_pipe(d, TEXT("words"), 0, NULL, -1, TEXT("b"), 5, &err));
     OK(wh_driver_dropped_records(d, &b, &v, &err));
@@ -357,16 +357,16 @@ static void program(const char *address) {
             OK(wh_batch_free(b, &err));
             has_row(&s, "a", "b");
         }
-        /* A close tells how the program ended, and closes at any rate. */
+        /* Close returns the application's final status, and always releases the handle. */
         CHECK(wh_streams_close(p, 60000, &err) == (fails ? STATE : 0) && (!fails || strstr(err.message, "no more of this") != NULL));
         CHECK(wh_streams_close(p, 0, &err) == STATE && strstr(err.message, "closed") != NULL);
         CHECK(f.calls == 1 && __atomic_load_n(&f.released, __ATOMIC_SEQ_CST) == 1);
     }
 }
 
-/* What would wait for the function that calls it. */
+/* Calls that would deadlock inside a callback. */
 static void calls_its_program(function *f) {
-    /* It may be called before whoever starts the program has its handle. */
+    /* The callback may run before the starting thread has the handle. */
     while (!__atomic_load_n(&f->program, __ATOMIC_SEQ_CST))
         usleep(100);
     wh_error e = {0};
@@ -409,7 +409,7 @@ static void functions_at_work(const char *address) {
         usleep(100);
     OK(wh_streams_close(p, 60000, &err));
     CHECK(asks.refused == 7);
-    /* Its context is in use after the time is over, and whoever closes is told. */
+    /* The context is still in use after the timeout, and close reports that. */
     CHECK(wh_streams_close(at_work(address, "works", &works), 1, &err) == TIMED_OUT);
     CHECK(__atomic_load_n(&works.released, __ATOMIC_SEQ_CST) == 0);
     __atomic_store_n(&works.done, 1, __ATOMIC_SEQ_CST);

@@ -54,7 +54,7 @@ static void refused(const row *r, const char *how, uint64_t h, int want, int or_
         printf("%s with %s handle %#llx: %d (%s), not %d\n", r->name, how, (unsigned long long)h, code, err.message, want);
         __atomic_add_fetch(&failures, 1, __ATOMIC_RELAXED);
     }
-    /* And without a place for the error. */
+    /* Again without an error pointer. */
     code = r->call(h, &o, NULL);
     CHECK(code == want || code == or_else);
 }
@@ -92,7 +92,7 @@ static void *in_a_thread(void *w) {
     return NULL;
 }
 
-/* Arguments that cannot be, with a good handle. */
+/* Invalid arguments with a valid handle. */
 static int told;
 #define BAD(function, want, ...)                                                                                                          \
     do {                                                                                                                                  \
@@ -147,7 +147,7 @@ static void every_bad_argument(const world *w) {
     BAD(wh_broker_open, INVALID_ARG, T, 1, NULL, 0, NULL);
     BAD(wh_broker_open, INVALID_ARG, T, 1, NULL, 0, (uint64_t *)odd);
 
-    /* Where an answer goes: a batch must have a place, a view need not. */
+    /* Output pointers: required for a batch, optional for a view. */
 #define ANSWERS(function, ...)                                                                                                            \
     do {                                                                                                                                  \
         BAD(function, INVALID_ARG, __VA_ARGS__, NULL, &o.v);                                                                              \
@@ -215,7 +215,7 @@ static void every_bad_argument(const world *w) {
     BAD(wh_admin_of, INVALID_ARG, consumer, (uint64_t *)odd);
     BAD(wh_log_level, INVALID_ARG, 99);
 
-    /* Plans and expressions: what is no text, and what is no plan. */
+    /* Plans and expressions: invalid text and invalid plans. */
 #define READS(function, before_, after_)                                                                                                  \
     do {                                                                                                                                  \
         BAD(function, INVALID_ARG, before_ NULL, 3 after_);                                                                               \
@@ -331,7 +331,7 @@ static void every_bad_argument(const world *w) {
     CHECK(memcmp(&o, &before, sizeof o) == 0);
     told = 0;
 
-    /* Records whose ranges cannot be are refused one by one. */
+    /* Records with invalid ranges are rejected individually. */
     const uint8_t arena[16] = {'t', 0xff};
     const uint8_t huge_header[12] = {'t', 0, 0, 0, 0xff, 0xff, 0xff, 0x7f, 0xff, 0xff, 0xff, 0x7f};
     const wh_send outside_sends[] = {
@@ -442,7 +442,8 @@ int main(int argc, char **argv) {
     int status = -1;
     CHECK(child > 0 && waitpid(child, &status, 0) == child && status == 0);
 
-    /* None of it harmed what lives. Every call that closes nothing works, or fails for a reason of its own; then they close once. */
+    /* Live handles are unaffected: each call succeeds or fails for an unrelated reason. Then each
+     * handle closes once. */
     for (const row *r = rows; r < rows + ROWS; r++)
         for (int k = 0; k < KINDS; k++)
             if (r->kinds & 1 << k && !r->closes) {

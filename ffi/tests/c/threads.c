@@ -7,7 +7,7 @@
 
 #include "common.h"
 
-/* Nobody is there: calls that wait for a cluster wait until they are closed. */
+/* No broker listens here, so calls block until the handle is closed. */
 static const char NOWHERE[] = "embedded:nobody-is-here";
 
 /* --- a close while a call is in it --- */
@@ -22,7 +22,7 @@ static int32_t reports(uint64_t h) {
     uint64_t b = 0;
     wh_view v;
     int32_t code;
-    /* A failed record or a trouble of the connection may be told before. */
+    /* A delivery failure or connection error may be reported first. */
     while ((code = wh_producer_reports(h, 10, -1, &b, &v, &err)) == 0 && b != 0)
         OK(wh_batch_free(b, &err));
     return code;

@@ -207,7 +207,7 @@ fn kafka_variables_apply_or_are_named() {
 }
 
 #[test]
-fn members_stop_a_wiped_first_node_but_not_an_established_stranger() {
+fn members_stop_a_wiped_first_node_but_not_an_established_foreign_one() {
     let mut cluster = Cluster::start(3, "");
     let mut other = Cluster::start(1, "");
     other.write("orders", 0..10);

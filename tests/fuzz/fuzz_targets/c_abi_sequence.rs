@@ -13,10 +13,10 @@ use wellhead_c::{
     admin::*, batch::*, border::wh_error, broker::*, consumer::*, lists::*, log::*, producer::*,
 };
 
-/// Calls of one input at most, and handles open at once.
+/// The limits on calls per input and on open handles.
 const CALLS_MAX: usize = 40;
 const HANDLES_MAX: usize = 16;
-/// An address that nobody listens on is not dialled either: it is of this process.
+/// An in-process address without a listener, so no network connection is attempted.
 const NOWHERE: &str = "embedded:/nowhere/at/all";
 const NAMES: &[&str] = &[
     "group.id",
@@ -103,7 +103,7 @@ macro_rules! call {
     }};
 }
 
-/// A failure has a code and words that end with a zero.
+/// An error has a code and a NUL-terminated message.
 fn checked(what: &str, code: i32, err: &wh_error) -> i32 {
     if code != 0 {
         let n = err.message_len as usize;
@@ -153,7 +153,7 @@ fn read(v: &wh_view) {
     std::hint::black_box(slice(v.reports, v.report_count));
 }
 
-/// What is left of the input; zeros behind its end.
+/// The remaining input, padded with zeros.
 struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
@@ -240,7 +240,7 @@ fn table<T>(i: &mut Input<'_>, list: &[T]) -> (*const T, usize) {
     }
 }
 
-/// The handles that an input knows: those that live, and what they were when they do not any more.
+/// The live and closed handles available to an input.
 struct Handles {
     all: Vec<u64>,
     /// The broker's, which the next inputs need.
@@ -342,7 +342,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     close_all(&mut handles);
 });
 
-/// Closes whatever lives of them, each as everything that it might be.
+/// Closes the live handles, trying every handle type.
 fn close_all(handles: &mut Handles) {
     for h in handles.all.drain(..).rev() {
         call!(wh_batch_free(h));
@@ -518,7 +518,7 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
             call!(wh_fatal_error(h));
             call!(wh_event_fd(h, &mut a));
         }
-        // Nowhere to put the answer.
+        // A null output pointer.
         _ => match i.below(4) {
             0 => drop(call!(wh_producer_new(ptr::null(), 0, ptr::null_mut()))),
             1 => drop(call!(wh_consumer_assignment(h, ptr::null_mut(), ptr::null_mut()))),

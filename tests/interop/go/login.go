@@ -20,8 +20,8 @@ import (
 	xdg "github.com/xdg-go/scram"
 )
 
-// login is how a client proves who it is, over TLS: `clients login NAME ADDRESS MECHANISM USER PASSWORD AUTHORITY TOPIC` writes a record
-// and ends with 0 when the broker has it.
+// login holds the settings for SASL authentication over TLS. `clients login NAME ADDRESS MECHANISM
+// USER PASSWORD CA TOPIC` produces a record and exits with 0 once it is acknowledged.
 type login struct {
 	address, mechanism, user, password, authority, topic string
 	tls                                                  *tls.Config

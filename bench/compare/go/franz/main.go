@@ -1,4 +1,4 @@
-// franz-go, measured: a promise a record, and its batches of fetches.
+// Benchmarks franz-go, with one callback per produced record and batched fetches.
 package main
 
 import (

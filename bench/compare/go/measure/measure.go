@@ -1,4 +1,4 @@
-// Package measure is what the programs of `make compare ONLY=clients` share: their arguments and the line they print.
+// Package measure parses arguments and prints results for `make compare ONLY=clients`.
 package measure
 
 import (
@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Run is what a program is asked for.
+// Run holds the benchmark parameters.
 type Run struct {
 	Verb       string // produce or consume
 	Bootstrap  string
@@ -37,7 +37,7 @@ func Parse() Run {
 	return r
 }
 
-// Values has the i-th record's: a window into letters that compress about as text does.
+// Values supplies each record's value: a slice of letters that compress about as well as text.
 func (r Run) Values() func(i int) []byte {
 	const variety = 4096
 	letters := make([]byte, r.Size+variety)
@@ -54,13 +54,13 @@ func (r Run) Values() func(i int) []byte {
 	}
 }
 
-// Clock is where a measurement began.
+// Clock marks the start of a measurement.
 type Clock struct {
 	wall time.Time
 	cpu  time.Duration
 }
 
-// Start begins one; connections and metadata are there by then.
+// Start begins a measurement. Call it after connecting and loading metadata.
 func (r Run) Start() Clock {
 	if r.profile != "" {
 		f, err := os.Create(r.profile)

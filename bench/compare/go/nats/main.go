@@ -1,5 +1,6 @@
-// NATS JetStream, measured: `serve FOLDER HOST:PORT` is its server, produce and consume are its own client. One stream in a file, as it
-// comes: the acknowledgement comes from the page cache (sync_interval is two minutes).
+// Benchmarks NATS JetStream: `serve FOLDER HOST:PORT` runs its server; produce and consume use its
+// client. There is one file-backed stream with default settings, so writes are acknowledged from
+// the page cache (sync_interval is two minutes).
 package main
 
 import (

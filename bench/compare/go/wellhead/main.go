@@ -1,5 +1,5 @@
-// Wellhead's Go client, measured: a record a call, its report on Events(); a record a Poll. confluent-kafka-go is measured with the same
-// program: clients.py changes the import line and nothing else.
+// Benchmarks Wellhead's Go client: one record per Produce or Poll, with delivery reports on
+// Events(). To benchmark confluent-kafka-go, clients.py changes only the import.
 package main
 
 import (
@@ -68,7 +68,8 @@ func produce(r measure.Run) {
 func consume(r measure.Run) {
 	consumer, err := kafka.NewConsumer(&kafka.ConfigMap{
 		"bootstrap.servers": r.Bootstrap, "group.id": "compare", "enable.auto.commit": false,
-		// librdkafka stops fetching for a second when its queue is full; this is what its users set who read fast.
+		// librdkafka stops fetching for a second when its queue is full. This is the usual tuning
+		// for fast consumers.
 		"fetch.queue.backoff.ms": 10,
 	})
 	measure.Check(err)

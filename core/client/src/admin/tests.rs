@@ -293,7 +293,7 @@ fn new_topic(name: &str) -> NewTopic {
 }
 
 #[test]
-fn created_topics_have_their_own_outcomes_and_only_open_ones_are_asked_for_again() {
+fn create_topics_reports_per_topic_and_retries_only_pending_ones() {
     let s = script::<CreateTopicsRequest>(2, |map, n, node, r| {
         // The controller moves from 1 to 2 after the first request, and the broker answers in an
         // order of its own.
@@ -377,7 +377,7 @@ fn a_created_topic_is_waited_for_until_it_has_leaders() {
 }
 
 #[test]
-fn nothing_may_be_named_twice() {
+fn duplicate_names_are_rejected() {
     let a = Admin::new([("bootstrap.servers", "embedded:nobody")]).unwrap();
     let e = a.create_topics(&[new_topic("a"), new_topic("a")], LONG, false).unwrap_err();
     assert_eq!((e.code, e.message()), (Code::INVALID_ARG, "topic a is listed twice"));
@@ -734,7 +734,7 @@ fn the_cluster_is_described_by_old_brokers_too() {
 // --- time ---
 
 #[test]
-fn what_is_open_at_the_end_is_timed_out_with_what_was_waited_for() {
+fn pending_operations_time_out_with_their_cause() {
     // No broker is listening.
     let a = Admin::with_cluster(cluster("embedded:nobody-is-here-either"), "tests");
     let e = a.create_topics(&[new_topic("a")], SHORT, false).unwrap_err();
@@ -787,7 +787,7 @@ fn what_is_open_at_the_end_is_timed_out_with_what_was_waited_for() {
 }
 
 #[test]
-fn an_answer_that_cannot_be_read_spoils_only_itself() {
+fn an_undecodable_response_fails_only_its_request() {
     // The first answer is no answer at all.
     let broken = Arc::new(Mutex::new(true));
     let f = fleet(1, move |_, _, h, body| {
@@ -814,7 +814,7 @@ fn an_answer_that_cannot_be_read_spoils_only_itself() {
 }
 
 #[test]
-fn closing_cancels_what_is_under_way() {
+fn close_cancels_in_flight_requests() {
     let (tx, rx) = std::sync::mpsc::channel();
     let tx = Mutex::new(tx);
     let s = script::<DescribeGroupsRequest>(1, move |_, _, _, _| {

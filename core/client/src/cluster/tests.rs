@@ -161,7 +161,7 @@ fn many_topics_are_asked_for_in_several_requests() {
 }
 
 #[test]
-fn an_embedded_broker_is_reached_the_way_we_came() {
+fn an_embedded_broker_is_reached_by_its_bootstrap_transport() {
     let broker = FakeBroker::start("meta", 3, Arc::new(|_, _| None));
     let c = cluster(&broker.address());
     let d = c.clone();
@@ -358,7 +358,7 @@ fn metadata_without_a_controller_is_only_a_fallback() {
 }
 
 #[test]
-fn a_broker_that_is_behind_takes_nothing_away() {
+fn stale_metadata_removes_nothing() {
     let reported = |id: u8, partitions: i32| TopicMetadata {
         name: "t".into(),
         id: wellhead_base::TopicId([id; 16]),
@@ -432,7 +432,7 @@ fn an_older_leader_epoch_does_not_replace_a_newer() {
 
 /// A range that no broker can mean was believed for as long as the connection lasted.
 #[test]
-fn versions_that_end_before_they_begin_are_no_answer() {
+fn inverted_version_ranges_are_rejected() {
     let name = unique_name("lies");
     let mut acceptor = in_process::listen(&name).unwrap();
     wellhead_net::runtime().unwrap().spawn(async move {

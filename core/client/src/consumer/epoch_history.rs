@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn logs_part_where_the_first_epoch_begins_that_the_leader_has_not() {
+    fn logs_diverge_at_the_first_epoch_unknown_to_the_leader() {
         let mut t = EpochHistory::default();
         for (epoch, from) in [(-1, 0), (1, 3), (1, 5), (2, 10), (4, 30)] {
             t.record(epoch, from);

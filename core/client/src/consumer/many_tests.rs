@@ -14,7 +14,7 @@ use wellhead_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 const MANY: i32 = 100_000;
 
 #[test]
-fn what_is_asked_of_many_partitions_looks_through_them_once() {
+fn bulk_operations_scan_partitions_once() {
     let broker = FakeBroker::start(
         "many-partitions",
         MANY,

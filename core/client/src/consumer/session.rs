@@ -254,7 +254,7 @@ mod tests {
     /// A consumer that sought to the end of a known partition never heard that it is there: the
     /// broker says nothing of it.
     #[test]
-    fn what_an_answer_leaves_out_is_as_it_was() {
+    fn partitions_omitted_from_a_response_are_unchanged() {
         let mut s = FetchSession::default();
         let mut r = FetchRequest::default();
         s.next(&wants(&[("t", 0, 5), ("t", 1, 6)]), &mut r);

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_excluded_is_read_neither_by_pattern_nor_by_name() {
+    fn excluded_topics_match_neither_patterns_nor_names() {
         let mut s =
             Subscription::new(vec![Regex::new("-private$").unwrap(), Regex::new("^tmp").unwrap()]);
         s.set(&["^orders.*", "tmp-1", "b", "a", "a"]).unwrap();
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscription_that_means_nothing_leaves_the_former_one() {
+    fn an_invalid_subscription_keeps_the_previous_one() {
         let mut s = Subscription::default();
         s.set(&["a"]).unwrap();
         for wrong in ["^(", "a b", "", &"x".repeat(250)] {

@@ -91,7 +91,7 @@ fn leave_group_does_not_wait_behind_a_join() {
     assert!(*left.0.lock(), "no LeaveGroup was sent");
 }
 
-/// A program hears that nobody can be reached: once per address, and once that it is all of them.
+/// Connection failures are reported once per address, and once when all brokers are down.
 #[test]
 fn an_unreachable_address_is_reported_once() {
     let c = Consumer::new([
@@ -197,7 +197,7 @@ fn records_of(events: &[Event]) -> usize {
 
 /// The bound held for each step and not for the call: some megabytes of a topic took gigabytes.
 #[test]
-fn one_call_opens_no_more_than_it_may() {
+fn decompression_per_call_is_bounded() {
     type Call = fn(&Consumer) -> usize;
     let calls: [(&str, Call); 3] = [
         ("poll", |c| records_of(&c.poll(1000, Duration::ZERO).unwrap())),
@@ -369,7 +369,7 @@ fn a_stuck_member_does_not_join_again_by_itself() {
         }
     }
     assert_eq!(joins.load(Ordering::SeqCst), 1);
-    // Nobody is left in the group, so that it would take what this one says of others' partitions.
+    // The group is empty, so it would accept this consumer's commits for others' partitions.
     for offsets in [Some(&[TopicPartition::new("t", 0).at(1)][..]), None] {
         assert_eq!(c.commit(offsets, LONG).unwrap_err().code, Code::UNKNOWN_MEMBER_ID);
     }
@@ -444,7 +444,7 @@ pub(super) fn coordinates(
     }
 }
 
-/// From one time to another is what people ask, of the same partition.
+/// A time range needs two lookups on the same partition.
 #[test]
 fn a_partition_may_be_asked_for_several_times_at_once() {
     let broker = FakeBroker::start("times", 2, Arc::new(|h, body| coordinates(&h, &body)));
@@ -460,7 +460,7 @@ fn a_partition_may_be_asked_for_several_times_at_once() {
 }
 
 #[test]
-fn each_asynchronous_commit_has_an_outcome_and_a_synchronous_one_wakes_nobody() {
+fn async_commits_report_results_and_sync_commits_cause_no_wakeup() {
     let broker = FakeBroker::start("outcomes", 1, Arc::new(|h, body| coordinates(&h, &body)));
     let c = Consumer::new([("bootstrap.servers", broker.address().as_str()), ("group.id", "g")])
         .unwrap();
@@ -487,7 +487,7 @@ fn each_asynchronous_commit_has_an_outcome_and_a_synchronous_one_wakes_nobody() 
 /// An application that committed each message ran into a rebalance, and got an
 /// exception though nothing of its own went.
 #[test]
-fn a_commit_waits_until_the_group_has_shared() {
+fn a_commit_waits_for_the_rebalance() {
     let requested = Arc::new(AtomicUsize::new(0));
     let counted = requested.clone();
     let broker = FakeBroker::start(
@@ -560,7 +560,7 @@ fn async_commits_share_a_request() {
 /// An answer stays in memory until its last record is given out; one of fifty partitions took three
 /// times the limit.
 #[test]
-fn a_fetch_asks_for_a_part_of_what_may_wait() {
+fn fetch_size_is_a_fraction_of_the_queue_limit() {
     let requested = Arc::new(Mutex::new(None));
     let seen = requested.clone();
     let broker = FakeBroker::start(

@@ -70,7 +70,7 @@ fn until(requested: &Receiver<i16>, kinds: &[ApiKey]) {
 }
 
 #[test]
-fn what_it_assigns_by_itself_is_not_the_groups_to_take() {
+fn the_group_does_not_revoke_a_manual_assignment() {
     for strategy in ["range", "cooperative-sticky"] {
         let (_broker, c, requested) = turns_away(ApiKey::Metadata, strategy);
         until(&requested, &[ApiKey::Fetch, ApiKey::LeaveGroup]);

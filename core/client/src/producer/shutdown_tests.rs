@@ -8,7 +8,7 @@ static FORGETTING: Mutex<()> = Mutex::new(());
 
 /// A thread that sent and flushed waited for what all others sent meanwhile, under load for ever.
 #[test]
-fn a_flush_is_done_with_what_was_sent_before_it() {
+fn flush_waits_only_for_earlier_records() {
     let (b, log) = broker(1, 0, Code::NO_ERROR);
     let p = producer(&b, &[("linger.ms", "60000")]);
     p.send(&ProducerRecord::to("t").value(b"before")).unwrap();

@@ -215,7 +215,7 @@ fn polling_a_report_frees_queue_space() {
 
 /// A program that answers a full queue by a flush, and never polls reports, stood still for ever.
 #[test]
-fn a_flush_makes_room_where_nobody_polls_reports() {
+fn flush_frees_queue_space_when_reports_are_not_polled() {
     let (b, log) = broker(1, 0, Code::NO_ERROR);
     let p = producer(&b, &[("queue.buffering.max.messages", "10"), ("linger.ms", "0")]);
     for _ in 0..3 {
@@ -250,7 +250,7 @@ fn a_flush_makes_room_where_nobody_polls_reports() {
 }
 
 #[test]
-fn what_cannot_be_sent_says_why() {
+fn send_errors_give_their_cause() {
     let (b, _log) = broker(2, 0, Code::NO_ERROR);
     let p =
         producer(&b, &[("message.max.bytes", "1000"), ("topic.metadata.propagation.max.ms", "20")]);
@@ -337,7 +337,7 @@ fn closing_ends_the_waits_of_other_threads() {
 /// What `send` took while another thread closed the producer gets its report; it could be appended
 /// after the driver had failed everything and gone.
 #[test]
-fn whatever_was_taken_is_reported_also_while_closing() {
+fn records_accepted_during_close_get_delivery_reports() {
     for round in 0..40 {
         let p = Producer::new([("bootstrap.servers", "embedded:nobody-closes")]).unwrap();
         let taken: usize = std::thread::scope(|s| {

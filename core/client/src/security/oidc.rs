@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_of_providers() {
+    fn token_endpoint_responses_are_parsed() {
         let response = |status, body: &str| {
             read(&http::HttpResponse { status, body: body.into() }, 1_000_000, &[])
                 .map(|t| (t.value, t.expires_ms))

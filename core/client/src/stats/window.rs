@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn quantiles_are_near_the_truth() {
+    fn quantiles_are_within_tolerance() {
         let mut w = Window::default();
         assert_eq!((w.quantile(0.5), w.mean(), w.deviation()), (0, 0, 0));
         (1..=1000).for_each(|v| w.add(v));

@@ -12,7 +12,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/schemaregistry/serde/avrov2"
 )
 
-// Order is a record of Avro: its schema is made of the fields.
+// Order is an Avro record. Its schema is derived from the fields.
 type Order struct {
 	ID   int64  `avro:"id"`
 	Item string `avro:"item"`

@@ -1,9 +1,10 @@
-// Accounts from events: what happened is a topic, what everybody owns is what a program makes of it - again from the beginning, too.
+// Event sourcing: derives account balances from a topic of events, then rebuilds them by replay.
 //
 //	go run ./streams/go/account [-bootstrap HOST:PORT] [-events N] [-seed N]
 //
-// One program keeps the balances. Then its state is thrown away: a program under another name reads the same events and must come to the same
-// balances. Both are checked against a plain loop. Without an address the broker runs in this process.
+// One application maintains the balances. A second, with another name and no state, replays the
+// events and must reach the same balances. Both are checked against a plain loop. Without an
+// address the broker runs in this process.
 package main
 
 import (
@@ -37,7 +38,7 @@ func program(name string) (*streams.Builder, *streams.Table) {
 	return b, postings.GroupBy("account").Agg(streams.Sum("balance", "cents"), streams.Count("postings"))
 }
 
-// happenings are n events at a bank; nobody withdraws what is not there. The balances are those of a plain loop.
+// happenings generates n bank events without overdrafts, and the expected balances.
 func happenings(n int, seed int64) (events []event, balances map[string]int64) {
 	r := rand.New(rand.NewSource(seed))
 	balances = map[string]int64{}
@@ -67,7 +68,7 @@ func happenings(n int, seed int64) (events []event, balances map[string]int64) {
 	return events, balances
 }
 
-// run starts a program, waits until it has read n events and gives the balances.
+// run starts an application, waits until it has read n events and returns the balances.
 func run(ctx context.Context, name, bootstrap string, n int) map[string]int64 {
 	b, table := program(name)
 	app, err := b.Start(kafka.ConfigMap{"bootstrap.servers": bootstrap, "commit.interval.ms": 100})
@@ -113,7 +114,7 @@ func main() {
 	producer, err := kafka.NewProducer(&kafka.ConfigMap{"bootstrap.servers": *bootstrap})
 	check(err)
 	defer producer.Close()
-	// The events are the truth: they are kept for ever. One partition keeps all of them in order.
+	// The events are the source of truth, so they never expire. One partition keeps them in order.
 	admin, err := kafka.NewAdminClientFromProducer(producer)
 	check(err)
 	defer admin.Close()

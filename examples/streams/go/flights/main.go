@@ -1,9 +1,11 @@
-// The departures of New York in 2013 as they happen: delays per airline and hour beside the weather of that hour, checked against the CSV files.
+// Streams New York's 2013 departures, computes delays per airline and hour with that hour's
+// weather, and checks the results against the CSV files.
 //
 //	go run ./streams/go/flights -data FOLDER [-bootstrap HOST:PORT] [-rows N]
 //
-// Three topics come together: the departures (a stream), the weather of each airport (a table: a departure finds what it was at its own hour)
-// and the names of the airlines (a global table). FOLDER has the files (`make data`). Without an address the broker runs in this process.
+// It joins three topics: departures (a stream), weather per airport (a table, joined as of the
+// departure's hour) and airline names (a global table). FOLDER holds the files (`make data`).
+// Without an address the broker runs in this process.
 package main
 
 import (
@@ -25,7 +27,7 @@ import (
 	"github.com/wellhead-io/wellhead/go/streams"
 )
 
-// Departure and weather as their records have them; NA is nothing.
+// The departure and weather records. NA becomes null.
 type departure struct {
 	Carrier string   `json:"carrier"`
 	Origin  string   `json:"origin"`
@@ -93,8 +95,8 @@ func main() {
 	for carrier, name := range names {
 		send(producer, "airlines", carrier, map[string]string{"name": name})
 	}
-	// As it was measured, hour by hour: a program takes the rows of its topics by their times, and one airport after the other would leave
-	// departures of the second without the weather of their hour.
+	// Produce in time order, because the application merges its topics by event time. Producing one
+	// airport at a time would leave later airports' departures without their weather.
 	for _, o := range inOrder(weathers) {
 		send(producer, "weather", o.origin, o.weather)
 	}
@@ -106,7 +108,8 @@ func main() {
 	for _, d := range departures {
 		send(producer, "departures", "", d)
 	}
-	// Two of much later: the second lets the first go on to the windows, and that one closes them.
+	// Two much later records: the second releases the first from the join, and the first then
+	// closes the windows.
 	for _, at := range []string{"2014-06-01T00:00:00Z", "2014-06-01T02:00:00Z"} {
 		send(producer, "departures", "", departure{departures[0].Carrier, departures[0].Origin, nil, at})
 	}
@@ -135,7 +138,7 @@ func main() {
 	fmt.Printf("%d departures in %d windows, as the CSV says, in %.1f s\n", len(departures), len(want), time.Since(begun).Seconds())
 }
 
-// read gives the departures in the order of their hours, the weather per airport in that order, and the airlines' names.
+// read returns the departures and each airport's weather, sorted by hour, and the airline names.
 func read(folder string, rows int) ([]departure, map[string][]weather, map[string]string) {
 	departures, weathers, names := []departure{}, map[string][]weather{}, map[string]string{}
 	table(filepath.Join(folder, "flights.csv"), func(row func(string) string) {
@@ -174,7 +177,7 @@ func number(text string) *float64 {
 	return nil
 }
 
-// expected is the same without a program of streams.
+// expected computes the same results without streams.
 func expected(departures []departure, weathers map[string][]weather, names map[string]string) map[key]hour {
 	type sums struct {
 		delays []float64
@@ -232,7 +235,7 @@ func inOrder(weathers map[string][]weather) []observation {
 	return out
 }
 
-// makeTopics: what they hold has the time of the flights, and topics drop what is older than a week unless they are told not to.
+// makeTopics overrides retention: the records are from 2013, and the default is one week.
 func makeTopics(ctx context.Context, producer *kafka.Producer, names ...string) {
 	admin, err := kafka.NewAdminClientFromProducer(producer)
 	check(err)
@@ -273,7 +276,7 @@ func flush(producer *kafka.Producer) {
 	}
 }
 
-// results reads what the program wrote, until there are n windows.
+// results reads the output topic until it has n windows.
 func results(ctx context.Context, bootstrap string, n int) map[key]hour {
 	consumer, err := kafka.NewConsumer(&kafka.ConfigMap{"bootstrap.servers": bootstrap, "group.id": "flight-delays-go-check", "auto.offset.reset": "earliest"})
 	check(err)

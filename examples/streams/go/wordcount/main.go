@@ -1,4 +1,4 @@
-// Word count: the lines of text files through an embedded broker into a table that follows them, checked against a count without any of it.
+// Word count: streams the lines of text files into a table, and checks it against a direct count.
 //
 //	go run ./streams/go/wordcount [-bootstrap HOST:PORT] FILE...
 //
@@ -35,7 +35,7 @@ func main() {
 		*bootstrap = broker.BootstrapServers()
 	}
 
-	// The program.
+	// Define the application.
 	b := streams.New("word-count")
 	words := b.Stream("lines", streams.Fields{{Name: "line", Type: streams.String}}, streams.ValueFormat(streams.FormatText)).
 		MapBatch("words", streams.Fields{{Name: "words", Type: streams.List(streams.String)}}, func(in *streams.Batch) (*streams.Batch, error) {
@@ -54,7 +54,7 @@ func main() {
 	defer cancel()
 	check(app.WaitRunning(ctx))
 
-	// The text.
+	// Produce the text.
 	producer, err := kafka.NewProducer(&kafka.ConfigMap{"bootstrap.servers": *bootstrap})
 	check(err)
 	topic, lines, want := "lines", uint64(0), map[string]int64{}
@@ -74,7 +74,7 @@ func main() {
 	}
 	producer.Close()
 
-	// The table, once the program has seen every line.
+	// Query the table once every line is processed.
 	for {
 		m, err := app.Metrics()
 		check(err)

@@ -104,7 +104,7 @@ fn acls_are_found_and_a_broker_without_an_authorizer_says_so() {
 }
 
 #[test]
-fn what_a_filter_could_not_delete_is_reported_beside_what_it_deleted() {
+fn delete_acls_reports_partial_failures() {
     let s = script::<DeleteAclsRequest>(1, |_, _, _, r| {
         let of = |name: &str, code: Code| DeleteAclsMatchingAcl {
             error_code: code.get(),
@@ -182,7 +182,7 @@ fn credentials_are_reported_by_user_and_changed_without_the_password() {
 }
 
 #[test]
-fn a_broker_that_does_not_serve_it_is_reported_as_such() {
+fn an_unsupported_api_is_reported() {
     let s = script::<AlterUserScramCredentialsRequest>(1, |_, _, _, _| None);
     s.fleet.map.lock().lacking = Some(AlterUserScramCredentialsRequest::API_KEY);
     assert_eq!(s.admin.alter_scram(&[], LONG).unwrap_err().code, Code::UNSUPPORTED_FEATURE);

@@ -66,7 +66,7 @@ fn read(set: Vec<u8>) -> Result<Vec<Row>, Code> {
 }
 
 #[test]
-fn what_kafkas_classes_wrote_is_read_as_they_read_it() {
+fn legacy_messages_decode_as_in_kafka() {
     let all = vectors();
     assert!(all.len() > 30);
     for (what, set, expected) in all {
@@ -128,7 +128,7 @@ fn wrapper(offset: i64, set: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn wrappers_that_lie_are_refused() {
+fn inconsistent_wrappers_are_rejected() {
     let one = message(Codec::None, 0, Some(b"x"));
     assert_eq!(read(wrapper(9, &one)).map(|r| r[0].0), Ok(9));
     let (late, cut) = (message(Codec::None, 10, Some(b"x")), &one[..one.len() - 1]);

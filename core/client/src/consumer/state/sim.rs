@@ -113,7 +113,7 @@ fn every_program_gets_what_is_its_own() {
 }
 
 #[test]
-fn the_faults_of_before_are_found() {
+fn known_bugs_are_detected() {
     let all = [
         Fault::UnassignForgets,
         Fault::CommitsNotAwaited,

@@ -67,7 +67,7 @@ fn poll_until(
 }
 
 #[test]
-fn positions_follow_what_was_given_and_not_what_is_queued() {
+fn positions_track_delivered_rather_than_queued_records() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(5)]);
     assert!(s.fetched(&tp(), 5, answer(Code::NO_ERROR, 5, 10), &cfg, 0).wake);
@@ -81,7 +81,7 @@ fn positions_follow_what_was_given_and_not_what_is_queued() {
 }
 
 #[test]
-fn what_was_fetched_before_a_seek_or_a_new_assignment_is_dropped() {
+fn seek_and_assign_discard_prefetched_records() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 3), &cfg, 0);
@@ -98,7 +98,7 @@ fn what_was_fetched_before_a_seek_or_a_new_assignment_is_dropped() {
 }
 
 #[test]
-fn a_partition_that_is_taken_away_gives_nothing_more_and_keeps_what_is_stored() {
+fn a_revoked_partition_stops_delivery_and_keeps_its_stored_offset() {
     let cfg = cfg(&[]);
     let mut s = ConsumerState::default();
     s.assign(&[tp().at(5)]);
@@ -113,7 +113,7 @@ fn a_partition_that_is_taken_away_gives_nothing_more_and_keeps_what_is_stored() 
 }
 
 #[test]
-fn a_paused_partition_gives_nothing_and_goes_on_where_it_was() {
+fn a_paused_partition_delivers_nothing_and_resumes_at_its_position() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
@@ -195,7 +195,7 @@ fn a_corrupt_batch_is_an_error_and_asked_for_again() {
 /// Once the error went with the poll that met it, and when that poll had room for a part of the
 /// good records only, the next ones went on behind the damage without a word.
 #[test]
-fn corruption_behind_records_that_are_given_one_by_one_is_reported_and_not_passed_over() {
+fn corruption_after_individually_polled_records_is_not_skipped() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     let mut a = answer(Code::NO_ERROR, 0, 2);
@@ -314,7 +314,7 @@ fn cache_of(id: u8) -> MetadataCache {
     cache
 }
 
-/// A position of the deleted topic passed over what the new one had before it, without a word.
+/// Regression: a position in a deleted topic silently skipped records of the recreated one.
 #[test]
 fn a_recreated_topic_is_read_from_its_beginning() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[("auto.offset.reset", "latest")]));
@@ -355,9 +355,9 @@ fn a_former_topic_id_that_persists_is_accepted() {
     );
 }
 
-/// What was leased of the old topic moved the place in the new one.
+/// Regression: a lease on the old topic advanced the position in the new one.
 #[test]
-fn a_lease_of_a_deleted_topic_says_nothing_of_the_new_one() {
+fn a_lease_on_a_deleted_topic_does_not_affect_the_recreated_one() {
     let (mut s, cfg) = (member(), cfg(&[]));
     s.assign(&[tp().at(5)]);
     s.fetch_targets(1, &cache_of(1), &cfg, 0);
@@ -371,7 +371,7 @@ fn a_lease_of_a_deleted_topic_says_nothing_of_the_new_one() {
 
 /// A megabyte of a fetch may hold batches of gigabytes: they are opened as they are read.
 #[test]
-fn compressed_batches_are_opened_some_at_a_time() {
+fn batches_are_decompressed_incrementally() {
     use wellhead_base::limits::FETCH_DECOMPRESSED_BYTES;
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
@@ -515,7 +515,7 @@ fn no_record_is_lost_between_a_reader_and_a_commit() {
 }
 
 #[test]
-fn the_sources_are_woken_when_half_of_what_is_enough_is_left() {
+fn fetchers_wake_at_half_the_prefetch_limit() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[("queued.min.messages", "10")]));
     let cache = cache_of(0);
     s.assign(&[tp().at(0)]);
@@ -535,7 +535,7 @@ fn the_sources_are_woken_when_half_of_what_is_enough_is_left() {
 }
 
 #[test]
-fn what_the_application_stores_stands() {
+fn manually_stored_offsets_are_kept() {
     for (auto, next) in [("true", 0..0), ("false", 3..4)] {
         let (mut s, cfg) = (ConsumerState::default(), cfg(&[("enable.auto.offset.store", auto)]));
         s.assign(&[tp().at(0)]);
@@ -559,7 +559,7 @@ fn offsets(s: &mut ConsumerState) -> Vec<i64> {
 /// `unassign()` in a rebalance callback, as the manuals show it, left everything since the last
 /// interval to be read again.
 #[test]
-fn whichever_way_a_partition_goes_what_was_read_is_committed() {
+fn every_revocation_path_commits_consumed_offsets() {
     type Way = fn(&mut ConsumerState);
     let ways: [(&str, Way); 3] = [
         ("unassign", |s| s.assign(&[])),
@@ -624,7 +624,7 @@ fn a_new_assignment_of_a_group_begins_where_it_committed() {
 
 /// 10,000 records counted as done before the first was touched.
 #[test]
-fn what_is_held_is_stored_when_the_application_comes_back() {
+fn held_offsets_are_stored_on_the_next_poll() {
     let cfg = cfg(&[]);
     for (done, at_end) in [(Done::Back, 9), (Done::Asked, 6)] {
         let mut s = member();
@@ -673,7 +673,7 @@ fn a_pause_belongs_to_the_partition() {
 /// A batch that one thread is opening is not in the queue when another pauses: its records were
 /// skipped.
 #[test]
-fn a_pause_goes_back_behind_what_was_given_whoever_has_the_rest() {
+fn pause_rewinds_to_the_first_undelivered_record() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 10), &cfg, 0);
@@ -710,7 +710,7 @@ fn a_new_subscription_outdates_what_was_fetched_of_former_topics() {
 /// A program that unsubscribes and subscribes, to return to its last commit, went on behind what it
 /// had read and not committed.
 #[test]
-fn what_is_subscribed_to_again_goes_to_the_group_first() {
+fn resubscribing_goes_through_the_group() {
     let (mut s, cfg) = (member(), cfg(&[("partition.assignment.strategy", "cooperative-sticky")]));
     let other = TopicPartition::new("u", 0);
     s.subscribe(&["t", "u"]).expect("names");
@@ -732,7 +732,7 @@ fn what_is_subscribed_to_again_goes_to_the_group_first() {
 /// `unsubscribe()` and `assign()` at once: the group took what the program had just assigned, and
 /// it read nothing, without a word.
 #[test]
-fn what_is_assigned_after_unsubscribing_stays() {
+fn an_assignment_after_unsubscribe_is_kept() {
     for taken_before in [false, true] {
         let (mut s, cfg) = (member(), cfg(&[]));
         s.subscribe(&["t"]).expect("a name");
@@ -803,7 +803,7 @@ fn as_many_as_were_asked_for_are_ready_or_as_many_as_come() {
 }
 
 #[test]
-fn what_was_not_taken_of_several_leases_comes_again_in_order() {
+fn unconsumed_leased_records_are_redelivered_in_order() {
     let (mut s, cfg) = (member(), cfg(&[]));
     s.assign(&[tp().at(0)]);
     for at in [0, 10, 20] {

@@ -185,7 +185,7 @@ fn five_are_in_flight_and_a_failed_one_is_sent_again_with_all_after_it() {
 /// A leader that stopped in order refused five requests, and the producer paused as for five
 /// failures: 0.8 s.
 #[test]
-fn what_an_earlier_leader_refuses_goes_to_the_new_one_at_once() {
+fn batches_rejected_by_a_former_leader_are_retried_immediately() {
     let mut r = Rig::new(&[], 1);
     r.append(0, 5);
     r.poll();
@@ -198,7 +198,7 @@ fn what_an_earlier_leader_refuses_goes_to_the_new_one_at_once() {
     r.poll();
     assert_eq!(r.sequences(), [0], "without a pause");
 
-    // Where nobody says who leads now, it is one failure all the same.
+    // Without a leader hint, it still counts as one failure.
     let mut r = Rig::new(&[], 1);
     r.append(0, 5);
     r.poll();
@@ -310,7 +310,7 @@ fn an_id_unknown_after_an_attempt_without_an_answer_is_not_written_twice() {
 }
 
 #[test]
-fn what_waits_too_long_times_out_but_nothing_in_flight_does() {
+fn queued_batches_time_out_but_in_flight_ones_do_not() {
     let mut r = Rig::new(&[], 1);
     r.append(0, 6);
     let next = r.poll();
@@ -383,7 +383,7 @@ fn linger_is_kept_unless_flushing_and_one_request_takes_one_batch_of_each_partit
 }
 
 #[test]
-fn purged_in_flight_is_reported_once_and_its_answer_finds_nobody() {
+fn a_purged_in_flight_batch_is_reported_once_and_its_response_ignored() {
     let mut r = Rig::new(&[], 1);
     r.append(0, 6);
     r.poll();
@@ -577,7 +577,7 @@ fn a_batch_begun_later_neither_hides_nor_hurries_the_others() {
 /// A hundred lines of 1 kB for a topic that takes 10 kB at a time: none arrived, as they were sent
 /// as one.
 #[test]
-fn a_batch_that_is_too_large_is_cut_and_keeps_its_numbers() {
+fn an_oversized_batch_is_split_and_keeps_its_sequences() {
     for codec in ["none", "lz4"] {
         let mut r = Rig::new(&[("batch.num.messages", "100"), ("compression.type", codec)], 1);
         r.append(0, 200);
@@ -630,7 +630,7 @@ fn parts_of_a_batch_without_an_answer_may_be_in_the_log_when_they_time_out() {
 
 /// The queue's bound gets back what its records were counted with.
 #[test]
-fn parts_give_back_what_the_whole_was_counted_with() {
+fn split_batches_release_the_original_queue_space() {
     let limits = BatchLimits {
         bytes: 1 << 20,
         records: 100,
@@ -679,7 +679,7 @@ fn a_record_that_is_too_large_alone_is_reported_with_its_limit() {
 /// A broker closes the connection that brings more than it reads, and says nothing: a record of 120
 /// MB was sent again each second for five minutes.
 #[test]
-fn what_no_request_can_carry_is_reported_once_the_broker_said_how_much_it_reads() {
+fn oversized_records_fail_once_the_request_limit_is_known() {
     let large = |r: &mut Rig, bytes: usize| {
         let value = vec![b'x'; bytes];
         let record =
@@ -809,7 +809,7 @@ fn a_silent_leader_is_left_when_another_one_is_named_and_order_is_kept() {
         r.poll();
     }
     assert_eq!(again, [0, 1, 2, 3, 4, 5, 6]);
-    // It was only stopped, and says what it would have said.
+    // The broker was only paused, and now responds.
     for (request, node, sent) in lost {
         let response = PartitionResponse {
             code: Code::NOT_LEADER_FOR_PARTITION,

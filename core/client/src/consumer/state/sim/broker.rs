@@ -30,7 +30,7 @@ pub struct Broker {
     /// For each record whether a program is done with it.
     log: BTreeMap<TopicPartition, Vec<bool>>,
     pub cache: MetadataCache,
-    /// What happened, when somebody wants to know.
+    /// The event trace, if enabled.
     pub story: Option<Vec<String>>,
 }
 

@@ -102,7 +102,7 @@ pub struct Member {
     pub(super) paused: BTreeSet<TopicPartition>,
     pub(super) owns: BTreeSet<TopicPartition>,
     pub(super) next: BTreeMap<TopicPartition, i64>,
-    /// What is committed once it ended in order.
+    /// The offsets committed after a graceful shutdown.
     pub(super) due: BTreeMap<TopicPartition, i64>,
 }
 
@@ -211,7 +211,7 @@ impl Member {
         if !taken {
             for o in &mut offsets {
                 o.error = Some(Error::code(Code::ILLEGAL_GENERATION));
-                // Nobody can hold it to that any more.
+                // The member is no longer required to do that.
                 self.due.remove(&o.tp());
             }
         }
@@ -385,7 +385,7 @@ impl Member {
         broker: &mut Broker,
     ) {
         if !lost && self.on_revoke == OnRevoke::Silent && self.reads == Reads::Consume {
-            // Nobody asks the program: what it has counts as done, as in librdkafka.
+            // Delivered records count as processed without confirmation, as in librdkafka.
             for (tp, first, end) in self.hand.iter().filter(|(tp, ..)| partitions.contains(tp)) {
                 broker.is_done(tp, *first, *end);
             }

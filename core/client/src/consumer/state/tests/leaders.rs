@@ -46,7 +46,7 @@ fn reader(pairs: &[(&str, &str)], given: usize) -> (ConsumerState, ConsumerConfi
 }
 
 #[test]
-fn a_new_leader_proves_that_it_has_what_was_read_before_anything_is_asked_of_it() {
+fn positions_are_validated_before_fetching_from_a_new_leader() {
     let (mut s, cfg) = reader(&[], 20);
     assert!(
         s.pending_validations(1, &led_by(1, 2), 0).is_empty(),
@@ -69,14 +69,14 @@ fn a_new_leader_proves_that_it_has_what_was_read_before_anything_is_asked_of_it(
     assert!(!s.complete_validation(&tp(), doubts[0].1, (2, 25), &cfg));
     let want = s.fetch_targets(2, &led_by(2, 3), &cfg, 100)[&tp()];
     assert_eq!((want.offset, want.leader_epoch), (20, 3));
-    // What the leader before it still had in flight says nothing any more.
+    // In-flight responses from the previous leader are ignored.
     s.fetched(&tp(), 20, answer_of(2, 20, 5), &cfg, 100);
     assert_eq!(s.cursors[&tp()].fetch_position, FetchPosition::At(20));
 }
 
-/// Reading went on behind the end of what was cut, or at `auto.offset.reset`, without a word.
+/// Regression: after truncation, reading silently resumed past it or at `auto.offset.reset`.
 #[test]
-fn where_the_log_was_cut_reading_goes_on_where_the_logs_part() {
+fn truncation_resumes_at_the_divergence_offset() {
     // The leader has epoch 1 up to 15, where epoch 3 begins: what was read from 10 on is not there.
     for (given, response, next, stored) in [
         (20, (1, 15), 10, Some(10)),
@@ -106,7 +106,7 @@ fn where_the_log_was_cut_reading_goes_on_where_the_logs_part() {
 }
 
 #[test]
-fn without_a_reset_policy_a_cut_is_an_error_that_says_where_to_go_on() {
+fn truncation_without_a_reset_policy_reports_the_divergence_offset() {
     let (mut s, cfg) = reader(&[("auto.offset.reset", "error")], 20);
     let (tp, doubt) = s.pending_validations(2, &led_by(2, 3), 0).remove(0);
     assert!(s.complete_validation(&tp, doubt, (2, 17), &cfg));
@@ -129,7 +129,7 @@ fn without_a_reset_policy_a_cut_is_an_error_that_says_where_to_go_on() {
 }
 
 #[test]
-fn a_leader_that_knows_nothing_of_it_leaves_it_to_the_reset_policy() {
+fn an_unknown_epoch_falls_back_to_the_reset_policy() {
     let (mut s, cfg) = reader(&[("auto.offset.reset", "earliest")], 20);
     let (tp, doubt) = s.pending_validations(2, &led_by(2, 3), 0).remove(0);
     assert!(!s.complete_validation(&tp, doubt, (-1, -1), &cfg));
@@ -137,7 +137,7 @@ fn a_leader_that_knows_nothing_of_it_leaves_it_to_the_reset_policy() {
 }
 
 #[test]
-fn a_committed_position_is_proven_by_the_epoch_that_was_committed_with_it() {
+fn a_committed_offset_is_validated_with_its_leader_epoch() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     for (epoch, doubts) in [(2, 1), (3, 0), (-1, 0)] {
         s.assign(&[tp().at(OFFSET_STORED)]);
