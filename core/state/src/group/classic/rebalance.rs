@@ -357,7 +357,8 @@ impl ClassicGroup {
         }
         if !self.members.is_empty() && !self.elect_joined_leader() {
             // Only static members remain and none has rejoined. Wait for their sessions to expire.
-            self.set_join_deadline(now.mono_ms + self.rebalance_ms());
+            // The deadline must lie in the future, or the timer would fire again without end.
+            self.set_join_deadline(now.mono_ms + self.rebalance_ms().max(1));
             return;
         }
         self.generation = self.generation.checked_add(1).unwrap_or(1);

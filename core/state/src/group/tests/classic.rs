@@ -461,3 +461,21 @@ fn an_inconsistent_group_record_trips_no_assertion() {
     assert_eq!(w.state(), GroupState::Empty);
     assert_eq!(w.groups.get(G).unwrap().classic().violated_invariant(), None);
 }
+
+/// `World::pass` fails if a timer is rescheduled for the instant at which it fired.
+#[test]
+fn a_static_member_with_a_zero_rebalance_timeout_does_not_hang_the_coordinator() {
+    let mut w = World::new();
+    let join = |instance| Join { instance: Some(instance), ..Join::default() };
+    let t1 = w.join(join("i1"));
+    let first = w.joined(t1).member_id;
+    let t2 = w.join(join("i2"));
+    let t1 = w.join(Join { member: &first, rebalance_ms: 0, ..join("i1") });
+    w.joined(t1);
+    let second = w.joined(t2).member_id;
+    assert_eq!(w.leave(&[(&second, Some("i2"))]), [Code::NONE]);
+    w.pass(5);
+    assert_eq!(w.state(), GroupState::PreparingRebalance);
+    w.pass(20_000);
+    assert!(w.beat(&first, 2) == Code::UNKNOWN_MEMBER_ID, "the session has expired");
+}
