@@ -103,7 +103,7 @@ def test_mistakes(broker, tmp_path):
     path.write_text("a,b\n1,2\n")
     with pytest.raises(ValueError, match='there is no column "c" among a, b'):
         wellhead.load(path, "t", broker, key="c")
-    with pytest.raises(ValueError, match="decimal is"):
+    with pytest.raises(ValueError, match="decimal must be"):
         wellhead.load(path, "t", broker, decimal="x")
 
 

@@ -28,7 +28,7 @@ def guarded(tmp_path_factory):
     """What an operator types: a node with TLS and logins, and its first user."""
     s = Server(tmp_path_factory.mktemp("guarded") / "data", ["--tls", "--login"])
     said = wellhead("user", "add", "ann", "--data", s.data, "-b", s.address, stdin="ann's password\n")
-    assert "ann can log in" in said
+    assert "Set the password of ann." in said
     s.authority = s.data / "tls-authority.pem"
     yield s
     assert s.process.poll() is None, s.log_path.read_text()[-2000:]

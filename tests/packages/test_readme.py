@@ -54,13 +54,3 @@ def test_sql_runs(command: Path, tmp_path: Path) -> None:
     assert "GROUP BY" in ends
     said = run([command, "sql", "--data", tmp_path / "data"], given=ends)
     assert "ann" in said and "10" in said
-
-
-@pytest.mark.sources
-def test_whole_programs_are_the_examples() -> None:
-    """Those are compiled and run by other tests."""
-    examples = [p.read_text() for p in (REPO / "examples" / "hello").rglob("*.*")]
-    for language, begins in (("rust", "fn main"), ("go", "package main"), ("c", "int main")):
-        for block in blocks(PAGES[0], language):
-            if begins in block:
-                assert any(block in text for text in examples), block

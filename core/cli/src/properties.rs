@@ -367,7 +367,7 @@ mod tests {
         );
         assert!(
             told(b"config.providers=v\nconfig.providers.v.class=com.example.Vault")
-                .contains("com.example.Vault is Java")
+                .contains("com.example.Vault is not supported")
         );
     }
 
@@ -396,7 +396,7 @@ mod tests {
             ),
             (
                 "broker.id=0\nnode.id=1",
-                "F, line 2: node.id=1 says other than broker.id=0 in line 1.",
+                "F, line 2: node.id=1 conflicts with broker.id=0 in line 1.",
             ),
             (
                 "log.dirs=C:\\users",

@@ -326,7 +326,7 @@ mod tests {
         let p = plan(&Serve {
             data: data.clone(),
             tls: true,
-            login: true,
+            sasl: true,
             listen: Some("0.0.0.0:9092".into()),
             ..args()
         })
@@ -334,7 +334,7 @@ mod tests {
         assert_eq!(p.listen, "SASL_SSL://0.0.0.0:9092");
         assert!(Broker::listener_warnings(&p.properties).unwrap().is_empty());
         assert!(dir.path().join("d/tls.pem").exists() && p.ca_file.unwrap().is_absolute());
-        let p = plan(&Serve { data: data.clone(), login: true, ..args() }).unwrap();
+        let p = plan(&Serve { data: data.clone(), sasl: true, ..args() }).unwrap();
         assert_eq!(get(&p, "listeners"), ["SASL_PLAINTEXT://127.0.0.1:9092"]);
         let p =
             plan(&Serve { data, listen: Some("127.0.0.1:1,PLAINTEXT://:9092".into()), ..args() })

@@ -141,8 +141,8 @@ fn refusals_name_their_limit() {
         ),
         (format!("true{}", " BETWEEN false AND true".repeat(9)), "8 nested levels"),
         (format!("true{}", " IS TRUE".repeat(300)), "256 nested operators"),
-        (format!("CASE {} END", "WHEN n = 1 THEN 2 ".repeat(700)), "4000 words: join a lookup"),
-        (format!("1{}", " UNION ALL SELECT 1".repeat(1100)), "4000 words: list rows with VALUES"),
+        (format!("CASE {} END", "WHEN n = 1 THEN 2 ".repeat(700)), "4000 tokens: join a lookup"),
+        (format!("1{}", " UNION ALL SELECT 1".repeat(1100)), "4000 tokens: list rows with VALUES"),
         (format!("1, 2{}", " UNION ALL SELECT 1, 2".repeat(2001)), "at most 2000 UNION"),
     ] {
         let refusal = f.sql(&format!("SELECT {select}")).unwrap_err();

@@ -16,8 +16,8 @@ impl IndexMmap {
     pub(crate) fn of_sealed(file: &File) -> io::Result<Self> {
         // SAFETY: the data directory is locked, and this process never truncates or writes a sealed
         // index: it replaces it by rename, which leaves the mapped inode intact. External
-        // truncation causes SIGBUS, never access to other memory. Tested by
-        // kafkas_dump_tool_would_accept_every_index.
+        // truncation causes SIGBUS, never access to other memory
+        // (tested: kafkas_dump_tool_would_accept_every_index).
         unsafe { Mmap::map(file) }.map(Self)
     }
     pub(crate) fn bytes(&self) -> &[u8] {

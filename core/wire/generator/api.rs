@@ -19,7 +19,8 @@ pub fn api_key(protocol: &[&Message]) -> String {
     out.push_str("}\n\n");
     out.push_str(
         "/// One row: name, versions that Kafka 4.3.1 serves (an unstable newest one left out), the first flexible version of the request\n\
-         /// and of the response (`i16::MAX`: none), whether a broker's listener serves it, the first version that our clients speak.\n\
+         /// and of the response (`i16::MAX`: none), whether a broker's listener serves it, \
+         the first version that our clients speak.\n\
          #[derive(Debug, Clone, Copy, PartialEq, Eq)]\npub struct Api {\n    pub key: ApiKey,\n    pub name: &'static str,\n    pub min: i16,\n    pub max: i16,\n    \
          pub request_flexible: i16,\n    pub response_flexible: i16,\n    pub broker: bool,\n    pub clients_from: i16,\n}\n\n/// Every API, by key.\npub const APIS: &[Api] = &[\n",
     );

@@ -301,7 +301,7 @@ pub async fn initiate(
         );
     if !proven {
         return Err(rejected(
-            "the peer cannot prove that it is a node of this cluster: another process may be \
+            "the peer cannot prove that it is a node of this cluster: a different service may be \
              listening there",
         ));
     }

@@ -84,7 +84,7 @@ mod tests {
         for (text, part) in [
             ("\\x", "--json"),
             ("\\c other", "--bootstrap"),
-            ("\\timing", "no \\timing here"),
+            ("\\timing", "\\timing is not a command"),
             (".", "help"),
         ] {
             assert!(

@@ -325,7 +325,7 @@ fn a_brokers_rules_for_producers() {
             .0
             .code()
             .bare_name(),
-        "CORRUPT_MESSAGE"
+        "INVALID_MSG"
     );
 
     // Opened: gaps, missing keys and untimely records are seen, and the greatest time is found.
