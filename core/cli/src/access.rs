@@ -101,7 +101,7 @@ pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Ad
     )))
 }
 
-/// Asks twice at a terminal, without showing it; else the first line of the input is the password.
+/// Prompts twice on a terminal, without echo; otherwise reads the first line of stdin.
 fn password(name: &str) -> Result<String> {
     let input = io::stdin();
     let line = || {
@@ -370,7 +370,7 @@ fn acl_binding(
     }
 }
 
-/// What `read orders group:billing-*` means.
+/// The ACL bindings for a grant such as `read orders group:billing-*`.
 fn acl_bindings(g: &Grant) -> Result<Vec<Acl>> {
     let asked = g.operation.as_deref().unwrap_or("all").to_ascii_lowercase().replace('_', "-");
     let known = || OPERATIONS.map(|(_, name)| name).join(", ");
@@ -441,7 +441,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_granted_is_read_as_people_write_it() {
+    fn grants_parse_into_acl_bindings() {
         let grant = |operation: &str, resources: &[&str]| Grant {
             name: "ann".into(),
             operation: Some(operation.into()),

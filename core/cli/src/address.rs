@@ -43,7 +43,7 @@ pub fn try_any<'a>(addresses: &[&'a str], timeout: Duration) -> Result<(), (&'a 
     Err((last, why))
 }
 
-/// Opens a connection and closes it; else says why not, for people.
+/// Opens and closes a connection. The error is a message for the user.
 pub fn try_connect(address: &str, timeout: Duration) -> Result<(), String> {
     let bare = address.split_once("://").map_or(address, |(_, a)| a);
     // A bare IPv6 address has colons and no port.

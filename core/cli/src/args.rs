@@ -636,7 +636,7 @@ mod tests {
     }
 
     #[test]
-    fn what_newcomers_type_is_understood() {
+    fn common_address_forms_are_accepted() {
         for line in [
             "wellhead serve",
             "wellhead serve --data d --listen 0.0.0.0:0 -c num.partitions=3 -c a=b --config f",

@@ -55,7 +55,7 @@ pub fn run(global: &Global, command: Bench) -> CommandResult {
     cleaned
 }
 
-/// What ran and how long things took.
+/// A benchmark's description and timings.
 struct Measurement {
     records: u64,
     bytes: u64,
@@ -233,9 +233,8 @@ impl Setup {
         Ok(m)
     }
 
-    /// Sends at a fixed rate. What a record waits for counts from the moment it was due, so that a
-    /// stall is seen by every record that it held up and not by one alone (the correction for
-    /// coordinated omission).
+    /// Sends at a fixed rate. Latency counts from a record's scheduled time, so a stall shows in
+    /// every record it delayed (the correction for coordinated omission).
     fn paced(&self, args: &BenchArgs, rate: u64) -> Result<Measurement> {
         let records = args.records.unwrap_or(rate.saturating_mul(10));
         let producer = self.producer(args, &[("linger.ms", "0")])?;
@@ -435,7 +434,7 @@ impl Setup {
                 }
             }
             let acknowledged = t.elapsed();
-            // acks=0 tells no offset; then any record counts, there is one at a time.
+            // acks=0 returns no offset. Any record then matches, as only one is in flight.
             let offset = offset.unwrap_or(-1);
             let mut seen = false;
             while !seen {
@@ -452,8 +451,8 @@ impl Setup {
                     }
                 }
                 if n == 0 && !seen {
-                    // The consumer took the end for its position after this record was there: the
-                    // next ones tell.
+                    // The consumer resolved its end position after this record arrived; use the
+                    // next ones.
                     break;
                 }
                 if t.elapsed() > STALL_TIMEOUT {
@@ -645,7 +644,7 @@ fn ms(us: u64) -> String {
     }
 }
 
-/// What this process has used of all processors so far; none where the system does not tell.
+/// The total CPU time of this process, if the system reports it.
 fn cpu_time() -> Option<Duration> {
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     // The name may hold blanks; it ends at the last parenthesis. Linux counts user and system time

@@ -65,7 +65,7 @@ fn as_owner(dir: &Path, bootstrap: &str) -> Option<Vec<(String, String)>> {
     here.then_some(access.properties)
 }
 
-/// What -X says of the schema registry: it is no property of a client.
+/// The prefix of -X properties for the schema registry, which are not client properties.
 const REGISTRY: &str = "schema.registry.url";
 
 impl Cluster {
@@ -136,7 +136,7 @@ impl Cluster {
         Ok(registry::configure(url, &properties)?)
     }
 
-    /// A client's properties: ours first, then what -X says.
+    /// Client properties: the command's defaults, overridden by -X.
     pub fn properties(&self, ours: &[(&str, &str)]) -> Vec<(String, String)> {
         let mut all = vec![
             ("bootstrap.servers".to_owned(), self.bootstrap.clone()),
@@ -201,7 +201,7 @@ impl Cluster {
         Some(failure.hint(format!("`wellhead cluster status` shows the nodes{more}.")))
     }
 
-    /// Says where, when an error is about not being answered.
+    /// Adds the broker address to errors caused by a missing response.
     pub fn failure(&self, e: &Error) -> Failure {
         match e.code {
             Code::TRANSPORT | Code::ALL_BROKERS_DOWN | Code::RESOLVE | Code::TIMED_OUT => {
@@ -299,7 +299,7 @@ impl Cluster {
 /// are compared, since a cleanup script may name thousands.
 #[derive(Default)]
 pub struct NameSuggester {
-    /// None before they were asked for.
+    /// None until first requested.
     names: Option<Vec<String>>,
     made: usize,
 }
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_asked_for_once_and_compared_a_few_times() {
+    fn names_are_fetched_once_and_comparisons_are_bounded() {
         let (mut suggester, mut asked) = (NameSuggester::default(), 0);
         let mut looked = 0;
         for _ in 0..1_000 {
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_set_goes_before_what_is_not() {
+    fn explicit_settings_take_precedence() {
         let mut global = Global {
             timeout: 5,
             property: vec![

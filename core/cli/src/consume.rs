@@ -55,7 +55,7 @@ pub fn run(global: &Global, args: &Consume) -> CommandResult {
 struct Printer {
     out: Out,
     format: Format,
-    /// What shows records that stand behind the id of a schema.
+    /// Decodes records that begin with a schema id.
     schemas: Option<Schemas>,
     buf: Vec<u8>,
     left: u64,
@@ -95,7 +95,7 @@ impl Printer {
     }
 }
 
-/// What of a partition is printed: from `begin` on, below `end` (`i64::MAX`: for ever).
+/// The offsets to print from a partition: `begin..end` (`i64::MAX`: unbounded).
 #[derive(Clone, Copy)]
 struct Span {
     begin: i64,
@@ -164,7 +164,7 @@ fn plan(
         .collect())
 }
 
-/// An offset that a partition does not have is no mistake where there are several; but it is said.
+/// With several partitions, an out-of-range offset is a warning, not an error.
 fn warn_out_of_range<'a>(
     asked: i64,
     partitions: impl Iterator<Item = (&'a TopicPartition, &'a (i64, i64))>,
@@ -247,7 +247,7 @@ impl<'a> ErrorTracker<'a> {
             _ => Ok(()),
         }
     }
-    /// What the command ends with, when nothing else went wrong.
+    /// The command's result if nothing else failed.
     fn outcome(&self) -> CommandResult {
         if self.halted.is_empty() { Ok(()) } else { Err(Failure::already_reported(1)) }
     }
@@ -403,7 +403,7 @@ fn in_group(
         }
     }
     printer.out.flush()?;
-    // Close would ask this loop about the revocation.
+    // Otherwise closing would wait for this loop to handle the revocation.
     consumer.set_rebalance_events(false);
     consumer.close(cluster.timeout).map_err(|e| cluster.failure(&e))?;
     if member.errors.bounded && printer.left > 0 && !done(&member) {
@@ -412,8 +412,7 @@ fn in_group(
     member.errors.outcome()
 }
 
-/// A consumer for the group, once it is known that what was asked goes with a group and that its
-/// topics are there.
+/// Creates a group consumer after checking that the options suit a group and the topics exist.
 fn group_consumer(
     cluster: &Cluster,
     args: &Consume,
@@ -455,7 +454,7 @@ struct Member<'a> {
     consumer: &'a Consumer,
     group: &'a str,
     errors: ErrorTracker<'a>,
-    /// What is assigned, with whether its end was reached.
+    /// The assigned partitions, and whether each has reached its end.
     assigned: HashMap<TopicPartition, bool>,
     joined: bool,
 }

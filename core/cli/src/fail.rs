@@ -9,7 +9,7 @@ pub struct Failure {
     message: String,
     hint: Option<String>,
     code: i32,
-    /// There is nothing to say, or it was said already.
+    /// There is no message, or it has already been printed.
     quiet: bool,
 }
 pub type Result<T> = std::result::Result<T, Failure>;

@@ -26,7 +26,7 @@ enum Piece {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Format {
     pieces: Vec<Piece>,
-    /// What stands for a null key or value.
+    /// The placeholder for a null key or value.
     null: &'static [u8],
 }
 

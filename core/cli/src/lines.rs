@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, Read, Result};
 
-/// What was read.
+/// The outcome of reading a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Line {
     /// It is in the buffer, without its delimiter.

@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use tracing_subscriber::EnvFilter;
 use wellhead_base::loggers;
 
-/// What openraft has to say, of voters that do not answer, is said once and in other words.
+/// Silences openraft on unreachable voters, which the broker logs once itself.
 const DEFAULT: &str = "warn,openraft=off";
 
 /// Writes log lines to standard error: those that `wanted` names (WELLHEAD_LOG), else warnings.
@@ -40,8 +40,7 @@ pub fn start(format: LogFormat, wanted: Option<&str>) {
     }
 }
 
-/// Whether a terminal is to have colours: not where NO_COLOR says something, nor on one that knows
-/// none.
+/// Whether to use colour: not if NO_COLOR is non-empty or the terminal lacks support.
 fn coloured(variable: impl Fn(&str) -> Option<OsString>) -> bool {
     variable("NO_COLOR").is_none_or(|v| v.is_empty())
         && variable("TERM").is_none_or(|v| v != "dumb")
@@ -93,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_set_goes_before_what_was_there() {
+    fn new_settings_override_existing_ones() {
         let set = |pairs: &[(&str, &str)]| {
             pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect()
         };

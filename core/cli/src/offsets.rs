@@ -16,7 +16,7 @@ pub enum Start {
     Time(i64),
 }
 
-/// What all the `-o` together mean.
+/// The combination of all `-o` options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Range {
     pub start: Option<Start>,

@@ -1,4 +1,4 @@
-//! What goes to stdout: lines, tables, JSON. All but `raw` escape control characters.
+//! Standard output: lines, tables, JSON. All but `raw` escape control characters.
 
 pub mod escape;
 
@@ -27,7 +27,7 @@ impl Out {
     pub fn value(&mut self, v: &Value) -> CommandResult {
         self.line(&escape::json(&v.to_string()))
     }
-    /// One object for one thing asked for, an array for several.
+    /// Prints an object if one item was requested, an array for several.
     pub fn one_or_many(&mut self, mut values: Vec<Value>) -> CommandResult {
         if values.len() == 1 {
             self.value(&values.remove(0))
@@ -82,7 +82,7 @@ fn table(head: &[&str], rows: &[Vec<String>]) -> Vec<String> {
     std::iter::once(&head).chain(&rows).map(line).collect()
 }
 
-/// Bytes as JSON: text where they are text, else an object that says so.
+/// Bytes as JSON: a string if they are text, otherwise an object that names the encoding.
 pub fn bytes_json(bytes: Option<&[u8]>) -> Value {
     match bytes {
         None => Value::Null,

@@ -29,7 +29,7 @@ const RECORDS_PER_POLL: u64 = 1_000;
 const REJECTIONS_REPORTED_MAX: u64 = 10;
 /// How long it is looked into why records were not delivered.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long what was read may take to be delivered once the command is asked to end.
+/// How long to wait at shutdown for the delivery of input already read.
 const SHUTDOWN_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How a line becomes key and value.
@@ -113,14 +113,14 @@ impl DeliveryCounts {
             producer.purge(true, true);
         }
     }
-    /// Said at once, since the input may have no end.
+    /// Reports the error immediately, since the input may be unbounded.
     fn refuse(&mut self, why: impl std::fmt::Display) {
         self.refused += 1;
         if self.refused <= REJECTIONS_REPORTED_MAX {
             note(why);
         }
     }
-    /// Says how it ended: to a program, or to who looks at the terminal.
+    /// Prints the summary, as JSON or for a terminal.
     fn print(&self, json: bool, topic: &str) -> CommandResult {
         let lost = self.lost();
         if json {
@@ -258,8 +258,8 @@ impl LineSender<'_> {
         }
     }
 
-    /// Waits until every record is delivered or failed; message.timeout.ms bounds it. Where nothing
-    /// comes through `why` is asked once, for what will not get better.
+    /// Waits until every record is delivered or has failed, bounded by message.timeout.ms. If
+    /// delivery stalls, calls `why` once to detect a permanent error.
     fn finish(&mut self, why: impl Fn() -> Option<Error>) {
         let (began, mut asked) = (Instant::now(), false);
         let (producer, counts) = (self.producer, &mut self.counts);
@@ -292,7 +292,7 @@ impl LineSender<'_> {
     }
 }
 
-/// A command that is ended says how far it came.
+/// Reports the progress of an interrupted command.
 fn report_interrupted(delivered: u64, lost: u64) {
     let lost = if lost > 0 { format!(", {} were not", grouped(lost)) } else { String::new() };
     note(format_args!("Ended by a signal: {} records were delivered{lost}.", grouped(delivered)));
@@ -322,8 +322,8 @@ pub fn run(global: &Global, args: &Produce) -> CommandResult {
         return Err(Failure::new("A delimiter must not be empty"));
     }
 
-    // An unanswered record ends in an error while someone still looks at the terminal, after it was
-    // sent again at least once; -X message.timeout.ms says otherwise.
+    // An unacknowledged record fails while the user is still watching, but after at least one
+    // retry. -X message.timeout.ms overrides this.
     let patience = (2 * cluster.timeout.as_millis()).to_string();
     let mut ours = vec![("message.timeout.ms", &*patience), ("linger.ms", "5")];
     if let Some(codec) = &args.codec {
@@ -400,7 +400,7 @@ fn not_delivered(
         .or_else(|| producer.fatal_error())
         .unwrap_or_else(|| Error::code(Code::TIMED_OUT));
     let failure = match cluster.admin() {
-        // What kept them waiting, if it still does.
+        // Find the cause of the timeout, if it persists.
         Ok(admin) if why.code == Code::MSG_TIMED_OUT => {
             let why = admin
                 .metadata(Some(topic), DIAGNOSIS_TIMEOUT)

@@ -8,8 +8,8 @@ use std::path::Path;
 use wellhead_base::props::broker::{self, PropertyLookup};
 use wellhead_base::props::{Kind, Property, client, find};
 
-/// Reads a broker's properties in their order, each once. Anything wrong is an error that names the
-/// line; a property given twice has its last value, which is said in the log.
+/// Reads broker properties in order. Errors name the line. For a duplicate property the last value
+/// wins, which is logged.
 pub fn read(path: &Path) -> Result<Vec<(String, String)>> {
     let at =
         |line: usize, why: String| Failure::new(format!("{}, line {line}: {why}", path.display()));
@@ -63,7 +63,7 @@ pub struct ClientProperties {
     pub unsupported: Vec<String>,
 }
 
-/// Reads a client's properties. What names classes of Java means nothing to others.
+/// Reads client properties. Those that name Java classes do not apply here.
 pub fn read_client(path: &Path) -> Result<ClientProperties> {
     let all = load(path).map_err(Failure::new)?;
     let given = |name: &str| all.iter().rev().find(|p| p.name == name).map(|p| p.value.clone());
@@ -157,8 +157,8 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
     }
 }
 
-/// Java reads Latin-1, editors write UTF-8, and Windows UTF-16: what the bytes say themselves goes
-/// first.
+/// Java reads Latin-1, editors write UTF-8 and Windows UTF-16, so the detected encoding takes
+/// precedence.
 fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
     let utf16 = |unit: fn([u8; 2]) -> u16| {
         let units = bytes[2..].chunks_exact(2).map(|b| unit([b[0], b[1]]));
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_says_the_same_however_it_was_saved() {
+    fn file_encoding_does_not_change_properties() {
         let plain = "# größe\nlog.dirs=/tmp/ä\nnum.partitions=3\n";
         let want = "log.dirs=/tmp/ä\nnum.partitions=3\n";
         let utf16 = |big: bool| {

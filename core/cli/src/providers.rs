@@ -61,7 +61,7 @@ impl Providers {
         Ok(Providers(all))
     }
 
-    /// `value` with everything put in. What names no provider stays as it stands, as in Kafka.
+    /// Expands the references in `value`. Those that name no provider are kept, as in Kafka.
     pub fn resolve(
         &self,
         value: &str,

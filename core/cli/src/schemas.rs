@@ -14,7 +14,7 @@ pub struct Schemas {
     reported: BTreeSet<String>,
 }
 
-/// What is printed in place of a record's bytes.
+/// The decoded text printed instead of a record's bytes.
 #[derive(Default)]
 pub struct DecodedRecord {
     pub key: Option<String>,

@@ -102,7 +102,7 @@ pub struct Plan {
     pub listen: String,
     pub properties: Vec<(String, String)>,
     durability: String,
-    /// It has no data yet, and is to ask a cluster who it is.
+    /// The node has no data yet and must get its identity from a cluster.
     joins: bool,
     /// The CA file for clients, if the certificate is generated.
     ca_file: Option<PathBuf>,
@@ -181,8 +181,8 @@ fn data(args: &Serve, properties: &mut Vec<(String, String)>, of_file: usize) ->
     }
 }
 
-/// Adds what a node joins a cluster with. Whether it has no data yet, and is to ask that cluster
-/// who it is.
+/// Adds the properties for joining a cluster. Returns whether the node has no data yet and must get
+/// its identity from that cluster.
 fn join(args: &Serve, data: &Path, properties: &mut Vec<(String, String)>) -> Result<bool> {
     if let Some(join) = &args.join {
         properties.push(("wellhead.join".to_owned(), join.clone()));
@@ -227,7 +227,7 @@ fn was_kafka_directory(data: &Path) -> bool {
     data.join("__cluster_metadata-0").join("quorum-state").exists()
 }
 
-/// Says which of the two things that are usually wrong it was, and what to do.
+/// Explains the two common startup failures and their remedies.
 fn explain(plan: &Plan, message: &str) -> Failure {
     let lowercase = message.to_ascii_lowercase();
     let dir = plan.data.display();
@@ -395,7 +395,7 @@ mod tests {
             (p.data.as_path(), get(&p, "log.dirs"), get(&p, "metadata.log.dir")),
             (Path::new("/a"), vec!["/a, /b"], vec!["/m"])
         );
-        // What stands beside --data is meant for it.
+        // Properties given with --data apply to that directory.
         let p = plan(&Serve { property: given, data: Some("/copy".into()), ..args() }).unwrap();
         assert_eq!(
             (p.data.as_path(), get(&p, "log.dirs"), get(&p, "metadata.log.dir")),
@@ -409,9 +409,9 @@ mod tests {
         assert_eq!((get(&p, "log.dirs"), get(&p, "metadata.log.dir")), (vec![], vec![]));
     }
 
-    /// The directory does not say for how long Kafka kept its records; its server.properties does.
+    /// Kafka stores its retention settings in server.properties, not in the data directory.
     #[test]
-    fn records_of_kafkas_are_not_deleted_before_somebody_says_when() {
+    fn kafka_records_are_kept_until_retention_is_configured() {
         let dir = tempfile::tempdir().unwrap();
         let retention = |property: &[(&str, &str)], config: Option<&Path>| {
             let property =
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_say_what_to_do() {
+    fn failures_suggest_a_remedy() {
         let p = plan(&Serve {
             data: Some("/d".into()),
             listen: Some("127.0.0.1:9092".into()),

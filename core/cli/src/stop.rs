@@ -8,19 +8,19 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::task::{Context, Poll};
 use tokio::signal::unix::{self, SignalKind, signal};
 
-/// Whether the command was asked to end.
+/// Whether shutdown was requested.
 #[derive(Clone, Default)]
 pub struct Stop(Arc<AtomicI32>);
 impl Stop {
     pub fn requested(&self) -> bool {
         self.exit_code() != 0
     }
-    /// What a command exits with that was ended before it was done: 128 and the signal's number, as
-    /// shells say it. 0: it was not.
+    /// The exit code of an interrupted command: 128 plus the signal number, as in shells. 0 if not
+    /// interrupted.
     pub fn exit_code(&self) -> i32 {
         self.0.load(Ordering::Relaxed)
     }
-    /// The end of a command that promised more than it could do until it was asked to end.
+    /// The result of a command that was interrupted before it completed.
     pub fn early(&self) -> CommandResult {
         if self.requested() { Err(Failure::already_reported(self.exit_code())) } else { Ok(()) }
     }
@@ -44,7 +44,7 @@ impl Signals {
     }
     /// The number of one that came.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<i32> {
-        // All are asked, so that all stay subscribed.
+        // Poll every signal so that all stay subscribed.
         let came: Vec<i32> = self
             .0
             .iter_mut()
@@ -96,7 +96,7 @@ pub fn listen(then: impl FnOnce(Stop) + Send + 'static) -> Result<Stop, Failure>
     Ok(stop)
 }
 
-/// Blocks until a signal asks the command to end, or something else does.
+/// Blocks until a signal or another source requests shutdown.
 pub struct Signal(Receiver<()>, SyncSender<()>, Stop);
 impl Signal {
     pub fn new() -> Result<Self, Failure> {
@@ -107,7 +107,7 @@ impl Signal {
         })?;
         Ok(Self(rx, tx, stop))
     }
-    /// The end, if one was asked for already.
+    /// The interrupted result, if shutdown was already requested.
     pub fn early(&self) -> CommandResult {
         self.2.early()
     }
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_nohup_ignores_is_read_from_the_mask() {
+    fn ignored_signals_are_read_from_the_mask() {
         for (status, ignores) in [
             (
                 "SigBlk:\t0000000000000001\nSigIgn:\t0000000000000001\nSigCgt:\t0000000000000000\n",

@@ -7,7 +7,7 @@ use wellhead::streams::calendar;
 /// Fewer milliseconds than these lie before March 1973: more likely they are seconds, or a date.
 const EARLY_MS: i64 = 100_000_000_000;
 
-/// The time that an argument names. Says how a number is taken that looks like something else.
+/// Parses a time argument, and reports how an ambiguous number is interpreted.
 pub fn given(text: &str) -> Result<i64> {
     const FORMS: &str = "Write it like 2026-01-31, 2026-01-31T12:00:00Z or 2026-01-31T13:00+01:00.";
     let ms = parse(text)

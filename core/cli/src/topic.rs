@@ -159,12 +159,11 @@ pub fn one(cluster: &Cluster, admin: &Admin, name: &str) -> Result<TopicMetadata
         .ok_or_else(|| cluster.no_such_topic(admin, name))
 }
 
-/// So many partitions are asked about within one --timeout. It is for a broker that does not
-/// answer: one that opens the files of each of 300,000 partitions for the first time works, and
-/// takes longer.
+/// Partitions per request, each request with its own --timeout. The timeout is meant for
+/// unresponsive brokers; a healthy one needs longer to open 300,000 partitions for the first time.
 const PARTITIONS_PER_REQUEST: usize = 20_000;
 
-/// Asks about partitions, as many at once as a broker has time for.
+/// Queries partitions in chunks that a broker can handle within the timeout.
 pub fn in_chunks<T>(
     partitions: &[(TopicPartition, OffsetSpec)],
     mut ask: impl FnMut(&[(TopicPartition, OffsetSpec)]) -> wellhead::Result<Vec<T>>,
@@ -269,7 +268,7 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
         print_described(out, t, entries, &rows)?;
     }
     if out.json {
-        // Asked for one: one object.
+        // A single requested topic is printed as an object.
         if names.len() == 1 { out.one_or_many(values) } else { out.value(&Value::Array(values)) }
     } else {
         Ok(())
@@ -279,7 +278,7 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
 /// A partition with its first and its next offset, where they are known.
 type Described<'a> = (&'a PartitionMetadata, Option<(i64, i64)>);
 
-/// What a topic sets for itself.
+/// The topic's configuration overrides.
 fn set_of(entries: &[ConfigEntry]) -> impl Iterator<Item = (&str, &str)> {
     entries
         .iter()

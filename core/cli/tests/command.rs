@@ -146,7 +146,7 @@ fn a_newcomers_session() {
     let d = s.ok(&["topic", "describe", "orders"]);
     assert!(d.contains("4 partitions") && d.contains("durability page-cache"), "{d}");
 
-    // A restart keeps it all, and the port is told again.
+    // A restart keeps all data and prints the port again.
     s.terminate();
     let s = serve(&dir.path().join("data"));
     assert_eq!(s.ok(&["consume", "orders", "-e"]).lines().count(), 5);
@@ -231,7 +231,7 @@ fn a_group_that_gives_nothing_is_not_waited_for_without_end() {
 }
 
 #[test]
-fn mistakes_are_told_in_a_sentence() {
+fn errors_are_reported_in_one_sentence() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("data");
     let s = serve(&data);
@@ -330,7 +330,7 @@ fn a_closed_pipe_ends_quietly() {
 }
 
 #[test]
-fn benches_say_what_ran() {
+fn benchmarks_report_their_workload() {
     for what in ["produce", "consume", "latency"] {
         let o = Command::new(BIN)
             .args([

@@ -13,7 +13,7 @@ const AT_ONCE: usize = 4;
 /// In `t-0`, over several segments.
 const RECORDS: usize = 60;
 
-/// What doctor has to say.
+/// The expected verdict of doctor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Says {
     /// Nothing, and all of it is served.
@@ -26,7 +26,7 @@ enum Says {
 use Says::{Whole, Worth, Wrong};
 
 fn wellhead(address: &str, args: &[&str], input: &str) -> Output {
-    // What waits for ever does not serve.
+    // A server that hangs counts as not serving.
     let mut child = Command::new("timeout")
         .args(["30", BIN])
         .args(args)
@@ -233,7 +233,7 @@ const FAULTS: &[Fault] = &[
     }),
 ];
 
-/// Whether doctor finds nothing wrong with the directory, and what it says.
+/// Whether doctor finds the directory healthy, and its output.
 fn doctor(data: &Path) -> (bool, String) {
     let o = Command::new(BIN)
         .args(["doctor", "--json", "-b", "127.0.0.1:1", "--timeout", "1", "--data"])
@@ -242,7 +242,7 @@ fn doctor(data: &Path) -> (bool, String) {
         .expect("it runs");
     let said: serde_json::Value = serde_json::from_slice(&o.stdout)
         .unwrap_or_else(|e| panic!("{e}: {}", String::from_utf8_lossy(&o.stderr)));
-    // A broker is asked for where there is none, and this machine may be short of something.
+    // No broker is running, and the host may be short of resources.
     let others = ["broker", "free space", "file system", "sync", "memory", "open files", "clock"];
     let about_data = said
         .as_array()
@@ -282,7 +282,7 @@ fn check(
 }
 
 #[test]
-fn doctor_says_what_serve_will_say() {
+fn doctor_agrees_with_serve() {
     let dir = tempfile::tempdir().unwrap();
     let good = dir.path().join("good");
     let promised = make(&good);
@@ -305,10 +305,9 @@ fn doctor_says_what_serve_will_say() {
     assert!(wrong.is_empty(), "{} of {}:\n{}", wrong.len(), FAULTS.len(), wrong.join("\n"));
 }
 
-/// The way past a damaged record: told first, done when asked for, with a copy of what is taken
-/// out.
+/// Skipping a corrupt record: a dry run first, then the repair, which backs up the removed data.
 #[test]
-fn what_cannot_be_read_is_given_up_when_it_is_asked_for() {
+fn corrupt_records_are_skipped_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let promised = make(&data);

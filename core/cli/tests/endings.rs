@@ -34,7 +34,7 @@ impl Server {
             .stdin(Stdio::piped())
             .spawn()
             .expect("it runs");
-        // Who refuses the input may be gone before all of it is written.
+        // A child that rejects the input may exit before all of it is written.
         let _ = child.stdin.take().expect("piped").write_all(input);
         child.wait_with_output().expect("it ends")
     }
@@ -86,7 +86,7 @@ fn with_a_record(s: &Server) {
 }
 
 #[test]
-fn an_output_that_cannot_be_written_is_told() {
+fn unwritable_output_is_reported() {
     let (_dir, s) = world();
     with_a_record(&s);
     for args in PRINTING {
@@ -109,7 +109,7 @@ fn a_closed_pipe_ends_every_command_quietly() {
     }
 }
 
-/// Whoever cannot be told hears it from the exit code; once it was a panic.
+/// If the error cannot be printed, the exit code reports it. This must not panic.
 #[test]
 fn a_closed_standard_error_changes_no_exit_code() {
     let (_dir, s) = world();
@@ -129,10 +129,10 @@ fn a_closed_standard_error_changes_no_exit_code() {
 
 const SIGNALS: [(&str, i32); 3] = [("-INT", 2), ("-TERM", 15), ("-HUP", 1)];
 
-/// Ctrl-C, a stop and a closed terminal. Who reads for ever is done then; who promised an end and
-/// has not come to it says so.
+/// SIGINT, SIGTERM and SIGHUP: an unbounded consumer succeeds; a bounded one that has not finished
+/// fails.
 #[test]
-fn signals_end_readers_with_the_code_that_says_whether_they_were_done() {
+fn consumer_exit_code_after_a_signal_shows_completion() {
     let (_dir, s) = world();
     with_a_record(&s);
     for (name, number) in SIGNALS {
@@ -160,7 +160,7 @@ fn signals_end_readers_with_the_code_that_says_whether_they_were_done() {
     }
 }
 
-/// What was typed or piped before the signal is delivered, however long it was to linger.
+/// Input read before the signal is delivered, regardless of the linger time.
 #[test]
 fn signals_leave_no_line_of_a_producer_behind() {
     let (_dir, s) = world();
@@ -183,7 +183,7 @@ fn signals_leave_no_line_of_a_producer_behind() {
     }
 }
 
-/// `nohup` asks for a command that a closed terminal does not end.
+/// Under `nohup`, closing the terminal must not end the command.
 #[test]
 fn a_closed_terminal_does_not_end_what_nohup_started() {
     let (_dir, s) = world();
@@ -205,7 +205,7 @@ fn a_closed_terminal_does_not_end_what_nohup_started() {
 }
 
 #[test]
-fn a_broker_that_goes_away_ends_who_promised_an_end() {
+fn broker_loss_ends_bounded_commands() {
     let (_dir, mut s) = world();
     with_a_record(&s);
     let reads: Vec<Child> =
@@ -243,7 +243,7 @@ fn a_broker_that_goes_away_ends_who_promised_an_end() {
     }
 }
 
-/// A line or an input that is no good is told, and all others are delivered.
+/// An invalid line or input is reported, and all others are delivered.
 #[test]
 fn bad_input_takes_no_other_line_with_it() {
     let (dir, s) = world();
@@ -359,7 +359,7 @@ fn an_offset_that_is_not_there_begins_nowhere_else() {
 }
 
 #[test]
-fn names_that_are_gone_are_each_told() {
+fn each_missing_name_is_reported() {
     let (_dir, s) = world();
     assert!(s.run(&["topic", "create", "gone-0x"]).status.success());
     let gone: Vec<String> = (0..20).map(|i| format!("gone-{i}")).collect();

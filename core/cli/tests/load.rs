@@ -40,7 +40,7 @@ impl Desk {
             .stdin(Stdio::null());
         c.output().expect("it ends")
     }
-    /// What it printed and what it said.
+    /// Returns stdout and stderr.
     fn ok(&self, args: &[&str]) -> (String, String) {
         let o = self.run(args);
         let (out, said) = (
@@ -96,7 +96,7 @@ fn a_file_becomes_a_topic_that_sql_reads() {
         asked.contains("Oslo") && asked.contains("717710") && !asked.contains("Troms"),
         "{asked}"
     );
-    // A second time nothing is doubled, unless it is asked for.
+    // A second load adds no duplicates unless requested.
     assert!(desk.ok(&["load", &file, "--key", "city"]).1.contains("--again"));
     assert_eq!(desk.values("cities").len(), 2);
     desk.ok(&["load", &file, "--key", "city", "--again"]);
@@ -124,7 +124,7 @@ fn rows_that_cannot_be_read_are_named() {
     assert_eq!(desk.values("sales").len(), 2_999);
 }
 
-/// What was delivered of a load that was killed is not sent again.
+/// Records delivered by a killed load are not sent again.
 #[test]
 fn an_interrupted_load_goes_on() {
     let desk = Desk::new();

@@ -1,4 +1,4 @@
-//! What a server writes to its log: JSON lines where they are asked for, and never a secret.
+//! Server logs: JSON lines on request, and never a secret.
 
 mod common;
 
@@ -97,7 +97,7 @@ fn secrets_are_in_no_line() {
         assert!(!log(dir.path()).contains(SECRET));
     }
     refused(&["doctor", "--config", file]);
-    // A server that cannot start with one says which, and not what.
+    // A startup error names the secret property but not its value.
     let data = dir.path().join("none");
     let serve =
         ["serve", "--listen", "SSL://127.0.0.1:0", "--data", data.to_str().expect("text"), "-c"];
@@ -127,8 +127,8 @@ fn secrets_are_in_no_line() {
         ]);
     }
     refused(&["topic", "list", "-b", &server.address, "-X", &format!("sasl.pasword={SECRET}")]);
-    // What a topic is told is no place for one either, and names nobody knows are refused without
-    // their value.
+    // Topic configuration must not leak secrets either: unknown names are rejected without their
+    // value.
     let (code, said) = refused(&[
         "topic",
         "create",

@@ -43,7 +43,7 @@ impl Server {
         );
         String::from_utf8(o.stdout).expect("text")
     }
-    /// Statements of which one does not; what was said.
+    /// Runs statements of which one must fail, and returns the error output.
     fn fails(&self, text: &str) -> String {
         let o = self.sql(text);
         let said = String::from_utf8_lossy(&o.stderr).into_owned();
@@ -112,8 +112,8 @@ fn a_session_from_the_command_line() {
     );
     let declared = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH \
                     (timestamp = 'at');";
-    // Queries that run: one fills a table, another reads that one; what they were given is there
-    // when they are asked.
+    // Continuous queries: one fills a table and another reads it. Pull queries see all earlier
+    // input.
     let queries = format!(
         "{declared} CREATE TABLE totals AS SELECT customer, sum(amount) AS total \
             FROM orders GROUP BY customer;
@@ -178,7 +178,7 @@ fn a_session_from_the_command_line() {
 }
 
 #[test]
-fn mistakes_say_where_and_what_is_near() {
+fn errors_have_positions_and_suggestions() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(&dir.path().join("data"));
     s.ok(ORDERS);
@@ -196,7 +196,7 @@ fn mistakes_say_where_and_what_is_near() {
             "CREATE STREAM t AS SELECT amount FROM orders; DROP STREAM orders",
             "TERMINATE made_t_1 first",
         ),
-        // What a query that goes on has not, wherever it stands.
+        // Unsupported in a continuous query, in any position.
         (
             "SELECT _timestamp AT TIME ZONE 'Europe/Berlin' AS x FROM orders EMIT CHANGES",
             "line 2, column 8",
@@ -221,7 +221,7 @@ fn mistakes_say_where_and_what_is_near() {
 }
 
 #[test]
-fn rows_come_until_somebody_says_enough() {
+fn rows_stream_until_stopped() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(&dir.path().join("data"));
     s.ok(&format!("{ORDERS} INSERT INTO orders VALUES ('ann', 1, 1000)"));
@@ -318,7 +318,7 @@ fn an_edited_statement_answers_for_itself() {
         "{declared} CREATE OR REPLACE {best} HAVING sum(amount) > 5; SELECT * FROM best"
     ));
     assert_eq!(out, "{\"customer\":\"ann\",\"total\":10}\n");
-    // Rows that a query cannot read are told, though nobody asked.
+    // Unreadable rows are reported by default.
     let o = s.sql(
         "CREATE STREAM texts (n string) \
             WITH (format = 'text', topic = 'mixed', partitions = 1); \
@@ -343,7 +343,7 @@ fn a_thousand_rows_and_a_script_that_begins_with_a_remark() {
         rows.join(", ")
     );
     assert_eq!(s.ok(&format!("{script} SELECT a FROM t WHERE a = 999")), "{\"a\":999}\n");
-    // Who comes from psql and duckdb writes -c.
+    // Users of psql and duckdb expect -c.
     let o = s.command(&["sql", "-c", "SELECT 1 AS a"]).output().expect("it ends");
     assert_eq!(
         String::from_utf8_lossy(&o.stdout),
@@ -399,12 +399,12 @@ fn without_a_server_and_as_tables() {
     );
 }
 
-/// A question about files wants no broker; what needs one says so at once.
+/// A file query needs no broker; a statement that needs one fails immediately.
 #[test]
 fn files_without_a_broker() {
     let dir = tempfile::tempdir().expect("a directory");
     std::fs::write(dir.path().join("a.csv"), "id,name\n1,ann\n").expect("a file");
-    // Nobody listens there, nor can anybody begin to.
+    // Reserve a port on which nothing listens.
     let held =
         net::socket(net::AddressFamily::INET, net::SocketType::STREAM, None).expect("a socket");
     net::bind(&held, &SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0)).expect("a free port");

@@ -301,7 +301,7 @@ struct BatchSource {
     from: Table,
     columns: Vec<Column>,
     wanted: Vec<usize>,
-    /// What is left of a batch that was larger than asked for.
+    /// The remainder of a batch that exceeded the requested size.
     rest: Option<RecordBatch>,
 }
 

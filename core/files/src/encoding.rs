@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 const SAMPLE_BYTES: usize = 64 * 1024;
 /// Bytes that a letter fits in, whatever the decoder wants to have free.
 const OUTPUT_BYTES_MIN: usize = 32;
-/// So many letters beyond ASCII tell one code page of Latin letters from another.
+/// The number of non-ASCII letters needed to distinguish Latin code pages.
 const FEW_LETTERS: usize = 10;
 
 /// Why an encoding is taken to be a text's.
@@ -125,8 +125,8 @@ fn guess(bytes: &[u8]) -> &'static Encoding {
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
     detector.feed(bytes, true);
     let guess = detector.guess(None, Utf8Detection::Deny);
-    // A few letters say little. Of the pages for Latin letters the one of Western Europe is by far
-    // the most common.
+    // A few letters are weak evidence, and Western European is by far the most common Latin code
+    // page.
     let few = letters < FEW_LETTERS;
     let latin = [WINDOWS_1250, WINDOWS_1254, WINDOWS_1257, WINDOWS_1258, ISO_8859_2, ISO_8859_4]
         .contains(&guess);
@@ -278,7 +278,7 @@ impl<R: Read> Read for Utf8Reader<R> {
                 let n = self.pass(out)?;
                 let ascii = out[..n].iter().position(|b| !b.is_ascii()).unwrap_or(n);
                 if ascii < n {
-                    // What follows is looked at as one piece. Its first bytes are taken back.
+                    // Examine the remainder as a whole, taking back its first bytes.
                     let mut rest = out[ascii..n].to_vec();
                     rest.extend_from_slice(&self.raw[self.at..]);
                     (self.raw, self.at) = (rest, 0);
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn few_letters_are_of_western_europe_unless_they_say_otherwise() {
+    fn few_letters_default_to_western_european() {
         for (text, page) in [
             ("Tromsø", "windows-1252"),
             ("Malmö", "windows-1252"),

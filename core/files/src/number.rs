@@ -29,7 +29,7 @@ impl Decimal {
 
 /// Currencies whose sign may stand before or behind a number.
 pub const CURRENCIES: &[char] = &['$', '€', '£', '¥', '₹', '₽', '₩', '₺', '₪'];
-/// What stands between thousands beside the other sign.
+/// Thousands separators other than the point and the comma.
 const SPACES: &[char] = &[' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '’'];
 
 /// The number in the form that programs take ("-1234.5"); None for what is no number. Costs a look
@@ -132,7 +132,7 @@ pub fn is_spaced(text: &str) -> bool {
         .any(|w| w[0].is_ascii_digit() && w[1] == b' ' && w[2].is_ascii_digit())
 }
 
-/// What sampling wants to know of a number in its plain form.
+/// The properties of a normalized number that type inference needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NumberFit {
     /// It fits an integer of 64 bits.
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_column_may_be() {
+    fn column_type_options() {
         let l = |t| classify(t).map(|l| (l.int, l.float));
         assert_eq!(l("12"), Some((true, true)));
         assert_eq!(l("12.50"), Some((false, true)));

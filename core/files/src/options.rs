@@ -164,7 +164,7 @@ pub const NAMES: &[(&str, &str)] = &[
 ];
 
 impl Options {
-    /// Sets one option by its name; the error says what it takes.
+    /// Sets an option by name. The error describes the accepted values.
     pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
         let lower = name.to_ascii_lowercase();
         let name = match lower.as_str() {

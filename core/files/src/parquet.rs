@@ -55,7 +55,7 @@ fn corrupt(e: impl std::fmt::Display) -> Error {
     )
 }
 
-/// The fields of a file, of which Arrow's own reader does not say that they are UUIDs.
+/// The file's fields with UUIDs marked, which Arrow's reader does not do.
 fn schema_with_uuids(metadata: &ArrowReaderMetadata) -> Schema {
     let all =
         metadata.schema().fields().iter().zip(metadata.parquet_schema().root_schema().get_fields());
@@ -108,8 +108,7 @@ pub fn parquet_info(path: &std::path::Path) -> Result<ParquetInfo> {
     let (uuids, beyond) = (uuids.collect(), beyond.collect());
     Ok(ParquetInfo { schema: Schema::new(metadata.schema().fields().clone()), uuids, beyond })
 }
-/// Whether a file says that each number of a column is small enough: its largest one stands for
-/// each group of rows.
+/// Whether the maximum in each row group's statistics shows that the column fits in an `i64`.
 fn fits_i64(metadata: &ArrowReaderMetadata, column: &str) -> bool {
     let of = |g: &parquet::file::metadata::RowGroupMetaData| {
         let c = g.columns().iter().find(|c| c.column_path().parts() == [column])?;

@@ -14,7 +14,7 @@ pub struct HivePartitioning {
     pub columns: Vec<(String, Type)>,
 }
 
-/// The folder above the first `name=value`, and what the folders below it say.
+/// The directory above the first `name=value`, and the partition values below it.
 fn split(path: &Path) -> (PathBuf, Vec<(String, String)>) {
     let parts: Vec<_> = path.parent().map(|p| p.components().collect()).unwrap_or_default();
     let text = |i: usize| {

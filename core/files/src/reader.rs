@@ -20,7 +20,7 @@ use std::time::SystemTime;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::Type;
 
-/// Rows of a batch where no option says otherwise.
+/// The default number of rows per batch.
 const ROWS: usize = 8_192;
 /// Rows from which the width of a file's rows is estimated.
 const SAMPLE_ROWS: usize = 256;
@@ -391,7 +391,7 @@ fn open_format(
     if let Some(what) = unsupported::text(&head).filter(|_| options.format.is_none()) {
         return Err(Error::new(Code::FS, what));
     }
-    // The name says it, unless the text shows that it is wrong.
+    // The extension decides the format unless the content contradicts it.
     let named = Format::of(&source.extension);
     let format = options.format.or(named.filter(|f| match f {
         Format::Json => json::may_be(&head),

@@ -40,7 +40,7 @@ pub fn column<'a>(names: impl Iterator<Item = &'a str>, name: &str) -> Result<us
 
 /// The rows of a format.
 pub trait RowSource: Send {
-    /// Only these columns are wanted, in this order. Asked before the first batch.
+    /// Selects these columns, in this order. Called before the first batch.
     fn project(&mut self, columns: &[usize]) -> Result<()>;
     /// The next rows, at most so many: their number and the wanted columns. None at the end.
     fn next(
@@ -54,7 +54,7 @@ pub trait RowSource: Send {
     }
 }
 
-/// What a format gives when it is opened.
+/// The result of opening a source in some format.
 pub struct OpenedSource {
     pub columns: Vec<Column>,
     pub found: Vec<Finding>,

@@ -54,7 +54,7 @@ pub struct Source {
     pub head: Vec<u8>,
     pub whole: bool,
     pub compression: Option<Compression>,
-    /// What else is to be said of how it is packed.
+    /// Further details of the compression or archive.
     pub archive_details: String,
     /// The ending of the name that is left when that of the packing is taken off, in small letters.
     pub extension: String,
@@ -217,10 +217,10 @@ impl<R: Read> Read for Gzip<R> {
 
 pub type Content = io::Chain<Cursor<Vec<u8>>, Rest>;
 
-/// What follows the head.
+/// The input after the head.
 pub struct Rest {
     from: Box<dyn Read + Send>,
-    /// An error that came: it is given again, as what is packed may have no end behind one.
+    /// A sticky error, since a decompressor may never reach end of input after one.
     failed: Option<(io::ErrorKind, String)>,
 }
 impl Rest {

@@ -152,7 +152,7 @@ fn time(text: &str) -> Option<i64> {
         Some(half) => (1..=12).contains(&hour).then_some(hour % 12 + half)?,
         None => hour,
     };
-    // The rest is that of ISO 8601, whose reader is asked for the first day that there was.
+    // The rest is an ISO 8601 time, so parse it on the date of the epoch.
     calendar::parse(&format!("1970-01-01T{hour:02}:{rest}"))
 }
 

@@ -34,14 +34,14 @@ const TEXT: &[(&str, &str)] = &[
 ];
 const WEB_PAGE: &str =
     "it is a web page, possibly a login or error page; if it contains a table, save that as CSV";
-/// Where an archive of tar says that it is one.
+/// The offset of the magic bytes in a tar archive.
 const TAR_MARK: usize = 257;
 /// Bytes that are looked at.
 const SAMPLE_BYTES: usize = 4096;
 /// One of so many bytes may be one that no text has: columns of fixed width are filled with zeros.
 const CONTROL_OF: usize = 10;
 
-/// What a file is that begins so, unless it is text in some encoding or a format that is read.
+/// Identifies an unsupported binary format by its first bytes. None for text and supported formats.
 pub fn binary(head: &[u8]) -> Option<&'static str> {
     let look = &head[..head.len().min(SAMPLE_BYTES)];
     let control = look.iter().filter(|b| **b < 9 || (14..27).contains(*b)).count();
@@ -58,7 +58,7 @@ pub fn binary(head: &[u8]) -> Option<&'static str> {
     ))
 }
 
-/// What a text is that is no table.
+/// Identifies a text format that is not tabular.
 pub fn text(head: &str) -> Option<&'static str> {
     let begin: String = head.trim_start().chars().take(30).flat_map(char::to_lowercase).collect();
     TEXT.iter().find(|(mark, _)| begin.starts_with(mark)).map(|(_, what)| *what)

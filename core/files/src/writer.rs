@@ -21,8 +21,7 @@ pub struct Writer {
     /// None once it is finished.
     sink: Option<Sink>,
     name: String,
-    /// What is written until it is whole, and its name then; None for what is no file, such as a
-    /// pipe.
+    /// The temporary and final paths. None if the target is not a regular file, such as a pipe.
     moves: Option<(PathBuf, PathBuf)>,
 }
 

@@ -109,7 +109,7 @@ fn a_table_in_other_forms_is_the_same_table() {
 }
 
 #[test]
-fn what_is_wrong_is_named() {
+fn errors_name_the_invalid_input() {
     for (form, text, says) in [
         (
             "a date of two meanings",
@@ -219,7 +219,7 @@ fn objects_in_other_forms_are_the_same_objects() {
         let got = of("o.jsonl", bytes, "");
         assert_eq!((&got.0, &got.1), (&clean.0, &clean.1), "{form}: {}", got.2);
     }
-    // What Python writes for a number that is none.
+    // NaN as Python writes it.
     let none = of("o.jsonl", OBJECTS.replace("12.5", "NaN").replace("1034.25", "-Infinity"), "");
     assert_eq!((none.1.len(), none.1[0].split('|').nth(2)), (2, Some("-")), "{}", none.2);
     let dates = of(
@@ -238,7 +238,7 @@ fn objects_in_other_forms_are_the_same_objects() {
     assert!(broken.1.len() == 1 && broken.2.contains("line 1: "), "{}", broken.2);
 }
 
-/// What can be read once is read to its end before anything is given of it.
+/// A single-pass source is read to its end before any row is returned.
 #[test]
 fn a_strict_pipe_gives_no_row_before_a_bad_one() {
     let mut text = String::from("id,n\n");
@@ -256,7 +256,7 @@ fn a_strict_pipe_gives_no_row_before_a_bad_one() {
 }
 
 #[test]
-fn packed_files_are_what_is_in_them() {
+fn compressed_files_are_read_transparently() {
     use std::io::Write;
     let clean = of("t.csv", TABLE, "");
     let mut gz = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
@@ -275,7 +275,7 @@ fn packed_files_are_what_is_in_them() {
         let got = of(name, bytes, "");
         assert_eq!((&got.0, &got.1), (&clean.0, &clean.1), "{name}");
     }
-    // What was read before the end is given, and then the cause.
+    // The rows before the truncation are returned, then the error.
     let mut long = String::from("a,b\n");
     (0..200_000).for_each(|i| writeln!(long, "{i},{}", i * 7919 % 1000).expect("a text takes it"));
     let mut gz = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());

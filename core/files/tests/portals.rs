@@ -146,7 +146,7 @@ fn rows_within_an_answer() {
             "{path}"
         );
         assert!(got.2.contains(&format!("the elements of \"{path}\"")), "{}", got.2);
-        // The object itself is one row where somebody says so.
+        // With an explicit option, the object itself is one row.
         assert_eq!(of("answer.json", text.as_str(), "member=none").1.len(), 1, "{path}");
     }
     let lists = r#"{"meta":{},"data":[["a",1],["b",2]]}"#;

@@ -33,7 +33,7 @@ fn parquet_of_pyarrow() {
     );
 }
 
-/// UUIDs are 16 bytes there, and a text to everybody who has one.
+/// UUIDs are stored as 16 bytes, but users expect text.
 #[test]
 fn parquet_of_duckdb() {
     let got = of("t.parquet", DUCKDB, "");

@@ -91,8 +91,8 @@ pub fn columns(s: &DFSchema) -> Result<Arc<Schema>> {
             name = format!("{base}_{n}");
             n += 1;
         }
-        // What streams have no type for is shown as JSON where it is nested or nothing, else as
-        // text, and a day as a day.
+        // Types that streams lack are shown as JSON if nested or null, otherwise as text. Dates
+        // stay dates.
         let other = if f.data_type().is_nested() || f.data_type().is_null() {
             Type::Json
         } else {

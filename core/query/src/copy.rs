@@ -124,11 +124,11 @@ pub fn plan_copy(
 }
 
 impl TextExport {
-    /// What a column is written as.
+    /// The type in which a column is written.
     fn written(&self, ty: &Type) -> Type {
         let csv = matches!(self.format, Format::Csv { .. });
         match ty {
-            // JSON has no times: their text says what they are.
+            // JSON has no timestamp type, so use the self-describing text form.
             Type::Timestamp => Type::String,
             Type::List(_) if csv => Type::String,
             _ if csv && !self.null.is_empty() => Type::String,

@@ -109,7 +109,7 @@ fn pick<T: Copy>(all: Vec<T>, rows: Option<&[u32]>) -> Vec<T> {
 }
 
 impl RecordDecoder {
-    /// `columns` are places among the topic's fields; `test` says which records are wanted at all.
+    /// `columns` are indexes into the topic's fields; `test` filters the records.
     pub fn new(
         topic: &Arc<Topic>,
         columns: &[usize],

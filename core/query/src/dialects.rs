@@ -15,7 +15,7 @@ use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
 use wellhead_streams::sql::{Dialect, Position};
 
-/// What others call a file that is read.
+/// The names of file-reading functions in other SQL dialects.
 const READERS: [&str; 8] = [
     "read_csv",
     "read_csv_auto",
@@ -202,7 +202,7 @@ impl AstVisitor for DialectRewriter {
     }
 }
 
-/// What compares rows with their number, which the engine takes for the same without ALL.
+/// Finds a set operator with ALL whose duplicate counts the engine would ignore.
 fn multiset_operator(body: &SetExpr) -> Option<SetOperator> {
     let SetExpr::SetOperation { op, set_quantifier, left, right } = body else { return None };
     let all = matches!(set_quantifier, SetQuantifier::All | SetQuantifier::AllByName)
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_write_is_understood_or_answered() {
+    fn other_dialects_are_accepted_or_explained() {
         assert_eq!(settled("SELECT * FROM read_csv('a.csv') t"), "SELECT * FROM 'a.csv' t");
         assert_eq!(
             settled("SELECT user.name, user FROM orders.csv"),

@@ -89,8 +89,7 @@ pub fn user_error(e: &DataFusionError, q: &OneOffQuery) -> Error {
                      value: use a join instead";
                 return q.place.annotate(&Error::invalid_arg(why));
             }
-            // A function that is not there has a place, if a name in the text is one of the
-            // question.
+            // An unknown function has a position if a name in the message occurs in the query.
             let place = text
                 .strip_prefix("Invalid function '")
                 .and_then(|t| t.split('\'').next())

@@ -40,8 +40,7 @@ pub fn call(name: &'static str, args: Vec<Expr>) -> Expr {
     ScalarUDF::new_from_impl(StreamFunction::new(name, &[])).call(args)
 }
 
-/// All that have a name, as they are found by a question. An operator may have one beside its sign,
-/// as `mod(a, b)`.
+/// All functions that a query can call by name. An operator may have a name too, as in `mod(a, b)`.
 pub fn all() -> Vec<Arc<ScalarUDF>> {
     let word = |n: &&str| n.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let named = functions::all().filter_map(|f| {
@@ -83,7 +82,7 @@ impl StreamFunction {
             .iter()
             .filter(|a| **a != name && a.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))
             .map(|a| (*a).to_owned());
-        // What SQL's TRIM(BOTH ...) is called.
+        // The function that TRIM(BOTH ...) resolves to.
         let more = (name == "trim").then(|| "btrim".to_owned());
         let any = TypeSignature::OneOf(vec![TypeSignature::VariadicAny, TypeSignature::Nullary]);
         StreamFunction {
@@ -224,8 +223,8 @@ fn millis(v: &ScalarValue) -> Option<i64> {
     (months == 0).then(|| i64::from(days) * 86_400_000 + nanos / 1_000_000)
 }
 
-/// What is said of days (a file's dates, where ours are times) and of times of day; None: the
-/// others are asked.
+/// Plans operators on dates (from files; topics have timestamps) and times of day. None defers to
+/// the other planners.
 fn days(e: &RawBinaryExpr, schema: &DFSchema) -> Result<Option<Expr>> {
     let (Ok(left), Ok(right)) = (e.left.get_type(schema), e.right.get_type(schema)) else {
         return Ok(None);
@@ -301,8 +300,8 @@ impl ExprPlanner for StreamSemantics {
             }
         }
         let is = |t: &Option<Type>| matches!(t, Some(Type::Json));
-        // Beside a decimal a float that is a constant is that decimal, and beside JSON anything
-        // says what the JSON is read as.
+        // A float constant next to a decimal becomes a decimal. JSON takes the type of the other
+        // operand.
         let decimal = matches!(
             (&left, &right),
             (Some(Type::Decimal { .. }), Some(Type::Float))

@@ -57,7 +57,7 @@ impl LatestByKey {
             };
             let Some(key) = key.or(self.keyless.then_some(&[][..])) else { continue };
             let place = (set.partition, Box::from(key));
-            // What cannot be read says nothing of its key; what has no value says that it is gone.
+            // An unreadable record leaves its key unchanged; a tombstone deletes it.
             if let Some(row) = row {
                 let new = self.at.insert(place, (batch, row)).is_none();
                 self.key_bytes += if new { key.len() } else { 0 };

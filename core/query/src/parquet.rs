@@ -31,8 +31,8 @@ pub fn is_parquet(path: &Path) -> bool {
 /// The largest whole number without a sign has 20 digits.
 const UINT64_DECIMAL: DataType = DataType::Decimal128(20, 0);
 
-/// Files as one table; `abouts` says what each is. Of a folder nothing is read but the files that
-/// were asked for.
+/// Combines files, described by `abouts`, into one table. Other files in their directories are not
+/// read.
 pub fn table(
     context: &SessionContext,
     paths: &[PathBuf],
@@ -46,7 +46,7 @@ pub fn table(
     let options =
         ParquetReadOptions::default().to_listing_options(&context.copied_config(), table_options);
     let options = options.with_file_extension("");
-    // Those whose folders say the same.
+    // Group the files by partition values.
     let mut groups: BTreeMap<Vec<Option<String>>, Vec<ListingTableUrl>> = BTreeMap::new();
     for p in paths {
         let values =

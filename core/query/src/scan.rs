@@ -82,7 +82,7 @@ pub struct Range {
     pub partitions: Option<Vec<i32>>,
     /// The first offset, and the first that is no longer read.
     pub offsets: (i64, i64),
-    /// What is older by the record's own timestamp may be left out.
+    /// Records with an older record timestamp may be skipped.
     pub since_ms: Option<i64>,
 }
 impl Default for Range {
@@ -91,7 +91,7 @@ impl Default for Range {
     }
 }
 
-/// What is read of a partition: offsets from `from` to below `end`.
+/// The offset range `from..end` to read from a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionRange {
     pub partition: i32,
@@ -122,7 +122,7 @@ impl Cluster {
         let properties: Vec<(String, String)> = given.chain(set).collect();
         Ok(Cluster { admin: Admin::new(properties.iter().cloned())?, properties, timeout })
     }
-    /// What there is to read of a topic at this moment. Blocks for an answer of the brokers.
+    /// The topic's current offset ranges. Blocks until the brokers respond.
     pub fn parts(&self, topic: &str, range: &Range) -> Result<Vec<PartitionRange>> {
         let meta = self.admin.metadata(Some(topic), self.timeout)?;
         let Some(t) = meta.topics.into_iter().find(|t| *t.name == *topic) else {
@@ -211,8 +211,8 @@ impl Reader {
                 for e in self.consumer.poll(50_000, CANCEL_POLL_INTERVAL)? {
                     match e {
                         Event::Records(set) => self.ready.push_back(set),
-                        // Markers and compaction leave offsets without a record, so that the end
-                        // may be no record's. What came before it is in `ready`.
+                        // Transaction markers and compaction leave offset gaps, so the last offset
+                        // may have no record. Earlier records are in `ready`.
                         Event::PartitionEof { partition, .. } => self.ended(partition),
                         // Records that cannot be read are not passed over.
                         Event::Error(e) if e.fatal || e.code == Code::BAD_MSG => return Err(e),
@@ -244,7 +244,7 @@ impl Reader {
     }
 }
 
-/// Arrow's schema of some fields; JSON is text that says so.
+/// The Arrow schema of the fields. JSON is text, marked as JSON.
 pub fn schema<'a>(fields: impl Iterator<Item = &'a Field>) -> SchemaRef {
     Arc::new(arrow_schema::Schema::new(fields.map(arrow_field).collect::<Vec<_>>()))
 }

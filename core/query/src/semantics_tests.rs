@@ -35,7 +35,7 @@ fn values(ty: &Type, column: &ArrayRef) -> Vec<String> {
 }
 
 fn engine() -> Engine {
-    // Nothing is asked of a cluster.
+    // No request is sent to a cluster.
     Engine::new(
         &[("bootstrap.servers".to_owned(), "127.0.0.1:1".to_owned())],
         Duration::from_secs(1),
@@ -65,7 +65,7 @@ fn asked(engine: &Engine, rows: &Chunk, e: &str) -> Result<Vec<String>, String> 
 }
 
 #[test]
-fn expressions_mean_what_the_table_says() {
+fn expressions_match_the_semantics_table() {
     let lines = include_str!("../../streams/vectors/meaning.tsv")
         .lines()
         .filter(|l| !l.is_empty() && !l.starts_with('#'));
@@ -87,7 +87,7 @@ fn expressions_mean_what_the_table_says() {
     let mut all = 0;
     for line in lines {
         all += 1;
-        // There is one zero in questions.
+        // Queries do not distinguish negative zero.
         let want = line.get(1..6).unwrap_or_default().join("\t").replace("-0.0", "0.0");
         let got = asked(&engine, &rows, line[0])
             .map_or_else(|e| e, |v| v.join("\t"))
@@ -127,7 +127,7 @@ fn draw(rng: &mut Rng, depth: u32) -> String {
 }
 
 #[test]
-fn what_a_seed_draws_is_the_same_in_both() {
+fn random_cases_agree_in_both_engines() {
     let first = std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(1u64);
     let fields =
         ["i int", "n int", "x float"].map(|c| Field::new(&c[..1], Type::parse(&c[2..]).unwrap()));

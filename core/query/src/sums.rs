@@ -109,7 +109,7 @@ fn narrow(
             None => column,
         }
     };
-    // What the engine keeps for GROUPING() it finds where it put it.
+    // The engine's internal GROUPING() column must keep its position.
     let own = |(_, (_, field)): &(usize, (_, &Arc<datafusion::arrow::datatypes::Field>))| {
         field.name() != Aggregate::INTERNAL_GROUPING_ID
     };

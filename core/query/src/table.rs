@@ -66,7 +66,7 @@ impl TopicTable {
             row_bytes: OnceLock::new(),
         }
     }
-    /// Whether a filter can be asked before a record's value is parsed.
+    /// Whether a filter can be evaluated before the record's value is parsed.
     fn is_early_filter(&self, e: &Expr) -> bool {
         let alone = |e: &Expr| {
             let other = matches!(
@@ -91,7 +91,7 @@ impl TopicTable {
         columns.sort_unstable();
         let schema =
             DFSchema::try_from(schema(columns.iter().map(|c| &self.topic.fields()[*c]))).ok()?;
-        // The engine asks it again of the rows that are left: what cannot be asked here only costs
+        // The engine reapplies the filter to the remaining rows, so skipping it here only costs
         // time.
         let test = session.create_physical_expr(e, &schema).ok()?;
         let wanted = move |batch: &RecordBatch| {
@@ -106,10 +106,10 @@ impl TopicTable {
         };
         Some(EarlyFilter { columns, wanted: Arc::new(wanted) })
     }
-    /// What a filter says of places in the log.
+    /// The bounds on log positions that a filter implies.
     fn bounds(&self, e: &Expr) -> Vec<Bound> {
-        // A declared column of that name is no place in the log, and of a table only the partition
-        // says something of all rows of a key.
+        // A declared column of that name is not a log position. In a table, only the partition is
+        // the same for all rows of a key.
         let ours = |name: &str| {
             self.topic.find(name).is_some_and(|at| {
                 at >= self.topic.declared() && self.topic.is_known_before_parsing(at)
@@ -177,7 +177,7 @@ impl TopicTable {
     }
 }
 
-/// What a filter says of a place in the log.
+/// A bound on a log position, derived from a filter.
 #[derive(Clone, Debug)]
 enum Bound {
     Partitions(Vec<i32>),
@@ -299,7 +299,7 @@ fn sample_row_bytes(
     Some(set.keys().chain(set.values()).flatten().map(<[u8]>::len).sum::<usize>() / set.len())
 }
 
-/// What a thread reads.
+/// One thread's share of a scan.
 #[derive(Debug)]
 enum ReadMode {
     /// Partitions that only this thread reads, so that their rows stay in order.

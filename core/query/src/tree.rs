@@ -33,7 +33,7 @@ use wellhead_streams::sql::names::ordinal;
 use wellhead_streams::sql::{OneOffQuery, Position, WINDOWS, like_pattern, type_of};
 use wildcards::WildcardExpander;
 
-/// What stands for CAST, by `functions`: its second argument is the name of the type.
+/// The function in `functions` that replaces CAST. Its second argument is the type name.
 pub const CAST: &str = "wellhead_cast";
 
 /// A tree that is ready to be planned.
@@ -46,7 +46,7 @@ pub struct RewrittenQuery {
     pub in_order: bool,
 }
 
-/// `known` says what a name in FROM is; None: no topic.
+/// `known` resolves a name in FROM, and returns None if it is not a topic.
 pub fn rewrite(
     q: &OneOffQuery,
     known: &dyn Fn(&str) -> Option<RelationInfo>,
@@ -227,8 +227,7 @@ impl QueryRewriter<'_> {
         Some(time)
     }
 
-    /// Groups come by their columns, and rows of a table by its key: the same question has the same
-    /// answer.
+    /// Orders groups by their columns and table rows by key, so that results are deterministic.
     fn order(s: &Select, relations: &[Relation]) -> Option<OrderBy> {
         let by = |list: Vec<Expr>| {
             let one = |expr| OrderByExpr {
@@ -287,7 +286,7 @@ impl QueryRewriter<'_> {
         }
     }
 
-    /// What an expression is called here and by others.
+    /// Translates an expression from our dialect and others.
     fn expression(&mut self, e: &mut Expr) -> Result<()> {
         match e {
             Expr::Identifier(i) => self.pseudo |= is_pseudo(i),
@@ -315,7 +314,8 @@ impl QueryRewriter<'_> {
                     }
                 }
             }
-            // As two comparisons, which say what stands beside a time, a decimal or JSON.
+            // Rewrite as two comparisons, which coerce the operand of a timestamp, decimal or JSON
+            // value.
             Expr::Between { expr, negated, low, high } if is_deterministic(expr) => {
                 let side = |op, with: &Expr| binary((**expr).clone(), op, with.clone());
                 let within = binary(

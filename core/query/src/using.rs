@@ -70,7 +70,7 @@ fn shared(s: &Select, sides: &[Ident]) -> Result<Vec<(Ident, Expr)>> {
     Ok(shared)
 }
 
-/// What is selected under that name goes first in ORDER BY.
+/// In ORDER BY, a selected column of that name takes precedence.
 fn in_order_by(order: &mut Option<OrderBy>, projection: &[SelectItem], shared: &[(Ident, Expr)]) {
     let selected = |i: &Ident| {
         projection.iter().any(|p| match p {

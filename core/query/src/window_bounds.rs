@@ -22,8 +22,8 @@ pub enum WindowKind {
 }
 
 impl WindowKind {
-    /// Of each row the starts of its windows. `times` are those of a group and rise; a hopping
-    /// window asks neither.
+    /// The window starts of each row. `times` must be of one group and ascending, except for
+    /// hopping windows.
     pub fn starts(self, times: &[i64]) -> Vec<Vec<i64>> {
         match self {
             WindowKind::Hop { size, advance } => {
@@ -87,8 +87,8 @@ pub fn within(starts: &[i64], t: i64, size: i64) -> &[i64] {
 /// The column with a row's window.
 pub const START: &str = "wellhead_start";
 
-/// Puts the windows of a question below what it groups. Gives the functions that it calls then,
-/// each with its name: of the times of a group, in their order, the lists of their windows' starts.
+/// Inserts window assignment below the query's grouping. Returns the named functions that the query
+/// then calls, which map a group's ordered times to lists of window starts.
 pub fn assign_windows(tree: &mut Statement) -> Result<Vec<(String, WindowKind)>> {
     let mut below = WindowAssigner(Vec::new());
     match walk(tree, &mut below) {

@@ -31,7 +31,7 @@ impl Desk {
             dir,
         }
     }
-    /// The rows as lines of JSON, and what is told behind them. `@` stands for the folder.
+    /// The rows as JSON lines, and the warnings. `@` stands for the directory.
     fn ask(&self, text: &str) -> Result<(Vec<String>, Vec<String>), String> {
         let text = text.replace('@', &self.dir.path().display().to_string());
         let catalog = Catalog::new();
@@ -88,7 +88,7 @@ fn files_are_tables() {
             r#"{"id":2,"x":2.5,"zip":"12","more":"y"}"#
         ]
     );
-    // What is open is told, and can be said.
+    // An ambiguity is reported, and an option resolves it.
     let (rows, told) = desk.ask("SELECT day FROM '@/days.csv'").expect("rows");
     assert!(
         rows == [r#"{"day":"01/02/2024"}"#]
@@ -115,7 +115,7 @@ fn files_are_tables() {
     );
 }
 
-/// What is nested is JSON, and a UUID a text, also where the engine reads the file by itself.
+/// Nested values are JSON and UUIDs are text, even if the engine reads the file directly.
 #[test]
 fn columns_that_streams_have_no_type_for() {
     let desk = Desk::new(&[("mixed.jsonl", "{\"a\":1}\n{\"a\":{\"b\":2}}\n")]);
@@ -158,7 +158,7 @@ fn answers_become_files() {
     );
 }
 
-/// What is written is what is read again, also where a format has no column of that type.
+/// Values round-trip, even if the format lacks their type.
 #[test]
 fn nested_columns_in_files_that_are_written() {
     let desk =
@@ -177,7 +177,7 @@ fn nested_columns_in_files_that_are_written() {
         std::fs::read_to_string(desk.dir.path().join("l.csv")).expect("a file"),
         "l,at,n\n\"[1,2]\",2024-01-02T03:04:05.000Z,-\n"
     );
-    // What fails leaves the old file.
+    // A failed write keeps the old file.
     assert!(
         desk.ask(
             "COPY (SELECT CAST(name AS int) FROM (VALUES ('x')) t(name)) TO '@/l.csv' (FORMAT xls)"

@@ -13,8 +13,8 @@ const ROWS: usize = 16_000;
 const MB: usize = 1_000_000;
 
 #[test]
-fn a_question_holds_its_answer_and_not_its_topic() {
-    // What was fetched and waits counts as well.
+fn query_memory_depends_on_result_size_not_topic_size() {
+    // Prefetched records count too.
     let mut s = Session::with(&[("queued.max.messages.kbytes", "2048")]);
     s.is("CREATE STREAM t (n int, pad string) WITH (partitions = 1)", &[]);
     let pad = "x".repeat(2_500);

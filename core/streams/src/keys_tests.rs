@@ -209,8 +209,7 @@ fn invalid_keys_are_rejected() {
     assert_eq!(Keys::from_json("").unwrap(), Keys::all());
 }
 
-/// What is equal is one key, whatever its bytes were and wherever its rows lay: minus zero, and
-/// numbers that are none.
+/// Equal values are one key, regardless of encoding and partition: negative zero and NaNs.
 #[test]
 fn equal_floats_are_one_key() {
     let b = Builder::new();

@@ -152,7 +152,7 @@ fn a_row_is_in_every_hopping_window_over_it() {
 }
 
 #[test]
-fn what_cannot_be_read_goes_to_the_dead_letters_with_its_reason() {
+fn unreadable_records_are_dead_lettered_with_a_reason() {
     let b = Builder::new();
     let s = clicks(&b);
     s.to("out");

@@ -21,7 +21,7 @@ pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> CommandResult {
             Some(Default::default())
         }
         Ok(quorum) => Some(quorum),
-        // A cluster that is too old to say it.
+        // The cluster is too old to support this request.
         Err(e) if e.code == Code::UNSUPPORTED_FEATURE => Some(Default::default()),
         // The controller is there, and this client cannot get in.
         Err(e) if matches!(e.code, Code::SSL | Code::AUTHENTICATION) => {
@@ -77,7 +77,7 @@ fn status(out: &mut Out, layout: &Layout, quorum: Option<&(Vec<i32>, Vec<i32>)>)
             "rack_violations": pending.rack_violations,
         }))?;
         out.flush()?;
-        // As for a reader, the exit code says whether the cluster works.
+        // As with text output, the exit code shows whether the cluster is available.
         let works = !lacks_quorum(metadata, voters) && safety.leaderless == 0;
         return if works { Ok(()) } else { Err(Failure::already_reported(1)) };
     }
@@ -191,7 +191,7 @@ fn replica_counts(
     layout: &Layout,
     quorum: Option<&(Vec<i32>, Vec<i32>)>,
 ) -> BTreeMap<i32, [usize; 3]> {
-    // Also who is down and holds nothing.
+    // Include nodes that are down and hold no replica.
     let members = quorum.iter().flat_map(|(voters, others)| voters.iter().chain(others)).copied();
     let mut counts: BTreeMap<i32, [usize; 3]> =
         layout.nodes().into_keys().chain(members).map(|id| (id, [0; 3])).collect();
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn it_says_when_one_more_death_would_stop_the_cluster() {
+    fn warns_when_one_more_failure_would_stop_the_cluster() {
         let broker = |id| wellhead::BrokerMetadata { id, ..wellhead::BrokerMetadata::default() };
         let up = |ids: &[i32]| Metadata {
             brokers: ids.iter().map(|id| broker(*id)).collect(),
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn it_says_what_hangs_on_one_node() {
+    fn reports_single_points_of_failure() {
         let safe = topic("safe", &[(1, &[1, 2, 3], &[1, 2, 3])]);
         let metadata = |topics: Vec<TopicMetadata>| Metadata { topics, ..Metadata::default() };
         let lines = ReplicationHealth::of(&metadata(vec![safe.clone()])).summary(None).join(" ");

@@ -14,7 +14,7 @@ const ABOUT: &str = "data directory";
 
 /// `quick`: without reading every record.
 pub fn check(found: &mut Findings, plan: &Plan, quick: bool) {
-    // What a start would say of wrong properties is said below.
+    // Invalid properties are reported below.
     let dirs = repair::directories(&plan.data, &plan.properties)
         .unwrap_or_else(|_| vec![plan.data.clone()]);
     let in_use: Vec<_> = dirs.iter().filter(|d| is_in_use(d)).collect();
@@ -58,7 +58,7 @@ fn is_in_use(dir: &Path) -> bool {
         .is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err())
 }
 
-/// What is damaged, or how the next start will find it. `known` was said already.
+/// Reports corruption, or the state the next start will find. `known` is already reported.
 fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
     let shown = dir.display();
     match fs::metadata(dir) {
@@ -169,7 +169,7 @@ fn check_directory(found: &mut Findings, dir: &Path, several: bool) {
              check the disk's health (smartctl -a, dmesg).";
         found.problem(ABOUT, format!("a sync failed in {shown}"), advice);
     }
-    // What is not there yet will be made in the nearest one above it that is.
+    // A missing directory will be created in its nearest existing ancestor.
     let mut above =
         dir.ancestors().map(|p| if p.as_os_str().is_empty() { Path::new(".") } else { p });
     disk::check(found, above.find(|p| p.exists()).unwrap_or(Path::new(".")), several);

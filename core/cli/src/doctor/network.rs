@@ -120,7 +120,7 @@ fn cluster_ids(found: &mut Findings, cluster: &Cluster) {
     }
 }
 
-/// Whether each broker is reached where it says that it is.
+/// Checks that each broker is reachable at its advertised address.
 fn advertised(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: &Metadata) {
     let far = !cluster
         .bootstrap
@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_that_no_client_reaches_are_told() {
+    fn unreachable_addresses_are_reported() {
         let said = |l: &str, a: Option<&str>| {
             let mut found = Findings::default();
             listeners(&mut found, l, a, &[("listeners".to_owned(), l.to_owned())]);

@@ -25,7 +25,7 @@ impl Level {
     }
 }
 
-/// What one check saw, and what to do about it.
+/// The result of one check and its remedy.
 #[derive(Debug)]
 pub struct Finding {
     pub level: Level,
@@ -86,7 +86,7 @@ impl Findings {
         }
         let mut alike = 0;
         for (i, f) in self.0.iter().enumerate() {
-            // Many partitions of one damaged disk say the same.
+            // One damaged disk produces the same finding for many partitions.
             let same = |other: Option<&Finding>| {
                 other.is_some_and(|o| o.level == f.level && o.advice == f.advice)
             };
@@ -114,7 +114,7 @@ impl Findings {
         out.flush()
     }
 
-    /// The levels of what was said about one thing.
+    /// The levels of the findings about one subject.
     #[cfg(test)]
     pub fn levels(&self, about: &str) -> Vec<Level> {
         self.0.iter().filter(|f| f.subject == about).map(|f| f.level).collect()

@@ -7,7 +7,7 @@ use crate::serve::Plan;
 use serde_json::json;
 use wellhead::repair::{self, Passed};
 
-/// Says which offsets are lost by it, and with `execute` does it.
+/// Reports the offsets that skipping would lose; with `execute`, skips them.
 pub fn run(global: &Global, plan: &Plan, partition: &str, execute: bool) -> CommandResult {
     let parsed =
         partition.rsplit_once('-').and_then(|(topic, n)| Some((topic, n.parse::<i32>().ok()?)));
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_lost_is_told_by_its_offsets() {
+    fn lost_offsets_are_reported() {
         let passed = |first, next| Passed { first, next, kept: None };
         assert_eq!(describe_loss("t-0", &passed(5, 6), true), "t-0 has lost offset 5");
         assert_eq!(describe_loss("t-0", &passed(5, 8), false), "t-0 would lose offsets 5 to 7");

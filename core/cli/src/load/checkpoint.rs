@@ -188,8 +188,8 @@ impl<'a> CheckpointStore<'a> {
         Ok(())
     }
 
-    /// What was appended behind the committed ends. Ours are before its end then, whatever is
-    /// committed next.
+    /// The records appended after the committed end offsets. Ours precede the end of that range,
+    /// whatever is committed next.
     pub fn since(
         &mut self,
         checkpoint: &Checkpoint,

@@ -40,7 +40,8 @@ pub struct Job {
 }
 
 impl Job {
-    /// What is made of a file's rows, as a part of its mark. A registry has several addresses.
+    /// Identifies how rows become records, for the checkpoint. A registry may have several
+    /// addresses.
     fn fingerprint(&self) -> String {
         let mut shape = self.shape.clone();
         if let Some(Format::Registered(r)) = &mut shape.format {
@@ -75,7 +76,7 @@ impl Job {
 
 pub enum Input {
     File(PathBuf),
-    /// What can be read once: standard input, a program's table.
+    /// A single-pass source: standard input or an application's table.
     Reader(Box<Reader>),
 }
 
@@ -83,8 +84,8 @@ pub enum Input {
 pub trait LoadObserver {
     /// A file was opened and is understood so.
     fn opened(&mut self, reader: &Reader);
-    /// It goes on, with the reader's next rows or, without it, with waiting for the broker; false
-    /// asks it to end.
+    /// Called as the load proceeds: with the reader for its next rows, or without it while waiting
+    /// for the broker. Returning false stops the load.
     fn should_continue(&mut self, reader: Option<&Reader>) -> bool;
 }
 
@@ -311,7 +312,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         };
         let failed = skip.and_then(|skip| sending.file(&mut reader, &mut encoder, skip)).err();
         if failed.is_some() {
-            // What was sent before it is on its way.
+            // Records sent earlier are still in flight.
             let _ = sending.await_acknowledgements();
         }
         let mut done = sending.done;
@@ -344,7 +345,7 @@ struct FileSender<'a> {
     producer: &'a Producer,
     observer: &'a mut dyn LoadObserver,
     checkpoints: Option<CheckpointStore<'a>>,
-    /// What an earlier load sent after its last commit.
+    /// The records that an earlier load sent after its last commit.
     sent: DeliveredRecords,
     /// Rows of the file so far.
     rows: u64,
@@ -530,7 +531,7 @@ impl FileSender<'_> {
             if self.producer.outstanding() == 0 && self.last_report_at.elapsed() > REPORT_TIMEOUT {
                 break;
             }
-            // Who asks again does not want to wait for a broker that is away.
+            // A second stop request ends the wait for an unavailable broker.
             if !self.observer.should_continue(None)
                 && self.last_report_at.elapsed() > REPORT_TIMEOUT
             {

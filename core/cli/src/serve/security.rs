@@ -70,7 +70,7 @@ pub fn provide_certificate(
     Ok(Some(std::path::absolute(files.authority)?))
 }
 
-/// The lines that say how to connect, from the listeners that the node has really opened.
+/// Connection instructions for the listeners that the node actually opened.
 pub fn client_settings(broker: &Broker, ca_file: Option<&Path>) -> Vec<String> {
     let (config, mut lines) = (&broker.node().config, Vec::new());
     for ((listener, door), port) in

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_lies_where_xdg_says_and_an_old_one_is_found() {
+    fn location_follows_xdg_with_legacy_fallback() {
         let dir = tempfile::tempdir().unwrap();
         let home = dir.path().join("home");
         let at = |state: Option<&str>| {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use wellhead::streams::{Expr, sql};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord};
 
-/// Sends the rows, and gives what is to be said of it.
+/// Produces the rows and returns the status message.
 pub fn values(
     cluster: &Cluster,
     admin: &Admin,

@@ -26,7 +26,7 @@ pub fn parse_meta_command(text: &str) -> Option<MetaCommand> {
         _ => {}
     }
     let statements = |text: String| Some(MetaCommand::Statements(text));
-    // `\d+` tells more of the same.
+    // `\d+` is the verbose form of `\d`.
     match lower[1..].trim_end_matches('+') {
         "q" | "quit" | "exit" => Some(MetaCommand::Exit),
         "h" | "?" | "help" => Some(MetaCommand::Help),

@@ -52,7 +52,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     session.queries.replicas = args.replication_factor.unwrap_or(-1);
     let done = match script {
         None => {
-            // Files can be asked without a broker.
+            // Files can be queried without a broker.
             if let Err(e) = session.check_reachable() {
                 print_status(e);
             }

@@ -101,7 +101,7 @@ impl Rows {
         }
         Ok(())
     }
-    /// What came is to be seen now, as the next rows may take long.
+    /// Prints buffered rows now, since the next may take long to arrive.
     pub fn flush(&mut self) -> CommandResult {
         if !self.waiting.is_empty() {
             self.rows()?;
@@ -182,7 +182,7 @@ fn object<'a>(members: impl Iterator<Item = (&'a str, &'a Value)>) -> String {
     line
 }
 
-/// What SHOW and DESCRIBE list.
+/// Prints the result of SHOW or DESCRIBE.
 pub fn list(json: bool, head: &[&str], rows: &[Vec<String>]) -> CommandResult {
     let mut out = Out::stdout(json);
     if json {
@@ -205,7 +205,7 @@ pub fn list(json: bool, head: &[&str], rows: &[Vec<String>]) -> CommandResult {
     out.flush()
 }
 
-/// What EXPLAIN gives.
+/// Prints the result of EXPLAIN.
 pub fn plan(json: bool, text: &str) -> CommandResult {
     let mut out = Out::stdout(json);
     if json {

@@ -115,7 +115,7 @@ impl Completer for EditorHelper {
         Ok((start, found))
     }
 }
-/// What is said behind a text that goes on, until the next key.
+/// The hint shown after an incomplete statement until the next key press.
 struct ContinuationHint(&'static str);
 impl Hint for ContinuationHint {
     fn display(&self) -> &str {
@@ -201,7 +201,7 @@ pub fn run(session: &mut Session) -> CommandResult {
         session.bootstrap()
     ));
     loop {
-        // The thread ends when the terminal cannot be read, and has said so.
+        // If the terminal is unreadable, the thread reports it and exits.
         let _ = ask.send(session.names());
         let line = loop {
             match typed.recv_timeout(SHUTDOWN_POLL_INTERVAL) {

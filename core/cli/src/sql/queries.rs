@@ -42,7 +42,7 @@ struct Running {
     dropped: DroppedRecords,
 }
 impl Running {
-    /// What its rows came to that are in no answer. Nothing where it does not run.
+    /// The records that the query dropped. Empty if it is not running.
     fn dropped(&self) -> DroppedRecords {
         let wait = Duration::from_secs(1);
         if self.app.state() == State::Running {
@@ -51,7 +51,7 @@ impl Running {
             self.dropped.clone()
         }
     }
-    /// Says so: whatever is new, at the end with the last counts.
+    /// Reports new dropped records, and the final counts when the query ends.
     fn report_dropped(&mut self, ends: bool) {
         let now = self.dropped();
         for e in now.entries().iter().filter(|e| {
@@ -105,8 +105,8 @@ impl ContinuousQueries {
             .collect()
     }
 
-    /// A query that runs for as long as the session. What it makes comes into the catalog once it
-    /// runs. Gives what is to be said of it.
+    /// Starts a query that runs until the session ends, then adds its output to the catalog.
+    /// Returns the status message.
     pub fn begin(
         &mut self,
         catalog: &mut Catalog,

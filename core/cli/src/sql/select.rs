@@ -25,7 +25,7 @@ pub trait Engine {
     fn set_memory_limit(&mut self, _bytes: usize) -> Result<()> {
         Err(Error::invalid_arg("this SQL engine does not support --memory-limit"))
     }
-    /// What would run, as text.
+    /// The query plan as text.
     fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String>;
     /// Starts a query. `catalog` declares the topics' columns.
     fn execute<'a>(
@@ -119,7 +119,7 @@ pub struct SelectRunner {
     cluster: Cluster,
     json: bool,
     signals: Signals,
-    /// Made when the first question needs it.
+    /// Created for the first query that needs it.
     #[expect(clippy::option_option, reason = "it was not asked for yet, or there is none")]
     engine: Option<Option<Box<dyn Engine>>>,
 }
@@ -206,7 +206,7 @@ impl SelectRunner {
         self.select(&q, catalog, queries)
     }
 
-    /// What the streams engine answers.
+    /// Runs a SELECT on the streams engine.
     pub fn select(
         &self,
         q: &sql::Query,

@@ -26,8 +26,8 @@ pub struct Session {
     /// Suppresses status messages.
     pub quiet: bool,
     signals: Signals,
-    /// A broker answered: before that it is asked with each statement that needs one, and a client
-    /// does not wait for it.
+    /// Whether a broker has responded. Until then, each statement that needs one probes it, so that
+    /// no client blocks on it.
     reached: bool,
 }
 
@@ -200,7 +200,7 @@ impl Session {
             .metadata(None, self.cluster.timeout)
             .map_err(|e| self.cluster.failure(&e))?
             .topics;
-        // What the queries of sessions keep is theirs.
+        // Hide the internal topics of session queries.
         topics.retain(|t| !t.internal && !t.name.starts_with(PREFIX));
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         let rows: Vec<Vec<String>> = topics
@@ -209,7 +209,7 @@ impl Session {
             .collect();
         Ok(print::list(self.json, &["TOPIC", "PARTITIONS"], &rows)?)
     }
-    /// What the catalog says to SHOW or DESCRIBE.
+    /// Runs SHOW or DESCRIBE against the catalog.
     fn show(&mut self, s: &Statement) -> Outcome {
         let QueryResult::Rows(rows) = self.catalog.execute(&mut Plan::default(), s)? else {
             return Ok(());
@@ -222,8 +222,7 @@ impl Session {
             if matches!(s, Statement::Describe(_)) { ["COLUMN", "TYPE"] } else { ["NAME", "WHAT"] };
         Ok(print::list(self.json, &head, &rows)?)
     }
-    /// What is said where SHOW lists nothing: a topic is no table before a statement says what it
-    /// holds.
+    /// The hint for an empty SHOW: a topic is not a table until a statement declares its columns.
     fn nothing(&self, s: &Statement) -> String {
         let (none, others, word) = match s {
             Statement::Show(Show::Tables) => ("tables", "streams", "SHOW STREAMS"),
@@ -239,8 +238,8 @@ impl Session {
         }
     }
 
-    /// A stream or table over a topic, which must be there or is made where it is said with how
-    /// many partitions.
+    /// Declares a stream or table. Its topic must exist, or is created if a partition count is
+    /// given.
     fn create(&mut self, s: &Statement, name: &str) -> Outcome {
         let replaces = matches!(s, Statement::Replace(_)) && self.catalog.contains(name);
         let new = replaces || !self.catalog.contains(name);

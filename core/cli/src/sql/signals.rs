@@ -48,7 +48,7 @@ impl Signals {
     pub fn shutdown_requested(&self) -> bool {
         self.terminated.load(Ordering::Relaxed)
     }
-    /// Says whether to go on with what begins now: until the next Ctrl-C, or the session's end.
+    /// Returns a predicate that holds until the next Ctrl-C or the end of the session.
     pub fn not_interrupted(&self) -> impl Fn() -> bool + use<> {
         let (begun, signals) = (self.interrupts(), self.clone());
         move || signals.interrupts() == begun && !signals.shutdown_requested()

@@ -21,7 +21,7 @@ pub enum CellParser {
     /// be lost.
     Int(Decimal, bool),
     Float(Decimal),
-    /// Exact, to the digits that the column was said to have.
+    /// An exact decimal with the column's declared digits.
     Exact(Decimal),
     /// With the unit of numbers, unless it is guessed.
     Time(Order, Option<TimeUnit>),

@@ -231,7 +231,7 @@ impl ColumnStats {
         with.typed()
     }
 
-    /// What this column alone says about the file's numbers and dates.
+    /// This column's evidence for the file's number and date formats.
     fn votes(&self) -> FileLocale {
         let one = |a: u64, b: u64| self.all(a) != self.all(b);
         FileLocale {
@@ -397,13 +397,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_ambiguous_stays_text_until_something_says_it() {
+    fn ambiguous_columns_stay_text_until_resolved() {
         let (dates, n) = (&["01/02/2024", "03/04/2024"][..], &["1.234", "5.678"][..]);
         assert_eq!(one(dates, b','), (Type::String, Some(Ambiguity::Date("01/02/2024".into()))));
         assert_eq!(one(&["05/05/2024"], b','), (Type::Timestamp, None), "the same day either way");
         assert_eq!(one(n, b';'), (Type::String, Some(Ambiguity::Number("1.234".into()))));
         assert_eq!(one(n, b','), (Type::Float, None));
-        // Another column tells.
+        // Another column resolves the ambiguity.
         let none = Options::default();
         assert_eq!(columns(&[dates, &["31/12/2024"]], b',', &none)[0], (Type::Timestamp, None));
         assert_eq!(columns(&[n, &["1,5"]], b';', &none)[0], (Type::Int, None));

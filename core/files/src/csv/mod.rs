@@ -68,7 +68,7 @@ pub fn open(
     for (name, declared) in &options.types {
         let m = &mut inferred[column(dialect.names.iter().map(String::as_str), name)?];
         m.ty = if let DeclaredType::Type(t) = declared { t.clone() } else { Type::Timestamp };
-        // A type alone does not say what is open.
+        // A type alone does not resolve the ambiguity.
         let open = match (m.ambiguity.take(), &m.ty, declared) {
             (_, _, DeclaredType::Serial) => None,
             (Some(Ambiguity::Date(d)), Type::Timestamp, _) => Some(format!(
@@ -137,7 +137,7 @@ fn sample(
         guess.time_units = (declared && all.time_unit.is_none()).then(GuessedUnits::default);
     }
     let mut look = |line: u64, record: &ByteRecord| {
-        // Such a row is named and left out: it says nothing of what the columns are.
+        // Such a row is reported and skipped, so it must not affect type inference.
         if record.len() < dialect.min_fields
             || record.iter().skip(dialect.names.len()).any(|c| !c.trim_ascii().is_empty())
         {

@@ -127,7 +127,7 @@ impl<'de> Deserialize<'de> for JsonKind {
     }
 }
 
-/// What a value is, also where it has numbers that JSON does not have.
+/// Parses a value, accepting numbers that standard JSON lacks.
 pub fn read<T: serde::de::DeserializeOwned>(json: &[u8]) -> Option<T> {
     serde_json::from_slice(json)
         .ok()

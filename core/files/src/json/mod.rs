@@ -143,8 +143,7 @@ fn sample(mut values: ValueSplitter) -> (InferredColumns, u64, u64) {
     (columns, objects, others)
 }
 
-/// The columns with the types that were found or that options say. What is to be said of them is
-/// added to `found`.
+/// The columns with their inferred or configured types. Adds notes about them to `found`.
 fn typed(
     columns: &InferredColumns,
     options: &Options,

@@ -1,7 +1,7 @@
 //! Finds the array of rows in a file that is a single object, such as "features" or
 //! "result.records" in an API response.
 
-/// What such an array is called by those who answer with one. Another name has to make up most of
+/// Common names of the row array in API responses. An array with another name must make up most of
 /// the text.
 const NAMES: &[&str] = &["features", "records", "results", "data", "rows", "value"];
 
@@ -90,7 +90,7 @@ pub fn find(head: &str, declared: Option<&str>) -> Option<RowArray> {
         }
         at += 1;
     }
-    // What the end cuts off goes on behind it.
+    // Values still open continue past the end of the sample.
     while let Some(cut) = open.pop() {
         take(&cut, &open, bytes.len());
     }

@@ -142,8 +142,7 @@ impl ValueSplitter {
             if buffer.is_empty() {
                 self.ended = true;
                 let cut = self.layout == Layout::Array && self.open;
-                // What is there of a value is one that cannot be read; so is an array without its
-                // end.
+                // A truncated value counts as unreadable, as does an unterminated array.
                 return Ok((out.len() > begin || cut).then_some(if first > 0 {
                     first
                 } else {

@@ -24,7 +24,7 @@ fn cells(batch: &RecordBatch) -> Vec<String> {
         .map(|r| columns.iter().map(|c| c.value(r).to_string()).collect::<Vec<_>>().join("|"))
         .collect()
 }
-/// The columns, the rows, and everything that a person is told.
+/// The columns, the rows and all messages for the user.
 fn all(mut reader: Reader) -> (String, Vec<String>, String) {
     let mut rows = Vec::new();
     while let Some(batch) = reader.next_batch().expect("a file that can be read") {

@@ -11,7 +11,7 @@ pub struct RelationInfo {
     pub key: Vec<String>,
 }
 
-/// What is read in a FROM, by the name that stands before the dot.
+/// A relation in FROM, with the name that qualifies its columns.
 pub struct Relation {
     pub qualifier: Ident,
     pub known: Option<RelationInfo>,

@@ -7,8 +7,7 @@ use wellhead_base::Error;
 use wellhead_streams::plan::Source;
 use wellhead_streams::sql::{Catalog, OneOffQuery, Position, names};
 
-/// What a name stands for in a catalog: as it is written, else the only one that is equal but for
-/// case.
+/// Resolves a name in the catalog: an exact match, otherwise a unique case-insensitive one.
 pub fn named(catalog: &Catalog, name: &str) -> Option<(String, Source)> {
     let (entry, _, _) = catalog.find(catalog.name_of(name)?).ok()?;
     Some((entry.name.clone(), entry.source.clone()?))
@@ -69,7 +68,7 @@ pub fn rename(tree: &mut Statement, name: &str, to: &str) -> bool {
     found
 }
 
-/// Where the name of a column or function stands in a question.
+/// The position of a column or function name in a query.
 pub fn position_of(q: &OneOffQuery, name: &str) -> Position {
     let mut at = None;
     let one = |e: &mut Expr| {

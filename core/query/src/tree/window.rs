@@ -126,8 +126,7 @@ fn bounds(s: &mut Select, order: &mut Option<OrderBy>, start: &Expr, end: &Expr)
     }
 }
 
-/// The columns of groups by windows are there without being asked for: the groups, and the windows'
-/// bounds.
+/// A windowed aggregate implicitly selects its grouping columns and window bounds.
 fn whole_key(s: &mut Select, groups: impl Iterator<Item = Expr>) {
     let mut rest = std::mem::take(&mut s.projection);
     let mut key = Vec::new();

@@ -25,7 +25,7 @@ impl Session {
     pub fn open() -> Session {
         Session::with(&[])
     }
-    /// With properties of the connection by which questions read.
+    /// With client properties for the connection that queries read through.
     pub fn with(reader: &[(&str, &str)]) -> Session {
         let dir = tempfile::tempdir().expect("a directory");
         let pair = |k: &str, v: &str| (k.to_owned(), v.to_owned());
@@ -46,7 +46,7 @@ impl Session {
             _dir: dir,
         }
     }
-    /// The rows of the questions among the statements, as lines of JSON.
+    /// Runs the statements and returns the query results as JSON lines.
     pub fn run(&mut self, text: &str) -> Result<Vec<String>, String> {
         let mut lines = Vec::new();
         for (s, at) in parse_script(text).map_err(|e| e.message().to_owned())? {

@@ -3,7 +3,7 @@
 use crate::common::Session;
 
 #[test]
-fn names_and_modifiers_mean_what_sql_says() {
+fn names_and_modifiers_follow_sql() {
     let mut s = Session::open();
     s.is(
         "CREATE STREAM s (g int, who string, v int, at timestamp)

@@ -49,9 +49,9 @@ fn records_that_are_ruled_out_are_not_parsed() {
     }
 }
 
-/// The latest row of a key decides, wherever the question ends.
+/// The latest row of a key wins, regardless of the query's bounds.
 #[test]
-fn a_table_is_what_it_is_whatever_is_asked_of_it() {
+fn pushdown_preserves_table_semantics() {
     let mut s = Session::open();
     s.is("CREATE TABLE t (k string KEY, n int) WITH (partitions = 1, key_format = 'text')", &[]);
     send(

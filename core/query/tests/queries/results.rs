@@ -71,7 +71,7 @@ fn sql_is_there_whole() {
 }
 
 #[test]
-fn no_row_is_late_in_a_question_that_ends() {
+fn bounded_queries_have_no_late_rows() {
     let mut s = Session::open();
     s.is(
         "CREATE STREAM weather (station string, at timestamp, t int) \
@@ -126,7 +126,7 @@ fn no_row_is_late_in_a_question_that_ends() {
 }
 
 #[test]
-fn what_every_record_has() {
+fn record_metadata_columns() {
     let mut s = Session::open();
     s.is(
         "CREATE STREAM t (n int) WITH (partitions = 2); INSERT INTO t VALUES (1), (2), (3), (4), \
@@ -171,7 +171,7 @@ fn streams_are_joined_within_a_time() {
 }
 
 #[test]
-fn what_cannot_be_read_is_told() {
+fn unreadable_records_are_reported() {
     let mut s = Session::open();
     s.is("CREATE STREAM sales (shop string, amount int) WITH (format = 'csv')", &[]);
     for line in ["Oslo,10", "Bergen,20", "Paris,n/a"] {
@@ -193,7 +193,7 @@ fn what_cannot_be_read_is_told() {
 }
 
 #[test]
-fn mistakes_say_where_and_what_is_near() {
+fn errors_have_positions_and_suggestions() {
     let mut s = Session::open();
     s.is(SHOP, &[]);
     for (question, part) in [
@@ -218,14 +218,14 @@ fn mistakes_say_where_and_what_is_near() {
 
 /// A long chain of conditions is a deep tree, and every step of a planner walks it.
 #[test]
-fn a_question_may_be_long() {
+fn long_queries_are_supported() {
     let mut s = Session::open();
     s.is("CREATE STREAM t (n int); INSERT INTO t VALUES (1), (500)", &[]);
     let chain: Vec<String> = (0..900).map(|i| format!("n = {i}")).collect();
     s.is(&format!("SELECT count(*) AS n FROM t WHERE {}", chain.join(" OR ")), &[r#"{"n":2}"#]);
     let list: Vec<String> = (0..1500).map(|i| i.to_string()).collect();
     s.is(&format!("SELECT count(*) AS n FROM t WHERE n IN ({})", list.join(", ")), &[r#"{"n":2}"#]);
-    // As deep as nobody writes, and still no end of the process.
+    // Extreme nesting must not crash the process.
     let deep = format!("SELECT {}1{} AS n", "(".repeat(5000), ")".repeat(5000));
     assert!(s.run(&deep).is_err());
 }
@@ -268,7 +268,7 @@ fn a_sum_never_wraps_around() {
 }
 
 #[test]
-fn what_others_have_too() {
+fn common_sql_features() {
     let mut s = Session::open();
     s.is(SHOP, &[]);
     for (question, want) in [

@@ -151,7 +151,7 @@ pub fn run(workload: &str, bootstrap: &str, topic: &str, records: &str) -> Resul
     Ok(())
 }
 
-/// Runs until it is killed; says "running" when it is.
+/// Prints "running" once started, and runs until killed.
 pub fn app(workload: &str, bootstrap: &str, topic: &str) -> Result<()> {
     let app = App::start(
         &plan(workload, topic)?,

@@ -64,7 +64,7 @@ fn compacted(log: &[Entry]) -> Vec<Entry> {
 }
 
 #[test]
-fn names_and_modifiers_mean_what_sql_says() {
+fn names_and_modifiers_follow_sql() {
     let rows = [
         (None, Some(1), 2),
         (Some("ann"), Some(5), 5),

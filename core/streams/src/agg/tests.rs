@@ -194,7 +194,7 @@ proptest! {
         }
     }
 
-    /// What is taken out again was never there.
+    /// A retracted value leaves no trace.
     #[test]
     fn table_rows_can_be_retracted(rows in rows_of(5), noise in rows_of(5)) {
         for (f, ty) in KINDS.iter().filter(|(f, _)| *f != "reduce") {

@@ -88,7 +88,7 @@ fn feed(
     engine.step(false, None)
 }
 
-/// What a sender writes for one row and one commit.
+/// A sender's output for one row and one commit.
 fn sent(moves: RepartitionMode) -> Vec<OutputBatch> {
     let mut sender = half(0, moves);
     feed(&mut sender, "a", 0, row(500)).unwrap();

@@ -167,7 +167,7 @@ fn a_joined_row_has_those_of_the_row_that_made_it() {
     assert_eq!(run(&b, &input), ["a1", "a2"]);
 }
 
-/// A function that gives another number of rows does not say which row each was made of.
+/// If a function changes the row count, the source of each output row is unknown.
 #[test]
 fn new_rows_have_none() {
     let b = Builder::new();

@@ -126,8 +126,8 @@ fn play_all(name: &str, plan: &Plan, expected: usize) {
     }
 }
 
-/// The table says 5 s of grace and has a row come out alone at the very end; Kafka's own code does
-/// it a millisecond later.
+/// The table specifies 5 s of grace and emits an unmatched row exactly at its end; Kafka's code
+/// emits it a millisecond later.
 #[test]
 fn stream_stream_table() {
     for (how, column) in [(How::Inner, 3), (How::Left, 4), (How::Outer, 5)] {
@@ -260,8 +260,8 @@ fn set(of: &mut Model, key: &str, value: Option<String>) {
     };
 }
 
-/// What an aggregate behind a foreign-key join sees are real changes alone: after each step it is
-/// the count over the whole join.
+/// An aggregate after a foreign-key join sees only real changes: after each step it equals the
+/// count over the whole join.
 #[test]
 fn an_aggregate_of_a_foreign_key_join() {
     for how in [How::Inner, How::Left] {

@@ -136,7 +136,7 @@ mod tests {
     use crate::ops::{AnyError, Functions};
     use arrow_array::Int64Array;
 
-    /// What comes of three rows of `n`, with a function of two columns `n` and `m`.
+    /// The output for three rows of `n`, with a function of two columns `n` and `m`.
     fn piped(functions: Functions) -> Result<()> {
         let b = Builder::new();
         let rows = b.stream(Source::json("in", &[("n", Type::Int)]).key("k", Type::String));

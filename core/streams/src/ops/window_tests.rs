@@ -412,8 +412,7 @@ proptest! {
     }
 }
 
-/// "How many in the last full minute?" is asked when that minute is over. Its window was gone by
-/// then.
+/// A query for the last full minute arrives after that minute, so its window must be retained.
 #[test]
 fn a_closed_window_is_queryable_and_immutable() {
     let window = Window::Tumbling { size_ms: 60 };

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_and_any_flipped_bit_is_noticed() {
+    fn round_trips_and_detects_any_flipped_bit() {
         let dir = tempfile::tempdir().expect("a folder");
         let p = path(dir.path(), "a", "s", 3);
         assert!(read(&p).expect("no file is no error").is_none());

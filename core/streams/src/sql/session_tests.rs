@@ -395,8 +395,7 @@ fn values_become_records() {
     }
 }
 
-/// What INSERT writes is there: a stream has a row also where it holds nothing but nulls, and a row
-/// that nobody could read is refused.
+/// Inserted rows are readable: a stream keeps an all-null row, and an unreadable row is rejected.
 #[test]
 fn inserted_values_round_trip() {
     let write = |create: &str, values: &str| {

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 #[test]
 fn read_and_written() {
-    // What is read, and its one text.
+    // Each input and its canonical text.
     let rows = [
         (
             "price*1.1>100 and lower(side)='buy'",

@@ -138,7 +138,7 @@ fn unreadable_records_have_reasons() {
     assert_eq!((d.bad.len(), cell(&fields[4].ty, &d.columns[4], 0)), (0, json!([1, 2, 3])));
 }
 
-/// What is finer than a millisecond is dropped, towards the past also before the epoch.
+/// Sub-millisecond precision is rounded down, also before the epoch.
 #[test]
 fn times_of_other_units() {
     let time = |unit: &str| json!({"type": "long", "logicalType": unit});
@@ -171,7 +171,7 @@ fn times_of_other_units() {
     );
 }
 
-/// Elements of no bytes and schemas that contain themselves let a few bytes ask for endless work.
+/// Zero-size elements and recursive schemas let a few bytes cause unbounded work.
 #[test]
 fn short_payloads_stay_cheap() {
     let nulls = record(json!([{"name": "l", "type": {"type": "array", "items": "null"}}]));
@@ -372,7 +372,7 @@ fn decimals() {
             (2, "field \"x\": a decimal has no bytes".to_owned())
         ]
     );
-    // What would be rounded is refused before the first record.
+    // Types that would need rounding are rejected before the first record.
     let refused = bytes.encoder(&[Field::new("x", Type::Float)]).err().expect("an error");
     assert_eq!(
         refused.message(),

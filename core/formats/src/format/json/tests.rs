@@ -342,8 +342,7 @@ fn object(depth: u32) -> BoxedStrategy<String> {
     proptest::collection::vec(member, 0..6).prop_map(|m| format!("{{{}}}", m.join(","))).boxed()
 }
 
-/// What is done to a record before it is read: mostly nothing, else damage at a place given as a
-/// fraction.
+/// A mutation applied before decoding: usually none, otherwise corruption at a fractional position.
 #[derive(Clone, Debug)]
 enum Damage {
     None,

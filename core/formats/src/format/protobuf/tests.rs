@@ -64,7 +64,7 @@ fn matches_google_protobuf() {
         for (i, want) in v.rows.iter().enumerate() {
             assert_eq!(row(&fields, &d, i), *want, "row {i} of {:?}", v.payloads[i]);
         }
-        // What is written is read as the same, but for nulls where presence is not tracked.
+        // Values round-trip, except nulls in fields without presence tracking.
         let (mut out, mut ends) = (Vec::new(), Vec::new());
         v.format
             .encoder(&fields)
@@ -141,8 +141,8 @@ fn some_columns_and_other_types() {
     );
 }
 
-/// What a writer is free to do: another order, a field twice, a list not packed or in pieces, a
-/// oneof that changes its mind, fields that the descriptors do not know.
+/// Valid encodings: reordered or duplicate fields, unpacked or split lists, a oneof set twice, and
+/// unknown fields.
 #[test]
 fn non_canonical_encodings() {
     let v = &vectors()[0];
@@ -340,7 +340,7 @@ proptest! {
     }
 }
 
-/// What proto3 had for a value that may be absent, before it had `optional`.
+/// Wrapper types, which proto3 used for nullable values before `optional`.
 #[test]
 fn wrappers_are_their_values() {
     // message M { google.protobuf.StringValue s = 1; google.protobuf.Int64Value n = 2; }, both

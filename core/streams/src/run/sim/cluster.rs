@@ -116,7 +116,7 @@ impl World {
             Ok(())
         }
     }
-    /// What is still on its way arrives.
+    /// Delivers everything still in flight.
     pub fn deliver_late(&self) {
         while self.late_one() {}
     }
@@ -284,7 +284,7 @@ impl SimConsumer {
     fn new(world: &Rc<World>, id: Id) -> SimConsumer {
         SimConsumer { world: world.clone(), id, at: RefCell::default() }
     }
-    /// What the group has to say.
+    /// The group's next rebalance event.
     fn rebalance_event(&self, at: &mut ConsumerState) -> Option<Event> {
         if self.world.below(20) == 0 {
             // The sessions of the dead end.

@@ -18,7 +18,7 @@ pub struct Group {
     pub offsets: BTreeMap<TopicPartition, TopicPartitionOffset>,
 }
 
-/// What a member that asks has to do next.
+/// The next action of a polling member.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Next {
     GoOn,
@@ -73,7 +73,7 @@ impl Group {
         let missing: Vec<Id> =
             self.members.iter().filter(|(_, has)| has.is_some()).map(|(id, _)| *id).collect();
         if !missing.is_empty() {
-            // Who does not join in time is out. It may well be alive.
+            // A member that does not join in time is evicted, even if it is alive.
             let one = missing[rng.below(missing.len() as u64) as usize];
             if rng.below(8) == 0 && silent(one) {
                 self.members.remove(&one);

@@ -262,7 +262,7 @@ impl SimApplication {
         }
         n
     }
-    /// What the table holds, over all processes.
+    /// The table's contents across all processes.
     fn counts_in(&self, table: usize) -> BTreeMap<String, i64> {
         let mut out = BTreeMap::new();
         for p in self.processes.borrow_mut().values_mut().flatten() {
@@ -313,7 +313,7 @@ fn plan(rows: Rows) -> (Plan, usize) {
 struct RunOutcome {
     /// Of everything that was written.
     trace: u64,
-    /// How many members without a partition were asked.
+    /// How many idle members were queried.
     idle_members: usize,
 }
 
@@ -355,7 +355,7 @@ fn run(seed: u64, kind: Scenario) -> RunOutcome {
     RunOutcome { trace, idle_members }
 }
 
-/// Gives how many members without a partition were asked.
+/// Returns how many idle members were queried.
 fn seeds(kind: Scenario) -> usize {
     let mut onlookers = 0;
     each_seed(60, |seed| onlookers += run(seed, kind).idle_members);

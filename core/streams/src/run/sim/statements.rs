@@ -182,7 +182,7 @@ fn a_stream_meets_itself_under_another_key() {
 }
 
 #[test]
-fn a_lookup_sees_the_table_of_its_time_whoever_wrote_it() {
+fn lookup_sees_the_table_as_of_its_time_for_any_writer() {
     let sql = STREAMS.replace("STREAM b", "TABLE b")
         + "CREATE TABLE out AS SELECT count(*) AS n FROM a JOIN b ON a.g = b.k
            GROUP BY b.g, TUMBLE('1s') EMIT FINAL";

@@ -5,7 +5,7 @@ use super::*;
 
 #[test]
 fn statements() {
-    // What is written, and its one text; both read as the same statement.
+    // Each input and its canonical text; both parse to the same statement.
     let rows = [
         (
             "create stream bids (auction int key, price double, \"when\" timestamp, tags \
@@ -230,8 +230,7 @@ fn syntax_errors_have_causes_and_positions() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Whatever an expression is that is not known here, it is told where it begins: on the second
-/// line, behind two spaces.
+/// An unsupported expression is reported at its start: on the second line, after two spaces.
 #[test]
 fn every_expression_has_a_position() {
     let mut wrong = Vec::new();
@@ -298,7 +297,7 @@ fn rows_and_lists_have_any_length_and_expressions_are_bounded() {
     assert_eq!(rows.len(), 20_000);
     parse_one(&format!("SELECT x FROM a WHERE x IN ({}1) EMIT CHANGES", "2, ".repeat(20_000)))
         .unwrap();
-    // What is deep is refused at its place, however it is made deep.
+    // Excessive nesting of any kind is rejected with its position.
     let chain = |n: usize| format!("a{}", " + a".repeat(n));
     for e in [
         chain(2000),
