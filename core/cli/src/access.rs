@@ -140,7 +140,7 @@ fn password(name: &str) -> Result<String> {
     }
 }
 
-/// A user's name, which principals have behind `User:`.
+/// Strips the `User:` prefix from a principal.
 fn strip_principal_type(name: String) -> String {
     name.strip_prefix("User:").map_or(name.clone(), str::to_owned)
 }
@@ -290,7 +290,7 @@ fn revoke(global: &Global, g: &Grant) -> CommandResult {
     Ok(())
 }
 
-/// Those of one user, or all.
+/// Lists the ACLs of one user, or of all.
 fn list_acls(global: &Global, name: Option<&str>, own: &OwnerArgs) -> CommandResult {
     let mut out = Out::stdout(global.json);
     let (cluster, admin) = connect_as_owner(global, own)?;
@@ -451,12 +451,12 @@ mod tests {
         };
         let all =
             acl_bindings(&grant("read", &["orders", "logs-*", "*", "group:g", "cluster"])).unwrap();
-        let told: Vec<_> = all
+        let reported: Vec<_> = all
             .iter()
             .map(|a| (a.resource_type, a.name.as_str(), a.pattern, a.operation))
             .collect();
         assert_eq!(
-            told,
+            reported,
             [
                 (2, "orders", 3, 3),
                 (2, "logs-", 4, 3),

@@ -636,7 +636,7 @@ mod tests {
     }
 
     #[test]
-    fn common_address_forms_are_accepted() {
+    fn common_command_lines_are_accepted() {
         for line in [
             "wellhead serve",
             "wellhead serve --data d --listen 0.0.0.0:0 -c num.partitions=3 -c a=b --config f",
@@ -680,7 +680,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_refused() {
+    fn invalid_arguments_are_rejected() {
         for line in [
             "wellhead",
             "wellhead serv",

@@ -49,7 +49,7 @@ pub fn run(global: &Global, command: Bench) -> CommandResult {
             setup.report(global, args, name, &[("acknowledged", ack), ("received", end)])
         }),
     };
-    // The broker and what it wrote go also when the run failed.
+    // Remove the broker and its data even if the run failed.
     let cleaned = setup.clean();
     outcome??;
     cleaned
@@ -61,7 +61,7 @@ struct Measurement {
     bytes: u64,
     elapsed: Duration,
     cpu: Option<Duration>,
-    /// Microseconds, with how many records each is of.
+    /// Pairs of latency in microseconds and record count.
     latencies: Vec<(u64, u64)>,
 }
 
@@ -249,7 +249,7 @@ impl Setup {
         producer
             .metadata(Some(&self.topic), self.cluster.timeout)
             .map_err(|e| self.cluster.failure(&e))?;
-        // One for each partition's way to its leader, which is not what is measured.
+        // Warm up the connection to each partition's leader before measuring.
         for p in 0..self.partitions {
             let first = ProducerRecord::to(&self.topic)
                 .partition(p as i32)
@@ -405,8 +405,7 @@ impl Setup {
         };
         let (mut ack, mut received) = (none(), none());
         let bar = progress("sent", Some(records));
-        // The first ones find the way (metadata, producer id, the consumer's position) and are not
-        // counted.
+        // Warm-up records (metadata, producer id, consumer position) are not counted.
         let warm = 10.min(records);
         let mut start = Instant::now();
         let mut cpu = cpu_time();
@@ -560,7 +559,7 @@ impl Setup {
         out.flush()
     }
 
-    /// A bench that is ended leaves nothing behind either.
+    /// Cleans up if the benchmark is interrupted.
     fn clean_when_ended(&self) -> CommandResult {
         let (admin, temporary, timeout) =
             (self.admin.clone(), self.temporary.clone(), self.cluster.timeout);
@@ -618,7 +617,7 @@ struct Summary {
     max: u64,
 }
 
-/// Percentiles of microseconds that are each so many records'.
+/// Latency percentiles in microseconds, weighted by record count.
 fn summary(latencies: &[(u64, u64)]) -> Summary {
     let mut sorted = latencies.to_vec();
     sorted.sort_unstable();

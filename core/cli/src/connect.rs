@@ -206,7 +206,7 @@ impl Cluster {
         match e.code {
             Code::TRANSPORT | Code::ALL_BROKERS_DOWN | Code::RESOLVE | Code::TIMED_OUT => {
                 if e.message().ends_with("the cluster takes no changes") {
-                    // It answers, and cannot do it.
+                    // The broker responds but cannot complete the request.
                     return no_majority();
                 }
                 let at = if e.message().contains(&self.bootstrap) {
@@ -216,7 +216,7 @@ impl Cluster {
                 };
                 let failure =
                     Failure::new(format!("The broker does not respond{at}: {}", e.message()));
-                // Some errors know it better.
+                // Some errors already name a more specific cause.
                 if e.message().contains("security.protocol") {
                     return failure;
                 }
@@ -352,12 +352,12 @@ mod tests {
             timeout: 5,
             ..Global::default()
         };
-        let said = Cluster::new(&global).check_reachable().unwrap_err().to_string();
+        let message = Cluster::new(&global).check_reachable().unwrap_err().to_string();
         assert!(
-            said.contains(&format!("127.0.0.1:{port}"))
-                && said.contains("connection refused")
-                && said.contains("wellhead serve"),
-            "{said}"
+            message.contains(&format!("127.0.0.1:{port}"))
+                && message.contains("connection refused")
+                && message.contains("wellhead serve"),
+            "{message}"
         );
     }
 

@@ -192,11 +192,11 @@ fn warn_out_of_range<'a>(
 /// Reports a consumer's errors, and decides when a bounded read fails.
 struct ErrorTracker<'a> {
     cluster: &'a Cluster,
-    /// It is to end by itself.
+    /// Whether the consumer is expected to exit on its own.
     bounded: bool,
     /// Since when no broker has answered.
     unreachable_since: Option<(Instant, Error)>,
-    /// Partitions that cannot be read on.
+    /// Partitions that can no longer be consumed.
     halted: BTreeSet<TopicPartition>,
 }
 impl<'a> ErrorTracker<'a> {
@@ -205,7 +205,7 @@ impl<'a> ErrorTracker<'a> {
             args.exit || args.count.is_some() || args.offset.iter().any(|o| o.starts_with("e@"));
         Self { cluster, bounded, unreachable_since: None, halted: BTreeSet::new() }
     }
-    /// Something came.
+    /// Records that a broker responded.
     fn on_response(&mut self) {
         self.unreachable_since = None;
     }
@@ -238,7 +238,7 @@ impl<'a> ErrorTracker<'a> {
         note(format_args!("{} (trying again)", e.message()));
         Ok(Vec::new())
     }
-    /// Fails when it promised an end and no broker has answered for --timeout.
+    /// Fails if the consumer is bounded and no broker has responded for --timeout.
     fn check(&self) -> CommandResult {
         match &self.unreachable_since {
             Some((since, e)) if self.bounded && since.elapsed() >= self.cluster.timeout => {
@@ -253,8 +253,7 @@ impl<'a> ErrorTracker<'a> {
     }
 }
 
-/// Retention was faster than this reader, or the log is shorter than it was: goes on where there is
-/// something.
+/// Resumes at a valid offset after retention overtook the consumer or the log was truncated.
 fn catch_up(
     cluster: &Cluster,
     consumer: &Consumer,
@@ -319,8 +318,8 @@ fn by_assignment(
                         consumer.incremental_unassign(&[tp])?;
                     }
                 }
-                // Markers and compaction leave offsets without a record, so that the end may be no
-                // record's.
+                // Transaction markers and compaction leave gaps, so the last offset may have no
+                // record.
                 Event::PartitionEof { topic, partition, offset } => {
                     watch.on_response();
                     let tp = TopicPartition::new(topic, partition);
@@ -377,8 +376,7 @@ fn in_group(
         joined: false,
     };
     let done = |member: &Member| args.exit && member.at_end();
-    // A group may keep a new member waiting for minutes, while one that does not answer is still
-    // counted in.
+    // A rebalance can block a new member for minutes while it waits for an unresponsive one.
     let give_up = Instant::now() + cluster.timeout;
     while printer.left > 0 && !stop.requested() && !done(&member) {
         if args.exit && !member.joined && Instant::now() > give_up {
@@ -476,8 +474,8 @@ impl Member<'_> {
                 if let Some(at_end) = self.assigned.get_mut(&tp) {
                     *at_end = false;
                 }
-                // Only what went out is committed: a pipe that breaks here leaves it for the next
-                // time.
+                // Commit only flushed records, so that those lost to a broken pipe are consumed
+                // again.
                 printer.out.flush()?;
                 if !set.is_empty() {
                     let _ = consumer.store_offsets(&[tp.at(set.last_offset() + 1)]);

@@ -55,8 +55,8 @@ impl std::fmt::Display for Failure {
     }
 }
 
-/// Errors of printing: all other files name themselves where they fail. A reader that closed the
-/// pipe has what it wanted.
+/// Converts output errors; errors on other files are reported with their path where they occur. A
+/// closed pipe means that the reader is done.
 impl From<io::Error> for Failure {
     fn from(e: io::Error) -> Self {
         match e.kind() {

@@ -119,7 +119,7 @@ fn known(
         .map_err(|e| group_failure(cluster, admin, name, &e))?;
     committed.retain(|o| o.offset >= 0);
     committed.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-    // Brokers answer Dead for what they do not know.
+    // Brokers report unknown groups as Dead.
     if group.state == "Dead" && committed.is_empty() {
         return Err(no_such_group(cluster, admin, name, &mut NameSuggester::default()));
     }

@@ -7,7 +7,7 @@ use std::io::{BufRead, Read, Result};
 pub enum Line {
     /// It is in the buffer, without its delimiter.
     Whole,
-    /// Longer than a record may be: it was passed over up to its end.
+    /// The line exceeded the record size limit and was skipped.
     TooLong,
     /// The stream has ended.
     End,
@@ -48,7 +48,7 @@ pub fn read(
     }
 }
 
-/// Passes over what is left of a line; `tail` ends with what was read of it last.
+/// Skips the rest of a line. `tail` ends with the last bytes read.
 fn skip(r: &mut impl BufRead, delimiter: &[u8], tail: &mut Vec<u8>) -> Result<Line> {
     const STEP: u64 = 64 * 1024;
     let last = *delimiter.last().expect("a delimiter is not empty");
@@ -74,10 +74,10 @@ mod tests {
             let (mut r, mut line, mut got) =
                 (BufReader::with_capacity(capacity, text), Vec::new(), Vec::new());
             loop {
-                let mut told = 0;
-                let read = read(&mut r, delimiter, bytes_max, &mut line, || told += 1)
+                let mut reported = 0;
+                let read = read(&mut r, delimiter, bytes_max, &mut line, || reported += 1)
                     .expect("memory can be read");
-                assert_eq!(told, usize::from(read == Line::TooLong));
+                assert_eq!(reported, usize::from(read == Line::TooLong));
                 match read {
                     Line::Whole => got.push(String::from_utf8(line.clone()).expect("text")),
                     Line::TooLong => got.push("!".to_owned()),
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_too_long_is_passed_over_up_to_its_end() {
+    fn oversized_lines_are_skipped() {
         assert_eq!(all(b"abc\nabcd\nabcde\nx\n", b"\n", 4), ["abc", "abcd", "!", "x"]);
         assert_eq!(all(b"abcde", b"\n", 4), ["!"]);
         assert_eq!(all(b"abcd", b"\n", 4), ["abcd"]);

@@ -44,7 +44,7 @@ pub fn parse(given: &[String]) -> Result<Range> {
             t => match t.strip_prefix("s@") {
                 Some(t) => Start::Time(time::given(t)?),
                 None => match t.parse::<i64>() {
-                    // `-0` is the last none.
+                    // `-0` means the last zero records.
                     Ok(n) if t.starts_with('-') => Start::Last(n.checked_neg().ok_or_else(bad)?),
                     Ok(n) => Start::At(n),
                     Err(_) => return Err(bad()),

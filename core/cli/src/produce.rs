@@ -23,11 +23,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use wellhead::{Code, Error, Persisted, Producer, ProducerRecord};
 
-/// Reports are looked at after so many records; the producer goes on by itself meanwhile.
+/// Records between polls for delivery reports. The producer runs in the background.
 const RECORDS_PER_POLL: u64 = 1_000;
 
 const REJECTIONS_REPORTED_MAX: u64 = 10;
-/// How long it is looked into why records were not delivered.
+/// The time allowed for diagnosing a delivery failure.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait at shutdown for the delivery of input already read.
 const SHUTDOWN_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -64,7 +64,7 @@ struct DeliveryCounts {
     bytes: u64,
     delivered: u64,
     failed: u64,
-    /// Those of them that a broker may have all the same.
+    /// Failed records that a broker may have persisted anyway.
     possibly_persisted: u64,
     why: Option<Error>,
     /// The last authentication or TLS error.
@@ -154,7 +154,7 @@ struct LineSender<'a> {
     /// Records are lines of text.
     text: bool,
     stop: Stop,
-    /// Set while an input is waited for: then nothing that was read is on its way to the producer.
+    /// Set while blocked on input, when everything read has been passed to the producer.
     reading: Arc<AtomicBool>,
     /// The input is a terminal.
     interactive: bool,
@@ -239,7 +239,7 @@ impl LineSender<'_> {
                     self.counts.bytes += line.len() as u64;
                     break;
                 }
-                // It waits for room.
+                // Backpressure: wait for queue space.
                 Err(e) if e.code == Code::QUEUE_FULL => {
                     self.counts.poll_reports(self.producer, Duration::from_millis(100));
                 }

@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn values_may_stand_elsewhere() {
+    fn config_providers_resolve_values() {
         let dir = tempfile::tempdir().unwrap();
         let here = dir.path().display();
         std::fs::write(dir.path().join("rack"), "r7\n").unwrap();
@@ -339,21 +339,21 @@ mod tests {
             org.apache.kafka.common.config.provider.FileConfigProvider\n\
             config.providers.dir.class=\
             org.apache.kafka.common.config.provider.DirectoryConfigProvider\n";
-        let said = |text: &str| told(format!("{classes}{text}").as_bytes());
+        let message = |text: &str| told(format!("{classes}{text}").as_bytes());
         assert_eq!(
-            said(&format!("num.partitions=${{file:{here}/more.properties:parts}}")),
+            message(&format!("num.partitions=${{file:{here}/more.properties:parts}}")),
             "num.partitions=12\n"
         );
         assert_eq!(
-            said(&format!("broker.rack=a-${{dir:{here}:rack}}-${{other:x}}")),
+            message(&format!("broker.rack=a-${{dir:{here}:rack}}-${{other:x}}")),
             "broker.rack=a-r7-${other:x}\n"
         );
         assert_eq!(
-            said("log.dirs=${env:CARGO_MANIFEST_DIR}/x"),
+            message("log.dirs=${env:CARGO_MANIFEST_DIR}/x"),
             format!("log.dirs={}/x\n", env!("CARGO_MANIFEST_DIR"))
         );
         assert_eq!(
-            said("log.dirs=${env:NO_SUCH_NAME}"),
+            message("log.dirs=${env:NO_SUCH_NAME}"),
             "F, line 5: the environment has no NO_SUCH_NAME."
         );
         let fenced = format!(
@@ -361,9 +361,9 @@ mod tests {
              broker.rack=${{dir:{here}:rack}}"
         );
         assert!(
-            said(&fenced).contains("outside of the provider's allowed.paths"),
+            message(&fenced).contains("outside of the provider's allowed.paths"),
             "{}",
-            said(&fenced)
+            message(&fenced)
         );
         assert!(
             told(b"config.providers=v\nconfig.providers.v.class=com.example.Vault")
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_has_a_line_and_a_cause() {
+    fn errors_name_the_line_and_cause() {
         for (text, said) in [
             (
                 "num.partitions=3\nnum.partitons=4\n",

@@ -15,7 +15,7 @@ use wellhead_base::props::{self, broker};
 
 pub fn run(args: &Serve) -> CommandResult {
     let plan = plan(args)?;
-    // Before the broker opens, so that a stop meanwhile is a stop and not a kill.
+    // Listen before opening the broker, so that a signal during startup shuts down gracefully.
     let signal = stop::Signal::new()?;
     raise_open_files_limit();
     disable_core_dumps();
@@ -72,7 +72,7 @@ fn disable_core_dumps() {
     }
 }
 
-/// Opens the broker. One that still looks for its cluster has nothing yet that an end could harm.
+/// Opens the broker. One that is still looking for its cluster has no state and can exit safely.
 fn open(plan: &Plan, signal: &stop::Signal) -> Result<Broker> {
     let opened = if plan.joins {
         let (data, properties) = (plan.data.clone(), plan.properties.clone());
@@ -167,7 +167,7 @@ fn data(args: &Serve, properties: &mut Vec<(String, String)>, of_file: usize) ->
     match &args.data {
         Some(d) => {
             if !dirs.any(|dir| dir == *d) {
-                // Another place than the file's: nothing of that is to be touched.
+                // The directory overrides the file's, which must stay untouched.
                 let mut at = 0..;
                 properties.retain(|(k, _)| {
                     let in_file = at.next() < Some(of_file);
@@ -222,7 +222,7 @@ fn join(args: &Serve, data: &Path, properties: &mut Vec<(String, String)>) -> Re
     Ok(new && has_seeds)
 }
 
-/// Whether a broker of Kafka's ran on the directory: this file is its controller's alone.
+/// Whether Kafka ran on the directory. Only Kafka's controller writes this file.
 fn was_kafka_directory(data: &Path) -> bool {
     data.join("__cluster_metadata-0").join("quorum-state").exists()
 }
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn tls_and_logins_need_one_word_each() {
+    fn tls_and_sasl_need_one_flag_each() {
         let dir = tempfile::tempdir().unwrap();
         let data = Some(dir.path().join("d"));
         let p = plan(&Serve {
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearer_word_wins() {
+    fn configuration_precedence() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("server.properties");
         std::fs::write(
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn several_directories_are_the_brokers_to_open() {
+    fn multiple_log_dirs_are_passed_to_the_broker() {
         let property = |k: &str, v: &str| (k.to_owned(), v.to_owned());
         let given = vec![
             property("log.dir", "/x"),

@@ -32,7 +32,7 @@ impl Signals {
     /// To be called where the runtime is entered.
     pub fn new() -> Result<Self, Failure> {
         let mut kinds = vec![SignalKind::interrupt(), SignalKind::terminate()];
-        // `nohup` promised that a closed terminal ends nothing.
+        // Under `nohup`, SIGHUP must stay ignored.
         if !std::fs::read_to_string("/proc/self/status")
             .is_ok_and(|s| ignored(&s, SignalKind::hangup()))
         {
@@ -42,7 +42,7 @@ impl Signals {
         let all = kinds.into_iter().map(listen).collect::<std::io::Result<_>>();
         all.map(Self).map_err(|e| Failure::new(format!("Cannot listen for signals: {e}")))
     }
-    /// The number of one that came.
+    /// Polls for a signal and returns its number.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<i32> {
         // Poll every signal so that all stay subscribed.
         let came: Vec<i32> = self

@@ -34,14 +34,14 @@ impl Server {
         child.stdin.take().expect("piped").write_all(input).expect("the command reads it");
         child.wait_with_output().expect("it ends")
     }
-    /// Runs a command that must succeed; what it printed.
+    /// Runs a command that must succeed, and returns its output.
     fn ok(&self, args: &[&str]) -> String {
         text(&self.with_input(args, b""), args, 0)
     }
     fn produce(&self, args: &[&str], input: &str) {
         text(&self.with_input(args, input.as_bytes()), args, 0);
     }
-    /// Runs a command that must fail; what it complained.
+    /// Runs a command that must fail, and returns its error output.
     fn fails(&self, args: &[&str]) -> String {
         text(&self.with_input(args, b""), args, 1)
     }
@@ -205,7 +205,7 @@ fn groups_are_read_shown_and_moved() {
 /// A group keeps a new member waiting while an old one does not answer, for as long as that one's
 /// session lasts. `-e` promises an end.
 #[test]
-fn a_group_that_gives_nothing_is_not_waited_for_without_end() {
+fn waiting_for_a_group_assignment_times_out() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(&dir.path().join("data"));
     s.produce(&["produce", "t"], "a\n");
@@ -224,10 +224,10 @@ fn a_group_that_gives_nothing_is_not_waited_for_without_end() {
         );
     };
     signal("-STOP");
-    let said = s.fails(&["consume", "t", "-G", "g", "-e", "--timeout", "1"]);
+    let output = s.fails(&["consume", "t", "-G", "g", "-e", "--timeout", "1"]);
     signal("-KILL");
     member.wait().expect("it ends");
-    assert!(said.contains("group g") && said.contains("group describe g"), "{said}");
+    assert!(output.contains("group g") && output.contains("group describe g"), "{output}");
 }
 
 #[test]
@@ -248,32 +248,36 @@ fn errors_are_reported_in_one_sentence() {
         .port()
         .to_string();
     for command in [["topic", "list"], ["consume", "t"], ["produce", "t"], ["group", "list"]] {
-        let said = run(&[command[0], command[1], "--bootstrap", &format!("127.0.0.1:{port}")]);
-        assert!(said.contains(&format!("127.0.0.1:{port}")) && said.lines().count() == 1, "{said}");
+        let output = run(&[command[0], command[1], "--bootstrap", &format!("127.0.0.1:{port}")]);
+        assert!(
+            output.contains(&format!("127.0.0.1:{port}")) && output.lines().count() == 1,
+            "{output}"
+        );
     }
     let data = data.to_str().expect("text");
-    let said = run(&["serve", "--data", data, "--listen", "127.0.0.1:0"]);
-    assert!(said.contains(data) && said.contains("in use"), "{said}");
+    let output = run(&["serve", "--data", data, "--listen", "127.0.0.1:0"]);
+    assert!(output.contains(data) && output.contains("in use"), "{output}");
     let other = dir.path().join("other");
     let other = other.to_str().expect("text");
-    let said = run(&["serve", "--data", other, "--listen", &s.address]);
-    assert!(said.contains(&s.address) && said.contains("in use"), "{said}");
-    let said = run(&["serve", "--data", other, "--listen", "127.0.0.1:0", "-c", "num.partition=3"]);
-    assert!(said.contains("num.partitions"), "{said}");
+    let output = run(&["serve", "--data", other, "--listen", &s.address]);
+    assert!(output.contains(&s.address) && output.contains("in use"), "{output}");
+    let output =
+        run(&["serve", "--data", other, "--listen", "127.0.0.1:0", "-c", "num.partition=3"]);
+    assert!(output.contains("num.partitions"), "{output}");
     let file = dir.path().join("file");
     std::fs::write(&file, "x").expect("a file");
-    let said = run(&["serve", "--data", file.to_str().expect("text"), "--listen", "127.0.0.1:0"]);
-    assert!(said.contains("file") && said.contains("--data"), "{said}");
-    let said = s.fails(&["produce", "t", "-X", "linger.mss=5"]);
-    assert!(said.contains("linger.ms"), "{said}");
-    let said = s.fails(&["topic", "create", "a b"]);
-    assert!(said.contains("a b"), "{said}");
-    let said = s.fails(&["produce", "t", "/nowhere/at/all"]);
-    assert!(said.contains("/nowhere/at/all"), "{said}");
+    let output = run(&["serve", "--data", file.to_str().expect("text"), "--listen", "127.0.0.1:0"]);
+    assert!(output.contains("file") && output.contains("--data"), "{output}");
+    let output = s.fails(&["produce", "t", "-X", "linger.mss=5"]);
+    assert!(output.contains("linger.ms"), "{output}");
+    let output = s.fails(&["topic", "create", "a b"]);
+    assert!(output.contains("a b"), "{output}");
+    let output = s.fails(&["produce", "t", "/nowhere/at/all"]);
+    assert!(output.contains("/nowhere/at/all"), "{output}");
 }
 
 #[test]
-fn a_data_directory_that_everybody_may_write_to_is_worth_a_warning() {
+fn world_writable_data_directory_gets_a_warning() {
     use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().expect("a directory");
     for (mode, warned) in [(0o700, false), (0o775, false), (0o777, true)] {
@@ -292,14 +296,14 @@ fn a_data_directory_that_everybody_may_write_to_is_worth_a_warning() {
             .read_line(&mut line)
             .expect("one line on start");
         process.kill().expect("it runs");
-        let said =
+        let output =
             String::from_utf8(process.wait_with_output().expect("it ends").stderr).expect("text");
-        let told = said.lines().any(|l| {
+        let reported = output.lines().any(|l| {
             l.contains("WARN")
                 && l.contains("world-writable")
                 && l.contains(data.to_str().expect("text"))
         });
-        assert_eq!(told, warned, "{mode:o}: {said}");
+        assert_eq!(reported, warned, "{mode:o}: {output}");
     }
 }
 
@@ -345,15 +349,15 @@ fn benchmarks_report_their_workload() {
             ])
             .output()
             .expect("it runs");
-        let said = json(&text(&o, &[what], 0));
+        let output = json(&text(&o, &[what], 0));
         assert_eq!(
-            (said["bench"].as_str(), said["durability"].as_str(), said["broker"].as_str()),
+            (output["bench"].as_str(), output["durability"].as_str(), output["broker"].as_str()),
             (Some(what), Some("page-cache"), Some("embedded"))
         );
         assert!(
-            said["records"].as_u64().is_some_and(|n| n >= 200)
-                && said["records_per_s"].as_f64().is_some_and(|r| r > 0.0),
-            "{said}"
+            output["records"].as_u64().is_some_and(|n| n >= 200)
+                && output["records_per_s"].as_f64().is_some_and(|r| r > 0.0),
+            "{output}"
         );
     }
     let args = ["bench", "consume", "--embedded", "--rate", "1000"];
@@ -363,16 +367,16 @@ fn benchmarks_report_their_workload() {
     // At a rate, which the run cannot be faster than.
     let args =
         ["bench", "produce", "--embedded", "-n", "300", "--rate", "1000", "-p", "3", "--json"];
-    let said = json(&text(&Command::new(BIN).args(args).output().expect("it runs"), &args, 0));
-    let due = &said["latency"]["due"];
+    let output = json(&text(&Command::new(BIN).args(args).output().expect("it runs"), &args, 0));
+    let due = &output["latency"]["due"];
     assert!(
-        said["records"] == 300 && said["seconds"].as_f64().is_some_and(|s| s >= 0.299),
-        "{said}"
+        output["records"] == 300 && output["seconds"].as_f64().is_some_and(|s| s >= 0.299),
+        "{output}"
     );
     assert!(
         due["p50_us"].as_u64() <= due["p999_us"].as_u64()
             && due["max_us"].as_u64().is_some_and(|us| us > 0),
-        "{said}"
+        "{output}"
     );
 }
 

@@ -47,11 +47,11 @@ fn with_server<T>(data: &Path, f: impl FnOnce(&str) -> T) -> Option<T> {
         .args(["serve", "--listen", "127.0.0.1:0", "-c", "log.segment.bytes=1048576", "--data"])
         .arg(data);
     let mut server = serve.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it runs");
-    let mut said = String::new();
+    let mut output = String::new();
     BufReader::new(server.stdout.take().expect("piped"))
-        .read_line(&mut said)
+        .read_line(&mut output)
         .expect("one line or none");
-    let address = said
+    let address = output
         .split_whitespace()
         .find(|w| w.starts_with("127.0.0.1:"))
         .map(|a| a.trim_end_matches(',').to_owned());
@@ -240,11 +240,11 @@ fn doctor(data: &Path) -> (bool, String) {
         .arg(data)
         .output()
         .expect("it runs");
-    let said: serde_json::Value = serde_json::from_slice(&o.stdout)
+    let output: serde_json::Value = serde_json::from_slice(&o.stdout)
         .unwrap_or_else(|e| panic!("{e}: {}", String::from_utf8_lossy(&o.stderr)));
     // No broker is running, and the host may be short of resources.
     let others = ["broker", "free space", "file system", "sync", "memory", "open files", "clock"];
-    let about_data = said
+    let about_data = output
         .as_array()
         .expect("a list")
         .iter()
@@ -263,7 +263,7 @@ fn check(
     let data = dir.join(name.replace(' ', "-"));
     copy(good, &data);
     fault(&data);
-    let (ok, told) = doctor(&data);
+    let (ok, reported) = doctor(&data);
     let got = with_server(&data, read);
     let whole = got.as_deref() == Some(promised);
     let served = if got.is_none() {
@@ -273,11 +273,11 @@ fn check(
     } else {
         "in part"
     };
-    let told = if ok { "nothing" } else { &told };
+    let reported = if ok { "nothing" } else { &reported };
     if (ok, whole) == (says == Whole, says != Wrong) {
         Ok(())
     } else {
-        Err(format!("{name}: doctor says {told}; it is served: {served}"))
+        Err(format!("{name}: doctor says {reported}; it is served: {served}"))
     }
 }
 
@@ -323,14 +323,17 @@ fn corrupt_records_are_skipped_on_request() {
         assert!(o.status.success(), "{}", String::from_utf8_lossy(&o.stderr));
         String::from_utf8(o.stdout).unwrap()
     };
-    let told = give_up(&[]);
-    assert!(told.starts_with("t-0 would lose offset 0; its damaged bytes are kept in "), "{told}");
+    let reported = give_up(&[]);
+    assert!(
+        reported.starts_with("t-0 would lose offset 0; its damaged bytes are kept in "),
+        "{reported}"
+    );
     assert!(
         fs::read(first(&data.join("t-0"), ".log")).unwrap() == before && !doctor(&data).0,
         "nothing was changed"
     );
     let done = give_up(&["--execute"]);
-    assert_eq!(done.replace("has lost", "would lose"), told);
+    assert_eq!(done.replace("has lost", "would lose"), reported);
     let kept = done.trim().rsplit(' ').next().unwrap();
     assert!(before.starts_with(&fs::read(kept).unwrap()), "a copy stays");
     assert_eq!(doctor(&data), (true, String::new()));

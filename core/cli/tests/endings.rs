@@ -162,7 +162,7 @@ fn consumer_exit_code_after_a_signal_shows_completion() {
 
 /// Input read before the signal is delivered, regardless of the linger time.
 #[test]
-fn signals_leave_no_line_of_a_producer_behind() {
+fn producer_flushes_on_a_signal() {
     let (_dir, s) = world();
     for (name, number) in SIGNALS {
         let topic = format!("t{number}");
@@ -245,7 +245,7 @@ fn broker_loss_ends_bounded_commands() {
 
 /// An invalid line or input is reported, and all others are delivered.
 #[test]
-fn bad_input_takes_no_other_line_with_it() {
+fn invalid_input_does_not_affect_other_lines() {
     let (dir, s) = world();
     let file = |name: &str, bytes: &[u8]| {
         let path = dir.path().join(name);
@@ -309,9 +309,9 @@ fn bad_input_takes_no_other_line_with_it() {
     }
 }
 
-/// Everything that was read took memory until the process died of it.
+/// Unbounded input must not exhaust memory.
 #[test]
-fn an_input_without_end_takes_no_memory() {
+fn unbounded_input_uses_bounded_memory() {
     let (_dir, s) = world();
     let mut child = s
         .command(&["produce", "t"])
@@ -335,7 +335,7 @@ fn an_input_without_end_takes_no_memory() {
 }
 
 #[test]
-fn an_offset_that_is_not_there_begins_nowhere_else() {
+fn missing_offset_does_not_reset_the_position() {
     let (_dir, s) = world();
     assert!(s.run(&["topic", "create", "t", "-p", "2"]).status.success());
     s.produce("t", &["-p", "0"], b"0\n1\n2\n3\n4\n5\n6\n7\n");
@@ -373,7 +373,7 @@ fn each_missing_name_is_reported() {
 }
 
 #[test]
-fn arguments_that_are_no_text_are_wrong_usage() {
+fn non_utf8_arguments_are_usage_errors() {
     use std::os::unix::ffi::OsStrExt;
     let bad = std::ffi::OsStr::from_bytes(b"\xff");
     for args in

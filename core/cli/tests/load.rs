@@ -43,12 +43,12 @@ impl Desk {
     /// Returns stdout and stderr.
     fn ok(&self, args: &[&str]) -> (String, String) {
         let o = self.run(args);
-        let (out, said) = (
+        let (out, output) = (
             String::from_utf8_lossy(&o.stdout).into_owned(),
             String::from_utf8_lossy(&o.stderr).into_owned(),
         );
-        assert_eq!(o.status.code(), Some(0), "{args:?}\n{out}\n{said}");
-        (out, said)
+        assert_eq!(o.status.code(), Some(0), "{args:?}\n{out}\n{output}");
+        (out, output)
     }
     fn values(&self, topic: &str) -> Vec<String> {
         let mut all: Vec<String> =
@@ -65,18 +65,18 @@ const CITIES: &str =
 fn a_file_becomes_a_topic_that_sql_reads() {
     let desk = Desk::new();
     let file = desk.file("cities.csv", CITIES.as_bytes());
-    let (shown, said) = desk.ok(&["load", "--dry-run", &file]);
+    let (shown, output) = desk.ok(&["load", "--dry-run", &file]);
     assert!(
         shown.contains("city")
             && shown.contains("Oslo")
-            && said.contains("separator: semicolon")
-            && said.contains("--separator"),
-        "{shown}{said}"
+            && output.contains("separator: semicolon")
+            && output.contains("--separator"),
+        "{shown}{output}"
     );
     assert!(!desk.ok(&["topic", "list"]).0.contains("cities"), "a dry run makes nothing");
 
-    let (statement, said) = desk.ok(&["load", &file, "--key", "city"]);
-    assert!(said.contains("cities has 2 rows of"), "{said}");
+    let (statement, output) = desk.ok(&["load", &file, "--key", "city"]);
+    assert!(output.contains("cities has 2 rows of"), "{output}");
     assert_eq!(
         desk.values("cities"),
         [
@@ -110,23 +110,23 @@ fn rows_that_cannot_be_read_are_named() {
     (0..3_000).for_each(|i| writeln!(text, "{i},{}", i % 7).expect("a text takes it"));
     let file = desk.file("sales.csv", text.replace("\n1999,4\n", "\n1999,about 4\n").as_bytes());
     let o = desk.run(&["load", &file, "--strict"]);
-    let said = String::from_utf8_lossy(&o.stderr).into_owned();
+    let output = String::from_utf8_lossy(&o.stderr).into_owned();
     assert!(
-        o.status.code() == Some(1) && said.contains("line 2001") && said.contains("about 4"),
-        "{said}"
+        o.status.code() == Some(1) && output.contains("line 2001") && output.contains("about 4"),
+        "{output}"
     );
     assert!(
         !desk.ok(&["topic", "list"]).0.contains("sales"),
         "a strict load that fails makes nothing"
     );
-    let said = desk.ok(&["load", &file]).1;
-    assert!(said.contains("Line 2,001") && said.contains("2,999 rows"), "{said}");
+    let output = desk.ok(&["load", &file]).1;
+    assert!(output.contains("Line 2,001") && output.contains("2,999 rows"), "{output}");
     assert_eq!(desk.values("sales").len(), 2_999);
 }
 
 /// Records delivered by a killed load are not sent again.
 #[test]
-fn an_interrupted_load_goes_on() {
+fn an_interrupted_load_resumes() {
     let desk = Desk::new();
     let rows = 250_000;
     let text: String = std::iter::once("id,name\n".to_owned())
@@ -199,9 +199,9 @@ fn a_grown_file_adds_its_new_rows_and_a_changed_file_loads_again() {
         ("a.csv", &grown, "has changed", 3_003),
     ] {
         desk.file(name, text.as_bytes());
-        let said = desk.ok(&["load", name, "-t", "prices", "--key", "id"]).1;
-        assert!(said.contains(message), "{message}: {said}");
-        assert_eq!(desk.values("prices").len(), records, "{said}");
+        let output = desk.ok(&["load", name, "-t", "prices", "--key", "id"]).1;
+        assert!(output.contains(message), "{message}: {output}");
+        assert_eq!(desk.values("prices").len(), records, "{output}");
     }
 }
 
@@ -221,8 +221,8 @@ fn a_lossy_guess_is_reported_by_every_command() {
 
     desk.file("gaps.csv", b"id,ts\n1,1700000000\n2,\n");
     assert_eq!(desk.run(&["load", "gaps.csv", "--time", "ts", "--strict"]).status.code(), Some(1));
-    let said = desk.ok(&["load", "gaps.csv", "--time", "ts"]).1;
-    assert!(said.contains("row 2; they get the time of loading"), "{said}");
+    let output = desk.ok(&["load", "gaps.csv", "--time", "ts"]).1;
+    assert!(output.contains("row 2; they get the time of loading"), "{output}");
 }
 
 #[test]
@@ -262,8 +262,8 @@ fn the_printed_statement_gives_rows_the_times_of_the_load() {
     ] {
         desk.file("t.csv", format!("ts\n1700000000{first}\n1700000001{second}\n").as_bytes());
         let load = ["load", "t.csv", "-t", topic, "--time", "ts"];
-        let (create, said) = desk.ok(&load);
-        assert!(said.contains(&format!("ts: {unit} since 1970")), "{said}");
+        let (create, output) = desk.ok(&load);
+        assert!(output.contains(&format!("ts: {unit} since 1970")), "{output}");
         assert_eq!(desk.ok(&load).0, create, "also for a file that is loaded already");
         let sql = format!("{create} SELECT count(*) AS n FROM {topic} GROUP BY TUMBLE('10s')");
         let rows = desk.ok(&["sql", "--json", "-e", &sql]).0;

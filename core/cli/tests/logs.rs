@@ -24,7 +24,7 @@ fn log(dir: &Path) -> String {
 }
 
 #[test]
-fn json_lines_have_their_fields_apart() {
+fn json_logs_have_structured_fields() {
     let dir = tempfile::tempdir().expect("a directory");
     let server =
         logged(dir.path(), &["--log-format", "json", "-c", "controlled.shutdown.enable=true"]);
@@ -64,7 +64,7 @@ fn json_lines_have_their_fields_apart() {
 
 /// Where a secret can be given: it is in no line of any level, and in no message of the command.
 #[test]
-fn secrets_are_in_no_line() {
+fn secrets_are_never_logged() {
     let dir = tempfile::tempdir().expect("a directory");
     let refused = |args: &[&str]| {
         let o = Command::new(BIN)
@@ -73,10 +73,10 @@ fn secrets_are_in_no_line() {
             .stdin(Stdio::null())
             .output()
             .expect("it ends");
-        let said =
+        let output =
             format!("{}{}", String::from_utf8_lossy(&o.stdout), String::from_utf8_lossy(&o.stderr));
-        assert!(!said.contains(SECRET), "{args:?}: {said}");
-        (o.status.code(), said)
+        assert!(!output.contains(SECRET), "{args:?}: {output}");
+        (o.status.code(), output)
     };
     // Those of a server: on its command line and in its file.
     let names = [
@@ -101,8 +101,8 @@ fn secrets_are_in_no_line() {
     let data = dir.path().join("none");
     let serve =
         ["serve", "--listen", "SSL://127.0.0.1:0", "--data", data.to_str().expect("text"), "-c"];
-    let (code, said) = refused(&[&serve[..], &[&format!("ssl.keystore.key={SECRET}")]].concat());
-    assert!(code == Some(1) && said.contains("ssl.keystore"), "{code:?} {said}");
+    let (code, output) = refused(&[&serve[..], &[&format!("ssl.keystore.key={SECRET}")]].concat());
+    assert!(code == Some(1) && output.contains("ssl.keystore"), "{code:?} {output}");
     // Those of a client.
     let server = logged(dir.path(), &[]);
     for name in [
@@ -129,7 +129,7 @@ fn secrets_are_in_no_line() {
     refused(&["topic", "list", "-b", &server.address, "-X", &format!("sasl.pasword={SECRET}")]);
     // Topic configuration must not leak secrets either: unknown names are rejected without their
     // value.
-    let (code, said) = refused(&[
+    let (code, output) = refused(&[
         "topic",
         "create",
         "t",
@@ -138,7 +138,7 @@ fn secrets_are_in_no_line() {
         "-c",
         &format!("ssl.key.password={SECRET}"),
     ]);
-    assert!(code == Some(1) && said.contains("ssl.key.password"), "{said}");
+    assert!(code == Some(1) && output.contains("ssl.key.password"), "{output}");
     drop(server);
     assert!(!log(dir.path()).contains(SECRET));
 }

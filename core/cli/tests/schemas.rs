@@ -39,14 +39,14 @@ fn a_file_goes_in_as_avro_and_comes_back() {
     let desk = Desk::new();
     let url = desk.broker.registry_url().expect("a registry");
     let ok = |registry: Option<&str>, args: &[&str]| {
-        let (code, out, said) = desk.run(registry, args);
-        assert_eq!(code, 0, "{args:?}\n{out}\n{said}");
+        let (code, out, output) = desk.run(registry, args);
+        assert_eq!(code, 0, "{args:?}\n{out}\n{output}");
         out
     };
     std::fs::write(desk.dir.path().join("sales.csv"), "id,city,price\n1,Oslo,2.5\n2,Rome,\n")
         .expect("a file");
-    let (code, _, said) = desk.run(None, &["load", "sales.csv", "--format", "avro"]);
-    assert!(code != 0 && said.contains("--registry"), "{said}");
+    let (code, _, output) = desk.run(None, &["load", "sales.csv", "--format", "avro"]);
+    assert!(code != 0 && output.contains("--registry"), "{output}");
     ok(None, &["load", "sales.csv", "--format", "avro", "--registry", &url, "-p", "1"]);
 
     let rows = [
@@ -62,8 +62,8 @@ fn a_file_goes_in_as_avro_and_comes_back() {
         "CREATE STREAM sales WITH (format = 'avro'); SELECT city, price FROM sales ORDER BY id";
     let answer = ["{\"city\":\"Oslo\",\"price\":2.5}", "{\"city\":\"Rome\",\"price\":null}"];
     assert_eq!(ok(Some(&url), &["sql", "-e", text]).lines().collect::<Vec<_>>(), answer);
-    let (code, _, said) = desk.run(None, &["sql", "-e", text]);
-    assert!(code != 0 && said.contains("registry = "), "{said}");
+    let (code, _, output) = desk.run(None, &["sql", "-e", text]);
+    assert!(code != 0 && output.contains("registry = "), "{output}");
 
     // A broker that the session opens itself has its registry with it.
     let Desk { broker, dir } = desk;

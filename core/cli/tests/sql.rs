@@ -31,7 +31,7 @@ impl Server {
     fn sql(&self, text: &str) -> Output {
         self.command(&["sql", "-e", text]).output().expect("it ends")
     }
-    /// Statements that hold; what they printed.
+    /// Runs statements that must succeed, and returns their output.
     fn ok(&self, text: &str) -> String {
         let o = self.sql(text);
         assert_eq!(
@@ -46,9 +46,9 @@ impl Server {
     /// Runs statements of which one must fail, and returns the error output.
     fn fails(&self, text: &str) -> String {
         let o = self.sql(text);
-        let said = String::from_utf8_lossy(&o.stderr).into_owned();
-        assert!(o.status.code() == Some(1) && !said.contains("panicked"), "{text}: {said}");
-        said
+        let output = String::from_utf8_lossy(&o.stderr).into_owned();
+        assert!(o.status.code() == Some(1) && !output.contains("panicked"), "{text}: {output}");
+        output
     }
 }
 fn signal(child: &Child, name: &str) {
@@ -209,8 +209,8 @@ fn errors_have_positions_and_suggestions() {
             "use _timestamp for the row's event time",
         ),
     ] {
-        let said = s.fails(&format!("{declared}{text}"));
-        assert!(said.contains(part), "{text}: \"{said}\" does not say \"{part}\"");
+        let output = s.fails(&format!("{declared}{text}"));
+        assert!(output.contains(part), "{text}: \"{output}\" does not say \"{part}\"");
     }
     // A statement that cannot be read keeps those before it from being run.
     assert!(
@@ -280,7 +280,7 @@ fn rows_stream_until_stopped() {
 /// each SIGTERM. The queries leave their groups nevertheless, so that the same statement goes on at
 /// once elsewhere.
 #[test]
-fn a_closed_terminal_ends_queries_in_order() {
+fn a_closed_terminal_stops_queries_gracefully() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(&dir.path().join("data"));
     s.ok(ORDERS);
@@ -304,7 +304,7 @@ fn a_closed_terminal_ends_queries_in_order() {
 /// A statement is corrected and typed again, as everybody does: what the former one wrote is in no
 /// answer of the new one.
 #[test]
-fn an_edited_statement_answers_for_itself() {
+fn an_edited_statement_has_its_own_results() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(&dir.path().join("data"));
     s.ok(&format!("{ORDERS} INSERT INTO orders VALUES ('ann', 10, 1000), ('bob', 2, 2000)"));
@@ -312,8 +312,8 @@ fn an_edited_statement_answers_for_itself() {
                     (timestamp = 'at');";
     let best = "TABLE best AS SELECT customer, sum(amount) AS total FROM orders GROUP BY customer";
     s.ok(&format!("{declared} CREATE {best}"));
-    let said = s.fails(&format!("{declared} CREATE {best} HAVING sum(amount) > 5"));
-    assert!(said.contains("best") && said.contains("CREATE OR REPLACE"), "{said}");
+    let output = s.fails(&format!("{declared} CREATE {best} HAVING sum(amount) > 5"));
+    assert!(output.contains("best") && output.contains("CREATE OR REPLACE"), "{output}");
     let out = s.ok(&format!(
         "{declared} CREATE OR REPLACE {best} HAVING sum(amount) > 5; SELECT * FROM best"
     ));
@@ -325,10 +325,10 @@ fn an_edited_statement_answers_for_itself() {
             INSERT INTO texts VALUES ('{\"n\":1}'), ('no');
          CREATE STREAM mixed (n int); CREATE STREAM good AS SELECT n FROM mixed",
     );
-    let said = String::from_utf8_lossy(&o.stderr);
+    let output = String::from_utf8_lossy(&o.stderr);
     assert!(
-        o.status.success() && said.contains("made_good_1: 1 row of mixed could not be read"),
-        "{said}"
+        o.status.success() && output.contains("made_good_1: 1 row of mixed could not be read"),
+        "{output}"
     );
 }
 
@@ -429,8 +429,8 @@ fn files_without_a_broker() {
         sql("DESCRIBE 'a.csv'").1,
         "{\"column\":\"id\",\"type\":\"int\"}\n{\"column\":\"name\",\"type\":\"string\"}\n"
     );
-    let (code, _, said) = sql("SHOW TOPICS");
-    assert!(code == Some(1) && said.contains("Cannot reach a broker"), "{said}");
+    let (code, _, output) = sql("SHOW TOPICS");
+    assert!(code == Some(1) && output.contains("Cannot reach a broker"), "{output}");
 }
 
 #[test]

@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn column_type_options() {
+    fn numbers_are_classified_as_int_or_float() {
         let l = |t| classify(t).map(|l| (l.int, l.float));
         assert_eq!(l("12"), Some((true, true)));
         assert_eq!(l("12.50"), Some((false, true)));

@@ -24,11 +24,11 @@ impl Progress {
     pub(crate) fn add(&self, bytes: u64) {
         self.read.fetch_add(bytes, Ordering::Relaxed);
     }
-    /// Nothing counts of what was read to open it.
+    /// Excludes the bytes read while opening the file.
     pub(crate) fn begin(&self) {
         self.read.store(0, Ordering::Relaxed);
     }
-    /// As much as some rows are of all.
+    /// Sets progress in proportion to the rows read.
     pub(crate) fn share(&self, rows: u64, of: u64) {
         let total = self.total.unwrap_or_default();
         self.read.store(

@@ -100,7 +100,7 @@ impl Texts {
         self.bytes.clear();
         self.ends.clear();
     }
-    /// Leaves out some rows, whose numbers rise.
+    /// Removes the given rows, whose indexes must be ascending.
     pub(crate) fn without(&mut self, rows: &[usize]) {
         let (mut bytes, mut ends) =
             (Vec::with_capacity(self.bytes.len()), Vec::with_capacity(self.ends.len()));

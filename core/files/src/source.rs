@@ -45,7 +45,7 @@ impl Compression {
     }
 }
 
-/// An opened file, unpacked.
+/// An opened file, decompressed.
 pub struct Source {
     pub name: String,
     /// None for a reader.
@@ -56,7 +56,7 @@ pub struct Source {
     pub compression: Option<Compression>,
     /// Further details of the compression or archive.
     pub archive_details: String,
-    /// The ending of the name that is left when that of the packing is taken off, in small letters.
+    /// The lowercase extension after removing the compression suffix.
     pub extension: String,
     pub progress: Progress,
     rest: Rest,
@@ -177,7 +177,7 @@ impl Source {
     }
 }
 
-/// The members of a gzip file. Zeros behind the last one fill a block, and are passed over.
+/// The members of a gzip file. Trailing zero padding is skipped.
 struct Gzip<R> {
     member: Option<GzDecoder<BufReader<R>>>,
 }

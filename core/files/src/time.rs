@@ -22,7 +22,7 @@ pub struct ParsedTime {
 }
 
 pub fn parse(text: &str, order: Order) -> Option<ParsedTime> {
-    // Whatever is no date mostly shows it in its first letters.
+    // The first characters rule out most values that are not dates.
     let b = text.as_bytes();
     if b.len() < 6 || b.len() > 40 || !(b[0].is_ascii_digit() || b[0].is_ascii_alphabetic()) {
         return None;
@@ -89,7 +89,7 @@ fn after(rest: &str, between: char) -> Option<&str> {
     rest.strip_prefix(", ").filter(|_| between == ' ').or_else(|| rest.strip_prefix(between))
 }
 
-/// A year of two digits is the nearest one: until 69 of this century.
+/// Two-digit years up to 69 are in this century.
 fn year(y: i64, digits: usize) -> Option<i64> {
     match digits {
         4 => Some(y),

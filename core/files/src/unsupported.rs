@@ -1,6 +1,6 @@
 //! Recognizes unsupported file types by their first bytes, to say how to convert them.
 
-/// First bytes of files that are no text.
+/// Magic bytes of binary formats.
 const BINARY: &[(&[u8], &str)] = &[
     (b"\xd0\xcf\x11\xe0", "it is an old or encrypted Office file: save it as plain .xlsx or CSV"),
     (b"ARROW1", "it is an Arrow file, which is not supported: write it as Parquet"),
@@ -23,7 +23,7 @@ const BINARY: &[(&[u8], &str)] = &[
     (b"\xff\x06\x00\x00sNaPpY", "it is compressed with snappy: decompress it first"),
     (b"\x5d\x00\x00", "it is compressed with legacy lzma: decompress it first"),
 ];
-/// The same of text, in small letters.
+/// Prefixes of text formats, in lowercase.
 const TEXT: &[(&str, &str)] = &[
     ("<!doctype html", WEB_PAGE),
     ("<html", WEB_PAGE),
@@ -38,7 +38,7 @@ const WEB_PAGE: &str =
 const TAR_MARK: usize = 257;
 /// Bytes that are looked at.
 const SAMPLE_BYTES: usize = 4096;
-/// One of so many bytes may be one that no text has: columns of fixed width are filled with zeros.
+/// Text may have one control byte in this many, since fixed-width columns are padded with zeros.
 const CONTROL_OF: usize = 10;
 
 /// Identifies an unsupported binary format by its first bytes. None for text and supported formats.
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn others_are_named() {
+    fn unsupported_formats_are_identified() {
         let mut tar = b"t.csv".to_vec();
         tar.resize(TAR_MARK, 0);
         tar.extend_from_slice(b"ustar\x0000");

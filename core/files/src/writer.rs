@@ -31,7 +31,7 @@ impl Writer {
         let cannot = |e: io::Error| {
             Error::new(Code::FS, format!("cannot write {name}: {}", describe_io_error(&e)))
         };
-        // A link stays one: what it leads to is written.
+        // Preserve a symlink by writing to its target.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let special = fs::metadata(&path).is_ok_and(|m| !m.is_file());
         let (file, moves) = if special {
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_whole_or_the_old_one() {
+    fn files_are_replaced_atomically() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("a.csv");
         fs::write(&path, "old").expect("a file");

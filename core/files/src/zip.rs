@@ -106,7 +106,7 @@ pub fn open_single_table(
     Ok((name, beside, content))
 }
 
-/// Compares the sum of what was read with that of the zip's directory.
+/// Verifies the content against the CRC in the zip directory.
 struct CrcVerifier<R> {
     from: CrcReader<R>,
     sum: u32,

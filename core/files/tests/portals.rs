@@ -121,7 +121,7 @@ fn tables_of_offices() {
 }
 
 #[test]
-fn rows_within_an_answer() {
+fn rows_within_an_api_response() {
     let rows = r#"[{"id":1,"city":"Oslo"},{"id":2,"city":"Tromsø"}]"#;
     for (text, path) in [
         (

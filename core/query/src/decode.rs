@@ -89,13 +89,12 @@ impl FilterEvaluator {
 /// The fields that a decoder is made for when these are wanted.
 fn parsed(format: &Format, all: &[Field], wanted: &[usize]) -> Vec<usize> {
     match format {
-        // Members are found by their names: the others are passed over.
+        // Fields are matched by name, so the others can be skipped.
         Format::Json | Format::Avro { .. } | Format::Protobuf { .. } | Format::Registered(_) => {
             wanted.to_vec()
         }
         Format::Debezium(of) | Format::TimeUnits { of, .. } => parsed(of, all, wanted),
-        // Fields are found by their place, and a line of another shape shows by their number and
-        // types.
+        // Fields are matched by position, and their count and types reveal a malformed line.
         _ => (0..all.len()).collect(),
     }
 }

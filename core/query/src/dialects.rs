@@ -27,11 +27,11 @@ const READERS: [&str; 8] = [
     "read_ndjson_auto",
 ];
 
-/// Endings of names that are files' where a schema's table could stand.
+/// Extensions that mark `name.ext` as a file instead of `schema.table`.
 const FILES: [&str; 8] = ["csv", "tsv", "json", "jsonl", "ndjson", "parquet", "avro", "gz"];
 
 pub fn normalize(tree: &mut Statement) -> Result<()> {
-    // `COPY orders TO 'file'` is all of it.
+    // `COPY orders TO 'file'` copies the whole table.
     if let Statement::Copy { source: source @ CopySource::Table { .. }, .. } = tree
         && let CopySource::Table { table_name, columns } = &*source
     {
@@ -98,7 +98,7 @@ impl AstVisitor for DialectRewriter {
         }
         ControlFlow::Continue(())
     }
-    /// `FROM orders` is all of it.
+    /// A bare `FROM orders` selects all columns.
     fn pre_visit_select(&mut self, s: &mut Select) -> ControlFlow<Error> {
         if s.projection.is_empty() {
             s.projection.push(SelectItem::Wildcard(WildcardAdditionalOptions::default()));
@@ -250,8 +250,8 @@ fn hide_equivalence(e: &mut Expr) {
 /// The longest chain of conditions that stays as it was read.
 const CHAIN: usize = 32;
 
-/// Makes a chain `a OR b OR c ...`, which is as deep as it is long, a tree of the same meaning in
-/// which no condition lies deep: a planner looks at what is below each of them.
+/// Rebalances a chain `a OR b OR c ...` into an equivalent shallow tree, since the planner visits
+/// the subtree of every node.
 fn balance(e: &mut Expr) {
     let Expr::BinaryOp { op: op @ (BinaryOperator::And | BinaryOperator::Or), .. } = &*e else {
         return;
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_chain_is_no_deep_tree() {
+    fn long_chains_are_balanced() {
         let chain: Vec<String> = (0..100).map(|i| format!("a = {i}")).collect();
         let question = format!("SELECT a FROM t WHERE {}", chain.join(" OR "));
         // Nothing changes its place.

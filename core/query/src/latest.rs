@@ -11,7 +11,7 @@ use wellhead_streams::arrow::arrow_select::interleave::interleave_record_batch;
 use wellhead_streams::chunk::kernel;
 use wellhead_streams::plan::Source;
 
-/// Rows beyond twice those that hold before what was replaced is let go.
+/// Superseded rows are freed once the row count exceeds twice the live rows plus this.
 const SLACK: usize = 100_000;
 /// Rows of a batch that goes out.
 const BATCH: usize = 8192;
@@ -89,7 +89,7 @@ impl LatestByKey {
     pub fn bytes(&self) -> usize {
         self.bytes + self.key_bytes + 72 * self.at.len()
     }
-    /// The rows that hold, in the order in which they were written.
+    /// The live rows, in write order.
     pub fn finish(self) -> impl Iterator<Item = Result<RecordBatch>> {
         let rows = BATCH.min(self.rows_per_batch());
         let mut places: Vec<(usize, usize)> = self.at.into_values().collect();

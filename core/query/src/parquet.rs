@@ -31,7 +31,7 @@ pub fn is_parquet(path: &Path) -> bool {
 /// The largest whole number without a sign has 20 digits.
 const UINT64_DECIMAL: DataType = DataType::Decimal128(20, 0);
 
-/// Combines files, described by `abouts`, into one table. Other files in their directories are not
+/// Combines files, described by `infos`, into one table. Other files in their directories are not
 /// read.
 pub fn table(
     context: &SessionContext,
@@ -41,7 +41,7 @@ pub fn table(
     let folders = HivePartitioning::of(paths.iter().map(PathBuf::as_path));
     let schema = Arc::new(common(paths, infos, &folders)?);
     let mut table_options = context.copied_table_options();
-    // As in `abouts`: nanoseconds overflow before 1677 and after 2262.
+    // As in `infos`: nanoseconds overflow before 1677 and after 2262.
     table_options.parquet.global.coerce_int96 = Some("us".parse()?);
     let options =
         ParquetReadOptions::default().to_listing_options(&context.copied_config(), table_options);

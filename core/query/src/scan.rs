@@ -29,8 +29,7 @@ const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The most records that are decoded in one piece.
 const ROWS_MAX: usize = 16_384;
 
-/// A topic with the columns that it was declared to have: the key's, the value's, and behind them
-/// those that every record has.
+/// A topic and its columns: the declared key and value columns, then the metadata columns.
 #[derive(Debug)]
 pub struct Topic {
     pub source: Source,
@@ -60,9 +59,9 @@ impl Topic {
     pub fn find(&self, name: &str) -> Option<usize> {
         self.fields.iter().position(|f| f.name == name)
     }
-    /// Whether a column is known before a record's value is parsed, and a record that it rules out
-    /// may be passed over. Of a table an older row does not hold where the latest one is ruled out,
-    /// so that only what all rows of a key share may do it.
+    /// Whether a filter on this column can skip a record before its value is parsed. In a table,
+    /// skipping the latest row must not expose an older one, so only columns shared by all rows of
+    /// a key qualify.
     pub fn is_known_before_parsing(&self, column: usize) -> bool {
         let of_stream = self.source.kind == SourceKind::Stream;
         match self.fields[column].name.as_str() {
@@ -80,7 +79,7 @@ impl Topic {
 pub struct Range {
     /// None: all.
     pub partitions: Option<Vec<i32>>,
-    /// The first offset, and the first that is no longer read.
+    /// The start offset and the exclusive end offset.
     pub offsets: (i64, i64),
     /// Records with an older record timestamp may be skipped.
     pub since_ms: Option<i64>,
@@ -230,7 +229,7 @@ impl Reader {
         if let Some(p) = self.left.get_mut(&partition)
             && waits
         {
-            // Nothing comes behind what waits.
+            // No records follow those that are buffered.
             p.end = self
                 .ready
                 .iter()
@@ -260,8 +259,7 @@ pub fn arrow_field(f: &Field) -> arrow_schema::Field {
     }
 }
 
-/// Floats with one zero and one value that is not a number, as engines compare and group them by
-/// their bits.
+/// Normalizes zeros and NaNs, since engines compare and group floats by their bits.
 pub fn normal(c: &ArrayRef) -> ArrayRef {
     let Some(floats) = c.as_primitive_opt::<Float64Type>() else { return c.clone() };
     let odd = |x: &f64| x.is_nan() || x.to_bits() == (-0.0f64).to_bits();

@@ -45,9 +45,9 @@ fn engine() -> Engine {
 
 /// The type of an expression and its values for the rows, or what is wrong with it.
 fn asked(engine: &Engine, rows: &Chunk, e: &str) -> Result<Vec<String>, String> {
-    let said = |e: wellhead_base::Error| e.message().to_owned();
+    let message = |e: wellhead_base::Error| e.message().to_owned();
     let Statement::Ask(q) =
-        parse_script(&format!("SELECT {e} AS x FROM t")).map_err(said)?.remove(0).0
+        parse_script(&format!("SELECT {e} AS x FROM t")).map_err(message)?.remove(0).0
     else {
         panic!("{e} is no question")
     };
@@ -55,10 +55,10 @@ fn asked(engine: &Engine, rows: &Chunk, e: &str) -> Result<Vec<String>, String> 
     let columns = rows.columns.iter().map(crate::scan::normal).collect();
     let batch = RecordBatch::try_new(arrow.clone(), columns).unwrap();
     let table = Arc::new(MemTable::try_new(arrow, vec![vec![batch]]).unwrap());
-    let mut answer = engine.execute_over(&q, "t", table).map_err(said)?;
+    let mut answer = engine.execute_over(&q, "t", table).map_err(message)?;
     let ty = answer.schema().fields()[0].ty.clone();
     let mut out = vec![ty.to_string()];
-    while let Some(columns) = answer.next(&q, || true).map_err(said)? {
+    while let Some(columns) = answer.next(&q, || true).map_err(message)? {
         out.extend(values(&ty, &columns[0]));
     }
     Ok(out)

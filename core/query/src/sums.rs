@@ -12,7 +12,7 @@ use datafusion::logical_expr::{
 };
 use std::sync::Arc;
 
-/// Puts a plan's sums of ints on decimals.
+/// Rewrites a plan's integer sums to use decimals.
 pub fn exact(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(plan
         .transform_up_with_subqueries(|node| match node {
@@ -66,7 +66,7 @@ fn wide(all: &[Expr], input: &DFSchema) -> Result<Option<Vec<Option<Expr>>>> {
         let found = match &mut e {
             Expr::AggregateFunction(f) if f.func.name() == "sum" => wide(&mut f.params.args)?,
             Expr::WindowFunction(f) => match &f.fun {
-                // Over moving frames the engine knows distinct ints alone.
+                // Over moving frames, the engine supports DISTINCT only for integers.
                 WindowFunctionDefinition::AggregateUDF(u)
                     if u.name() == "sum" && !f.params.distinct =>
                 {
@@ -92,7 +92,7 @@ fn named(sums: &[Option<Expr>], all: &[Expr]) -> Vec<Expr> {
         .collect()
 }
 
-/// The plan with the columns that it had: behind the first ones the sums are ints again.
+/// Restores the plan's schema by casting the sums after the leading columns back to integers.
 fn narrow(
     plan: LogicalPlan,
     had: &DFSchema,

@@ -181,7 +181,7 @@ impl TopicTable {
 #[derive(Clone, Debug)]
 enum Bound {
     Partitions(Vec<i32>),
-    /// The first, and the first that is no longer read.
+    /// The start offset and the exclusive end offset.
     Offsets(i64, i64),
     /// By the record's own timestamp.
     Since(i64),

@@ -42,7 +42,7 @@ pub struct RewrittenQuery {
     pub tree: Statement,
     /// It names columns that every record has: `_timestamp` and so on.
     pub pseudo: bool,
-    /// Rows come as they lie in the log, so that they must not be dealt out to several threads.
+    /// Rows must stay in log order, so they cannot be spread across threads.
     pub in_order: bool,
 }
 
@@ -360,7 +360,7 @@ fn is_pseudo(i: &Ident) -> bool {
     PSEUDO.iter().any(|(n, _)| *n == i.value)
 }
 
-/// Whether each row of the answer is one that is read.
+/// Whether each result row corresponds to one input row.
 fn plain(s: &Select) -> bool {
     let grouped = !matches!(&s.group_by, GroupByExpr::Expressions(g, _) if g.is_empty());
     let mut items = s.projection.clone();

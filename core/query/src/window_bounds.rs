@@ -40,8 +40,7 @@ impl WindowKind {
     }
 }
 
-/// The starts of the hopping windows that a time is in; none begins before the epoch for a time
-/// behind it.
+/// The starts of the hopping windows that contain `t`. None is negative unless `t` is.
 pub fn hops(t: i64, size: i64, advance: i64) -> impl Iterator<Item = i64> {
     let first = ((t - size).div_euclid(advance) + 1) * advance;
     let first = if t >= 0 { first.max(0) } else { first };
@@ -135,7 +134,7 @@ fn start(s: &Select) -> Option<Expr> {
 }
 
 impl WindowAssigner {
-    /// Makes what a SELECT reads one that also has each row's windows.
+    /// Rewrites the input of a SELECT to include each row's windows.
     fn place(&mut self, s: &mut Select, start: &Expr) -> Result<()> {
         let Expr::Function(f) = start else { return Ok(()) };
         let given = args(f);
@@ -252,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn sessions_reach_as_far_as_rows_are_near() {
+    fn sessions_merge_rows_within_the_gap() {
         assert_eq!(sessions(&[1, 3, 8, 14, 14, 20], 5), [1, 1, 1, 14, 14, 20]);
         assert_eq!(sessions(&[], 5), [0i64; 0]);
     }
@@ -265,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn windows_for_others_stand_below_the_groups() {
+    fn external_engines_assign_windows_before_grouping() {
         let text = |sql: &str| {
             let mut tree = Parser::parse_sql(&GenericDialect {}, sql).expect("SQL").remove(0);
             assign_windows(&mut tree).map(|panes| (tree.to_string(), panes))

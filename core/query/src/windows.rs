@@ -20,7 +20,7 @@ use datafusion::logical_expr::{
 };
 use std::sync::Arc;
 
-/// The start of a window, in GROUP BY: `tree` writes it, and `place` puts a column there.
+/// The placeholder for a window's start in GROUP BY. `assign` replaces it with a column.
 pub const WINDOW: &str = crate::tree::WINDOW;
 
 fn time() -> DataType {
@@ -30,7 +30,7 @@ fn times() -> DataType {
     DataType::List(Arc::new(Field::new("item", time(), true)))
 }
 
-/// What stands in a plan until `place` has seen it.
+/// The placeholder in a plan until `assign` replaces it.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Start(Signature);
 impl ScalarUDFImpl for Start {

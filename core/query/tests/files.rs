@@ -89,24 +89,24 @@ fn files_are_tables() {
         ]
     );
     // An ambiguity is reported, and an option resolves it.
-    let (rows, told) = desk.ask("SELECT day FROM '@/days.csv'").expect("rows");
+    let (rows, warnings) = desk.ask("SELECT day FROM '@/days.csv'").expect("rows");
     assert!(
         rows == [r#"{"day":"01/02/2024"}"#]
-            && told[0].contains("the day or with the month")
-            && told[0].contains("WITH (dates = "),
-        "{told:?}"
+            && warnings[0].contains("the day or with the month")
+            && warnings[0].contains("WITH (dates = "),
+        "{warnings:?}"
     );
-    let (rows, told) = desk
+    let (rows, warnings) = desk
         .ask("SELECT extract(month FROM day) AS m FROM '@/days.csv' WITH (dates = 'dmy')")
         .expect("rows");
-    assert!(rows == [r#"{"m":2}"#] && told.is_empty(), "{rows:?} {told:?}");
+    assert!(rows == [r#"{"m":2}"#] && warnings.is_empty(), "{rows:?} {warnings:?}");
     assert!(
         desk.ask("SELECT 1 FROM '@/days.csv' WITH (date = 'dmy')")
             .expect_err("no option")
             .contains("did you mean \"dates\"?")
     );
-    let (rows, told) = desk.ask("SELECT a FROM '@/broken.csv'").expect("rows");
-    assert!(rows.len() == 2 && told[0].contains("line 3"), "{rows:?} {told:?}");
+    let (rows, warnings) = desk.ask("SELECT a FROM '@/broken.csv'").expect("rows");
+    assert!(rows.len() == 2 && warnings[0].contains("line 3"), "{rows:?} {warnings:?}");
     assert_eq!(desk.rows("SELECT a FROM '@/really_csv.parquet'"), [r#"{"a":1}"#]);
     assert!(
         desk.ask("SELECT * FROM '@/none.csv'")
@@ -137,7 +137,7 @@ fn columns_that_streams_have_no_type_for() {
 }
 
 #[test]
-fn answers_become_files() {
+fn results_are_written_to_files() {
     let desk = Desk::new(&[("in.csv", "id,name,at\n1,\"a;b\",2024-01-02\n2,,2024-01-03\n")]);
     let all = desk.rows("SELECT * FROM '@/in.csv'");
     for name in ["out.parquet", "out.csv", "out.tsv", "out.jsonl", "again.parquet"] {
@@ -233,7 +233,7 @@ fn parquet_files_with_other_columns_are_one_table() {
 
 /// Whole numbers beyond 64 bits with a sign, days, and times of day, as other programs write them.
 #[test]
-fn types_of_parquet_that_streams_have_not() {
+fn parquet_types_that_streams_lack() {
     let desk = Desk::new(&[]);
     let of = |select: &str, name: &str| {
         desk.rows(&format!("COPY (SELECT {select}) TO '@/{name}.parquet'"));

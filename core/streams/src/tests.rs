@@ -181,14 +181,14 @@ fn dropped_records_are_reported_with_the_first_of_each_kind() {
     click(&mut d, "a", 1, 5_000);
     click(&mut d, "a", 1, 2);
     click(&mut d, "a", 1, 1);
-    let told = d.dropped_records();
-    let lines: Vec<String> = told.entries().iter().map(ToString::to_string).collect();
-    assert_eq!(lines.len(), 3, "{told}");
+    let dropped = d.dropped_records();
+    let lines: Vec<String> = dropped.entries().iter().map(ToString::to_string).collect();
+    assert_eq!(lines.len(), 3, "{dropped}");
     assert!(
         lines[0].starts_with(
             "1 row of clicks could not be read and is left out: partition 0, offset 1: "
         ),
-        "{told}"
+        "{dropped}"
     );
     assert_eq!(lines[1], "1 row of clicks is left out: partition 0, offset 2: it has no key");
     let late = "2 rows of clicks came too late and are left out; the first: partition 0, offset 4: \

@@ -75,7 +75,8 @@ pub fn rebalance(cluster: &Cluster, admin: &Admin, out: &mut Out, execute: bool)
         return Ok(());
     }
     run(cluster, admin, out, &moves, true)?;
-    // Where only the order has changed nothing moved, and the new first one is to lead.
+    // If only the replica order changed, no data moved, but the new preferred leader must be
+    // elected.
     let moved: BTreeSet<TopicPartition> =
         moves.into_iter().map(|m| m.0).chain(non_preferred).collect();
     elect(cluster, admin, false, &Vec::from_iter(moved))

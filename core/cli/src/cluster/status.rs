@@ -23,7 +23,7 @@ pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> CommandResult {
         Ok(quorum) => Some(quorum),
         // The cluster is too old to support this request.
         Err(e) if e.code == Code::UNSUPPORTED_FEATURE => Some(Default::default()),
-        // The controller is there, and this client cannot get in.
+        // The controller is up, but this client cannot authenticate to it.
         Err(e) if matches!(e.code, Code::SSL | Code::AUTHENTICATION) => {
             return Err(cluster.failure(&e));
         }
@@ -247,7 +247,7 @@ fn quorum_warning(metadata: &Metadata, voters: Option<&[i32]>) -> Option<String>
 #[derive(Debug, Default, PartialEq, Eq)]
 struct ReplicationHealth {
     partitions: usize,
-    /// Whose only copy in sync is on one node, though there may be others that lag.
+    /// Partitions whose ISR has one member, even if other replicas exist.
     single_isr: usize,
     /// Of those, the topics that have one replica by their settings.
     topics: BTreeSet<String>,

@@ -110,7 +110,7 @@ fn about(f: &Finding) -> String {
         .map_or_else(|| ABOUT.to_owned(), |(topic, partition)| format!("{topic}-{partition}"))
 }
 
-/// The same words for all of a kind, so that a damaged disk does not fill the screen; `one`
+/// Findings of one kind share their advice, so that a damaged disk does not flood the output. `one`
 /// partition is named.
 fn advice(f: &Finding, dir: &Path, one: bool) -> String {
     let way = f.way_out.as_deref().unwrap_or("docs/guides/operations.md says what to do");
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_looked_at_and_left_as_it_was() {
+    fn checking_a_directory_does_not_modify_it() {
         let dir = tempfile::tempdir().unwrap();
         let found = look(&dir.path().join("new/one"));
         assert_eq!(found.levels(ABOUT), [Level::Ok], "{found:?}");

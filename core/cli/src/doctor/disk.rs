@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 const FREE_MIN: u64 = 1 << 30;
 const SYNCS: usize = 20;
-/// A sync that is quicker did not reach a disk, or one with a battery; one that is slower is felt
-/// with every acks=all.
+/// A faster fsync did not reach a disk, or hit a battery-backed cache. A slow one delays every
+/// acks=all write.
 const SYNC_TOO_QUICK: Duration = Duration::from_micros(15);
 const SYNC_SLOW: Duration = Duration::from_millis(20);
 
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_and_networks_are_no_disks() {
+    fn memory_and_network_file_systems_are_detected() {
         assert_eq!(file_system(0x0102_1994).map(|f| f.0), Some(Level::Problem));
         assert_eq!(file_system(0x6969).map(|f| f.0), Some(Level::Warning));
         // As a 32-bit kernel gives it.

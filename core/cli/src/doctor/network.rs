@@ -242,20 +242,20 @@ mod tests {
 
     #[test]
     fn unreachable_addresses_are_reported() {
-        let said = |l: &str, a: Option<&str>| {
+        let message = |l: &str, a: Option<&str>| {
             let mut found = Findings::default();
             listeners(&mut found, l, a, &[("listeners".to_owned(), l.to_owned())]);
             (found.levels("listeners"), found.levels("advertised.listeners"))
         };
         use Level::{Ok, Problem, Warning};
-        assert_eq!(said("127.0.0.1:9092", None), (vec![Ok], vec![]));
-        assert_eq!(said("PLAINTEXT://[::1]:9092,localhost:1", None), (vec![Ok], vec![]));
-        assert_eq!(said("PLAINTEXT://:9092", None), (vec![Warning], vec![]));
+        assert_eq!(message("127.0.0.1:9092", None), (vec![Ok], vec![]));
+        assert_eq!(message("PLAINTEXT://[::1]:9092,localhost:1", None), (vec![Ok], vec![]));
+        assert_eq!(message("PLAINTEXT://:9092", None), (vec![Warning], vec![]));
         assert_eq!(
-            said("0.0.0.0:9092", Some("PLAINTEXT://localhost:9092")),
+            message("0.0.0.0:9092", Some("PLAINTEXT://localhost:9092")),
             (vec![Warning], vec![Problem])
         );
-        assert_eq!(said("0.0.0.0:9092", Some("0.0.0.0:9092")), (vec![Warning], vec![Problem]));
-        assert_eq!(said("0.0.0.0:9092", Some("kafka.example:9092")), (vec![Warning], vec![]));
+        assert_eq!(message("0.0.0.0:9092", Some("0.0.0.0:9092")), (vec![Warning], vec![Problem]));
+        assert_eq!(message("0.0.0.0:9092", Some("kafka.example:9092")), (vec![Warning], vec![]));
     }
 }

@@ -83,10 +83,10 @@ pub struct CheckpointStore<'a> {
     admin: &'a Admin,
     file: FileId,
     topic: String,
-    /// Of the topic that was written to: another one of its name is another topic.
+    /// The topic id, which distinguishes a recreated topic of the same name.
     id: String,
     timeout: Duration,
-    /// Where each partition ended behind our last record.
+    /// Each partition's offset after our last record.
     ends: Vec<i64>,
 }
 
@@ -248,7 +248,7 @@ impl<'a> CheckpointStore<'a> {
 #[derive(Debug, Default)]
 pub struct DeliveredRecords(HashMap<(u64, usize), u32>);
 impl DeliveredRecords {
-    /// Whether this record is one of them, which is one less then.
+    /// Whether this record was already delivered. A match is consumed.
     pub fn has(&mut self, key: Option<&[u8]>, value: &[u8]) -> bool {
         if self.0.is_empty() {
             return false;

@@ -14,12 +14,11 @@ use wellhead::streams::{Field, Format, Scalar, Type};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
 use wellhead_files::{BadRow, Column, Finding, ReadOptions, Reader, TimeUnit, UnreadableRows};
 
-/// Rows between two moments at which all that was sent is acknowledged, and what a later job looks
-/// at again at most.
+/// Rows between checkpoints, and so the most that a resumed load must check again.
 const ROWS_PER_COMMIT: u64 = 100_000;
-/// Rows between two looks at the reports.
+/// Rows between polls for delivery reports.
 const ROWS_PER_POLL: u64 = 1_000;
-/// How long nothing may be heard of records that are on their way.
+/// The longest wait for a delivery report while records are in flight.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The settings of a load.
@@ -28,12 +27,12 @@ pub struct Job {
     pub topic: String,
     pub shape: Shape,
     pub options: ReadOptions,
-    /// Of a topic that is made.
+    /// The partition count if the topic is created.
     pub partitions: Option<i32>,
     pub replicas: Option<i32>,
     /// Files that are in the topic already are loaded once more.
     pub again: bool,
-    /// The clients' properties, and those of the producer alone, which go before.
+    /// Properties for all clients, then the producer's overrides.
     pub properties: Vec<(String, String)>,
     pub producer: Vec<(String, String)>,
     pub timeout: Duration,
@@ -82,7 +81,7 @@ pub enum Input {
 
 /// Receives the progress of a load, and can cancel it.
 pub trait LoadObserver {
-    /// A file was opened and is understood so.
+    /// Called once a file is opened and its format detected.
     fn opened(&mut self, reader: &Reader);
     /// Called as the load proceeds: with the reader for its next rows, or without it while waiting
     /// for the broker. Returning false stops the load.
@@ -104,11 +103,11 @@ pub struct FileOutcome {
     /// Rows that were sent and never acknowledged.
     pub lost: u64,
     pub why: Option<Error>,
-    /// It was whole in the topic before, and nothing was done.
+    /// The file was already fully loaded, so nothing was sent.
     pub already_loaded: bool,
     /// The file was modified during the load.
     pub changed: bool,
-    /// Numbers without an end, which JSON does not have.
+    /// Infinite numbers, which JSON cannot represent.
     pub infinite_numbers: u64,
     /// The rows end before the file does.
     pub stopped: bool,
@@ -179,7 +178,7 @@ impl Outcome {
         Some(Statement::Create { kind: Kind::Stream, name, if_not_exists: false, columns, with })
     }
 
-    /// Takes in the columns of another file: what two files have differently is what holds both.
+    /// Merges in another file's columns, widening types that differ.
     fn columns(&mut self, reader: &[Column]) {
         for c in reader {
             match self.columns.iter_mut().find(|o| o.field.name == c.field.name) {
@@ -196,7 +195,7 @@ impl Outcome {
     }
 }
 
-/// Makes the topic if it is not there; its id, its number of partitions and whether it was made.
+/// Creates the topic if needed. Returns its id, its partition count and whether it was created.
 fn topic(admin: &Admin, job: &Job) -> Result<(String, usize, bool)> {
     let look = || -> Result<Option<(String, usize)>> {
         let all = admin.describe_topics(&[job.topic.as_str()], job.timeout)?;
@@ -230,7 +229,7 @@ fn topic(admin: &Admin, job: &Job) -> Result<(String, usize, bool)> {
         Err(e) if e.code != Code::TOPIC_ALREADY_EXISTS => return Err(e),
         _ => {}
     }
-    // Another broker may hear of it a moment later.
+    // Metadata may take a moment to reach other brokers.
     let until = Instant::now() + job.timeout;
     loop {
         match look()? {
@@ -250,7 +249,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         }
     }
     let admin = Admin::new(job.properties.iter().map(|(k, v)| (k, v)))?;
-    // Nothing is doubled by what is sent again.
+    // Retries must not create duplicates.
     let ours = [("enable.idempotence", "true"), ("linger.ms", "5")];
     let more = job.producer.iter().chain(&job.properties).map(|(k, v)| (k.as_str(), v.as_str()));
     let producer = Producer::new(ours.into_iter().chain(more))?;
@@ -286,7 +285,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         let (id, partitions, made) = about.as_ref().expect("it was asked for just now");
         outcome.topic_created = *made;
         let shape = job.fingerprint();
-        // Without its offsets a load is one that cannot go on later, and no failure.
+        // Without checkpoints the load still works but cannot be resumed.
         let (checkpoints, history) = path
             .as_deref()
             .and_then(|p| FileId::of(p, &shape))
@@ -349,7 +348,7 @@ struct FileSender<'a> {
     sent: DeliveredRecords,
     /// Rows of the file so far.
     rows: u64,
-    /// Of their records.
+    /// The checksum of those rows' records.
     checksum: crc_fast::Digest,
     done: FileOutcome,
     last_report_at: Instant,
@@ -471,7 +470,7 @@ impl FileSender<'_> {
         loop {
             match self.producer.send(record) {
                 Ok(()) => return Ok(()),
-                // It waits for room.
+                // Backpressure: wait for queue space.
                 Err(e) if e.code == Code::QUEUE_FULL => {
                     self.poll_reports(Duration::from_millis(100));
                 }

@@ -30,13 +30,14 @@ use wellhead_files::{Finding, ReadOptions, Reader, UnreadableRows};
 const ROWS_SHOWN: usize = 5;
 /// Rows that it reads, so as to name those that cannot be read.
 const ROWS_CHECKED: u64 = 1_000_000;
-/// Letters of a value there, and columns.
+/// The most characters per value, and columns, that a dry run shows.
 const VALUE_SHOWN: usize = 30;
 const COLUMNS_SHOWN: usize = 12;
 /// Columns that are named with their types.
 const NAMED: usize = 60;
 
-/// How a file is understood, a line each; the last word of a line corrects it.
+/// Describes the detected format, one setting per line, each ending with the option that overrides
+/// it.
 fn describe_file(reader: &Reader) -> Vec<String> {
     let mut lines = Vec::new();
     let columns: Vec<String> = reader
@@ -97,7 +98,7 @@ fn bar() -> ProgressBar {
     bar
 }
 
-/// A topic's name out of a file's: its letters that a topic may have.
+/// Derives a topic name from the valid characters of a file name.
 fn topic_of(path: &Path) -> Option<String> {
     let name = path.file_name()?.to_string_lossy().into_owned();
     let stem = name.split('.').find(|s| !s.is_empty())?;
@@ -121,7 +122,7 @@ fn inputs(args: &Load, options: &ReadOptions) -> Result<Vec<Input>> {
     Ok(out)
 }
 
-/// A message of files begins with a name, as it stands; all others are sentences.
+/// File errors begin with a file name, which is kept verbatim; other messages are sentences.
 fn failure(e: wellhead::Error) -> Failure {
     let mut text = e.message().to_owned();
     if let Some(rest) = text.strip_prefix("cannot read ") {

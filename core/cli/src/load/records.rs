@@ -108,7 +108,7 @@ impl RecordEncoder {
         let format = shape.format.clone().unwrap_or(if log { Format::Text } else { Format::Json });
         let value =
             if format == Format::Json && reader.format() == Some(wellhead_files::Format::Json) {
-                // Only what is looked at is taken apart.
+                // Parse only the columns that are needed.
                 let mut wanted: Vec<usize> = key.into_iter().chain(time).collect();
                 wanted.dedup();
                 reader.project(&wanted)?;
@@ -201,7 +201,7 @@ fn text_of(column: &ArrayRef, day: bool) -> ArrayRef {
     Arc::new(times.collect::<StringArray>())
 }
 
-/// A value over several lines on one; the spaces in its texts stay.
+/// Puts a multi-line value on one line, keeping spaces inside strings.
 fn compact(json: &[u8], out: &mut Vec<u8>) {
     if !json.contains(&b'\n') {
         out.extend_from_slice(json);

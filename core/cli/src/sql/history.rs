@@ -12,7 +12,7 @@ pub struct History {
 impl History {
     /// `None` if no home directory is set.
     pub fn find(variable: impl Fn(&str) -> Option<OsString>) -> Option<History> {
-        // A relative path is to be taken for none.
+        // Relative paths must be ignored.
         let folder = |name: &str| variable(name).map(PathBuf::from).filter(|p| p.is_absolute());
         let home = folder("HOME");
         let state =

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn others_commands_are_understood_or_answered() {
+    fn commands_of_other_shells_are_accepted_or_explained() {
         let statements = |text: &str| Some(MetaCommand::Statements(text.to_owned()));
         for (text, want) in [
             ("help", Some(MetaCommand::Help)),

@@ -20,7 +20,7 @@ const MEASURED: usize = 500;
 pub struct Rows {
     out: Out,
     schema: Arc<Schema>,
-    /// Of all columns, and of those of the key, which are all that a row has that is gone.
+    /// Encoders for all columns and for the key columns, which are all that a deleted row has.
     lines: Box<dyn Encoder>,
     keys: Option<Box<dyn Encoder>>,
     /// The text of each column.
@@ -108,7 +108,7 @@ impl Rows {
         }
         self.out.flush()
     }
-    /// The answer is whole.
+    /// Ends the result.
     pub fn finish(mut self) -> CommandResult {
         if !self.out.json {
             self.rows()?;
@@ -167,7 +167,7 @@ impl Rows {
     }
 }
 
-/// An object with its members in this order; serde's map has the alphabet's.
+/// A JSON object with fields in the given order; serde's map would sort them.
 fn object<'a>(members: impl Iterator<Item = (&'a str, &'a Value)>) -> String {
     let mut line = String::from("{");
     for (name, value) in members {

@@ -183,7 +183,7 @@ fn read_lines(asks: Receiver<Vec<String>>, lines: &Sender<rustyline::Result<Stri
 fn restore_terminal(terminal: Option<&Termios>) {
     if let Some(t) = terminal {
         let _ = tcsetattr(std::io::stdin(), OptionalActions::Now, t);
-        // Pasted text comes plain again.
+        // Disable bracketed paste.
         print_line("\x1b[?2004l");
     }
 }
@@ -231,7 +231,7 @@ pub fn run(session: &mut Session) -> CommandResult {
             }
             Ok(Err(ReadlineError::Interrupted)) => {}
             Ok(Err(ReadlineError::Eof)) => break,
-            // A terminal that was closed is none any more, and its session ends in order.
+            // After the terminal closes, shut down the session gracefully.
             Ok(Err(_)) if session.shutdown_requested() || !std::io::stdin().is_terminal() => break,
             Ok(Err(e)) => return Err(Failure::new(format!("The terminal cannot be read: {e}"))),
             Err(_) => {
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tab_key_knows_names_and_words() {
+    fn tab_completes_names_and_keywords() {
         let lines = EditorHelper { names: vec!["orders".into(), "Offers".into()] };
         let history = DefaultHistory::new();
         let of = |line: &str| lines.complete(line, line.len(), &Context::new(&history)).unwrap();

@@ -17,7 +17,7 @@ use wellhead::{Code, Error};
 use wellhead_base::fnv::Fnv;
 use wellhead_base::props::nearest;
 
-/// How the groups and internal topics of queries begin.
+/// The prefix of the queries' group ids and internal topics.
 pub const PREFIX: &str = "wellhead-sql-";
 
 /// The queries that run, in the order in which they were begun.
@@ -128,8 +128,8 @@ impl ContinuousQueries {
         // An inherited grace period does not make it another program.
         let mut identity = Plan::default();
         catalog.without_inherited_grace().execute(&mut identity, s)?;
-        // The same statement over the same topics is the same program, with its state and its place
-        // in them.
+        // The same statement over the same topics is the same application, and keeps its state and
+        // offsets.
         let mut config =
             Config::new(format!("{PREFIX}{:016x}", plan_hash(&identity.json_for_naming())), "");
         config.client = self.cluster.properties(&[]);
@@ -270,7 +270,7 @@ impl ContinuousQueries {
             print_status(e);
         }
     }
-    /// Ends all queries, the last first. They commit, so that the same statements go on there.
+    /// Stops all queries in reverse order. They commit, so the same statements resume later.
     pub fn stop(&mut self) -> CommandResult {
         let mut outcome = Ok(());
         while !self.running.is_empty() {

@@ -228,7 +228,7 @@ impl SelectRunner {
         let mut rows = Rows::new(query.schema(), self.json)?;
         let keep_waiting = self.signals.not_interrupted();
         if until == Until::Now {
-            // An engine that takes rows back has the last ones only at the end.
+            // With retractions, rows are final only at the end.
             let whole = query
                 .finish(usize::try_from(limit).unwrap_or(usize::MAX), keep_waiting)
                 .map_err(|e| self.cluster.failure(&e))?;

@@ -53,7 +53,7 @@ impl Session {
             reached: false,
         })
     }
-    /// Fails at once where no broker is.
+    /// Fails immediately if no broker is reachable.
     pub fn check_reachable(&mut self) -> CommandResult {
         if !self.reached {
             self.cluster.check_reachable()?;
@@ -281,7 +281,7 @@ impl Session {
         let table = entry.source.as_ref().is_some_and(|s| s.kind != SourceKind::Stream);
         Ok(self.make_topic(&sink.topic, partitions, default_topic_config(table))?)
     }
-    /// How many a topic has; None: there is no such topic.
+    /// The partition count, or None if the topic does not exist.
     fn partitions(&self, topic: &str) -> Outcome<Option<i32>> {
         let found = self
             .admin
@@ -329,7 +329,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_help_names_statements_that_there_are() {
+    fn help_lists_only_valid_statements() {
         for text in [
             "SHOW TOPICS",
             "SHOW QUERIES",

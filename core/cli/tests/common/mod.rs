@@ -23,15 +23,15 @@ impl Server {
     pub fn start(command: &mut Command) -> Self {
         let mut process =
             command.stdout(Stdio::piped()).spawn().expect("the binary was built for this test");
-        let mut said = String::new();
+        let mut output = String::new();
         BufReader::new(process.stdout.take().expect("piped"))
-            .read_line(&mut said)
+            .read_line(&mut output)
             .expect("one line on start");
-        let address = said
+        let address = output
             .split_whitespace()
             .find(|w| w.starts_with("127.0.0.1:"))
-            .unwrap_or_else(|| panic!("{said}"));
-        Self { process, address: address.trim_end_matches(',').to_owned(), said }
+            .unwrap_or_else(|| panic!("{output}"));
+        Self { process, address: address.trim_end_matches(',').to_owned(), said: output }
     }
 }
 impl Drop for Server {

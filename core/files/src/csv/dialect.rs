@@ -537,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_and_what_stands_above() {
+    fn headers_and_preambles() {
         for (text, want) in [
             ("city,people\nOslo,700000\nBergen,280000\n", "0 city,people"),
             ("Oslo,700000\nBergen,280000\n", "0 none column1,column2"),

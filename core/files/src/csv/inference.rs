@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_among_thousands_makes_no_text() {
+    fn one_invalid_value_does_not_make_a_column_text() {
         let mut values = vec!["12"; 2_000];
         values[41] = "about 12";
         assert_eq!(
@@ -409,8 +409,11 @@ mod tests {
         assert_eq!(columns(&[n, &["1,5"]], b';', &none)[0], (Type::Int, None));
         assert_eq!(columns(&[n, &["1.5"]], b';', &none)[0], (Type::Float, None));
         // Or an option.
-        let told =
+        let reported =
             Options { dates: Some(Order::MonthFirst), decimal: Some(Decimal::Comma), ..none };
-        assert_eq!(columns(&[dates, n], b',', &told), [(Type::Timestamp, None), (Type::Int, None)]);
+        assert_eq!(
+            columns(&[dates, n], b',', &reported),
+            [(Type::Timestamp, None), (Type::Int, None)]
+        );
     }
 }

@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_become_columns() {
+    fn fields_become_columns() {
         let mut c = InferredColumns::default();
         for (i, line) in [
             r#"{"id":1,"at":"2024-01-01","x":1,"tags":["a"],"o":{"p":1},"m":1}"#,

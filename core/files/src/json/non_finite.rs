@@ -31,7 +31,7 @@ mod tests {
     use super::replace_with_null;
 
     #[test]
-    fn words_that_are_no_numbers_are_null() {
+    fn non_finite_numbers_are_null() {
         for (json, want, infinite) in [
             (r#"{"a":NaN,"b":"NaN"}"#, r#"{"a":null,"b":"NaN"}"#, 0),
             (r#"{"\"NaN":[-Infinity, Infinity]}"#, r#"{"\"NaN":[null, null]}"#, 2),

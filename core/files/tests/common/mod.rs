@@ -32,12 +32,12 @@ fn all(mut reader: Reader) -> (String, Vec<String>, String) {
     }
     let columns: Vec<String> =
         reader.columns().iter().map(|c| format!("{} {}", c.field.name, c.field.ty)).collect();
-    let said = reader
+    let message = reader
         .findings()
         .iter()
         .map(|f| format!("{f}\n"))
         .chain(reader.unreadable().first.iter().map(|b| format!("{b}\n")));
-    (columns.join(", "), rows, said.collect())
+    (columns.join(", "), rows, message.collect())
 }
 pub fn of(name: &str, bytes: impl Into<Vec<u8>>, set: &str) -> (String, Vec<String>, String) {
     all(Reader::from_reader(name, Cursor::new(bytes.into()), &options(set))

@@ -50,7 +50,7 @@ pub fn relations_of(tree: &Statement) -> Vec<(String, Position)> {
     names.1
 }
 
-/// Writes a name without quotes otherwise; whether there was one.
+/// Renames an unquoted identifier, and returns whether it was found.
 pub fn rename(tree: &mut Statement, name: &str, to: &str) -> bool {
     let mut found = false;
     let mut one = |i: &mut Ident| {

@@ -10,9 +10,8 @@ use sqlparser::ast::{
 use wellhead_base::{Error, Result};
 use wellhead_streams::sql::names::ordinal;
 
-/// The start of the window that a row is in: `wellhead_window('HOP', time, size, advance)`. An
-/// engine has to know which rows there are beside it, so that this is no function of a row;
-/// `windows` puts something else in its place.
+/// The start of a row's window: `wellhead_window('HOP', time, size, advance)`. It depends on other
+/// rows, so it is a placeholder that `windows` replaces.
 pub const WINDOW: &str = "wellhead_window";
 
 const BOUNDS: [&str; 2] = ["window_start", "window_end"];
@@ -95,7 +94,7 @@ fn resolve_ordinal(e: &mut Expr, items: &[SelectItem]) -> Result<()> {
     Ok(())
 }
 
-/// Puts what they stand for in the place of `window_start` and `window_end`.
+/// Replaces `window_start` and `window_end` with their expressions.
 fn bounds(s: &mut Select, order: &mut Option<OrderBy>, start: &Expr, end: &Expr) {
     let mut bounds = ExprVisitor(|e: &mut Expr| {
         let name = match e {

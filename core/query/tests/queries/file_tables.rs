@@ -42,7 +42,7 @@ fn files_are_read_by_their_names() {
 }
 
 #[test]
-fn answers_become_files() {
+fn results_are_written_to_files() {
     let mut s = Session::open();
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name).display().to_string();

@@ -28,8 +28,8 @@ fn records_that_are_ruled_out_are_not_parsed() {
         "t",
         &[("a", r#"{"n":1}"#), ("b", "no JSON"), ("a", r#"{"n":3}"#), ("c", r#"{"n":4}"#)],
     );
-    let told = s.run("SELECT count(*) AS n FROM t").unwrap();
-    assert!(told[0] == r#"{"n":3}"# && told[1].starts_with("1 of t at 0-1:"), "{told:?}");
+    let result = s.run("SELECT count(*) AS n FROM t").unwrap();
+    assert!(result[0] == r#"{"n":3}"# && result[1].starts_with("1 of t at 0-1:"), "{result:?}");
     for (condition, n) in [
         ("k = 'a'", 2),
         ("k IN ('a', 'c')", 3),

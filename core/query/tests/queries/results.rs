@@ -12,7 +12,7 @@ const SHOP: &str = "CREATE STREAM orders (customer string, amount int, at timest
         ('dan', 'Dan'), ('dan', null);";
 
 #[test]
-fn sql_is_there_whole() {
+fn standard_sql_is_supported() {
     let mut s = Session::open();
     s.is(SHOP, &[]);
     for (question, want) in [
@@ -180,11 +180,11 @@ fn unreadable_records_are_reported() {
             .unwrap();
     }
     assert_eq!(s.producer.flush(WAIT), 0);
-    let told = s.run("SELECT sum(amount) AS total FROM sales").unwrap();
-    assert_eq!(told[0], r#"{"total":30}"#);
+    let result = s.run("SELECT sum(amount) AS total FROM sales").unwrap();
+    assert_eq!(result[0], r#"{"total":30}"#);
     assert!(
-        told[1].starts_with("1 of sales at 0-2: field 2") && told[1].contains("n/a"),
-        "{told:?}"
+        result[1].starts_with("1 of sales at 0-2: field 2") && result[1].contains("n/a"),
+        "{result:?}"
     );
     let strict = "CREATE STREAM s (shop string, amount int) WITH (topic = 'sales', format = 'csv', \
                   strict = true); SELECT sum(amount) FROM s";
@@ -241,7 +241,7 @@ fn a_sum_never_wraps_around() {
         ),
         &[],
     );
-    // As in a query that goes on: null where no int holds it.
+    // As in a continuous query, overflow gives null.
     s.is(
         "SELECT g, sum(n) AS n FROM t GROUP BY g",
         &[r#"{"g":"a","n":null}"#, r#"{"g":"b","n":3}"#],

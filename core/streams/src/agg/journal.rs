@@ -222,7 +222,7 @@ impl<'a> JournalRow<'a> {
     }
 }
 
-/// The aggregate that a [`Journaled`] accumulator computes.
+/// The aggregate that a [`JournaledAccumulator`] computes.
 pub struct JournaledColumn {
     pub index: usize,
     pub name: String,

@@ -77,13 +77,13 @@ fn rows_that_are_late_for_some_windows() {
     for time in [1, 12, 9] {
         pipe(&mut d, "a", "x", time);
     }
-    let told = d.dropped_records().to_string();
+    let dropped = d.dropped_records().to_string();
     assert!(
-        told.contains(
+        dropped.contains(
             "1 row of in came too late for some of its windows: partition 0, offset 2: it is 3 ms \
              older"
         ),
-        "{told}"
+        "{dropped}"
     );
 }
 

@@ -453,8 +453,8 @@ fn inserted_values_round_trip() {
             "before 1970",
         ),
     ] {
-        let said = write(create, values).unwrap_err();
-        assert!(said.contains(part), "{create} {values}: {said}");
+        let message = write(create, values).unwrap_err();
+        assert!(message.contains(part), "{create} {values}: {message}");
     }
 }
 

@@ -78,7 +78,7 @@ fn shortening_advice(tokens: &[TokenWithSpan]) -> &'static str {
     }
 }
 
-/// The index of the token at which a tree might become deeper than `WORDS_MAX`.
+/// The index of the token at which a tree might become deeper than `TOKENS_MAX`.
 fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
     /// The counts for one level of brackets.
     #[derive(Default)]

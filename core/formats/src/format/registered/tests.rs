@@ -176,10 +176,10 @@ fn protobuf_by_its_numbers() {
     assert_eq!(rows(&columns, &d), [json!([1, "x", 5, "g", 0.0]), json!([2, null, null, "", 9.5])]);
 
     let mut whole = JsonRenderer::new(&mock.url()).expect("an address");
-    let said =
+    let decoded =
         whole.json("orders-value", &records[0]).expect("an answer").expect("framed").expect("JSON");
-    let said: Value = serde_json::from_str(&said).expect("JSON");
-    assert_eq!((&said["id"], &said["item"]["sku"]), (&json!(1), &json!("x")));
+    let decoded: Value = serde_json::from_str(&decoded).expect("JSON");
+    assert_eq!((&decoded["id"], &decoded["item"]["sku"]), (&json!(1), &json!("x")));
 }
 
 #[test]
@@ -300,11 +300,11 @@ fn records_render_as_json() {
         &[json!({"id": 1, "note": "a"})],
     );
     let mut whole = JsonRenderer::new(&mock.url()).expect("an address");
-    let mut said = |payload: &[u8]| whole.json("orders-value", payload).expect("an answer");
-    let text = said(&records[0]).expect("framed").expect("JSON");
+    let mut decoded = |payload: &[u8]| whole.json("orders-value", payload).expect("an answer");
+    let text = decoded(&records[0]).expect("framed").expect("JSON");
     assert_eq!(serde_json::from_str::<Value>(&text).expect("JSON"), json!({"id": 1, "note": "a"}));
-    assert!(said(b"plain").is_none() && said(b"").is_none());
-    assert!(said(&records[0][..6]).expect("framed").is_err());
+    assert!(decoded(b"plain").is_none() && decoded(b"").is_none());
+    assert!(decoded(&records[0][..6]).expect("framed").is_err());
 }
 
 #[test]

@@ -56,7 +56,7 @@ pub struct JoinBounds {
 pub enum Clause {
     Select,
     From,
-    /// Between JOIN and ON; an index into `Streaming::joins`.
+    /// Between JOIN and ON; an index into `StreamingClauses::joins`.
     Join(usize),
     On,
     Where,
