@@ -129,10 +129,7 @@ fn first_join_interrupted(config: &Config, dirs: &LogDirs, disk: &Arc<dyn Disk>)
 }
 
 pub fn quorum_error(e: &std::io::Error) -> Error {
-    Error::new(
-        Code::FS,
-        format!("this node's cluster metadata cannot be opened: {e}"),
-    )
+    Error::new(Code::FS, format!("this node's cluster metadata cannot be opened: {e}"))
 }
 
 pub fn settings(config: &Config, dirs: &LogDirs) -> ImageSettings {
