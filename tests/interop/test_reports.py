@@ -19,7 +19,8 @@ def make(server: Server, name: str, partitions: int = 1, **config: str) -> None:
 
 def produce(server: Server, topic: str, values: list[bytes], times: list[int] | None = None, **config: object) -> None:
     """One batch, unless the configuration says otherwise."""
-    p = ck.Producer({"bootstrap.servers": server.address, "linger.ms": 200, **{k.replace("_", "."): v for k, v in config.items()}})
+    p = ck.Producer({"bootstrap.servers": server.address, "linger.ms": 10_000, **{k.replace("_", "."): v for k, v in config.items()}})
+    p.list_topics(topic, 20)  # metadata that arrives during flush() can split the batch
     for i, v in enumerate(values):
         p.produce(topic, v, partition=0, timestamp=times[i] if times else 0)
     assert p.flush(20) == 0
