@@ -10,8 +10,8 @@ CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 LATEST, EARLIEST = -1, -2
 PATIENCE = 40.0
 # The time of records whose time is not the point.
-# Yesterday's noon: retention would delete much older records in the middle of a test.
-NOON = (int(time.time()) // 86_400 * 86_400 - 43_200) * 1000
+# Two days ago, since retention would delete much older records in the middle of a test.
+NOON = (int(time.time()) // 86_400 * 86_400 - 36 * 3_600) * 1000
 
 
 class Record(NamedTuple):
