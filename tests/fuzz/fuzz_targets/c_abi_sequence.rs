@@ -10,7 +10,7 @@ use std::cell::OnceCell;
 use std::path::PathBuf;
 use std::ptr;
 use wellhead_c::{
-    admin::*, batch::*, border::wh_error, broker::*, consumer::*, lists::*, log::*, producer::*,
+    admin::*, batch::*, boundary::wh_error, broker::*, consumer::*, lists::*, log::*, producer::*,
 };
 
 /// The limits on calls per input and on open handles.

@@ -8,21 +8,21 @@ use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
-use wellhead_net::{Answer, Frame, Peer, Server, ServerOptions, Service};
+use wellhead_net::{Frame, Peer, Server, ServerOptions, Service, ServiceReply};
 
 const FRAME_MAX: usize = 4096;
 
 struct Echo;
 impl Service for Echo {
-    fn call(&self, _peer: &Arc<Peer>, request: BytesMut) -> Answer {
+    fn call(&self, _peer: &Arc<Peer>, request: BytesMut) -> ServiceReply {
         assert!((8..=FRAME_MAX).contains(&request.len()));
         match request[0] % 4 {
-            0 => Answer::Silent,
-            1 => Answer::Later(Box::pin(async move {
+            0 => ServiceReply::NoResponse,
+            1 => ServiceReply::Later(Box::pin(async move {
                 tokio::task::yield_now().await;
-                Answer::Now(Frame::from(request.freeze()))
+                ServiceReply::Now(Frame::from(request.freeze()))
             })),
-            _ => Answer::Now(Frame::from(request.freeze())),
+            _ => ServiceReply::Now(Frame::from(request.freeze())),
         }
     }
 }

@@ -1,14 +1,14 @@
 //! Records of the metadata log and of __consumer_offsets, as a start reads them from the disk.
 #![no_main]
 use wellhead_fuzz::parts;
-use wellhead_state::image::{Image, Settings};
+use wellhead_state::image::{ImageSettings, MetadataImage};
 use wellhead_state::{group, image};
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let [key, value, more] = parts::<3>(data);
     let _ = group::decode(key, Some(value));
     let _ = group::decode(key, None);
-    let mut i = Image::new(Settings {
+    let mut i = MetadataImage::new(ImageSettings {
         cluster_id: "c".into(),
         node_id: 1,
         default_partitions: 1,
@@ -16,13 +16,13 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     });
     let mut good = true;
     for record in [key, value, more] {
-        if let Ok(image::Entry::Record(r)) = image::decode(record) {
+        if let Ok(image::MetadataEntry::Record(r)) = image::decode(record) {
             good &= i.replay(&r).is_ok();
         }
     }
     if good {
         // The image's own records make it again.
-        let mut again = Image::new(Settings {
+        let mut again = MetadataImage::new(ImageSettings {
             cluster_id: "c".into(),
             node_id: 1,
             default_partitions: 1,

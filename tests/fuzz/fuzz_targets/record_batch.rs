@@ -1,6 +1,6 @@
 //! Record batches, with a corrected CRC so that the record parser is reached.
 #![no_main]
-use wellhead_record::{BatchRef, Batches, EndTxnMarker, HEADER_LEN, ProducedRules, patch};
+use wellhead_record::{BatchRef, Batches, EndTxnMarker, HEADER_LEN, ValidationRules, patch};
 
 const BYTES_MAX: usize = 4 << 20;
 
@@ -16,7 +16,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     for b in Batches::new(&bytes) {
         let Ok(b) = b else { return };
         assert!(b.last_offset() >= b.base_offset() && b.last_offset() < i64::MAX);
-        let rules = ProducedRules {
+        let rules = ValidationRules {
             keys_required: true,
             timestamp_min: 0,
             timestamp_max: 1 << 42,
@@ -24,14 +24,14 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         };
         let _ = (b.verify_crc(), b.check_produced_header());
         // An empty batch is refused by its header, before anybody opens it.
-        if b.record_count() > 0 && b.open_produced(&rules).is_ok_and(|o| o.odd) {
+        if b.record_count() > 0 && b.validate_produced(&rules).is_ok_and(|o| o.needs_rewrite) {
             let new = b.rewritten(b.codec(), -1, BYTES_MAX).expect("it was opened");
             assert!(
                 !BatchRef::parse(&new)
                     .expect("a batch")
-                    .open_produced(&rules)
+                    .validate_produced(&rules)
                     .expect("the same records")
-                    .odd
+                    .needs_rewrite
             );
         }
         let Ok(records) = b.records(&mut scratch, BYTES_MAX) else { continue };

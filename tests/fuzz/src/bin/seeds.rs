@@ -10,7 +10,7 @@ use wellhead_base::TopicId;
 use wellhead_base::env::Rng;
 use wellhead_fuzz::{joined, log_config, log_dir};
 use wellhead_log::sim::SimDisk;
-use wellhead_log::{AppendInfo, Origin};
+use wellhead_log::{AppendInfo, AppendOrigin};
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 use wellhead_wire::Api;
 
@@ -137,7 +137,8 @@ fn logs(c: &mut Corpus) {
         b.append(1_000_000 + i64::from(i), Some(b"k"), Some(&vec![b'v'; 20]), NO_HEADERS)
             .expect("room");
         let mut b = b.finish().expect("a batch");
-        let info = AppendInfo { leader_epoch: i / 4, origin: Origin::Client, now_ms: 1_000_000 };
+        let info =
+            AppendInfo { leader_epoch: i / 4, origin: AppendOrigin::Client, now_ms: 1_000_000 };
         p.append(&mut b, info).expect("appended");
     }
     d.commit_now().expect("committed");
