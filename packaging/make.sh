@@ -73,7 +73,7 @@ fi
 rm -r "${out:?}/$name"
 
 if [ "$machine" != "$(uname -m)" ]; then
-    echo "no image/: this machine is no $machine"
+    echo "skipping image/: this machine is not $machine"
     exit
 fi
 # The command, the few libraries that ldd names, and the folders that a process expects.

@@ -55,7 +55,7 @@ export WELLHEAD_TOKEN
 begin 2 127.0.0.1:0 --join "${address[1]}"
 begin 3 127.0.0.1:0 --join "${address[1]}"
 bootstrap=${address[1]},${address[2]},${address[3]}
-until_is "a cluster of three that decide together" "len(s.get('voters') or []) == 3 and all(n['address'] for n in s['nodes'])"
+until_is "a quorum of three voters" "len(s.get('voters') or []) == 3 and all(n['address'] for n in s['nodes'])"
 "$bin/wellhead" topic create flights --partitions 4 --replication-factor 3 -c min.insync.replicas=2 -c retention.ms=-1 -b "$bootstrap"
 
 echo "== Go produces the departures; a node that leads some of them is killed meanwhile"

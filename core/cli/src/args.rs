@@ -250,10 +250,10 @@ pub struct Doctor {
     #[arg(long)]
     pub quick: bool,
     /// Discard the corrupt records of this partition. Without --execute, only list their offsets
-    #[arg(long, value_name = "TOPIC-NUMBER", group = "repair")]
+    #[arg(long, value_name = "TOPIC-PARTITION", group = "repair")]
     pub skip_corrupt: Option<String>,
     /// Deprecated alias of --skip-corrupt
-    #[arg(long, value_name = "TOPIC-NUMBER", group = "repair")]
+    #[arg(long, value_name = "TOPIC-PARTITION", group = "repair")]
     pub give_up: Option<String>,
     /// Apply --skip-corrupt; a copy of the corrupt bytes is kept
     #[arg(long, requires = "repair")]

@@ -125,7 +125,7 @@ fn advice(f: &Finding, dir: &Path, one: bool) -> String {
         Some(_) if f.passable && repair::is_member(dir) => format!(
             "Start the node: it repairs a replicated partition from the other replicas. Only \
              if there is no other copy, this shows what is lost: wellhead doctor --data {} \
-             --skip-corrupt TOPIC-NUMBER",
+             --skip-corrupt TOPIC-PARTITION",
             dir.display()
         ),
         Some(_) if repair::is_member(dir) => format!(
@@ -133,7 +133,8 @@ fn advice(f: &Finding, dir: &Path, one: bool) -> String {
              there is no other copy: {way}."
         ),
         Some((topic, partition)) if f.passable => {
-            let name = if one { format!("{topic}-{partition}") } else { "TOPIC-NUMBER".to_owned() };
+            let name =
+                if one { format!("{topic}-{partition}") } else { "TOPIC-PARTITION".to_owned() };
             format!(
                 "{way}. This shows what would be lost: wellhead doctor --data {} \
                  --skip-corrupt {name}",

@@ -13,7 +13,7 @@ pub fn run(global: &Global, plan: &Plan, partition: &str, execute: bool) -> Comm
         partition.rsplit_once('-').and_then(|(topic, n)| Some((topic, n.parse::<i32>().ok()?)));
     let Some((topic, number)) = parsed else {
         return Err(Failure::new(format!("\"{partition}\" is not a partition"))
-            .hint("Name it as its folder is named: TOPIC-NUMBER."));
+            .hint("Use the name of the partition's directory: TOPIC-PARTITION."));
     };
     let passed = repair::skip_corrupt(
         &repair::directories(&plan.data, &plan.properties)?,
