@@ -265,7 +265,7 @@ mod tests {
 
     /// Writes `bytes` to a file and reads it; the pairs as lines, or the message behind the file's
     /// name.
-    fn told(bytes: &[u8]) -> String {
+    fn diagnostics(bytes: &[u8]) -> String {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("server.properties");
         std::fs::write(&file, bytes).unwrap();
@@ -322,7 +322,7 @@ mod tests {
             ("escapes", plain.replace("/tmp/ä", "/tmp/\\u00E4").into_bytes()),
             ("no end", plain.trim_end().as_bytes().to_vec()),
         ] {
-            assert_eq!(told(&bytes), want, "{form}");
+            assert_eq!(diagnostics(&bytes), want, "{form}");
         }
     }
 
@@ -339,7 +339,7 @@ mod tests {
             org.apache.kafka.common.config.provider.FileConfigProvider\n\
             config.providers.dir.class=\
             org.apache.kafka.common.config.provider.DirectoryConfigProvider\n";
-        let message = |text: &str| told(format!("{classes}{text}").as_bytes());
+        let message = |text: &str| diagnostics(format!("{classes}{text}").as_bytes());
         assert_eq!(
             message(&format!("num.partitions=${{file:{here}/more.properties:parts}}")),
             "num.partitions=12\n"
@@ -366,7 +366,7 @@ mod tests {
             message(&fenced)
         );
         assert!(
-            told(b"config.providers=v\nconfig.providers.v.class=com.example.Vault")
+            diagnostics(b"config.providers=v\nconfig.providers.v.class=com.example.Vault")
                 .contains("com.example.Vault is not supported")
         );
     }
@@ -404,10 +404,10 @@ mod tests {
             ),
             ("log.dirs=/a\0", "F: it is not a text file; save it as UTF-8."),
         ] {
-            assert_eq!(told(text.as_bytes()), said);
+            assert_eq!(diagnostics(text.as_bytes()), said);
         }
         assert_eq!(
-            told(b"num.partitions=3\nbroker.id=1\nnum.partitions=4\nnode.id=1"),
+            diagnostics(b"num.partitions=3\nbroker.id=1\nnum.partitions=4\nnode.id=1"),
             "num.partitions=4\nnode.id=1\n"
         );
     }

@@ -46,7 +46,7 @@ pub trait RowSource: Send {
     fn next(
         &mut self,
         rows: usize,
-        told: &mut UnreadableRows,
+        unreadable: &mut UnreadableRows,
     ) -> Result<Option<(usize, Vec<ArrayRef>)>>;
     /// The texts of the last batch's rows, where the file has them as JSON.
     fn texts(&self) -> Option<&Texts> {

@@ -22,7 +22,7 @@ pub struct Writer {
     sink: Option<Sink>,
     name: String,
     /// The temporary and final paths. None if the target is not a regular file, such as a pipe.
-    moves: Option<(PathBuf, PathBuf)>,
+    pending_rename: Option<(PathBuf, PathBuf)>,
 }
 
 impl Writer {
@@ -34,7 +34,7 @@ impl Writer {
         // Preserve a symlink by writing to its target.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let special = fs::metadata(&path).is_ok_and(|m| !m.is_file());
-        let (file, moves) = if special {
+        let (file, pending_rename) = if special {
             (OpenOptions::new().write(true).open(&path).map_err(cannot)?, None)
         } else {
             let last =
@@ -50,7 +50,7 @@ impl Writer {
             "zst" => Sink::Zstd(zstd::Encoder::new(to, 0).map_err(cannot)?),
             _ => Sink::Plain(to),
         };
-        Ok(Writer { sink: Some(sink), name, moves })
+        Ok(Writer { sink: Some(sink), name, pending_rename })
     }
     fn write_error(&self, e: &io::Error) -> Error {
         Error::new(Code::FS, format!("cannot write {}: {}", self.name, describe_io_error(e)))
@@ -73,16 +73,16 @@ impl Writer {
             None => Ok(()),
         };
         ended.map_err(|e| self.write_error(&e))?;
-        if let Some((part, path)) = &self.moves {
+        if let Some((part, path)) = &self.pending_rename {
             fs::rename(part, path).map_err(|e| self.write_error(&e))?;
         }
-        self.moves = None;
+        self.pending_rename = None;
         Ok(())
     }
 }
 impl Drop for Writer {
     fn drop(&mut self) {
-        if let Some((part, _)) = &self.moves {
+        if let Some((part, _)) = &self.pending_rename {
             let _ = fs::remove_file(part);
         }
     }

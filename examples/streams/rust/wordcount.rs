@@ -104,6 +104,6 @@ fn main() -> Anyhow<()> {
     for (word, n) in top.iter().take(5) {
         println!("{n:6} {word}");
     }
-    println!("{} lines, {} words: as a plain count has them", lines.len(), got.len());
+    println!("{} lines, {} words: matches the reference count", lines.len(), got.len());
     Ok(())
 }

@@ -33,8 +33,8 @@ pub struct Party {
 }
 
 const FILE_HEADER: &str = "\
-# The secret of this Wellhead cluster. Who knows it can join the cluster and read all of it:
-# keep this file on its nodes. `wellhead cluster token` prints what a new node needs of it.
+# The secret of this Wellhead cluster. Anyone who has it can join the cluster and read all data:
+# keep this file on its nodes. `wellhead cluster token` prints a join token for a new node.
 ";
 
 impl Secret {

@@ -73,7 +73,7 @@ pub fn provide_certificate(
 /// Connection instructions for the listeners that the node actually opened.
 pub fn client_settings(broker: &Broker, ca_file: Option<&Path>) -> Vec<String> {
     let (config, mut lines) = (&broker.node().config, Vec::new());
-    for ((listener, door), port) in
+    for ((listener, listener_security), port) in
         config.listeners.iter().zip(&config.listener_security).zip(broker.advertised_ports())
     {
         lines.push(format!("clients need security.protocol={}", listener.protocol.name()));
@@ -90,7 +90,7 @@ pub fn client_settings(broker: &Broker, ca_file: Option<&Path>) -> Vec<String> {
             lines.push(format!("  ssl.ca.location={} (copy the file to them)", path.display()));
         }
         // The names happen to sort by preference, with SCRAM-SHA-512 last.
-        match door.mechanisms.iter().max() {
+        match listener_security.mechanisms.iter().max() {
             Some(m) if m == "OAUTHBEARER" => {
                 lines.push(format!("  sasl.mechanism={m} and a token"));
             }

@@ -4,21 +4,17 @@ use super::legacy::Role;
 use super::unsupported::{self, KEY_TYPES};
 use super::verify::{ClientVerifier, NoVerification, ServerVerifier, TrustStore};
 use super::{
-    ClientAuth, ClientSettings, Identity, ProtocolOptions, ServerSettings, ciphers, provider, x509,
+    Certificate, ClientAuth, ClientSettings, Identity, ProtocolOptions, ServerSettings, ciphers,
+    provider, x509,
 };
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use tokio_rustls::rustls::client::WantsClientCert;
 use tokio_rustls::rustls::crypto::CryptoProvider;
-use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{
     ClientConfig, ConfigBuilder, ServerConfig, SupportedProtocolVersion, version,
 };
-
-pub type Certificate = CertificateDer<'static>;
-/// A certificate revocation list (CRL).
-pub type Revocations = CertificateRevocationListDer<'static>;
 
 /// A server's TLS configuration.
 #[derive(Clone)]
@@ -74,8 +70,8 @@ impl ProtocolOptions {
 }
 
 /// The system trust store. Cached, because loading takes milliseconds.
-fn system_roots() -> Result<Vec<CertificateDer<'static>>, String> {
-    static FOUND: OnceLock<Vec<CertificateDer<'static>>> = OnceLock::new();
+fn system_roots() -> Result<Vec<Certificate>, String> {
+    static FOUND: OnceLock<Vec<Certificate>> = OnceLock::new();
     let found = FOUND.get_or_init(|| {
         let found = rustls_native_certs::load_native_certs();
         for e in &found.errors {

@@ -45,7 +45,8 @@ mod tests;
 pub use absent::*;
 #[cfg(feature = "tls")]
 pub use {
-    config::{Certificate, Client, Revocations, Server},
+    config::{Client, Server},
+    crypto::{Certificate, Revocations},
     generate::{
         GeneratedCertificate, covers, generate_ca_key, generate_certificate, is_valid_name, issue,
         issued_by, names,

@@ -141,7 +141,7 @@ impl Task {
             globals,
             out: Vec::new(),
             counters: &mut counters,
-            told: &mut dropped,
+            dropped: &mut dropped,
             at,
         };
         op.process(port, rows, &mut cx)?;

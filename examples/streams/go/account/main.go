@@ -138,7 +138,7 @@ func main() {
 			log.Fatalf("%s, seed %d: the balances of %d accounts differ from those of a plain loop with %d", name, *seed, len(got), len(want))
 		}
 	}
-	fmt.Printf("seed %d: %d events, %d accounts, twice the balances of a plain loop\n", *seed, len(events), len(want))
+	fmt.Printf("seed %d: %d events, %d accounts, both runs match the reference balances\n", *seed, len(events), len(want))
 }
 
 func check(err error) {

@@ -98,17 +98,17 @@ func main() {
 	for i, word := range table.Strings("word") {
 		top = append(top, row{word, table.Int64s("n")[i]})
 		if want[word] != table.Int64s("n")[i] {
-			log.Fatalf("%q: %d, and a plain count has %d", word, table.Int64s("n")[i], want[word])
+			log.Fatalf("%q: %d, expected %d", word, table.Int64s("n")[i], want[word])
 		}
 	}
 	if len(top) != len(want) {
-		log.Fatalf("%d words, and a plain count has %d", len(top), len(want))
+		log.Fatalf("%d words, expected %d", len(top), len(want))
 	}
 	sort.Slice(top, func(i, j int) bool { return top[i].n > top[j].n || top[i].n == top[j].n && top[i].word < top[j].word })
 	for _, r := range top[:min(10, len(top))] {
 		fmt.Printf("%8d %s\n", r.n, r.word)
 	}
-	fmt.Printf("%d lines, %d words: as a plain count has them\n", lines, len(top))
+	fmt.Printf("%d lines, %d words: matches the reference count\n", lines, len(top))
 }
 
 // wordsOf are a line's words: letters, in lower case.
