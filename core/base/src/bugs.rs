@@ -3,7 +3,7 @@
 //! They exist only with the feature `bugs`, where a simulation enables one by name at run time. In
 //! other builds [`on`] is the constant `false`, and the code is optimized away.
 
-/// A defect that breaks a durability or replication guarantee.
+/// A defect that breaks a durability, replication or transaction guarantee.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Bug {
@@ -94,6 +94,32 @@ pub enum Bug {
     FirstJoinForgetsTopics,
     /// A controller that no majority reaches keeps its role.
     UnreachableControllerStays,
+    /// Transaction markers are sent before the decision is durable.
+    MarkerBeforeDecision,
+    /// A transaction is recorded as complete before its markers are durable.
+    CompletionBeforeMarkers,
+    /// Ending a transaction under protocol v2 keeps the producer epoch (KIP-890).
+    EpochNotBumped,
+    /// Under class `page-cache` a transactional batch is acknowledged without a sync.
+    TransactionNotSynced,
+    /// A plain append moves the high watermark past an unsynced transactional batch.
+    PlainAppendPassesTransaction,
+    /// The verification guard is not checked again under the append lock (KAFKA-14884).
+    GuardNotRechecked,
+    /// A marker from an earlier coordinator epoch is appended.
+    StaleMarkerAccepted,
+    /// The last stable offset is treated as an inclusive bound.
+    LsoOffByOne,
+    /// Truncating a marker does not reopen its transaction (KAFKA-12153).
+    LsoKeptAfterTruncation,
+    /// A missing `.txnindex` file is taken to mean that nothing was aborted.
+    LostTxnIndexTrusted,
+    /// Compaction lets an aborted value replace a committed one.
+    AbortedKeyCompacts,
+    /// Compaction removes a marker that is still needed.
+    MarkerExpiresEarly,
+    /// OffsetFetch returns the offsets of an open transaction.
+    PendingOffsetsServed,
 }
 
 /// Single-node bugs, by name.
@@ -158,6 +184,23 @@ pub const NODES: &[(&str, Bug)] = &[
     ("restored-voter-ignored", Bug::RestoredVoterIgnored),
     ("first-join-forgets-topics", Bug::FirstJoinForgetsTopics),
     ("unreachable-controller-stays", Bug::UnreachableControllerStays),
+];
+
+/// Transaction bugs. Each is detected by the single-node or the cluster simulation.
+pub const TRANSACTIONS: &[(&str, Bug)] = &[
+    ("marker-before-decision", Bug::MarkerBeforeDecision),
+    ("completion-before-markers", Bug::CompletionBeforeMarkers),
+    ("epoch-not-bumped", Bug::EpochNotBumped),
+    ("transaction-not-synced", Bug::TransactionNotSynced),
+    ("plain-append-passes-transaction", Bug::PlainAppendPassesTransaction),
+    ("guard-not-rechecked", Bug::GuardNotRechecked),
+    ("stale-marker-accepted", Bug::StaleMarkerAccepted),
+    ("lso-off-by-one", Bug::LsoOffByOne),
+    ("lso-kept-after-truncation", Bug::LsoKeptAfterTruncation),
+    ("lost-txn-index-trusted", Bug::LostTxnIndexTrusted),
+    ("aborted-key-compacts", Bug::AbortedKeyCompacts),
+    ("marker-expires-early", Bug::MarkerExpiresEarly),
+    ("pending-offsets-served", Bug::PendingOffsetsServed),
 ];
 
 #[cfg(feature = "bugs")]
