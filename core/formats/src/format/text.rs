@@ -3,8 +3,10 @@
 use super::rows::RowBuilder;
 use super::{Decoded, Decoder, Encoder, check_single_field, json, single_column};
 use arrow_array::types::{Decimal128Type, Float64Type};
-use arrow_array::{Array, ArrayRef, cast::AsArray};
+use arrow_array::{Array, ArrayRef, StringArray, cast::AsArray};
+use arrow_buffer::OffsetBuffer;
 use std::io::Write;
+use std::sync::Arc;
 use wellhead_base::Result;
 pub(super) use wellhead_expr::decode::text::read;
 use wellhead_expr::types::{Field, Type};
@@ -33,7 +35,13 @@ impl TextCodec {
 }
 impl Decoder for TextCodec {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
+        if let [Field { ty: Type::String, .. }] = self.fields[..]
+            && let Some(column) = strings(payloads)
+        {
+            return Decoded { columns: vec![Arc::new(column)], bad: Vec::new(), stop: None };
+        }
         let mut rows = RowBuilder::new(&self.fields, payloads.len());
+
         for p in payloads {
             let outcome = match (p, rows.columns.first_mut()) {
                 // Earlier releases encoded null as an empty payload.
@@ -52,6 +60,22 @@ impl Decoder for TextCodec {
         rows.finish()
     }
 }
+
+/// Decodes strings, the usual record key, with one UTF-8 check for the whole column. Returns `None`
+/// if a payload is invalid or the column is too long, so that the row path reports which one.
+fn strings(payloads: &[Option<&[u8]>]) -> Option<StringArray> {
+    let size: usize = payloads.iter().flatten().map(|bytes| bytes.len()).sum();
+    i32::try_from(size).ok()?;
+    let mut data = Vec::with_capacity(size);
+    let ends = payloads.iter().map(|payload| {
+        data.extend_from_slice(super::strip_bom(payload.unwrap_or_default()));
+        data.len() as i32
+    });
+    let offsets = OffsetBuffer::new(std::iter::once(0).chain(ends).collect());
+    let nulls = payloads.contains(&None).then(|| payloads.iter().map(Option::is_some).collect());
+    StringArray::try_new(offsets, data.into(), nulls).ok()
+}
+
 impl Encoder for TextCodec {
     fn encode(
         &mut self,
@@ -94,5 +118,27 @@ pub(super) fn write(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>)
         }
         Type::Timestamp => calendar::write(super::integers(column)[row], out),
         Type::List(_) | Type::Struct(_) | Type::Map(..) => json::write_value(ty, column, row, out),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn decode(payloads: &[Option<&[u8]>]) -> (StringArray, Vec<usize>) {
+        let decoded = TextCodec::new(&[Field::new("key", Type::String)]).unwrap().decode(payloads);
+        (decoded.columns[0].as_string().clone(), decoded.bad.iter().map(|(row, _)| *row).collect())
+    }
+
+    #[test]
+    fn strings_keep_null_and_empty_apart() {
+        let decoded = decode(&[Some("\u{feff}é".as_bytes()), None, Some(b"")]);
+        assert_eq!(decoded, (vec![Some("é"), None, Some("")].into(), vec![]));
+    }
+
+    #[test]
+    fn a_character_split_across_two_records_is_invalid_in_both() {
+        let decoded = decode(&[Some(b"a"), Some(b"\xc3"), Some(b"\xa9")]);
+        assert_eq!(decoded, (vec![Some("a"), None, None].into(), vec![1, 2]));
     }
 }

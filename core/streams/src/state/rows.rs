@@ -222,11 +222,31 @@ impl TypedColumn<'_> {
     }
 }
 
+/// Whether a column has no null, and no zero byte that `put_ordered` would escape.
+fn is_plain(column: &StringArray) -> bool {
+    let offsets = column.value_offsets();
+    let text = &column.value_data()[offsets[0] as usize..offsets[column.len()] as usize];
+    column.null_count() == 0 && !text.contains(&0)
+}
+
 /// Appends the encoded rows to `rows`.
 pub fn encode(types: &[Type], columns: &[ArrayRef], len: usize, layout: Layout, rows: &mut Rows) {
     assert_eq!(types.len(), columns.len(), "a column for each type");
     let cols: Vec<TypedColumn<'_>> = types.iter().zip(columns).map(|(t, c)| typed(t, c)).collect();
     rows.ends.reserve(len);
+    if let ([TypedColumn::Text(column)], Layout::Ordered) = (&cols[..], layout)
+        && is_plain(column)
+    {
+        // The usual key is one string, which needs no check per row.
+        rows.ends.extend((0..len).map(|row| {
+            rows.bytes.push(1);
+            rows.bytes.extend_from_slice(column.value(row).as_bytes());
+            rows.bytes.extend_from_slice(&[0, 0]);
+            rows.bytes.len()
+        }));
+        return;
+    }
+
     for row in 0..len {
         for c in &cols {
             c.put(row, layout, &mut rows.bytes);

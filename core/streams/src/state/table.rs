@@ -125,15 +125,19 @@ pub struct DirtySlots {
     marked: Vec<bool>,
 }
 impl DirtySlots {
+    #[inline]
     pub fn mark(&mut self, slot: u32) {
+        if !self.marked(slot) {
+            self.insert(slot);
+        }
+    }
+    fn insert(&mut self, slot: u32) {
         let i = slot as usize;
         if i >= self.marked.len() {
             self.marked.resize(i + 1, false);
         }
-        if !self.marked[i] {
-            self.marked[i] = true;
-            self.list.push(slot);
-        }
+        self.marked[i] = true;
+        self.list.push(slot);
     }
     pub fn marked(&self, slot: u32) -> bool {
         self.marked.get(slot as usize).copied().unwrap_or(false)
