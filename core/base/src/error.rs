@@ -13,7 +13,17 @@ pub struct Error {
     message: Option<String>,
     /// The client or broker that reported the error is unusable and must be closed.
     pub fatal: bool,
+    recovery: Recovery,
     location: Option<Box<ErrorLocation>>,
+}
+
+/// How an application recovers from an error that is not fatal.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Recovery {
+    /// The code says whether a retry may help.
+    ByCode,
+    Retry,
+    AbortTransaction,
 }
 
 /// The topic, partition and offset that an error refers to.
@@ -29,13 +39,13 @@ pub struct ErrorLocation {
 impl Error {
     /// An error with the code's default message.
     pub fn code(code: Code) -> Self {
-        Self { code, message: None, fatal: false, location: None }
+        Self { code, message: None, fatal: false, recovery: Recovery::ByCode, location: None }
     }
     pub fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { code, message: Some(message.into()), fatal: false, location: None }
+        Self { message: Some(message.into()), ..Self::code(code) }
     }
     pub fn fatal(code: Code, message: impl Into<String>) -> Self {
-        Self { code, message: Some(message.into()), fatal: true, location: None }
+        Self { fatal: true, ..Self::new(code, message) }
     }
     /// An invalid argument or configuration.
     pub fn invalid_arg(message: impl Into<String>) -> Self {
@@ -62,7 +72,25 @@ impl Error {
     }
     /// The same call may succeed later.
     pub fn retriable(&self) -> bool {
-        self.code.retriable() && !self.fatal
+        match self.recovery {
+            Recovery::ByCode => self.code.retriable() && !self.fatal,
+            Recovery::Retry => !self.fatal,
+            Recovery::AbortTransaction => false,
+        }
+    }
+    /// The current transaction has failed. Abort it; the producer can then begin another.
+    pub fn txn_requires_abort(&self) -> bool {
+        self.recovery == Recovery::AbortTransaction && !self.fatal
+    }
+    /// Sets [`Self::retriable`], whatever the code.
+    #[must_use]
+    pub fn into_retriable(self) -> Self {
+        Self { recovery: Recovery::Retry, ..self }
+    }
+    /// Sets [`Self::txn_requires_abort`].
+    #[must_use]
+    pub fn into_abortable(self) -> Self {
+        Self { recovery: Recovery::AbortTransaction, ..self }
     }
 }
 

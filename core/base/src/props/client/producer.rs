@@ -92,9 +92,27 @@ pub const ROWS: &[Property] = &[
         &[],
         Str,
         "",
-        "Transactions are not supported; must be empty.",
+        "Enables transactions. A producer that initializes with this id fences earlier ones and \
+         aborts their open transaction.",
     ),
-    ignored(Producer, "transaction.timeout.ms", Int(1000, I32_MAX), "60000"),
+    row(
+        Producer,
+        "transaction.timeout.ms",
+        &[],
+        Int(1000, I32_MAX),
+        "60000",
+        "How long a transaction may stay open before the coordinator aborts it, in milliseconds. \
+         With a transactional.id, it is also the default and maximum of message.timeout.ms.",
+    ),
+    row(
+        Producer,
+        "wellhead.transaction.version",
+        &[],
+        Int(1, 2),
+        "2",
+        "The highest transaction protocol to use. Version 2 (KIP-890) is used only if the \
+         cluster has enabled it.",
+    ),
     row(
         Producer,
         "queue.buffering.max.messages",
