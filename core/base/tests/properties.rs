@@ -72,6 +72,8 @@ const DIFFERENCES: &[(&str, &str)] = &[
     ("socket.listen.backlog.size", "larger, for bursts of connections"),
     ("socket.receive.buffer.bytes", "the kernel grows it as needed"),
     ("socket.send.buffer.bytes", "the kernel grows it as needed"),
+    ("transaction.state.log.min.isr", "defaults to the cluster's min.insync.replicas"),
+    ("transaction.state.log.replication.factor", "defaults to that of the offsets topic"),
 ];
 
 /// Kafka looks at these values together with others, and so do we: core/broker/src/network/listeners/mod.rs and

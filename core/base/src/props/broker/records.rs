@@ -460,6 +460,70 @@ pub const ROWS: &[Property] = &[
         "104857600",
         "Segment size of the offsets topic, in bytes.",
     ),
+    // Transactions.
+    row(
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+        Kind::Int(1, INT_MAX),
+        "10000",
+        "How often a partition leader checks for hanging transactions, in milliseconds. A \
+         transaction that times out is aborted at once.",
+    ),
+    row(
+        "transaction.max.timeout.ms",
+        Kind::Int(1, INT_MAX),
+        "900000",
+        "The longest transaction timeout that a producer may ask for, in milliseconds.",
+    ),
+    row(
+        "transaction.partition.verification.enable",
+        Kind::Bool,
+        "true",
+        "Whether a leader verifies with the coordinator that a transaction includes its partition.",
+    )
+    .dynamic(),
+    row(
+        "transaction.remove.expired.transaction.cleanup.interval.ms",
+        Kind::Int(1, INT_MAX),
+        "3600000",
+        "How often transactional ids are checked for expiry, in milliseconds.",
+    ),
+    row(
+        "transaction.state.log.load.buffer.size",
+        Kind::Int(1, INT_MAX),
+        "5242880",
+        "Bytes read at a time while transactions are loaded.",
+    ),
+    row(
+        "transaction.state.log.min.isr",
+        Kind::Int(1, INT_MAX),
+        "1",
+        "If set, the min.insync.replicas with which the transaction topic is created (Kafka: 2).",
+    ),
+    row(
+        "transaction.state.log.num.partitions",
+        Kind::Int(1, INT_MAX),
+        "50",
+        "The partition count of the transaction topic.",
+    ),
+    row(
+        "transaction.state.log.replication.factor",
+        Kind::Int(1, 32_767),
+        "1",
+        "The replication factor of the transaction topic. Unless set, it is that of the offsets \
+         topic (Kafka: 3).",
+    ),
+    row(
+        "transaction.state.log.segment.bytes",
+        Kind::Int(1, INT_MAX),
+        "104857600",
+        "Segment size of the transaction topic, in bytes.",
+    ),
+    row(
+        "transactional.id.expiration.ms",
+        Kind::Int(1, INT_MAX),
+        "604800000",
+        "A transactional id without an open transaction expires after this long, in milliseconds.",
+    ),
     // Metadata.
     row(
         "metadata.log.max.record.bytes.between.snapshots",
