@@ -176,15 +176,6 @@ fn unsupported_data_is_reported_and_unchanged() {
     };
     let e = refused(&[("node.id", "2")]);
     assert!(e.message().contains("node.id=1"), "{e}");
-    // Kafka recorded an aborted transaction, which `read_committed` fetches would have to report.
-    let index = dir.path().join("orders-0/00000000000000000000.txnindex");
-    std::fs::write(&index, [0; 34]).expect("a transaction index");
-    let e = refused(&[]);
-    assert!(
-        e.code == Code::INVALID_ARG && e.message().contains("orders-0 holds aborted transactions"),
-        "{e}"
-    );
-    std::fs::remove_file(&index).expect("removed");
     let broker = Broker::open(dir.path(), &[]).expect("it opens");
     assert_eq!(records(&broker, 0, 50)[..], kafkas_records()[..]);
     broker.close().expect("a clean stop");

@@ -4,14 +4,15 @@
 //! batch header. A valid batch is written unchanged. A wrong max timestamp is patched in place. A
 //! batch is rewritten if the topic uses another codec or some clients could not decode it.
 
-use crate::batch::BatchHeader;
+use crate::batch::{BatchHeader, parse_marker};
 use crate::config::{Compression, LogConfig};
 use crate::error::{AppendError, RecordError};
+use crate::producers::VerificationGuard;
 use wellhead_base::Code;
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, produced_batch_bytes_max};
 use wellhead_record::{
-    BatchError, BatchRef, BuilderOptions, Codec, LEVEL_DEFAULT, RecordViolation, TimestampType,
-    ValidatedBatch, ValidationRules,
+    BatchError, BatchRef, BuilderOptions, Codec, EndTxnMarker, LEVEL_DEFAULT, RecordViolation,
+    TimestampType, ValidatedBatch, ValidationRules,
 };
 use wellhead_record::{HEADER_LEN, set_base_offset, set_leader_epoch, set_max_timestamp};
 
@@ -28,6 +29,20 @@ pub enum AppendOrigin {
     Coordinator,
     /// A leader's bytes: offsets and leader epochs are kept and must continue the log.
     Replication,
+    /// Like `Client`, in a transaction. Its first batch in the partition needs a guard. Under
+    /// protocol `v2` (KIP-890), an unknown producer must start at sequence 0.
+    TransactionalClient { guard: Option<VerificationGuard>, v2: bool },
+    /// Like `Coordinator`, for offsets in a transaction: the epoch and the guard are checked.
+    TransactionalCoordinator { guard: Option<VerificationGuard> },
+    /// A transaction marker, which must raise the producer's epoch under protocol `v2`. With
+    /// `only_if_open_at`, the producer's open transaction must start at that offset.
+    Marker { v2: bool, only_if_open_at: Option<i64> },
+}
+
+impl AppendOrigin {
+    pub(crate) fn is_client(self) -> bool {
+        matches!(self, Self::Client | Self::TransactionalClient { .. })
+    }
 }
 
 /// The parameters of an append.
@@ -60,6 +75,7 @@ pub(crate) struct PreparedBatch {
     /// Where the batch begins in the bytes to write.
     pub at: usize,
     pub header: BatchHeader,
+    pub marker: Option<EndTxnMarker>,
 }
 
 #[derive(Debug)]
@@ -88,7 +104,7 @@ pub(crate) fn prepare(
     info: &AppendInfo,
     config: &LogConfig,
 ) -> Result<PreparedAppend, AppendError> {
-    let client = info.origin == AppendOrigin::Client;
+    let client = info.origin.is_client();
     let mut spans: Vec<(usize, usize, BatchFixup)> = Vec::with_capacity(1);
     let mut at = 0;
     while at < bytes.len() {
@@ -132,7 +148,8 @@ pub(crate) fn prepare(
         let header = BatchHeader::parse(b).filter(|h| h.len == len as u64).ok_or_else(|| {
             AppendError::new(Code::INVALID_RECORD, "the record batch header is invalid")
         })?;
-        batches.push(PreparedBatch { at, header });
+        let marker = if header.is_marker() { parse_marker(b).map_err(batch_error)? } else { None };
+        batches.push(PreparedBatch { at, header, marker });
     }
     Ok(PreparedAppend { replaced, batches, log_append_time })
 }
@@ -209,12 +226,6 @@ fn check_produced(
     if let Err(e) = batch.check_produced_header() {
         // A CRC mismatch takes precedence over an invalid header.
         return Err(batch_error(batch.verify_crc().err().unwrap_or(e)));
-    }
-    if batch.is_transactional() {
-        return Err(AppendError::new(
-            Code::INVALID_TXN_STATE,
-            "transactions are not supported yet",
-        ));
     }
     let bounded = !config.log_append_time;
     let rules = ValidationRules {

@@ -8,7 +8,7 @@ use std::io;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::DiskFile;
 use wellhead_record::layout::*;
-use wellhead_record::{BatchRef, crc32c};
+use wellhead_record::{BatchError, BatchRef, EndTxnMarker, crc32c};
 
 /// One batch's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,6 +85,10 @@ impl BatchHeader {
     pub(crate) fn is_transactional(&self) -> bool {
         self.attributes & ATTR_TRANSACTIONAL != 0
     }
+    /// Whether this is a transaction marker. Kafka's cleaner may have removed its record.
+    pub(crate) fn is_marker(&self) -> bool {
+        self.is_control() && self.is_transactional()
+    }
     /// The first record's timestamp. Under LogAppendTime all records share one.
     pub(crate) fn first_timestamp(&self) -> i64 {
         if self.attributes & ATTR_LOG_APPEND_TIME == 0 {
@@ -93,6 +97,18 @@ impl BatchHeader {
             self.max_timestamp
         }
     }
+}
+
+/// A transaction marker has 78 bytes; later versions may add fields.
+const MARKER_BYTES_MAX: usize = 4096;
+
+/// Verifies and decodes a control batch. None if it is empty or ends no transaction.
+pub(crate) fn parse_marker(bytes: &[u8]) -> Result<Option<EndTxnMarker>, BatchError> {
+    let batch = BatchRef::parse(&bytes[..bytes.len().min(MARKER_BYTES_MAX)])?;
+    batch.verify_crc()?;
+    let mut scratch = Vec::new();
+    let record = batch.records(&mut scratch, MARKER_BYTES_MAX)?.next().transpose()?;
+    record.map_or(Ok(None), |r| EndTxnMarker::parse(r.key, r.value))
 }
 
 /// A one-byte filter for batch searches. `bytes` must be at least as long as a header.
@@ -141,6 +157,20 @@ impl<'a> HeaderScan<'a> {
     /// The minimum offset of the next batch. After an error, the first unreadable offset.
     pub(crate) fn offset(&self) -> i64 {
         self.offset_min
+    }
+
+    /// The transaction marker in the batch that `next` returned, if it has one.
+    pub(crate) fn marker(
+        &self,
+        pos: u64,
+        h: &BatchHeader,
+    ) -> Result<Option<EndTxnMarker>, ScanError> {
+        if !h.is_marker() {
+            return Ok(None);
+        }
+        let mut bytes = vec![0; MARKER_BYTES_MAX.min(h.len as usize)];
+        self.file.read_exact_at(&mut bytes, pos).map_err(ScanError::Io)?;
+        parse_marker(&bytes).map_err(|_| ScanError::Corrupt(pos))
     }
 
     /// The next batch's position and header; None at the end.

@@ -88,13 +88,12 @@ impl DiskSpace {
 /// out, and Kafka has no code for a full disk. POLICY_VIOLATION stops the retries and delivers the
 /// message. Coordinators get Kafka's usual code.
 pub(crate) fn append_error(e: LogError, origin: AppendOrigin) -> AppendError {
+    let coordinator = !origin.is_client() && origin != AppendOrigin::Replication;
     match &e {
-        LogError::Io { source, .. } if origin != AppendOrigin::Coordinator && is_full(source) => {
-            AppendError::new(
-                Code::POLICY_VIOLATION,
-                format!("the broker's disk is full, and the record was not stored: {e}"),
-            )
-        }
+        LogError::Io { source, .. } if !coordinator && is_full(source) => AppendError::new(
+            Code::POLICY_VIOLATION,
+            format!("the broker's disk is full, and the record was not stored: {e}"),
+        ),
         _ => e.into(),
     }
 }

@@ -106,7 +106,7 @@ pub struct RecordError {
 }
 
 /// A rejected append. None of its records are in the log.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppendError {
     /// Kafka's code for the produce response.
     pub code: Code,

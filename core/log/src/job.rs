@@ -75,7 +75,7 @@ impl SyncJob {
 /// The work needed to sync a partition.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct SyncCost {
-    /// The class is `fsync`, and there are bytes that the journal does not hold.
+    /// The high watermark waits for the sync, and there are bytes that the journal does not hold.
     pub can_journal: bool,
     pub bytes: u64,
     /// Files and directories to sync.

@@ -67,6 +67,7 @@ mod store;
 mod sync;
 mod torn;
 mod trash;
+mod txn_index;
 mod verified;
 mod view;
 
@@ -85,7 +86,7 @@ pub use partition::repair::RepairPlan;
 pub use partition::retain::RetentionStats;
 pub use partition::scrub::ScrubCursor;
 pub use partition_dir::ReplicaDefect;
-pub use producers::ActiveProducer;
+pub use producers::{ActiveProducer, VerificationGuard};
 pub use read::{FileRange, ReadSlice, ReadUpTo, TimestampOffset};
 pub use salvage::{Passed, skip_corrupt, skip_corrupt_dry_run};
 pub use sync::{LogEnds, OnAdvance};

@@ -19,6 +19,8 @@ use wellhead_record::{BatchRef, TimestampType};
 /// How far a read may go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadUpTo {
+    /// `read_committed` consumers: up to the last stable offset.
+    LastStable,
     /// Consumers: visible records only.
     HighWatermark,
     /// Followers: everything appended.
@@ -42,10 +44,16 @@ pub struct ReadSlice {
     /// asked for when empty.
     pub base_offset: i64,
     pub high_watermark: i64,
+    pub last_stable: i64,
     pub log_start: i64,
     pub log_end: i64,
     /// Whether a size limit ended the read before the available data did.
     pub more: bool,
+    /// With [`ReadUpTo::LastStable`], the producer id and first offset of the aborted transactions
+    /// among the batches, in the order of their markers.
+    pub aborted: Vec<(i64, i64)>,
+    /// All batches lie below this offset.
+    upper_bound: i64,
 }
 impl ReadSlice {
     /// Total length of all parts in bytes.
@@ -119,17 +127,27 @@ impl LogReader {
         up_to: ReadUpTo,
         min_one: bool,
     ) -> Result<ReadSlice, LogError> {
-        let limit = match up_to {
-            ReadUpTo::HighWatermark => view.hw,
-            ReadUpTo::LogEnd => view.end,
-        };
+        let last_stable = view.last_stable();
         let mut slice = ReadSlice {
             parts: Vec::new(),
             base_offset: offset,
             high_watermark: view.hw.offset,
             log_start: view.log_start,
             log_end: view.end.offset,
+            last_stable,
             more: false,
+            aborted: Vec::new(),
+            upper_bound: offset,
+        };
+        let limit = match up_to {
+            ReadUpTo::LastStable if last_stable < view.hw.offset => {
+                if offset >= last_stable {
+                    return Ok(slice);
+                }
+                self.position_of(view, last_stable)?
+            }
+            ReadUpTo::LastStable | ReadUpTo::HighWatermark => view.hw,
+            ReadUpTo::LogEnd => view.end,
         };
         let segments = &view.segments;
         if offset >= limit.offset {
@@ -148,8 +166,27 @@ impl LogReader {
         }
         if slice.is_empty() {
             slice.base_offset = offset;
+        } else if up_to == ReadUpTo::LastStable {
+            slice.aborted =
+                view.aborted_between(offset, next.map_or(slice.upper_bound, |n| n.offset));
         }
         Ok(slice)
+    }
+
+    /// The position of the batch that starts at `offset`.
+    fn position_of(&self, view: &LogView, offset: i64) -> Result<LogPos, LogError> {
+        let i = view.segments.partition_point(|s| s.base <= offset).saturating_sub(1);
+        let segment = &view.segments[i];
+        let pos = if let Some(hint) = self.hint(offset).filter(|h| h.segment == segment.id) {
+            hint.pos
+        } else {
+            let (disk, interval) =
+                (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
+            let end = visible_end(&view.segments, i, view.end);
+            let found = segment.locate(disk, &*segment.log.open()?, offset, end, interval)?;
+            found.map_or(end, |(pos, _)| pos)
+        };
+        Ok(LogPos { offset, segment: segment.base, pos })
     }
 
     /// Adds the batches from `offset` to `limit` that fit. Returns the next position, if known.
@@ -207,6 +244,7 @@ impl LogReader {
                     }
                 }
                 known = true;
+                slice.upper_bound = segments.get(i + 1).map_or(limit.offset, |s| s.base);
                 if let SegmentRead::Part(behind) =
                     take_batches(segment, file, pos..end, &mut left, min_one, slice)?
                 {

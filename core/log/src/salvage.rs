@@ -12,11 +12,13 @@ use crate::gap::{copy_path, empty_batch, keep_copy};
 use crate::marker;
 use crate::overlay::OverlayDisk;
 use crate::segment::{Segment, file_name, parse_name};
+use crate::txn_index::AbortedTxn;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_base::env::{Clock, Disk, DiskFile, OpenMode};
+use wellhead_record::{EndTxnMarker, NO_TIMESTAMP, set_base_offset, set_leader_epoch};
 
 /// A range of offsets that was skipped as corrupt or missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -221,16 +223,14 @@ impl PartitionSalvage<'_> {
         let io = |e| LogError::io("writing", &path, e);
         let output = disk.open(&path, OpenMode::Create).map_err(io)?;
         output.set_len(0).map_err(io)?;
+        let aborted = s.aborted.read_file(disk)?;
         let (mut at, mut from, mut epoch) = (0, 0, 0);
         let mut skipped = Vec::new();
         for d in found {
             at = copy_intact(s, &*input, from..d.from, &*output, at, &mut epoch)?;
             let mut first = d.first;
             while first < d.next {
-                // One batch spans at most `i32::MAX` offsets.
-                let next = d.next.min(first.saturating_add(i64::from(i32::MAX)));
-                let batch =
-                    empty_batch(first, next, epoch).expect("offsets that rise, and not too many");
+                let (batch, next) = filler(first, d.next, epoch, &aborted);
                 output.write_all_at(&batch, at).map_err(io)?;
                 at += batch.len() as u64;
                 first = next;
@@ -254,6 +254,23 @@ impl PartitionSalvage<'_> {
         disk.sync_dir(&self.path).map_err(|e| LogError::io("syncing", &self.path, e))?;
         Ok(skipped)
     }
+}
+
+/// The first batch that replaces the lost offsets `first..end`, and the offset after it. Abort
+/// markers are restored from the index: without one, consumers would also skip the producer's
+/// later transactions.
+fn filler(first: i64, end: i64, leader_epoch: i32, aborted: &[AbortedTxn]) -> (Vec<u8>, i64) {
+    let abort = aborted.iter().find(|txn| (first..end).contains(&txn.last_offset));
+    if let Some(txn) = abort.filter(|txn| txn.last_offset == first) {
+        let marker = EndTxnMarker { commit: false, coordinator_epoch: -1 };
+        let mut batch = marker.to_batch(txn.producer_id, 0, NO_TIMESTAMP);
+        set_base_offset(&mut batch, first);
+        set_leader_epoch(&mut batch, leader_epoch);
+        return (batch, first + 1);
+    }
+    // One batch spans at most `i32::MAX` offsets.
+    let next = abort.map_or(end, |txn| txn.last_offset).min(first.saturating_add(i32::MAX.into()));
+    (empty_batch(first, next, leader_epoch).expect("offsets that rise, and not too many"), next)
 }
 
 /// Copies the batches between two positions; gives where the output ends. `epoch` becomes the last

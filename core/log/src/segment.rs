@@ -1,4 +1,4 @@
-//! A log file and its two indexes, named by the base offset (Kafka's `LogSegment`).
+//! A log file and its indexes, named by the base offset (Kafka's `LogSegment`).
 //!
 //! The first `size` bytes are complete batches in offset order; later bytes are ignored. An index
 //! entry is checked against its batch before use.
@@ -7,6 +7,7 @@ use crate::batch::{BatchHeader, HeaderScan, ScanError};
 use crate::error::LogError;
 use crate::files::{FilePool, LogFile, remove_if_exists};
 use crate::index::{Index, IndexEntry, IndexKind};
+use crate::txn_index::TxnIndex;
 use crate::verified::VerifiedRanges;
 use parking_lot::Mutex;
 use std::io;
@@ -108,6 +109,8 @@ pub(crate) struct Segment {
     pub log: Arc<LogFile>,
     pub index: Index,
     pub time: Index,
+    /// Empty in an existing segment until the producer state is loaded.
+    pub aborted: TxnIndex,
     size: AtomicU64,
     /// Bytes since the last index entry; of the active segment.
     pub since_index: AtomicU64,
@@ -136,6 +139,7 @@ impl Segment {
             log,
             index: Index::fresh(IndexKind::Offset, base, pool, dir.join(file_name(base, "index"))),
             time: Index::fresh(IndexKind::Time, base, pool, dir.join(file_name(base, "timeindex"))),
+            aborted: TxnIndex::new(dir.join(file_name(base, "txnindex"))),
             size: 0.into(),
             since_index: 0.into(),
             ends_at: (-1).into(),
@@ -176,6 +180,7 @@ impl Segment {
                 pool,
                 dir.join(file_name(base, "timeindex")),
             ),
+            aborted: TxnIndex::new(dir.join(file_name(base, "txnindex"))),
             size: size.into(),
             since_index: 0.into(),
             ends_at: (-1).into(),

@@ -7,6 +7,7 @@
 //! - A segment is pinned from its first unsynced byte until it is synced.
 //! - A job's segments are either synced, or returned with their journaled bytes marked.
 //! - `durable` never exceeds what is synced or journaled.
+//! - The high watermark never passes an unsynced transactional batch, even under `page-cache`.
 //! - Jobs are taken one at a time, under the journal's lock.
 
 use crate::append::PreparedBatch;
@@ -19,6 +20,8 @@ use crate::queue::CommitQueue;
 use crate::segment::Segment;
 use crate::view::{BatchEnds, LogPos, LogView, visible_end};
 use parking_lot::{RwLock, RwLockReadGuard};
+use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead_base::bugs::{self, Bug};
@@ -32,6 +35,8 @@ pub struct LogEnds {
     pub appended: i64,
     /// The offset after the last record that is synced.
     pub durable: i64,
+    /// Set while a transactional batch or marker is unsynced. None lies below this offset.
+    pub unsynced_transaction: Option<i64>,
 }
 
 /// Called when the high watermark advances or the log fails; for a replicated log, after each
@@ -67,6 +72,8 @@ pub(crate) struct SegmentWrite<'a> {
     pub batches: &'a [PreparedBatch],
     /// The offset after them.
     pub next: i64,
+    /// Where the oldest open transaction starts after this write.
+    pub first_open: Option<i64>,
 }
 
 /// The notifications that [`Syncer::notify`] must send after a write.
@@ -92,7 +99,8 @@ impl Syncer {
     }
     /// The partition's files were read.
     pub(crate) fn loaded(&self, view: LogView, durable: i64) {
-        self.sync.lock().durable = durable;
+        let mut sync = self.sync.lock();
+        (sync.durable, sync.first_open) = (durable, view.first_unstable);
         *self.view.write() = view;
     }
 
@@ -108,7 +116,11 @@ impl Syncer {
     pub(crate) fn ends(&self) -> LogEnds {
         let sync = self.sync.lock();
         let appended = self.view.read().end.offset;
-        LogEnds { appended, durable: sync.durable }
+        LogEnds {
+            appended,
+            durable: sync.durable,
+            unsynced_transaction: sync.unsynced_transaction(),
+        }
     }
     /// Whether the journal may have something of the partition.
     pub(crate) fn was_written(&self) -> bool {
@@ -168,6 +180,10 @@ impl Syncer {
         self.sync.lock().mark_dirty(segment, at);
         self.request_sync(false);
     }
+    /// A marker was written at `offset`, while the oldest open transaction started at `first_open`.
+    pub(crate) fn on_marker(&self, offset: i64, first_open: Option<i64>) {
+        self.sync.lock().uncommitted_markers.extend(first_open.map(|first| (offset, first)));
+    }
     /// Moves the log's end behind a write, and the high watermark with it where no sync is waited
     /// for.
     pub(crate) fn publish(
@@ -176,12 +192,20 @@ impl Syncer {
         config: &LogConfig,
         now_ms: i64,
     ) -> PendingNotify {
-        let SegmentWrite { segment, segments, at, bytes, batches, next } = written;
+        let SegmentWrite { segment, segments, at, bytes, batches, next, first_open } = written;
         let (first, pos) = (batches[0].header.base_offset, at + bytes.len() as u64);
         let mut sync = self.sync.lock();
+        sync.first_open = first_open;
+        let transactional = batches.iter().any(|b| b.header.is_transactional());
+        if transactional && !bugs::on(Bug::TransactionNotSynced) {
+            sync.transactional = sync.unsynced_transaction().unwrap_or(first)..next;
+        } else if bugs::on(Bug::PlainAppendPassesTransaction) {
+            sync.transactional = 0..0;
+        }
         // A later append cannot expose records that await a sync: it sees at least as many unsynced
         // ones.
         let at_once = (config.durability == Durability::PageCache
+            && sync.unsynced_transaction().is_none()
             && next - sync.durable < config.flush_messages)
             || bugs::on(Bug::HighWatermarkAhead);
         sync.want_sync |=
@@ -209,6 +233,7 @@ impl Syncer {
         } else if sync.batch_ends.is_none() {
             view.hw = view.end;
         }
+        sync.update_last_stable(&mut view);
         sync.assert_consistent(&view);
         let log_start = view.log_start;
         drop(view);
@@ -293,7 +318,12 @@ impl Syncer {
         sync.durable = sync.durable.min(offset);
     }
     /// Publishes the result of a truncation.
-    pub(crate) fn install_truncated(&self, segments: Arc<Vec<Arc<Segment>>>, end: LogPos) {
+    pub(crate) fn install_truncated(
+        &self,
+        segments: Arc<Vec<Arc<Segment>>>,
+        end: LogPos,
+        first_open: Option<i64>,
+    ) {
         let mut sync = self.sync.lock();
         debug_assert!(sync.frozen, "a truncation must exclude running syncs");
         sync.truncated(&segments, end.offset);
@@ -304,6 +334,10 @@ impl Syncer {
             view.hw = end;
         }
         view.log_start = view.log_start.min(end.offset);
+        if !bugs::on(Bug::LsoKeptAfterTruncation) {
+            sync.first_open = first_open;
+        }
+        sync.update_last_stable(&mut view);
         sync.assert_consistent(&view);
     }
     /// Like [`Self::freeze`], for a reset of the whole log to `offset`.
@@ -318,7 +352,10 @@ impl Syncer {
     pub(crate) fn install_empty(&self, segments: Arc<Vec<Arc<Segment>>>, end: LogPos) {
         let mut sync = self.sync.lock();
         sync.truncated(&segments, end.offset);
-        *self.view.write() = LogView { segments, log_start: end.offset, hw: end, end };
+        sync.first_open = None;
+        sync.uncommitted_markers.clear();
+        *self.view.write() =
+            LogView { segments, log_start: end.offset, first_unstable: None, hw: end, end };
     }
 
     // ---- a log with other replicas ----
@@ -338,13 +375,14 @@ impl Syncer {
                     if to == view.end.offset { Some(view.end) } else { batch_ends.at(to) }
                 {
                     view.hw = position;
+                    sync.update_last_stable(&mut view);
                     break;
                 }
                 (view.clone(), sync.generation)
             };
             let (segment, position) =
                 self.position_of(&view, offset.clamp(view.log_start, view.end.offset))?;
-            let sync = self.sync.lock();
+            let mut sync = self.sync.lock();
             let mut now = self.view.write();
             if sync.generation == generation
                 && now.segments.iter().any(|s| Arc::ptr_eq(s, &segment))
@@ -353,6 +391,7 @@ impl Syncer {
                     return Ok(false);
                 }
                 now.hw = position;
+                sync.update_last_stable(&mut now);
                 break;
             }
         }
@@ -386,8 +425,9 @@ impl Syncer {
                 return;
             }
             let mut view = self.view.write();
-            if written || sync.durable >= view.end.offset {
+            if written && sync.unsynced_transaction().is_none() || sync.durable >= view.end.offset {
                 view.hw = view.end;
+                sync.update_last_stable(&mut view);
             }
         }
         // Data that is not durable yet becomes visible when it is synced.
@@ -421,7 +461,8 @@ impl Syncer {
             + sync.files.len()
             + usize::from(sync.dir_entries)
             + usize::from(sync.root_entry);
-        SyncCost { can_journal: fsync && bytes > 0 && !sync.frozen, bytes, files: files as u64 }
+        let awaited = fsync || sync.unsynced_transaction().is_some();
+        SyncCost { can_journal: awaited && bytes > 0 && !sync.frozen, bytes, files: files as u64 }
     }
 
     /// Takes the pending work if a sync was requested.
@@ -489,6 +530,7 @@ impl Syncer {
                 let mut view = self.view.write();
                 if view.hw.offset < job.upto.offset {
                     view.hw = job.upto;
+                    sync.update_last_stable(&mut view);
                 }
                 sync.assert_consistent(&view);
             }
@@ -584,9 +626,28 @@ struct SyncState {
     frozen: bool,
     /// Some for a replicated log, whose appends and syncs do not advance the high watermark.
     batch_ends: Option<BatchEnds>,
+    /// Offsets that include every unsynced transactional batch.
+    transactional: Range<i64>,
+    /// Where the oldest open transaction starts.
+    first_open: Option<i64>,
+    /// The offset of each marker from the high watermark on, with `first_open` just before it.
+    uncommitted_markers: VecDeque<(i64, i64)>,
 }
 
 impl SyncState {
+    fn unsynced_transaction(&self) -> Option<i64> {
+        (self.durable < self.transactional.end).then(|| self.transactional.start.max(self.durable))
+    }
+
+    /// Follows each change of the high watermark under the same lock, so that readers get both from
+    /// one view (KAFKA-9807).
+    fn update_last_stable(&mut self, view: &mut LogView) {
+        while self.uncommitted_markers.front().is_some_and(|marker| marker.0 < view.hw.offset) {
+            self.uncommitted_markers.pop_front();
+        }
+        view.first_unstable = self.uncommitted_markers.front().map(|m| m.1).or(self.first_open);
+    }
+
     /// The order of a log's offsets, which holds whenever the locks are free.
     fn assert_consistent(&self, view: &LogView) {
         let end = view.end.offset;
@@ -624,6 +685,8 @@ impl SyncState {
         self.frozen = false;
         self.recent = RecentWrites::default();
         self.durable = end;
+        self.transactional = 0..0;
+        self.uncommitted_markers.retain(|marker| marker.0 < end);
         if let Some(batch_ends) = &mut self.batch_ends {
             batch_ends.truncate(end);
         }

@@ -1,15 +1,17 @@
-//! The readers' snapshot of a partition: segments, log start, high watermark and log end.
+//! The readers' snapshot of a partition: its segments and offsets.
 //!
 //! [`crate::sync`] holds and updates the current view.
 
 use crate::segment::Segment;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use wellhead_base::bugs::{self, Bug};
 
-/// The three offsets of a log, read together.
+/// The offsets of a log, read together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogOffsets {
     pub log_start: i64,
+    pub last_stable: i64,
     pub high_watermark: i64,
     pub log_end: i64,
 }
@@ -29,6 +31,8 @@ pub(crate) struct LogView {
     /// In offset order; the last one is active.
     pub segments: Arc<Vec<Arc<Segment>>>,
     pub log_start: i64,
+    /// Where the oldest transaction starts that has no marker below the high watermark.
+    pub first_unstable: Option<i64>,
     pub hw: LogPos,
     pub end: LogPos,
 }
@@ -37,7 +41,39 @@ impl LogView {
     /// Of a log that was never written to.
     pub(crate) fn empty() -> Self {
         let zero = LogPos { offset: 0, segment: 0, pos: 0 };
-        Self { segments: Arc::new(Vec::new()), log_start: 0, hw: zero, end: zero }
+        Self {
+            segments: Arc::new(Vec::new()),
+            log_start: 0,
+            first_unstable: None,
+            hw: zero,
+            end: zero,
+        }
+    }
+
+    /// The last stable offset (LSO), the exclusive limit of `read_committed` (KIP-98).
+    pub(crate) fn last_stable(&self) -> i64 {
+        let Some(first) = self.first_unstable else { return self.hw.offset };
+        // DeleteRecords may pass an open transaction.
+        (first + i64::from(bugs::on(Bug::LsoOffByOne))).max(self.log_start).min(self.hw.offset)
+    }
+
+    /// The producer id and first offset of the aborted transactions that overlap `from..to`.
+    pub(crate) fn aborted_between(&self, from: i64, to: i64) -> Vec<(i64, i64)> {
+        let mut found = Vec::new();
+        let first = self.segments.partition_point(|s| s.base <= from).saturating_sub(1);
+        // A marker may be in any later segment.
+        for segment in &self.segments[first..] {
+            let entries = segment.aborted.entries();
+            for txn in &entries[entries.partition_point(|txn| txn.last_offset < from)..] {
+                if txn.first_offset < to {
+                    found.push((txn.producer_id, txn.first_offset));
+                }
+                if txn.last_stable_offset >= to {
+                    return found;
+                }
+            }
+        }
+        found
     }
 }
 

@@ -1,4 +1,4 @@
-//! DescribeProducers: the idempotent producers that a partition remembers.
+//! DescribeProducers: a partition's producers and their open transactions (KIP-664).
 
 use super::codes::default_message;
 use super::request::{RequestBody, RequestContext};

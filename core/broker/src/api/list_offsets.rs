@@ -10,7 +10,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
-use wellhead_log::LogError;
+use wellhead_log::{LogError, ReadUpTo, TimestampOffset};
 use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::list_offsets_response::{
@@ -62,6 +62,11 @@ fn respond(
     authorizer: Option<&RequestAuthorizer>,
 ) -> ListOffsetsResponse {
     let from_replica = authorizer.is_none();
+    let up_to = match request.isolation_level {
+        _ if from_replica => ReadUpTo::LogEnd,
+        1 => ReadUpTo::LastStable,
+        _ => ReadUpTo::HighWatermark,
+    };
     // A duplicate partition gets a single error.
     let (mut seen, mut duplicates, mut answered) = (HashSet::new(), HashSet::new(), HashSet::new());
     for t in &request.topics {
@@ -95,11 +100,10 @@ fn respond(
                                 partition.leader_state().leader_epoch(),
                             )?;
                             partition.check_leader()?;
-                            let found =
-                                find(&partition, p.timestamp, from_replica).map_err(|e| {
-                                    partition.log.report(&e);
-                                    e.code()
-                                })?;
+                            let found = find(&partition, p.timestamp, up_to).map_err(|e| {
+                                partition.log.report(&e);
+                                e.code()
+                            })?;
                             if !from_replica && (p.timestamp == LATEST || found.offset < 0) {
                                 // OFFSET_NOT_AVAILABLE exists from version 5.
                                 let old = |code| code == Code::OFFSET_NOT_AVAILABLE && version < 5;
@@ -118,7 +122,7 @@ fn respond(
                         error_code: 0,
                     };
                     match found {
-                        Ok(OffsetLookup { timestamp, offset, leader_epoch }) => {
+                        Ok(TimestampOffset { timestamp, offset, leader_epoch }) => {
                             (out.timestamp, out.offset) = (timestamp, offset);
                             if version >= 4 {
                                 out.leader_epoch = leader_epoch;
@@ -147,29 +151,27 @@ fn timestamp_known(timestamp: i64, version: i16) -> bool {
     }
 }
 
-struct OffsetLookup {
-    timestamp: i64,
-    offset: i64,
-    leader_epoch: i32,
-}
-
 fn find(
     partition: &Partition,
     timestamp: i64,
-    from_replica: bool,
-) -> Result<OffsetLookup, LogError> {
+    up_to: ReadUpTo,
+) -> Result<TimestampOffset, LogError> {
     let (log, leader_epoch) = (&partition.log, partition.leader_state().leader_epoch());
-    let nothing = OffsetLookup { timestamp: -1, offset: -1, leader_epoch: -1 };
+    let nothing = TimestampOffset { timestamp: -1, offset: -1, leader_epoch: -1 };
     let offsets = log.offsets()?;
+    let end = match up_to {
+        ReadUpTo::LastStable => offsets.last_stable,
+        ReadUpTo::HighWatermark => offsets.high_watermark,
+        ReadUpTo::LogEnd => offsets.log_end,
+    };
+    // A lookup by timestamp must not reveal an open transaction either (KAFKA-5522).
+    let readable = |found: &TimestampOffset| up_to != ReadUpTo::LastStable || found.offset < end;
     Ok(match timestamp {
-        LATEST => {
-            let offset = if from_replica { offsets.log_end } else { offsets.high_watermark };
-            OffsetLookup {
-                timestamp: -1,
-                offset,
-                leader_epoch: log.latest_epoch().unwrap_or(leader_epoch),
-            }
-        }
+        LATEST => TimestampOffset {
+            timestamp: -1,
+            offset: end,
+            leader_epoch: log.latest_epoch().unwrap_or(leader_epoch),
+        },
         // Without tiered storage these are equal. An empty log starts in the current leader epoch.
         EARLIEST | EARLIEST_LOCAL => {
             let epoch = if offsets.log_start == offsets.log_end {
@@ -177,18 +179,10 @@ fn find(
             } else {
                 log.epoch_of(offsets.log_start)
             };
-            OffsetLookup { timestamp: -1, offset: offsets.log_start, leader_epoch: epoch }
+            TimestampOffset { timestamp: -1, offset: offsets.log_start, leader_epoch: epoch }
         }
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => nothing,
-        MAX_TIMESTAMP => log.max_timestamp_offset()?.map_or(nothing, |t| OffsetLookup {
-            timestamp: t.timestamp,
-            offset: t.offset,
-            leader_epoch: t.leader_epoch,
-        }),
-        _ => log.offset_for_timestamp(timestamp)?.map_or(nothing, |t| OffsetLookup {
-            timestamp: t.timestamp,
-            offset: t.offset,
-            leader_epoch: t.leader_epoch,
-        }),
+        MAX_TIMESTAMP => log.max_timestamp_offset()?.filter(readable).unwrap_or(nothing),
+        _ => log.offset_for_timestamp(timestamp)?.filter(readable).unwrap_or(nothing),
     })
 }

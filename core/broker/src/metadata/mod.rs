@@ -81,7 +81,6 @@ pub struct LogState {
 /// The result of replaying the snapshot and the log.
 pub struct ReplayedMetadata {
     pub image: MetadataImage,
-    pub written_by_kafka: bool,
     /// The data directories that Kafka's broker had.
     pub directories: BTreeSet<TopicId>,
     /// The snapshot's end offset, the log start offset and the log end offset.
@@ -92,13 +91,7 @@ pub struct ReplayedMetadata {
 impl ReplayedMetadata {
     /// For metadata that was not replayed.
     pub fn unknown(image: MetadataImage) -> Self {
-        ReplayedMetadata {
-            image,
-            written_by_kafka: false,
-            directories: BTreeSet::new(),
-            span: (0, 0, 0),
-            bytes: 0,
-        }
+        ReplayedMetadata { image, directories: BTreeSet::new(), span: (0, 0, 0), bytes: 0 }
     }
     /// There is no record at all: a new cluster.
     pub fn is_empty(&self) -> bool {
@@ -176,9 +169,9 @@ pub fn replay(
             .map_or(next, |b| b.last_offset() + 1);
         replayed += bytes.len() as u64;
     }
-    let (written_by_kafka, directories) = (replay.written_by_kafka(), replay.directories().clone());
+    let directories = replay.directories().clone();
     let image = replay.finish().map_err(|e| cannot_serve(log_dir.path(), &e.to_string()))?;
-    Ok(ReplayedMetadata { image, written_by_kafka, directories, span, bytes: replayed })
+    Ok(ReplayedMetadata { image, directories, span, bytes: replayed })
 }
 
 impl MetadataStore {

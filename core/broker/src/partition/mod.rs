@@ -23,6 +23,7 @@ use wellhead_base::limits::DURABILITY_WAIT_MS_MAX;
 use wellhead_base::meter::Counter;
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{AppendError, AppendInfo, AppendOrigin, AppendResult, LogError, PartitionLog};
+use wellhead_record::EndTxnMarker;
 use wellhead_state::replica::Replica;
 
 /// An open partition.
@@ -103,6 +104,22 @@ impl Partition {
         clock: &dyn Clock,
     ) -> Result<AppendResult, AppendError> {
         self.append_as(self.leader_state(), batches, origin, clock)
+    }
+    /// Appends a transaction marker. Like acks=all, it needs `min.insync.replicas`.
+    pub fn append_marker(
+        &self,
+        marker: &TxnMarker,
+        clock: &dyn Clock,
+    ) -> Result<AppendResult, AppendError> {
+        let state = self.leader_state();
+        if state.is_leader() && !state.has_min_isr() {
+            return Err(AppendError {
+                code: Code::NOT_ENOUGH_REPLICAS,
+                message: "the ISR is smaller than min.insync.replicas".to_owned(),
+                record_errors: Vec::new(),
+            });
+        }
+        self.append_as(state, &mut marker.to_batch(clock.wall_ms()), marker.origin(), clock)
     }
     /// Appends only if this node still leads in `epoch`.
     pub(crate) fn append_in_epoch(
@@ -198,6 +215,33 @@ impl Partition {
                 return Err(Code::REQUEST_TIMED_OUT);
             }
         }
+    }
+}
+
+/// The end of a producer's transaction in one partition.
+#[derive(Debug, Clone, Copy)]
+pub struct TxnMarker {
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+    /// -1 for an administrator's abort.
+    pub coordinator_epoch: i32,
+    pub commit: bool,
+    /// Transaction protocol v2 (KIP-890): the epoch is above that of the transaction's batches.
+    pub v2: bool,
+    /// The marker is rejected unless the open transaction starts at this offset.
+    pub only_if_open_at: Option<i64>,
+}
+
+impl TxnMarker {
+    pub fn to_batch(self, now_ms: i64) -> Vec<u8> {
+        EndTxnMarker { commit: self.commit, coordinator_epoch: self.coordinator_epoch }.to_batch(
+            self.producer_id,
+            self.producer_epoch,
+            now_ms,
+        )
+    }
+    pub fn origin(self) -> AppendOrigin {
+        AppendOrigin::Marker { v2: self.v2, only_if_open_at: self.only_if_open_at }
     }
 }
 

@@ -8,7 +8,7 @@ use crate::task::waiters::Waiters;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
-use wellhead_log::PartitionLog;
+use wellhead_log::{LogEnds, PartitionLog};
 use wellhead_state::replica::{Replica, ReplicaEnds};
 
 /// The leader epoch, whether this node leads, and whether the ISR is large enough.
@@ -134,8 +134,7 @@ impl ReplicaState {
             Replica::Leader(leader) => {
                 // An unusable log has no valid end offsets.
                 if let Ok(e) = log.ends() {
-                    leader
-                        .on_log_advanced(ReplicaEnds { appended: e.appended, durable: e.durable });
+                    leader.on_log_advanced(replica_ends(e));
                 }
                 set_high_watermark(&log, leader.watermark())
             }
@@ -155,10 +154,12 @@ impl ReplicaState {
 
 /// Zero for an unusable log, which reports its error on the next read.
 pub(crate) fn log_ends(log: &PartitionLog) -> ReplicaEnds {
-    log.ends().map_or(ReplicaEnds::default(), |e| ReplicaEnds {
-        appended: e.appended,
-        durable: e.durable,
-    })
+    log.ends().map(replica_ends).unwrap_or_default()
+}
+
+pub(crate) fn replica_ends(ends: LogEnds) -> ReplicaEnds {
+    let LogEnds { appended, durable, unsynced_transaction } = ends;
+    ReplicaEnds { appended, durable, unsynced_transaction }
 }
 
 /// Returns whether the high watermark moved.

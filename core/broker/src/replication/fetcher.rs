@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::Code;
 use wellhead_log::AppendError;
-use wellhead_record::{BatchError, BatchRef, Batches};
+use wellhead_record::{BatchError, BatchRef};
 use wellhead_state::replica::EpochEnd;
 use wellhead_wire::views::FetchResponseView;
 use wellhead_wire::{DecodeError, Reader};
@@ -407,17 +407,6 @@ impl ReplicaFetcher {
         }
         self.context.throttle(key, records.len());
         let whole = appendable_range(records, requested.offset);
-        if self.context.is_kafka_broker(self.source.leader)
-            && has_transactions(&records[whole.clone()])
-        {
-            // This broker could not filter them for `read_committed` consumers.
-            let message = "they belong to transactions, which are not supported yet: keep this \
-                 partition on Apache Kafka"
-                .into();
-            let e =
-                AppendError { code: Code::INVALID_TXN_STATE, message, record_errors: Vec::new() };
-            return self.on_append_error(key, &partition, &e);
-        }
         let response = LeaderResponse {
             leader_epoch: requested.leader_epoch,
             diverges: fetched.diverges,
@@ -578,10 +567,6 @@ fn read(body: &[u8]) -> Result<(Code, i32, Vec<PartitionResponse>), DecodeError>
         }));
     }
     Ok((Code(response.error_code), response.session_id, fetched))
-}
-
-fn has_transactions(batches: &[u8]) -> bool {
-    Batches::new(batches).map_while(Result::ok).any(|b| b.is_transactional())
 }
 
 /// The complete batches that end at or after `offset`. Corrupt bytes are included, so that the log

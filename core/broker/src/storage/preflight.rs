@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tracing::dispatcher::{Dispatch, with_default};
 use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_base::{Code, Error, Result};
-use wellhead_log::preflight::{self, TransactionScan};
+use wellhead_log::preflight;
 use wellhead_log::{CommitMode, LogDir, LogDirOptions, LogError, OverlayDisk};
 use wellhead_quorum::{QUORUM_TOPIC, Quorum, QuorumDamage, is_initialized, under_repair};
 use wellhead_state::image::{ImageSettings, METADATA_TOPIC, MetadataImage};
@@ -97,9 +97,6 @@ pub fn check(
         )?;
         if metadata.is_empty() {
             check_is_empty(&dirs, log_dir, &**disk)?;
-        }
-        if metadata.written_by_kafka {
-            check_no_transactions(&dirs, &*shadow)?;
         }
         dirs.stray_duplicates(&*shadow, &metadata.image)?;
         dirs.set_kafka_dirs(&metadata.directories);
@@ -203,30 +200,6 @@ fn without_metadata(dir: &Path, what: &str, disk: &dyn Disk) -> Error {
         dir,
         &format!("{what}, but the cluster's metadata, {METADATA_TOPIC}-0, is missing. {advice}"),
     )
-}
-
-/// `read_committed` consumers need aborted and open transactions, which this broker does not track
-/// yet.
-fn check_no_transactions(dirs: &LogDirs, disk: &dyn Disk) -> Result<()> {
-    for dir in dirs.all() {
-        let Ok(log) = &dir.log else { continue };
-        for (topic, partition) in log.partitions_on_disk() {
-            let name = format!("{topic}-{partition}");
-            let reason = match preflight::transactions(disk, &dir.path.join(&name))? {
-                TransactionScan::None => continue,
-                TransactionScan::Aborted => {
-                    format!("{name} holds aborted transactions, which are not supported yet")
-                }
-                TransactionScan::Open { producer_id, first_offset } => format!(
-                    "{name} holds an open transaction of producer {producer_id} from offset \
-                     {first_offset} on, and transactions are not supported yet. Start Apache \
-                     Kafka on it again, let the transaction commit, and stop it"
-                ),
-            };
-            return Err(cannot_serve(&dir.path, &reason));
-        }
-    }
-    Ok(())
 }
 
 /// A directory that has lost its `meta.properties` is served under a new cluster id.

@@ -1,14 +1,16 @@
 //! Log compaction (Kafka's `LogCleaner`). The last record of each key is kept, and offsets never
 //! change. A tombstone stays for `delete.retention.ms` after its first compaction (the delete
 //! horizon, KIP-534). An idempotent producer's last batch stays, if necessary empty, to preserve
-//! its sequence.
+//! its sequence. Aborted records are removed and supersede nothing. A transaction marker expires
+//! like a tombstone once its transaction has no batches left.
 //!
-//! Only sealed, committed and durable segments are compacted. A group of them is written to
+//! Only sealed, stable and durable segments are compacted. A group of them is written to
 //! `.log.cleaned`, synced, and renamed to `.log.swap`, which is the commit point. After a crash,
 //! [`crate::state::load`] completes the swap. The recovery point is checkpointed first, so recovery
 //! never scans a compacted segment. Keys that do not fit the bounded map wait for the next run.
 
 use super::PartitionLog;
+use super::compact_producers::ProducerRetention;
 use crate::append::options_of;
 use crate::batch::{BatchHeader, CrcScan, HeaderScan, ScanError};
 use crate::config::LogConfig;
@@ -16,6 +18,7 @@ use crate::error::LogError;
 use crate::partition_dir::PartitionDir;
 use crate::segment::{IndexEntries, Segment, SegmentTimestamps, file_name};
 use crate::state::load::install_swap;
+use crate::txn_index::AbortedTxn;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -53,7 +56,7 @@ struct KeyOffsetMap {
     max: usize,
     /// Everything below this offset is in the map.
     end: i64,
-    /// Tombstones from this offset on stay, since a replica may not have them yet.
+    /// Tombstones and markers from this offset on stay, since a replica may not have them yet.
     keep_tombstones_from: i64,
 }
 impl KeyOffsetMap {
@@ -80,7 +83,7 @@ impl PartitionLog {
         self.compact_replica(now_ms, i64::MAX)
     }
 
-    /// The same, but no tombstone at or above `keep_tombstones_from` expires.
+    /// The same, but no tombstone or marker at or above `keep_tombstones_from` expires.
     pub fn compact_replica(
         &self,
         now_ms: i64,
@@ -100,24 +103,21 @@ impl PartitionLog {
         self.flush_to(plan.end)?;
         self.take_durable_snapshot()?;
         self.dir.checkpoint()?;
-        let map = KeyOffsetMap { keep_tombstones_from, ..self.map_keys(&plan)? };
-        let producers: HashMap<i64, i64> = {
-            let log = self.log()?;
-            log.producers()
-                .list()
-                .iter()
-                .filter_map(|a| Some((a.producer_id, log.producers().last_offset(a.producer_id)?)))
-                .collect()
-        };
+        let all = self.syncer.view().segments.clone();
+        let mut producers = ProducerRetention::new(self.log()?.producers(), &all);
+        drop(all);
+        let map = KeyOffsetMap { keep_tombstones_from, ..self.map_keys(&plan, &producers)? };
         let mut done =
             CompactionStats { ran: true, more: map.end < plan.end, ..CompactionStats::default() };
         let segments: Vec<_> =
             plan.cleanable.iter().filter(|s| s.base < map.end).cloned().collect();
         for group in groups(&segments, &config) {
-            match self.clean_group(group, &map, &producers, &config, now_ms, &mut done) {
+            match self.clean_group(group, &map, &mut producers, &config, now_ms, &mut done) {
                 Ok(removed) => done.records_removed += removed,
                 // Already reported. Skip this group and compact the others.
-                Err(LogError::Corrupt { .. }) if self.folder.writable().is_ok() => {}
+                Err(LogError::Corrupt { .. }) if self.folder.writable().is_ok() => {
+                    producers.saw_corruption = true;
+                }
                 Err(e) => return Err(e),
             }
         }
@@ -181,7 +181,7 @@ impl PartitionLog {
             };
             let young = config.min_compaction_lag_ms > 0
                 && times.max.0 > now_ms.saturating_sub(config.min_compaction_lag_ms);
-            if next > view.hw.offset || young {
+            if next > view.last_stable() || young {
                 break;
             }
             if next <= first_dirty {
@@ -202,7 +202,11 @@ impl PartitionLog {
     }
 
     /// Reads the keys of what was not compacted yet.
-    fn map_keys(&self, plan: &CompactionPlan) -> Result<KeyOffsetMap, LogError> {
+    fn map_keys(
+        &self,
+        plan: &CompactionPlan,
+        producers: &ProducerRetention,
+    ) -> Result<KeyOffsetMap, LogError> {
         let max = (self.folder.store.options.dedupe_buffer_bytes / ENTRY_BYTES).max(1_000);
         let mut map = KeyOffsetMap {
             hashers: [RandomState::new(), RandomState::new()],
@@ -223,7 +227,8 @@ impl PartitionLog {
                     Err(LogError::Corrupt { .. }) => break,
                     Err(e) => return Err(e),
                 };
-                if h.last_offset() < plan.first_dirty || h.is_control() {
+                let aborted = producers.is_aborted(&h) && !bugs::on(Bug::AbortedKeyCompacts);
+                if h.last_offset() < plan.first_dirty || h.is_control() || aborted {
                     continue;
                 }
                 let Some(batch) = batches.intact(pos, &h) else { continue };
@@ -262,7 +267,7 @@ impl PartitionLog {
         &self,
         group: &[Arc<Segment>],
         map: &KeyOffsetMap,
-        producers: &HashMap<i64, i64>,
+        producers: &mut ProducerRetention,
         config: &LogConfig,
         now_ms: i64,
         done: &mut CompactionStats,
@@ -286,12 +291,13 @@ impl PartitionLog {
             let mut batches = VerifiedBatches::new(&self.folder, s, &*input);
             while let Some((pos, h)) = batches.next()? {
                 let Some(batch) = batches.intact(pos, &h) else {
+                    producers.saw_corruption = true;
                     out.put(&batches.raw(pos, &h)?);
                     continue;
                 };
                 let mut keyless = 0;
                 let cleaned = clean_batch(
-                    &batch,
+                    (&h, &batch),
                     map,
                     producers,
                     now_ms,
@@ -333,7 +339,7 @@ impl PartitionLog {
         file.sync_data()
             .map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", &path, e)))?;
         drop(file);
-        self.swap(group, entries, now_ms)?;
+        self.swap(group, entries, producers.index_of(group), now_ms)?;
         Ok(removed)
     }
 
@@ -342,11 +348,12 @@ impl PartitionLog {
         &self,
         group: &[Arc<Segment>],
         entries: IndexEntries,
+        aborted: Vec<AbortedTxn>,
         now_ms: i64,
     ) -> Result<(), LogError> {
         let disk = &*self.folder.store.disk;
         let base = group[0].base;
-        let log = self.log()?;
+        let mut log = self.log()?;
         self.invalidate_journal(true)?;
         let (from, to) = (
             self.path().join(file_name(base, "log.cleaned")),
@@ -370,6 +377,8 @@ impl PartitionLog {
             // A half-done swap fails the partition; the next start completes it.
             .map_err(|e| self.folder.fail(e))?;
         segment.install_indexes(disk, entries);
+        segment.aborted.install(disk, aborted, &[]);
+        log.snapshot_outdated |= group.iter().any(|s| !s.aborted.entries().is_empty());
         if self.folder.store.options.mmap_indexes {
             segment.index.map_sealed();
             segment.time.map_sealed();
@@ -486,39 +495,49 @@ enum CleanedBatch {
 }
 
 fn clean_batch(
-    batch: &BatchRef<'_>,
+    (h, batch): (&BatchHeader, &BatchRef<'_>),
     map: &KeyOffsetMap,
-    producers: &HashMap<i64, i64>,
+    producers: &mut ProducerRetention,
     now_ms: i64,
     delete_retention_ms: i64,
     scratch: &mut Vec<u8>,
     keyless: &mut u64,
 ) -> Result<CleanedBatch, BatchError> {
-    if batch.is_control() || batch.is_transactional() || batch.base_offset() >= map.end {
+    let obsolete_marker =
+        producers.observe(h) || h.is_marker() && bugs::on(Bug::MarkerExpiresEarly);
+    // Readers need the run's last batch to reach its end (KAFKA-17076).
+    let needed =
+        producers.is_last_of_producer(h) || h.is_transactional() && h.next_offset() == map.end;
+    if h.base_offset >= map.end || h.is_control() && (needed || !obsolete_marker) {
         return Ok(CleanedBatch::Same);
     }
+    let aborted = producers.is_aborted(h);
     let horizon = batch.delete_horizon_ms();
     let expired =
         horizon.is_some_and(|h| now_ms >= h) && batch.last_offset() < map.keep_tombstones_from;
     let (mut kept, mut tombstones) = (0u64, false);
     let keep = |key: Option<&[u8]>, has_value: bool, offset: i64| {
+        if h.is_marker() {
+            return !expired;
+        }
         offset >= map.end
-            || key.is_some_and(|k| {
-                let newest = |last| {
-                    if bugs::on(Bug::CompactionDropsNewest) && offset == batch.last_offset() {
-                        offset > last
-                    } else {
-                        offset >= last
-                    }
-                };
-                map.last(k).is_none_or(newest) && (has_value || !expired)
-            })
+            || !aborted
+                && key.is_some_and(|k| {
+                    let newest = |last| {
+                        if bugs::on(Bug::CompactionDropsNewest) && offset == batch.last_offset() {
+                            offset > last
+                        } else {
+                            offset >= last
+                        }
+                    };
+                    map.last(k).is_none_or(newest) && (has_value || !expired)
+                })
     };
     for r in batch.records(scratch, DECOMPRESSED_BATCH_BYTES_MAX)? {
         let r = r?;
         if keep(r.key, r.value.is_some(), r.offset) {
             kept += 1;
-            tombstones |= r.value.is_none();
+            tombstones |= r.value.is_none() || h.is_marker();
         } else {
             *keyless += u64::from(r.key.is_none());
         }
@@ -526,13 +545,9 @@ fn clean_batch(
     let set_horizon = tombstones && horizon.is_none();
     if kept == batch.record_count() as u64 && !set_horizon {
         // An empty batch from an earlier run is dropped once its producer has written a newer one.
-        let needed = batch.record_count() > 0
-            || producers.get(&batch.producer_id()) == Some(&batch.last_offset());
-        return Ok(if needed { CleanedBatch::Same } else { CleanedBatch::Gone });
+        return Ok(if kept > 0 || needed { CleanedBatch::Same } else { CleanedBatch::Gone });
     }
-    let last_of_producer = batch.producer_id() >= 0
-        && producers.get(&batch.producer_id()) == Some(&batch.last_offset());
-    if kept == 0 && !last_of_producer {
+    if kept == 0 && !needed {
         return Ok(CleanedBatch::Gone);
     }
     let mut options = options_of(batch);

@@ -9,6 +9,7 @@
 //! - [`LogReader`]: lookups by offset and timestamp
 
 pub(crate) mod compact;
+mod compact_producers;
 mod read;
 pub(crate) mod repair;
 mod replica;
@@ -22,7 +23,7 @@ use crate::epochs::EpochEnd;
 use crate::error::{AppendError, LogError};
 use crate::offset_checkpoints::CheckpointEntry;
 use crate::partition_dir::PartitionDir;
-use crate::producers::ActiveProducer;
+use crate::producers::{ActiveProducer, VerificationGuard};
 use crate::queue::CommitQueue;
 use crate::read::LogReader;
 use crate::state::{LogState, load};
@@ -184,7 +185,8 @@ impl PartitionLog {
     /// Checks `batches` (one or more batches v2, nothing else), assigns their offsets and leader
     /// epoch in place, and writes them with one write. The records are visible and may be
     /// acknowledged (acks=all) once `high_watermark()` is past `last_offset`; under class `fsync`
-    /// the commit thread does that, under `page-cache` it is so on return.
+    /// the commit thread does that, under `page-cache` it is so on return, unless a transactional
+    /// batch awaits its sync.
     pub fn append(
         &self,
         batches: &mut [u8],
@@ -205,6 +207,17 @@ impl PartitionLog {
             self.syncer.notify(published);
         }
         Ok(appended)
+    }
+
+    /// The guard for a transaction's first batch, to be taken before the coordinator is asked. None
+    /// if the transaction is already open here. `base_sequence` is -1 for offset commits.
+    pub fn verification_guard(
+        &self,
+        producer_id: i64,
+        producer_epoch: i16,
+        base_sequence: i32,
+    ) -> Result<Option<VerificationGuard>, AppendError> {
+        self.log()?.verification_guard((producer_id, producer_epoch), base_sequence)
     }
 
     // ---- durability ----
@@ -231,7 +244,7 @@ impl PartitionLog {
     /// Durably snapshots the producer state before batches needed to rebuild it are removed.
     fn take_durable_snapshot(&self) -> Result<(), LogError> {
         let mut log = self.log()?;
-        let end = log.write_durable_snapshot(&self.folder)?;
+        let end = log.write_durable_snapshot(&self.syncer)?;
         drop(log);
         // The snapshot would be discarded if a power failure left a shorter log.
         self.flush_to(end)?;
@@ -252,9 +265,9 @@ impl PartitionLog {
     pub fn high_watermark(&self) -> i64 {
         self.offset(|v| v.hw.offset)
     }
-    /// The last stable offset: without transactions the high watermark.
+    /// The offset below which all transactions have ended; at most the high watermark.
     pub fn last_stable_offset(&self) -> i64 {
-        self.high_watermark()
+        self.offset(LogView::last_stable)
     }
     pub fn log_start_offset(&self) -> i64 {
         self.offset(|v| v.log_start)
@@ -263,12 +276,13 @@ impl PartitionLog {
     pub fn log_end_offset(&self) -> i64 {
         self.offset(|v| v.end.offset)
     }
-    /// All three at once, or why the log could not be loaded.
+    /// All offsets at once, or why the log could not be loaded.
     pub fn offsets(&self) -> Result<LogOffsets, LogError> {
         self.load()?;
         let v = self.syncer.view();
         Ok(LogOffsets {
             log_start: v.log_start,
+            last_stable: v.last_stable(),
             high_watermark: v.hw.offset,
             log_end: v.end.offset,
         })
@@ -294,6 +308,13 @@ impl PartitionLog {
     /// The idempotent producers that the log remembers, by id.
     pub fn active_producers(&self) -> Result<Vec<ActiveProducer>, LogError> {
         Ok(self.log()?.producers().list())
+    }
+    /// The producers whose transaction has no marker yet, oldest first. Does not load the log.
+    pub fn open_transactions(&self) -> Vec<ActiveProducer> {
+        if self.syncer.view().first_unstable.is_none() {
+            return Vec::new();
+        }
+        self.log().map(|log| log.producers().list_open()).unwrap_or_default()
     }
 
     // ---- truncation and removal ----

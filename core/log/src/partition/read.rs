@@ -11,6 +11,8 @@ use wellhead_record::HEADER_LEN;
 
 /// The retry limit for reads that race with a segment replacement.
 const ATTEMPTS: usize = 8;
+/// How many batches [`PartitionLog::time_at`] skips before it takes the next one.
+const SKIPPED_BATCHES_MAX: usize = 256;
 
 impl PartitionLog {
     /// Whole batches from the one that holds `offset`, as file ranges, up to `max_bytes`. With
@@ -43,9 +45,22 @@ impl PartitionLog {
         Err(last.into())
     }
 
-    /// The earliest time in the visible batch that holds `offset`, or the next one behind it; None
-    /// at the end. Reads its header alone.
-    pub fn time_at(&self, offset: i64) -> Result<Option<i64>, ReadError> {
+    /// The earliest time in the first visible batch from `offset` on that consumers deliver; None
+    /// if only markers and aborted or empty batches remain. Reads headers only.
+    pub fn time_at(&self, mut offset: i64) -> Result<Option<i64>, ReadError> {
+        for _ in 0..SKIPPED_BATCHES_MAX {
+            let Some(h) = self.header_at(offset)? else { return Ok(None) };
+            offset = h.next_offset();
+            let aborted = self.snapshot_view()?.aborted_between(h.base_offset, offset);
+            if !h.is_control() && h.record_count > 0 && aborted.iter().all(|a| a.0 != h.producer_id)
+            {
+                return Ok(Some(h.first_timestamp()));
+            }
+        }
+        Ok(self.header_at(offset)?.map(|h| h.first_timestamp()))
+    }
+
+    fn header_at(&self, offset: i64) -> Result<Option<BatchHeader>, ReadError> {
         let slice = self.read(offset, 1, ReadUpTo::HighWatermark, true)?;
         let Some(part) = slice.parts.first().filter(|p| p.len >= HEADER_LEN as u64) else {
             return Ok(None);
@@ -54,7 +69,7 @@ impl PartitionLog {
         part.file
             .read_exact_at(&mut header, part.position)
             .map_err(|e| LogError::io("reading a batch of", self.path(), e))?;
-        Ok(BatchHeader::parse(&header).map(|h| h.first_timestamp()))
+        Ok(BatchHeader::parse(&header))
     }
 
     /// The first visible record whose timestamp is at least `timestamp_ms`.

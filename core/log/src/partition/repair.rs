@@ -202,7 +202,7 @@ impl RepairPlan<'_> {
         }
         for (i, s) in self.segments.iter().enumerate().skip(prefix.segment).rev() {
             s.retire();
-            for suffix in ["index", "timeindex"] {
+            for suffix in ["index", "timeindex", "txnindex"] {
                 remove_if_exists(disk, &folder.join(file_name(s.base, suffix)))?;
             }
             if i > prefix.segment || prefix.bytes < s.size() {

@@ -1,5 +1,5 @@
-//! Retention by time and size, and DeleteRecords (KIP-107). Only whole segments below the high
-//! watermark are deleted; the log start offset may lie within a segment.
+//! Retention by time and size, and DeleteRecords (KIP-107). Only whole segments below the last
+//! stable offset are deleted; the log start offset may lie within a segment.
 
 use super::PartitionLog;
 use crate::config::LogConfig;
@@ -42,7 +42,7 @@ impl PartitionLog {
         for (i, s) in view.segments.iter().enumerate() {
             let sealed = i + 1 < view.segments.len();
             let next = view.segments.get(i + 1).map_or(log.end(), |n| n.base);
-            if next > view.hw.offset || s.size() == 0 && !sealed {
+            if next > view.last_stable() || s.size() == 0 && !sealed {
                 break;
             }
             let below_start = next <= view.log_start && sealed;

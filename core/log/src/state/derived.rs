@@ -6,28 +6,40 @@ use crate::checkpoint as names;
 use crate::error::LogError;
 use crate::files::replace;
 use crate::partition_dir::PartitionDir;
+use crate::producers::TxnIndexChecksums;
 use crate::segment::file_name;
 use crate::sync::Syncer;
 
 impl LogState {
-    /// Encodes the current producer state.
-    fn producers_now(&self, p: &PartitionDir) -> Vec<u8> {
-        self.producers.to_snapshot(p.store.clock.wall_ms(), p.config().producer_id_expiration_ms)
+    /// Encodes the current producer state, with the checksums of the transaction indexes.
+    fn producers_now(&self, syncer: &Syncer) -> Vec<u8> {
+        let (p, segments) = (syncer.folder(), syncer.view().segments.clone());
+        let all = segments.iter().map(|s| (s.base, s.aborted.checksum()));
+        let mut checksums: TxnIndexChecksums = all.filter(|(_, sum)| sum.count > 0).collect();
+        if checksums.is_empty() && self.producers.has_transactions() {
+            // Distinguishes "nothing aborted" from a snapshot that Kafka wrote.
+            checksums.entry(0).or_default();
+        }
+        let expiration_ms = p.config().producer_id_expiration_ms;
+        self.producers.to_snapshot(p.store.clock.wall_ms(), expiration_ms, &checksums)
     }
 
     /// Writes a producer snapshot at `offset`, and keeps the newest two and the newest durable one.
     /// It is not synced: if its CRC fails, loading falls back to an older one.
-    pub(super) fn take_snapshot(&mut self, p: &PartitionDir, offset: i64) {
+    pub(super) fn take_snapshot(&mut self, syncer: &Syncer, offset: i64) {
+        let p = syncer.folder();
         let disk = &*p.store.disk;
-        if self.snapshot_durable == Some(offset) {
+        let durable = self.snapshot_durable == Some(offset);
+        if durable && !self.snapshot_outdated {
             // An identical durable snapshot exists.
             return;
         }
         let path = p.path().join(file_name(offset, "snapshot"));
-        if let Err(e) = replace(disk, &path, &self.producers_now(p), false) {
+        if let Err(e) = replace(disk, &path, &self.producers_now(syncer), durable) {
             tracing::warn!("{e}");
             return;
         }
+        self.snapshot_outdated = false;
         if self.snapshots.last() != Some(&offset) {
             self.snapshots.push(offset);
         }
@@ -55,9 +67,9 @@ impl LogState {
     }
 
     /// Writes and syncs a producer snapshot, and returns its offset.
-    pub(crate) fn write_durable_snapshot(&mut self, p: &PartitionDir) -> Result<i64, LogError> {
-        let end = self.end;
-        let bytes = self.producers_now(p);
+    pub(crate) fn write_durable_snapshot(&mut self, syncer: &Syncer) -> Result<i64, LogError> {
+        let (p, end) = (syncer.folder(), self.end);
+        let bytes = self.producers_now(syncer);
         replace(&*p.store.disk, &p.path().join(file_name(end, "snapshot")), &bytes, true)?;
         if !self.snapshots.contains(&end) {
             self.snapshots.push(end);
@@ -78,9 +90,9 @@ impl LogState {
         }
         self.write_epochs(p)?;
         let end = self.end;
-        if self.snapshots.last().is_none_or(|&s| s < end) {
+        if self.snapshots.last().is_none_or(|&s| s < end) || self.snapshot_outdated {
             // So that a recovery replays producer state from here.
-            self.take_snapshot(p, end);
+            self.take_snapshot(syncer, end);
         }
         let active = syncer.view().segments.last().cloned();
         if let Some(active) = active
@@ -95,8 +107,8 @@ impl LogState {
     pub(crate) fn seal(&mut self, syncer: &Syncer) -> Result<i64, LogError> {
         let p = syncer.folder();
         let end = self.end;
-        if self.snapshots.last() != Some(&end) {
-            self.take_snapshot(p, end);
+        if self.snapshots.last() != Some(&end) || self.snapshot_outdated {
+            self.take_snapshot(syncer, end);
         }
         self.write_epochs(p)?;
         if let Some(active) = syncer.view().segments.last()

@@ -5,6 +5,7 @@
 //! disagree with the log.
 
 use super::LogState;
+use super::load_producers::load_producers;
 use crate::batch::{BatchHeader, HeaderScan};
 use crate::checkpoint as names;
 use crate::epochs::{EPOCHS_BYTES_MAX, LeaderEpochCache};
@@ -14,20 +15,12 @@ use crate::gap::{self, advice};
 use crate::marker;
 use crate::naming::is_partition_file;
 use crate::partition_dir::PartitionDir;
-use crate::producers::ProducerStateManager;
 use crate::recover;
 use crate::segment::{Segment, file_name, parse_name};
 use crate::view::{LogPos, LogView};
 use std::io;
 use std::sync::Arc;
-use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::OpenMode;
-
-/// A snapshot holds 46 bytes a producer; a larger one is damaged.
-const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
-/// How much of the log's tail is walked for the last batches of idempotent producers, which a
-/// snapshot does not hold all of.
-const REFILL_BYTES: u64 = 256 << 10;
 
 /// Loads the partition. Returns its state, its view and its durable offset.
 pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogError> {
@@ -135,7 +128,8 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
     let log_start = checkpointed_start.max(first).min(end);
     let active = segments.last().expect("at least one");
     let at = LogPos { offset: end, segment: active.base, pos: active.size() };
-    Ok((log, LogView { segments: Arc::new(segments), log_start, hw: at, end: at }, end))
+    let (segments, first_unstable) = (Arc::new(segments), log.producers.first_open_offset());
+    Ok((log, LogView { segments, log_start, first_unstable, hw: at, end: at }, end))
 }
 
 /// Reports first segments that are missing. A replica would pass its start on to its followers.
@@ -301,7 +295,7 @@ pub(crate) fn install_swap(p: &PartitionDir, base: i64, replaced: &[i64]) -> Res
             remove_if_exists(disk, &dir.join(file_name(b, suffix)))?;
         }
     }
-    for suffix in ["index", "timeindex"] {
+    for suffix in ["index", "timeindex", "txnindex"] {
         remove_if_exists(disk, &dir.join(file_name(base, suffix)))?;
     }
     let sync = || disk.sync_dir(dir).map_err(|e| LogError::io("syncing", dir, e));
@@ -420,70 +414,4 @@ fn load_epochs(
         }
     };
     Ok(start)
-}
-
-/// Producer state at the log end: the newest good snapshot, and the batches after it.
-pub(super) fn load_producers(
-    p: &PartitionDir,
-    log: &mut LogState,
-    segments: &[Arc<Segment>],
-) -> Result<(), LogError> {
-    let disk = &*p.store.disk;
-    let (mut at, mut producers) = (0, ProducerStateManager::default());
-    for &offset in log.snapshots.iter().rev() {
-        let path = p.path().join(file_name(offset, "snapshot"));
-        let bytes = read_derived(disk, &path, SNAPSHOT_BYTES_MAX)?;
-        if let Some(found) = bytes.as_deref().and_then(ProducerStateManager::from_snapshot) {
-            (at, producers) = (offset, found);
-            break;
-        }
-        tracing::warn!("{} is damaged and ignored", path.display());
-    }
-    replay(p, segments, at, |h| producers.update(h))?;
-    if !producers.is_empty() && at > 0 {
-        // Walk the tail for the batches that the snapshot does not name, so that a retry from
-        // before the stop is recognized.
-        let active = segments.last().expect("at least one");
-        let from = active.size().saturating_sub(REFILL_BYTES);
-        let file = active.log.open()?;
-        let boundary = active.boundary(&*file, 0, from, active.size())?.0;
-        let mut tail = ProducerStateManager::default();
-        let mut scan = HeaderScan::new(&*file, boundary, active.size(), active.base);
-        while let Some((_, h)) = scan.next().map_err(|e| active.scan_error(e))? {
-            tail.update(&h);
-        }
-        producers.refill(&tail);
-    }
-    log.producers =
-        if bugs::on(Bug::ProducersForgotten) { ProducerStateManager::default() } else { producers };
-    Ok(())
-}
-
-/// Walks the headers of all batches at or after `offset`.
-fn replay(
-    p: &PartitionDir,
-    segments: &[Arc<Segment>],
-    offset: i64,
-    mut f: impl FnMut(&BatchHeader),
-) -> Result<(), LogError> {
-    let (disk, interval) = (&*p.store.disk, p.config().index_interval_bytes);
-    for (i, s) in segments.iter().enumerate() {
-        if segments.get(i + 1).is_some_and(|next| next.base <= offset) || s.size() == 0 {
-            continue;
-        }
-        let file = s.log.open()?;
-        let from = if offset <= s.base {
-            0
-        } else {
-            match s.locate(disk, &*file, offset, s.size(), interval)? {
-                Some((pos, _)) => pos,
-                None => continue,
-            }
-        };
-        let mut scan = HeaderScan::new(&*file, from, s.size(), s.base);
-        while let Some((_, h)) = scan.next().map_err(|e| s.scan_error(e))? {
-            f(&h);
-        }
-    }
-    Ok(())
 }

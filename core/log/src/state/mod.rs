@@ -6,13 +6,14 @@
 
 mod derived;
 pub(crate) mod load;
+mod load_producers;
 mod roll;
 mod truncate;
 mod write;
 
 use crate::epochs::LeaderEpochCache;
 use crate::error::AppendError;
-use crate::producers::ProducerStateManager;
+use crate::producers::{ProducerStateManager, VerificationGuard};
 use crate::segment::Segment;
 use std::sync::Arc;
 use wellhead_base::Code;
@@ -36,6 +37,8 @@ pub(crate) struct LogState {
     snapshots: Vec<i64>,
     /// The one that must stay until there is a newer durable one: compaction relies on it.
     snapshot_durable: Option<i64>,
+    /// The newest snapshot does not match the transaction indexes, which were rebuilt or compacted.
+    pub(crate) snapshot_outdated: bool,
     /// Dropped segments whose files could not be removed yet, in offset order.
     leftovers: Vec<Arc<Segment>>,
 }
@@ -54,6 +57,13 @@ impl LogState {
     }
     pub(crate) fn producers(&self) -> &ProducerStateManager {
         &self.producers
+    }
+    pub(crate) fn verification_guard(
+        &mut self,
+        producer: (i64, i16),
+        sequence: i32,
+    ) -> Result<Option<VerificationGuard>, AppendError> {
+        self.producers.verification_guard(producer, sequence, self.fence)
     }
     pub(crate) fn expire_producers(&mut self, now_ms: i64, expiration_ms: i64) {
         self.producers.expire(now_ms, expiration_ms);

@@ -122,7 +122,7 @@ impl LogState {
             active.index.map_sealed();
             active.time.map_sealed();
         }
-        self.take_snapshot(p, base);
+        self.take_snapshot(syncer, base);
         let mut list = Vec::clone(&segments);
         list.push(Arc::new(new));
         syncer.on_roll();

@@ -3,7 +3,7 @@
 //! The caller has invalidated the partition's journal entries.
 
 use super::LogState;
-use super::load::load_producers;
+use super::load_producers::load_producers;
 use crate::epochs::LeaderEpochCache;
 use crate::error::LogError;
 use crate::files::{LogFile, remove_if_exists};
@@ -88,7 +88,7 @@ impl LogState {
         self.epochs_dirty |= self.epochs.truncate_end(end);
         load_producers(p, self, &keep)?;
         let at = LogPos { offset: end, segment: active.base, pos: active.size() };
-        syncer.install_truncated(Arc::new(keep), at);
+        syncer.install_truncated(Arc::new(keep), at, self.producers.first_open_offset());
         Ok(())
     }
 

@@ -1,7 +1,7 @@
-//! The locked part of an append: fence and sequence checks, offset assignment and the write.
+//! The locked part of an append: fence and producer checks, offset assignment and the write.
 
 use super::LogState;
-use crate::append::{self, AppendInfo, AppendOrigin, AppendResult, PreparedAppend};
+use crate::append::{self, AppendInfo, AppendOrigin, AppendResult, PreparedAppend, PreparedBatch};
 use crate::config::LogConfig;
 use crate::disk_full::append_error;
 use crate::error::{AppendError, LogError};
@@ -11,6 +11,7 @@ use crate::segment::Segment;
 use crate::sync::{PendingNotify, SegmentWrite, Syncer};
 use std::io;
 use std::sync::Arc;
+use wellhead_base::Code;
 
 impl LogState {
     /// Writes prepared batches. Unless they are duplicates, the caller must call [`Syncer::notify`]
@@ -25,26 +26,21 @@ impl LogState {
     ) -> Result<(AppendResult, Option<PendingNotify>), AppendError> {
         let p = syncer.folder();
         self.check_fence(info.leader_epoch)?;
-        if info.origin == AppendOrigin::Client {
-            match self.producers.check_sequences(prepared.batches.iter().map(|b| &b.header)) {
-                Ok(SequenceCheck::Append) => {}
-                Ok(SequenceCheck::Duplicate { base_offset, last_offset, timestamp }) => {
-                    let log_append_time = if config.log_append_time { timestamp } else { -1 };
-                    let log_start_offset = syncer.view().log_start;
-                    let leader_epoch = self.epochs.epoch_at(last_offset);
-                    let first = AppendResult {
-                        base_offset,
-                        last_offset,
-                        log_append_time,
-                        log_start_offset,
-                        duplicate: true,
-                        leader_epoch,
-                    };
-                    return Ok((first, None));
-                }
-                Err(e) => return Err(AppendError::new(e.code, e.message)),
-            }
+        if info.origin.is_client()
+            && let SequenceCheck::Duplicate { base_offset, last_offset, timestamp } =
+                self.producers.check_sequences(prepared.batches.iter().map(|b| &b.header))?
+        {
+            let first = AppendResult {
+                base_offset,
+                last_offset,
+                log_append_time: if config.log_append_time { timestamp } else { -1 },
+                log_start_offset: syncer.view().log_start,
+                duplicate: true,
+                leader_epoch: self.epochs.epoch_at(last_offset),
+            };
+            return Ok((first, None));
         }
+        self.check_transactions(&prepared.batches, info.origin)?;
         let next = append::assign_offsets(bytes, &mut prepared.batches, self.end, &info)?;
         let first = prepared.batches[0].header.base_offset;
         debug_assert_eq!(self.end, syncer.view().end.offset, "readers see the current log end");
@@ -70,6 +66,15 @@ impl LogState {
             segment.add_batch(&*p.store.disk, config.index_interval_bytes, pos, &b.header);
             pos += b.header.len;
             self.producers.update(&b.header);
+            if let Some(marker) = b.marker {
+                syncer.on_marker(b.header.base_offset, self.producers.first_open_offset());
+                if let Some(aborted) = self.producers.end_transaction(&b.header, marker) {
+                    segment.aborted.append(&*p.store.disk, aborted);
+                }
+                if !matches!(info.origin, AppendOrigin::Marker { v2: true, .. }) {
+                    self.producers.invalidate_guards(b.header.producer_id);
+                }
+            }
             self.epochs_dirty |= self.epochs.assign(b.header.leader_epoch, b.header.base_offset);
         }
         debug_assert_eq!(pos, at + bytes.len() as u64);
@@ -84,6 +89,7 @@ impl LogState {
             bytes,
             batches: &prepared.batches,
             next,
+            first_open: self.producers.first_open_offset(),
         };
         let published = syncer.publish(written, config, info.now_ms);
         let appended = AppendResult {
@@ -98,6 +104,40 @@ impl LogState {
                 .map_or(info.leader_epoch, |b| b.header.leader_epoch),
         };
         Ok((appended, Some(published)))
+    }
+
+    /// Checks transactional batches and markers. A follower accepts what its leader accepted.
+    fn check_transactions(
+        &self,
+        batches: &[PreparedBatch],
+        origin: AppendOrigin,
+    ) -> Result<(), AppendError> {
+        for PreparedBatch { header, marker, at } in
+            batches.iter().filter(|b| b.header.is_transactional())
+        {
+            match (origin, *marker) {
+                (AppendOrigin::Replication, _) => {}
+                (AppendOrigin::Marker { v2, only_if_open_at }, Some(marker)) => {
+                    self.producers.check_marker(header, marker, v2, only_if_open_at)?;
+                }
+                (
+                    AppendOrigin::TransactionalClient { guard, .. }
+                    | AppendOrigin::TransactionalCoordinator { guard },
+                    None,
+                ) => {
+                    guard.map_or(Ok(()), |guard| self.check_fence(guard.leader_epoch))?;
+                    self.producers.check_transactional(header, guard)?;
+                    if let (AppendOrigin::TransactionalClient { v2, .. }, 0) = (origin, at) {
+                        self.producers.check_first_sequence(header, v2)?;
+                    }
+                }
+                _ => {
+                    let message = "a transactional batch needs a producer with a transactional.id";
+                    return Err(AppendError::new(Code::INVALID_TXN_STATE, message));
+                }
+            }
+        }
+        Ok(())
     }
 }
 

@@ -12,7 +12,10 @@ fn a_partition_never_written_touches_no_file() {
     let f = Fixture::real();
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
-    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 0, high_watermark: 0, log_end: 0 });
+    assert_eq!(
+        p.offsets().unwrap(),
+        LogOffsets { log_start: 0, last_stable: 0, high_watermark: 0, log_end: 0 }
+    );
     assert!(p.read(0, 100, ReadUpTo::HighWatermark, true).unwrap().is_empty());
     assert_eq!(
         p.read(1, 100, ReadUpTo::HighWatermark, true).unwrap_err().code(),
@@ -44,7 +47,10 @@ fn records_become_visible_when_durable_and_are_read_back() {
     assert_eq!((a.base_offset, a.last_offset, a.duplicate, a.log_append_time), (0, 1, false, -1));
     let b = p.append(&mut batch(&["c"]), info()).unwrap();
     assert_eq!(b.base_offset, 2);
-    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 0, high_watermark: 0, log_end: 3 });
+    assert_eq!(
+        p.offsets().unwrap(),
+        LogOffsets { log_start: 0, last_stable: 0, high_watermark: 0, log_end: 3 }
+    );
     assert!(values(&p).is_empty());
     // Followers see it at once.
     assert!(!p.read(0, 1000, ReadUpTo::LogEnd, true).unwrap().is_empty());
@@ -58,7 +64,10 @@ fn records_become_visible_when_durable_and_are_read_back() {
     let dir = f.open();
     assert!(dir.was_clean());
     let p = log(&dir, LogConfig::default());
-    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 0, high_watermark: 3, log_end: 3 });
+    assert_eq!(
+        p.offsets().unwrap(),
+        LogOffsets { log_start: 0, last_stable: 3, high_watermark: 3, log_end: 3 }
+    );
     assert_eq!(values(&p), ["a", "b", "c"]);
     assert_eq!(p.append(&mut batch(&["d"]), info()).unwrap().base_offset, 3);
 }
@@ -417,7 +426,10 @@ fn truncation_cuts_records_epochs_and_producers() {
     p.flush().unwrap();
     p.truncate_to(20).unwrap();
     p.truncate_to(12).unwrap();
-    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 0, high_watermark: 12, log_end: 12 });
+    assert_eq!(
+        p.offsets().unwrap(),
+        LogOffsets { log_start: 0, last_stable: 12, high_watermark: 12, log_end: 12 }
+    );
     assert_eq!(p.latest_epoch(), Some(2));
     assert_eq!(values(&p).len(), 12);
     assert_eq!(
@@ -460,7 +472,7 @@ fn followers_keep_the_leaders_offsets() {
     p.flush().unwrap();
     assert_eq!(
         p.offsets().unwrap(),
-        LogOffsets { log_start: 0, high_watermark: 106, log_end: 106 }
+        LogOffsets { log_start: 0, last_stable: 106, high_watermark: 106, log_end: 106 }
     );
     assert_eq!(scan(&p).iter().map(|r| r.0).collect::<Vec<_>>(), [100, 105]);
 }

@@ -13,5 +13,6 @@ mod regressions;
 mod repair;
 mod replica;
 mod retention;
+mod transactions;
 mod util;
 mod validation;

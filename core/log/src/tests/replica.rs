@@ -62,7 +62,10 @@ fn reads_stop_at_the_high_watermark() {
         dir.commit_now().unwrap();
         assert_eq!((offsets(&p), scan(&p).len()), ((0, 0, 300), 0), "a sync alone shows nothing");
         if durability == Durability::Fsync {
-            assert_eq!(p.ends().unwrap(), LogEnds { appended: 300, durable: 300 });
+            assert_eq!(
+                p.ends().unwrap(),
+                LogEnds { appended: 300, durable: 300, unsynced_transaction: None }
+            );
         }
         // The first ones are looked up in the segments, the last ones are known.
         for cap in (0..=300).step_by(7).chain([250, 11, 300]) {
@@ -170,7 +173,10 @@ fn a_follower_restarts_at_the_leaders_log_start() {
         p.truncate_fully_and_start_at(1_000, 2).unwrap();
         assert_eq!(
             (offsets(&p), p.ends().unwrap()),
-            ((1_000, 1_000, 1_000), LogEnds { appended: 1_000, durable: 1_000 })
+            (
+                (1_000, 1_000, 1_000),
+                LogEnds { appended: 1_000, durable: 1_000, unsynced_transaction: None }
+            )
         );
         assert_eq!(
             (p.latest_epoch(), p.read(1_000, 100, ReadUpTo::LogEnd, true).unwrap().len()),

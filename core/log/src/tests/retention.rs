@@ -32,7 +32,12 @@ fn old_segments_go() {
         assert_eq!(done.segments_deleted, 10 - left, "retention {retention_ms}");
         assert_eq!(
             p.offsets().unwrap(),
-            LogOffsets { log_start: 10 - left as i64, high_watermark: 10, log_end: 10 }
+            LogOffsets {
+                log_start: 10 - left as i64,
+                last_stable: 10,
+                high_watermark: 10,
+                log_end: 10
+            }
         );
         assert_eq!(scan(&p).len(), left);
         let logs =
@@ -43,14 +48,20 @@ fn old_segments_go() {
     // Everything has expired: the log continues at its end in a new segment.
     let (f, dir, p) = ten(&LogConfig { retention_ms: hour, ..LogConfig::default() });
     assert_eq!(p.retain(NOW + 50 * hour).unwrap().segments_deleted, 10);
-    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 10, high_watermark: 10, log_end: 10 });
+    assert_eq!(
+        p.offsets().unwrap(),
+        LogOffsets { log_start: 10, last_stable: 10, high_watermark: 10, log_end: 10 }
+    );
     assert_eq!(p.size_bytes(), 0);
     assert_eq!(p.append(&mut at(NOW), info()).unwrap().base_offset, 10);
     p.flush().unwrap();
     drop((p, dir));
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
-    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 10, high_watermark: 11, log_end: 11 });
+    assert_eq!(
+        p.offsets().unwrap(),
+        LogOffsets { log_start: 10, last_stable: 11, high_watermark: 11, log_end: 11 }
+    );
     assert_eq!(
         p.read(9, 100, ReadUpTo::HighWatermark, true).unwrap_err().code(),
         Code::OFFSET_OUT_OF_RANGE
@@ -105,7 +116,10 @@ fn delete_records_moves_the_start_and_frees_whole_segments() {
     drop((p, dir));
     let dir = f.open();
     let p = log(&dir, LogConfig::default());
-    assert_eq!(p.offsets().unwrap(), LogOffsets { log_start: 10, high_watermark: 10, log_end: 10 });
+    assert_eq!(
+        p.offsets().unwrap(),
+        LogOffsets { log_start: 10, last_stable: 10, high_watermark: 10, log_end: 10 }
+    );
     dir.close().unwrap();
     drop((p, dir));
     let p = log(&f.open(), LogConfig::default());

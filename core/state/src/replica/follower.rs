@@ -67,10 +67,10 @@ impl Follower {
         self.matched.then_some(self.watermark)
     }
 
-    /// The next fetch offset, or None while records await their sync under `fsync`.
+    /// The next fetch offset, or None while records await a required sync.
     pub fn fetch_offset(&self, ends: ReplicaEnds) -> Option<i64> {
         let waits =
-            !self.page_cache && ends.durable < ends.appended && !bugs::on(Bug::FetchBeforeSync);
+            ends.acknowledged(self.page_cache) < ends.appended && !bugs::on(Bug::FetchBeforeSync);
         if !waits && bugs::check_invariants() {
             let safe = ends.acknowledged(self.page_cache);
             debug_assert!(ends.appended <= safe, "a fetch acknowledges unsynced records: {ends:?}");

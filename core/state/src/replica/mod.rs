@@ -2,7 +2,7 @@
 //! They decide the high watermark, ISR proposals and truncation.
 //!
 //! A replica acknowledges its synced offset under `fsync`, and its appended offset under
-//! `page-cache`. That is the only difference between the durability classes.
+//! `page-cache`. Transactional batches are acknowledged only when synced, in both classes.
 //!
 //! Roles and ISRs come only from the metadata log, even those that the leader proposed. So a
 //! replica never acts on an ISR without the config changes and elections that preceded it.
@@ -26,12 +26,14 @@ pub struct ReplicaEnds {
     pub appended: i64,
     /// The offset after the last record that is synced.
     pub durable: i64,
+    /// Set while a transactional batch or marker is unsynced. None lies below this offset.
+    pub unsynced_transaction: Option<i64>,
 }
 
 impl ReplicaEnds {
     /// The end offset that this replica may acknowledge.
     pub fn acknowledged(self, page_cache: bool) -> i64 {
-        if page_cache { self.appended } else { self.durable }
+        if page_cache { self.unsynced_transaction.unwrap_or(self.appended) } else { self.durable }
     }
 }
 

@@ -18,7 +18,7 @@ fn role(isr: &[i32], min_isr: usize) -> PartitionRole {
     }
 }
 fn ends(appended: i64, durable: i64) -> ReplicaEnds {
-    ReplicaEnds { appended, durable }
+    ReplicaEnds { appended, durable, unsynced_transaction: None }
 }
 /// A log of which all is of epoch 5.
 fn all_of_five(_: i32) -> EpochEnd {

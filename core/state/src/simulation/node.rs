@@ -26,7 +26,7 @@ impl Log {
         self.records.len() as i64
     }
     pub fn ends(&self) -> ReplicaEnds {
-        ReplicaEnds { appended: self.end(), durable: self.durable }
+        ReplicaEnds { appended: self.end(), durable: self.durable, unsynced_transaction: None }
     }
     pub fn begin_epoch(&mut self, epoch: i32) {
         if self.epochs.last().is_none_or(|(e, _)| *e < epoch) {

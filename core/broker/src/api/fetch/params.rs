@@ -11,7 +11,7 @@ use wellhead_wire::views::FetchRequestView;
 /// The first version in which consumers can fetch from followers (KIP-392).
 const ANY_REPLICA_FROM: i16 = 11;
 
-/// Without transactions, both levels read up to the high watermark.
+/// Whether a consumer reads up to the high watermark or the last stable offset (KIP-98).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum IsolationLevel {
     ReadUncommitted,
@@ -80,6 +80,10 @@ impl FetchParams {
 
     /// The end of what this fetch may read (Kafka's `FetchIsolation`).
     pub fn read_up_to(&self) -> ReadUpTo {
-        if self.follower.is_some() { ReadUpTo::LogEnd } else { ReadUpTo::HighWatermark }
+        match self.isolation {
+            _ if self.follower.is_some() => ReadUpTo::LogEnd,
+            IsolationLevel::ReadUncommitted => ReadUpTo::HighWatermark,
+            IsolationLevel::ReadCommitted => ReadUpTo::LastStable,
+        }
     }
 }

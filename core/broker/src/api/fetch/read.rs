@@ -25,6 +25,8 @@ pub(super) struct PartitionRead {
     pub header: PartitionHeader,
     pub records: Vec<Part>,
     pub len: usize,
+    /// The producer id and first offset of the aborted transactions among the records.
+    pub aborted: Vec<(i64, i64)>,
     /// A size limit held back further records.
     pub more: bool,
     /// The high watermark or log start offset is new to the follower.
@@ -41,6 +43,7 @@ pub(super) struct PartitionHeader {
     pub partition: i32,
     pub code: Code,
     pub high_watermark: i64,
+    pub last_stable: i64,
     pub log_start: i64,
     /// The last epoch that both logs share, and its end offset.
     pub diverging: Option<(i32, i64)>,
@@ -55,6 +58,7 @@ impl PartitionHeader {
             partition: e.partition,
             code,
             high_watermark: -1,
+            last_stable: -1,
             log_start: -1,
             diverging: None,
             preferred_replica: -1,
@@ -72,6 +76,7 @@ impl PartitionHeader {
         let offsets = partition.log.offsets().ok().filter(|_| follower || code.is_ok());
         offsets.map_or(header, |o| PartitionHeader {
             high_watermark: o.high_watermark,
+            last_stable: o.last_stable,
             log_start: o.log_start,
             ..header
         })
@@ -86,6 +91,7 @@ impl PartitionRead {
             header,
             records: Vec::new(),
             len: 0,
+            aborted: Vec::new(),
             more: false,
             offsets_changed: false,
             defer_error: false,
@@ -110,6 +116,7 @@ impl PartitionRead {
             slot: 0,
             header: PartitionHeader {
                 high_watermark,
+                last_stable: slice.last_stable,
                 log_start,
                 ..PartitionHeader::of(e, Code::NONE)
             },
@@ -117,6 +124,7 @@ impl PartitionRead {
                 .map(|r| Part::File { file: r.file, offset: r.position, len: r.len })
                 .collect(),
             len: len as usize,
+            aborted: slice.aborted,
             more: slice.more,
             offsets_changed: follower
                 && (high_watermark, log_start) != (e.high_watermark, e.log_start),
@@ -196,9 +204,7 @@ pub(super) fn read_partition(
         match handle.log.read(e.fetch_offset, max, params.read_up_to(), min_one) {
             // A new leader may have more records.
             Ok(slice)
-                if !follower
-                    && e.fetch_offset >= slice.high_watermark
-                    && node.is_self_fenced(&handle) =>
+                if !follower && slice.is_empty() && !slice.more && node.is_self_fenced(&handle) =>
             {
                 return PartitionRead {
                     defer_error: true,

@@ -34,6 +34,7 @@ pub(super) fn inline_short_reads(fetched: &mut [PartitionRead]) {
                 f.header = PartitionHeader {
                     code: Code::KAFKA_STORAGE_ERROR,
                     high_watermark: -1,
+                    last_stable: -1,
                     log_start: -1,
                     ..f.header
                 };
@@ -118,11 +119,10 @@ fn encode(
                 partition: h.partition,
                 error_code: h.code.get(),
                 high_watermark: h.high_watermark,
-                // Without transactions, the last stable offset is the high watermark.
-                last_stable_offset: h.high_watermark,
+                last_stable_offset: h.last_stable,
                 log_start_offset: h.log_start,
                 aborted: (isolation == IsolationLevel::ReadCommitted || unknown(h.code))
-                    .then_some(&[]),
+                    .then_some(&f.aborted),
                 diverging_epoch: h.diverging,
                 preferred_read_replica: h.preferred_replica,
                 current_leader: leader_hint.as_ref().map(|l| (l.leader, l.leader_epoch)),

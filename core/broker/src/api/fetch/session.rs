@@ -84,6 +84,7 @@ pub(super) fn retain_changed(
         at += 1;
         let h = &f.header;
         let notable = h.code != Code::NONE || h.diverging.is_some() || h.preferred_replica >= 0;
+        // The last stable offset moves only with the high watermark or the log start.
         let new = f.len > 0
             || notable
             || h.high_watermark != e.high_watermark

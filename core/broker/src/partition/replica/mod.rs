@@ -10,7 +10,7 @@ pub use crate::partition::replica_state::LeaderState;
 pub use leader_hint::LeaderHint;
 
 use crate::partition::Partition;
-use crate::partition::replica_state::{log_ends, set_high_watermark};
+use crate::partition::replica_state::{log_ends, replica_ends, set_high_watermark};
 use std::sync::atomic::Ordering;
 use wellhead_base::Code;
 use wellhead_base::bugs::{self, Bug};
@@ -18,7 +18,7 @@ use wellhead_log::{AppendError, LogError, PartitionLog};
 use wellhead_record::{BatchRef, Batches};
 use wellhead_state::image::PartitionRole;
 use wellhead_state::replica::{
-    EpochEnd, FollowerStep, IsrProposal, LogMatch, Replica, ReplicaEnds, ReplicaFetch,
+    EpochEnd, FollowerStep, IsrProposal, LogMatch, Replica, ReplicaFetch,
 };
 
 /// A follower's next fetch. The offset acknowledges all earlier records.
@@ -143,8 +143,7 @@ impl Partition {
         };
         let before = leader.watermark();
         // The follower may know of an append before its hook has run.
-        leader
-            .on_log_advanced(ReplicaEnds { appended: written.appended, durable: written.durable });
+        leader.on_log_advanced(replica_ends(written));
         leader.set_log_start(self.start_for_followers(self.log.log_start_offset()));
         let outcome = leader.fetch(now_ms, fetch, |_| ours)?;
         debug_assert!(leader.watermark() >= before, "a leader's high watermark moved back");

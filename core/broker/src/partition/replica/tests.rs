@@ -562,3 +562,57 @@ fn a_deletion_counts_once_the_isr_has_it_on_disk() {
     c.change(|r| r.isr = vec![1]);
     assert_eq!(c.leader().p().deleted_everywhere(2), Ok(false), "an eligible replica may lag");
 }
+
+#[test]
+fn a_page_cache_transaction_is_synced_by_the_isr_and_survives_failover() {
+    let mut c = Cluster::new(&[1, 2]);
+    for b in &c.brokers {
+        let durability = wellhead_log::Durability::PageCache;
+        b.p().log.set_config(LogConfig { durability, ..LogConfig::default() });
+    }
+    c.change(|r| r.page_cache = true);
+    let mut batch = BatchBuilder::new(BuilderOptions { transactional: true, ..Default::default() });
+    batch.set_producer(9, 0, 0);
+    batch.append(1, None, None, NO_HEADERS).unwrap();
+    let leader = c.leader().p();
+    let guard = leader.log.verification_guard(9, 0, 0).unwrap();
+    let origin = wellhead_log::AppendOrigin::TransactionalClient { guard, v2: true };
+    c.leader().produce("before").unwrap();
+    leader.append(&mut batch.finish().unwrap(), origin, &*c.clock).unwrap();
+    c.leader().produce("after").unwrap();
+    assert!(c.fetch(2, 1_000));
+    assert!(!c.fetch(2, 1_000), "the follower has not synced");
+    c.broker(2).sync();
+    assert!(c.fetch(2, 1_000));
+    assert_eq!(leader.log.high_watermark(), 1, "the leader has not synced");
+    c.settle();
+
+    let read = |b: &Broker| {
+        let slice = b.p().log.read(0, 1 << 20, ReadUpTo::LastStable, true).unwrap();
+        (slice.last_stable, slice.high_watermark, slice.aborted)
+    };
+    let abort = crate::partition::TxnMarker {
+        producer_id: 9,
+        producer_epoch: 1,
+        coordinator_epoch: 0,
+        commit: false,
+        v2: true,
+        only_if_open_at: None,
+    };
+    // The failover loses this marker, and the coordinator sends it again.
+    leader.append_marker(&abort, &*c.clock).unwrap();
+    c.elect(2);
+    c.leader().produce("later").unwrap();
+    c.settle();
+    for b in &c.brokers {
+        assert_eq!(read(b), (1, 4, vec![]));
+    }
+    c.leader().p().append_marker(&abort, &*c.clock).unwrap();
+    c.settle();
+    for b in &c.brokers {
+        assert_eq!(read(b), (5, 5, vec![(9, 1)]));
+    }
+    c.change(|r| r.isr = vec![2]);
+    let refused = c.leader().p().append_marker(&abort, &*c.clock).unwrap_err();
+    assert_eq!(refused.code, Code::NOT_ENOUGH_REPLICAS);
+}
