@@ -15,6 +15,7 @@ mod reassignments;
 mod scaling;
 mod security;
 mod topics;
+mod transactions;
 
 use crate::cluster::Cluster;
 use crate::config::Config;
@@ -33,6 +34,7 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+pub use transactions::{ProducerState, TransactionDescription, TransactionListing};
 use wellhead_base::{Code, Error, Result};
 
 #[deprecated(since = "0.3.0", note = "use `PartitionReassignment`")]
@@ -178,7 +180,7 @@ pub type Outcomes<T> = Vec<(String, Result<T>)>;
 /// How long after its timeout a call is cancelled, if it has not returned by itself.
 const GRACE: Duration = Duration::from_millis(500);
 
-/// Manages topics, configs, groups, ACLs and quotas. Clones share one client.
+/// Manages topics, configs, groups, transactions, ACLs and quotas. Clones share one client.
 #[derive(Clone)]
 pub struct Admin {
     inner: Arc<Inner>,

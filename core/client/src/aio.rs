@@ -5,6 +5,7 @@
 //! return is returned by the next call.
 
 mod admin;
+mod transaction;
 
 pub use admin::AsyncAdmin;
 

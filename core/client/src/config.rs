@@ -67,6 +67,17 @@ pub(crate) struct ProducerConfig {
     pub sticky_ms: i64,
     pub only_errors: bool,
     pub propagation_max_ms: i64,
+    pub transaction: Option<TransactionConfig>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct TransactionConfig {
+    pub id: Arc<str>,
+    pub timeout_ms: i32,
+    /// The highest transaction protocol to use.
+    pub version_max: i16,
+    /// How long a missing topic is retried. It fails the transaction well before that times out.
+    pub propagation_max_ms: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -242,13 +253,29 @@ impl Config {
         })
     }
 
-    pub fn producer(&self) -> Result<ProducerConfig> {
-        if !self.text("transactional.id").is_empty() {
-            return Err(Error::new(
-                Code::UNSUPPORTED_FEATURE,
-                "transactional.id: transactions are not supported",
-            ));
+    fn transaction(&self) -> Result<Option<TransactionConfig>> {
+        let (id, timeout_ms) = (self.text("transactional.id"), self.int("transaction.timeout.ms"));
+        if id.is_empty() {
+            return Ok(None);
         }
+        if i16::try_from(id.len()).is_err() {
+            return Err(Error::invalid_arg("transactional.id must have at most 32767 bytes"));
+        }
+        if self.is_set("message.timeout.ms") && self.int("message.timeout.ms") > timeout_ms {
+            return Err(Error::invalid_arg(format!(
+                "message.timeout.ms must not exceed transaction.timeout.ms={timeout_ms}"
+            )));
+        }
+        Ok(Some(TransactionConfig {
+            id: id.into(),
+            timeout_ms: timeout_ms as i32,
+            version_max: self.int("wellhead.transaction.version") as i16,
+            propagation_max_ms: self.int("topic.metadata.propagation.max.ms").min(timeout_ms / 2),
+        }))
+    }
+
+    pub fn producer(&self) -> Result<ProducerConfig> {
+        let transaction = self.transaction()?;
         let acks: i16 = self.text("acks").parse().expect("the table checked it");
         let retries = self.int("retries");
         let asked_in_flight = self.int("max.in.flight.requests.per.connection") as usize;
@@ -268,6 +295,10 @@ impl Config {
             return Err(Error::invalid_arg(format!("enable.idempotence=true needs {needs}")));
         }
         let idempotent = self.flag("enable.idempotence") && excluded.is_none();
+        if transaction.is_some() && !idempotent {
+            let needs = excluded.unwrap_or("enable.idempotence=true");
+            return Err(Error::invalid_arg(format!("transactional.id needs {needs}")));
+        }
         let in_flight_bound =
             if idempotent { 5 } else { wellhead_base::limits::IN_FLIGHT_PER_CONNECTION_MAX };
         let queue_bytes_max = if self.is_set("buffer.memory") {
@@ -278,7 +309,10 @@ impl Config {
         let records_max = self.int("queue.buffering.max.messages") as usize;
         let message_bytes_max = self.int("message.max.bytes") as usize;
         let mut linger: f64 = self.text("linger.ms").parse().expect("the table checked it");
-        let message_timeout_ms = self.int("message.timeout.ms");
+        let message_timeout_ms = match &transaction {
+            Some(t) if !self.is_set("message.timeout.ms") => i64::from(t.timeout_ms),
+            _ => self.int("message.timeout.ms"),
+        };
         if message_timeout_ms != 0 && message_timeout_ms as f64 <= linger {
             self.contradiction(
                 "message.timeout.ms",
@@ -298,7 +332,7 @@ impl Config {
             in_flight_max: asked_in_flight.min(in_flight_bound),
             retries: u32::try_from(retries).unwrap_or(u32::MAX),
             request_timeout_ms: self.int("request.timeout.ms") as i32,
-            message_timeout_ms: self.int("message.timeout.ms"),
+            message_timeout_ms,
             linger_us: (linger * 1000.0) as i64,
             batch_bytes: (self.int("batch.size") as usize).min(message_bytes_max),
             batch_records: self.int("batch.num.messages") as usize,
@@ -311,7 +345,10 @@ impl Config {
                 .expect("the table checked it"),
             sticky_ms: self.int("sticky.partitioning.linger.ms"),
             only_errors: self.flag("delivery.report.only.error"),
-            propagation_max_ms: self.int("topic.metadata.propagation.max.ms"),
+            propagation_max_ms: transaction
+                .as_ref()
+                .map_or(self.int("topic.metadata.propagation.max.ms"), |t| t.propagation_max_ms),
+            transaction,
         })
     }
 
@@ -427,11 +464,20 @@ mod tests {
     }
 
     #[test]
-    fn unsupported_features_are_rejected() {
-        for pair in [("transactional.id", "t"), ("group.protocol", "consumer")] {
-            let c = Config::read([pair]).and_then(|c| c.producer().and_then(|_| c.consumer()));
-            assert!(c.is_err(), "{pair:?}");
+    fn transactions_need_idempotence_and_bound_the_delivery_timeout() {
+        let with = |pair| Config::read([("transactional.id", "t"), pair]).unwrap().producer();
+        for pair in
+            [("acks", "1"), ("enable.idempotence", "false"), ("message.timeout.ms", "60001")]
+        {
+            assert!(with(pair).unwrap_err().message().contains(pair.0), "{pair:?}");
         }
+        let cfg = with(("transaction.timeout.ms", "4000")).unwrap();
+        assert_eq!((cfg.message_timeout_ms, cfg.propagation_max_ms), (4000, 2000));
+    }
+
+    #[test]
+    fn unsupported_features_are_rejected() {
+        assert!(Config::read([("group.protocol", "consumer")]).and_then(|c| c.consumer()).is_err());
         let mixed = Config::read([("partition.assignment.strategy", "range,cooperative-sticky")])
             .unwrap()
             .consumer();

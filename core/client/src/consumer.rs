@@ -25,6 +25,7 @@ mod session;
 mod state;
 mod subscription;
 
+pub use crate::types::GroupMetadata;
 pub use borrowed_batch::BorrowedBatch;
 pub use records::{RecordRef, RecordSet};
 pub use state::{Done, Ready};
@@ -72,15 +73,6 @@ pub enum Event {
         offsets: Vec<TopicPartitionOffset>,
     },
     Error(Error),
-}
-
-/// The consumer's group membership, as needed for transactional offset commits.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupMetadata {
-    pub group_id: String,
-    pub generation_id: i32,
-    pub member_id: String,
-    pub group_instance_id: Option<String>,
 }
 
 /// How long a dropped consumer tries to leave its group.

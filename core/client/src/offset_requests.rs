@@ -3,7 +3,7 @@
 //!
 //! Each function makes one attempt and returns per-partition results. The caller retries.
 
-use crate::cluster::{Cluster, RequestClass, Target};
+use crate::cluster::{Cluster, CoordinatorType, RequestClass, Target};
 use crate::types::{OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub(crate) struct Listed {
     pub leader_epoch: i32,
 }
 
-fn by_topic<T>(
+pub(crate) fn by_topic<T>(
     rows: impl IntoIterator<Item = (TopicPartition, T)>,
 ) -> BTreeMap<Arc<str>, Vec<(i32, T)>> {
     let mut out: BTreeMap<Arc<str>, Vec<(i32, T)>> = BTreeMap::new();
@@ -287,7 +287,7 @@ async fn fetch_chunk(
     require_stable: bool,
     timeout: Duration,
 ) -> Result<Vec<TopicPartitionOffset>> {
-    let node = cluster.coordinator(group, timeout).await?;
+    let node = cluster.coordinator(CoordinatorType::Group, group, timeout).await?;
     let named = partitions.map(|ps| by_topic(ps.iter().map(|p| (p.clone(), ()))));
     let indexes = |ps: &[(i32, ())]| ps.iter().map(|p| p.0).collect::<Vec<_>>();
     let make = |version: i16| {
@@ -326,6 +326,7 @@ async fn fetch_chunk(
     };
     let (_, r) = cluster
         .while_coordinator(
+            CoordinatorType::Group,
             group,
             node,
             cluster.call_with(
@@ -435,7 +436,7 @@ async fn commit_chunk(
     offsets: &[TopicPartitionOffset],
     timeout: Duration,
 ) -> Result<Vec<TopicPartitionOffset>> {
-    let node = cluster.coordinator(&committer.group, timeout).await?;
+    let node = cluster.coordinator(CoordinatorType::Group, &committer.group, timeout).await?;
     let topics = by_topic(offsets.iter().map(|o| (o.tp(), o))).into_iter().map(|(name, ps)| {
         OffsetCommitRequestTopic {
             name: name.to_string(),
@@ -461,6 +462,7 @@ async fn commit_chunk(
     };
     let (_, r) = cluster
         .while_coordinator(
+            CoordinatorType::Group,
             &committer.group,
             node,
             cluster.call_with(

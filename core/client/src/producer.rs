@@ -1,5 +1,6 @@
 //! The producer (Kafka's `KafkaProducer`). `accumulator` batches records per partition, `sender`
 //! decides what to send and retry, `driver` does the I/O, and `reports` queues delivery reports.
+//! `transaction` is the state machine behind the calls in `transaction_api`.
 
 mod accumulator;
 mod driver;
@@ -7,7 +8,13 @@ mod metrics;
 mod reports;
 mod sender;
 mod shared;
+mod shared_transaction;
 mod topic;
+mod transaction;
+mod transaction_api;
+
+pub(crate) use transaction::Call as TransactionCall;
+pub(crate) use transaction_api::send_offsets_call;
 
 use crate::cluster::Cluster;
 use crate::config::Config;
@@ -20,6 +27,7 @@ use metrics::ProducerMetrics;
 use parking_lot::Mutex;
 use reports::ReportQueue;
 use shared::ProducerCore;
+use shared_transaction::SharedTransaction;
 use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -110,7 +118,7 @@ pub struct Mark(i64);
 ///
 /// Call [`Self::flush`] or [`Self::close`] before exiting. A dropped producer keeps delivering for
 /// up to 10 seconds and logs any loss, but process exit does not wait for it unless you call
-/// [`flush_dropped_producers`].
+/// [`flush_dropped_producers`]. Closing or dropping a producer aborts its open transaction.
 #[derive(Clone)]
 pub struct Producer(Arc<Handle>);
 
@@ -132,7 +140,11 @@ impl Drop for Handle {
         if core.cluster.check_not_forked().is_err() {
             return; // a forked child: the tasks run in the parent
         }
-        if core.closing.load(Ordering::Acquire) || core.reports.outstanding() == 0 {
+        let finished = |core: &ProducerCore| {
+            core.closing.load(Ordering::Acquire)
+                || (core.abandon_transaction(Duration::ZERO) && core.reports.outstanding() == 0)
+        };
+        if finished(core) {
             core.stop();
             return;
         }
@@ -147,7 +159,7 @@ impl Drop for Handle {
         core.cluster.handle.clone().spawn(async move {
             let polls = DROP_FLUSH_TIMEOUT.as_millis() / DROP_POLL_INTERVAL.as_millis();
             for _ in 0..polls {
-                if core.reports.outstanding() == 0 || core.closing.load(Ordering::Acquire) {
+                if finished(&core) {
                     break;
                 }
                 tokio::time::sleep(DROP_POLL_INTERVAL).await;
@@ -178,6 +190,7 @@ pub fn flush_dropped_producers(timeout: Duration) -> usize {
     let until = Instant::now() + timeout;
     let mut lost = 0;
     for core in left {
+        core.abandon_transaction(until.saturating_duration_since(Instant::now()));
         lost +=
             core.reports.wait_settled(i64::MAX, until.saturating_duration_since(Instant::now()));
         core.stop();
@@ -207,12 +220,19 @@ impl Producer {
             record_bytes: cfg.message_bytes_max,
             codec: cfg.codec,
             level: cfg.level,
+            transactional: cfg.transaction.is_some(),
         };
+        let notify = Arc::new(Notify::new());
+        let transaction = cfg
+            .transaction
+            .clone()
+            .map(|cfg| Box::new(SharedTransaction::new(cfg, cluster.clone(), notify.clone())));
         let core = Arc::new(ProducerCore {
             limits,
             topics: Topics::default(),
             mailbox: Mutex::default(),
-            notify: Notify::new(),
+            notify,
+            transaction,
             reports: ReportQueue::new(cfg.queue_records_max, cfg.queue_bytes_max, cfg.only_errors)?,
             metrics: ProducerMetrics::default(),
             flushing: AtomicUsize::new(0),
@@ -233,7 +253,10 @@ impl Producer {
     ///   retry.
     /// - `MSG_SIZE_TOO_LARGE`: the record exceeds `message.max.bytes`.
     /// - `UNKNOWN_PARTITION`, `INVALID_ARG`: the record cannot be sent.
+    /// - `STATE`: the producer is closed, or is transactional and has no open transaction.
     /// - The fatal error, if one has stopped the producer.
+    ///
+    /// Any error but `QUEUE_FULL` also fails an open transaction.
     pub fn send(&self, record: &ProducerRecord<'_>) -> Result<()> {
         self.send_as_of(record, None)
     }
@@ -255,6 +278,21 @@ impl Producer {
     }
 
     fn send_as_of(&self, record: &ProducerRecord<'_>, wall_ms: Option<i64>) -> Result<()> {
+        let core = &*self.0.core;
+        let Some(transaction) = &core.transaction else { return self.append(record, wall_ms) };
+        transaction.check_open()?;
+        self.append(record, wall_ms).inspect_err(|e| {
+            if !matches!(e.code, Code::QUEUE_FULL | Code::STATE) {
+                self.fail_transaction(e.clone());
+            }
+            // A commit or abort may have seen this record as outstanding.
+            if transaction.check_open().is_err() {
+                core.notify.notify_one();
+            }
+        })
+    }
+
+    fn append(&self, record: &ProducerRecord<'_>, wall_ms: Option<i64>) -> Result<()> {
         let core = &*self.0.core;
         if core.closing.load(Ordering::Relaxed) {
             return Err(Error::new(Code::STATE, "the producer is closed"));
@@ -287,6 +325,11 @@ impl Producer {
     ) -> Result<()> {
         let core = &*self.0.core;
         core.reports.admit(size)?;
+        // Count first, then check. A commit closes the transaction first, then waits for all
+        // counted records. So a concurrent record is either rejected here or part of the commit.
+        if let Some(transaction) = &core.transaction {
+            transaction.check_open().inspect_err(|_| core.reports.undo_admit(size))?;
+        }
         let clock = &*core.cluster.clock;
         // A record with its own timestamp and partition needs no clock read.
         let wall = known_ms.or_else(|| (record.timestamp_ms == 0).then(|| clock.wall_ms()));
@@ -450,8 +493,14 @@ impl Producer {
     }
     /// Flushes up to `timeout`, then fails the rest and stops. Further sends return `STATE`.
     /// Reports may still be polled.
+    ///
+    /// An open transaction is aborted, unless its commit was already requested.
     pub fn close(&self, timeout: Duration) {
-        let _ = self.flush(timeout);
+        match self.transaction_timeout() {
+            // After its timeout, the coordinator aborts the transaction by itself.
+            Some(limit) => _ = self.0.core.abandon_transaction(timeout.min(limit)),
+            None => _ = self.flush(timeout),
+        }
         self.0.core.stop();
     }
     /// Sets the SASL PLAIN or SCRAM credentials for future connections.
@@ -465,6 +514,11 @@ impl Producer {
     /// Returns the producer's statistics and resets their windows. Does not block.
     pub fn stats(&self) -> Stats {
         self.0.core.stats()
+    }
+    /// [`Self::stats`] as librdkafka's JSON, with the transaction state. `wall_ms` is the time.
+    pub fn stats_json(&self, wall_ms: i64) -> String {
+        let transaction = self.shared_transaction().ok().map(SharedTransaction::stats);
+        self.stats().json_with("producer", wall_ms, transaction)
     }
     /// Returns the quota throttling events since the last call. Does not block.
     pub fn take_throttled(&self) -> Vec<Throttled> {

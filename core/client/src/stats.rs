@@ -428,6 +428,13 @@ pub struct GroupStats {
     pub assigned: usize,
 }
 
+/// A transactional producer's state.
+pub(crate) struct TransactionStats {
+    pub state: &'static str,
+    pub state_age: Duration,
+    pub open: bool,
+}
+
 /// An idempotent producer's id.
 #[derive(Clone, Copy, Debug)]
 pub struct ProducerIdStats {

@@ -76,6 +76,26 @@ impl TopicPartitionOffset {
     }
 }
 
+/// The consumer's group membership, as needed for transactional offset commits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupMetadata {
+    pub group_id: String,
+    pub generation_id: i32,
+    pub member_id: String,
+    pub group_instance_id: Option<String>,
+}
+impl GroupMetadata {
+    /// For a consumer that assigns its own partitions. Rebalances do not fence its commits.
+    pub fn new(group_id: impl Into<String>) -> Self {
+        Self {
+            group_id: group_id.into(),
+            generation_id: -1,
+            member_id: String::new(),
+            group_instance_id: None,
+        }
+    }
+}
+
 /// The source of a record's timestamp, with librdkafka's ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[repr(i32)]

@@ -2,7 +2,7 @@
 //!
 //! No request outlives the call, and an item with a final result is never requested again.
 
-use crate::cluster::{Cluster, RequestClass, Target};
+use crate::cluster::{Cluster, CoordinatorType, RequestClass, Target};
 use std::collections::HashMap;
 use std::future::Future;
 use std::hash::Hash;
@@ -51,6 +51,7 @@ pub(super) fn is_transient(code: Code) -> bool {
             | Code::UNKNOWN_LEADER_EPOCH
             | Code::OFFSET_NOT_AVAILABLE
             | Code::UNSTABLE_OFFSET_COMMIT
+            | Code::CONCURRENT_TRANSACTIONS
     )
 }
 
@@ -174,9 +175,41 @@ impl AdminCall {
         }
         Ok(())
     }
-    /// The broker that coordinates a group.
-    pub async fn coordinator(&self, group: &str) -> Result<i32> {
-        self.bounded(self.cluster.coordinator(group, self.remaining())).await
+    /// The broker that coordinates a group or transactional id.
+    pub async fn coordinator(&self, kind: CoordinatorType, key: &str) -> Result<i32> {
+        self.bounded(self.cluster.coordinator(kind, key, self.remaining())).await
+    }
+
+    /// Sends `request` to every broker, with retries. Returns the responses with their node ids,
+    /// and the errors of the brokers that failed.
+    pub async fn broadcast<R>(
+        &mut self,
+        request: R,
+        error_code: fn(&R::Response) -> i16,
+    ) -> Result<(Vec<(i32, R::Response)>, Vec<Error>)>
+    where
+        R: Request<Response: Send> + Clone + Send + Sync + 'static,
+    {
+        let metadata = self.retry(|call| async move { call.refresh_metadata(&[]).await }).await?;
+        let requests = metadata.brokers.into_iter().map(|b| {
+            let (mut call, request) = (self.clone(), request.clone());
+            async move {
+                let request = &request;
+                let response = call.retry(|call| async move {
+                    let r = call.request(Target::Node(b.id), |_| request.clone()).await?;
+                    outcome(error_code(&r), None).map(|()| r)
+                });
+                vec![(b.id, response.await)]
+            }
+        });
+        let (mut responses, mut errors) = (Vec::new(), Vec::new());
+        for (node, result) in concurrently(requests).await {
+            match result {
+                Ok(response) => responses.push((node, response)),
+                Err(e) => errors.push(Error::new(e.code, format!("broker {node}: {e}"))),
+            }
+        }
+        Ok((responses, errors))
     }
 
     /// Sleeps before a retry, or returns `TIMED_OUT` if no time remains for one.

@@ -5,7 +5,7 @@ use super::call::{
 };
 use super::{GroupDescription, GroupListing, MemberDescription, Outcomes};
 use crate::assignor::decode_assignment;
-use crate::cluster::{Cluster, Target};
+use crate::cluster::{Cluster, CoordinatorType, Target};
 use crate::offset_requests::{self, Committer};
 use crate::types::{BrokerMetadata, OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, HashMap};
@@ -32,45 +32,18 @@ pub(super) async fn list(
     states: Arc<[String]>,
     types: Arc<[String]>,
 ) -> Result<(Vec<GroupListing>, Vec<Error>)> {
-    let brokers = call
-        .retry(|call| async move { call.refresh_metadata(&[]).await.map(|m| m.brokers) })
-        .await?;
-    let requests = brokers.into_iter().map(|b| {
-        let (mut call, states, types) = (call.clone(), states.clone(), types.clone());
-        async move {
-            let requested = call.retry(|call| {
-                let request = ListGroupsRequest {
-                    states_filter: states.to_vec(),
-                    types_filter: types.to_vec(),
-                };
-                async move {
-                    let r = call.request(Target::Node(b.id), |_| request).await?;
-                    outcome(r.error_code, None).map(|()| r.groups)
-                }
-            });
-            match requested.await {
-                Ok(groups) => groups.into_iter().map(Ok).collect(),
-                Err(e) => {
-                    vec![Err(Error::new(e.code, format!("broker {}: {}", b.id, e.message())))]
-                }
-            }
-        }
-    });
-    let (mut groups, mut errors) = (BTreeMap::new(), Vec::new());
-    for row in concurrently(requests).await {
-        match row {
-            // A group whose coordinator is changing may be listed twice.
-            Ok(g) => {
-                let g = GroupListing {
-                    group_id: g.group_id,
-                    protocol_type: g.protocol_type,
-                    state: g.group_state,
-                    group_type: g.group_type,
-                };
-                groups.entry(g.group_id.clone()).or_insert(g);
-            }
-            Err(e) => errors.push(e),
-        }
+    let request =
+        ListGroupsRequest { states_filter: states.to_vec(), types_filter: types.to_vec() };
+    let (responses, errors) = call.broadcast(request, |r| r.error_code).await?;
+    let mut groups = BTreeMap::new();
+    for g in responses.into_iter().flat_map(|(_, r)| r.groups) {
+        // A group whose coordinator is changing may be listed twice.
+        groups.entry(g.group_id.clone()).or_insert(GroupListing {
+            group_id: g.group_id,
+            protocol_type: g.protocol_type,
+            state: g.group_state,
+            group_type: g.group_type,
+        });
     }
     Ok((groups.into_values().collect(), errors))
 }
@@ -89,40 +62,39 @@ pub(super) fn coordinator_error(cluster: &Cluster, group: &str, e: Error) -> Err
     e
 }
 
-/// Sends each group to its coordinator, and retries until all results are final.
-async fn by_coordinator<T, F>(
+/// Sends each group or transactional id to its coordinator, and retries until all are final.
+pub(super) async fn by_coordinator<T, F>(
     call: &mut AdminCall,
-    groups: &Arc<[String]>,
+    kind: CoordinatorType,
+    keys: &Arc<[String]>,
     request: impl Fn(AdminCall, i32, Arc<[String]>, Vec<usize>) -> F + Clone + Send + Sync,
 ) -> Result<Vec<Result<T>>>
 where
     T: Send + 'static,
     F: Future<Output = Vec<(usize, Result<T>)>> + Send + 'static,
 {
-    call.retry_items(groups.len(), |call, pending| {
-        let (groups, request) = (groups.clone(), request.clone());
+    call.retry_items(keys.len(), |call, pending| {
+        let (keys, request) = (keys.clone(), request.clone());
         async move {
             call.ensure_brokers().await?;
             let mut rows = Vec::new();
             let mut by_node: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
             for i in pending {
-                match call.coordinator(&groups[i]).await {
+                match call.coordinator(kind, &keys[i]).await {
                     Ok(node) => by_node.entry(node).or_default().push(i),
                     Err(e) => rows.push((i, Err(e))),
                 }
             }
             let requests = by_node.into_iter().flat_map(|(node, items)| {
-                let (call, request, groups) = (call.clone(), request.clone(), groups.clone());
+                let (call, request, keys) = (call.clone(), request.clone(), keys.clone());
                 weighted_chunks(&items, CLIENT_REQUEST_ELEMENTS_MAX, |_| 1)
                     .into_iter()
-                    .map(move |items| request(call.clone(), node, groups.clone(), items))
+                    .map(move |items| request(call.clone(), node, keys.clone(), items))
             });
             rows.extend(concurrently(requests).await);
             Ok(rows
                 .into_iter()
-                .map(|(i, row)| {
-                    (i, row.map_err(|e| coordinator_error(&call.cluster, &groups[i], e)))
-                })
+                .map(|(i, row)| (i, row.map_err(|e| coordinator_error(&call.cluster, &keys[i], e))))
                 .collect())
         }
     })
@@ -170,44 +142,54 @@ pub(super) async fn describe(
     mut call: AdminCall,
     groups: Arc<[String]>,
 ) -> Result<Outcomes<GroupDescription>> {
-    let response = by_coordinator(&mut call, &groups, |call, node, groups, items| async move {
-        let make = |version| DescribeGroupsRequest {
-            groups: items.iter().map(|&i| groups[i].clone()).collect(),
-            include_authorized_operations: version >= WITH_OPERATIONS,
-        };
-        match call.request(Target::Node(node), make).await {
-            Ok(r) => {
-                let coordinator = call
-                    .cluster
-                    .broker(node)
-                    .unwrap_or(BrokerMetadata { id: node, ..Default::default() });
-                let responses = r
-                    .groups
-                    .into_iter()
-                    .map(|g| (g.group_id.clone(), description(g, &coordinator)));
-                match_results(&items, |i| groups[i].clone(), responses)
+    let response = by_coordinator(
+        &mut call,
+        CoordinatorType::Group,
+        &groups,
+        |call, node, groups, items| async move {
+            let make = |version| DescribeGroupsRequest {
+                groups: items.iter().map(|&i| groups[i].clone()).collect(),
+                include_authorized_operations: version >= WITH_OPERATIONS,
+            };
+            match call.request(Target::Node(node), make).await {
+                Ok(r) => {
+                    let coordinator = call
+                        .cluster
+                        .broker(node)
+                        .unwrap_or(BrokerMetadata { id: node, ..Default::default() });
+                    let responses = r
+                        .groups
+                        .into_iter()
+                        .map(|g| (g.group_id.clone(), description(g, &coordinator)));
+                    match_results(&items, |i| groups[i].clone(), responses)
+                }
+                Err(e) => all_failed(&items, &e),
             }
-            Err(e) => all_failed(&items, &e),
-        }
-    });
+        },
+    );
     let response = response.await?;
     Ok(groups.iter().cloned().zip(response).collect())
 }
 
 pub(super) async fn delete(mut call: AdminCall, groups: Arc<[String]>) -> Result<Outcomes<()>> {
-    let gone = by_coordinator(&mut call, &groups, |call, node, groups, items| async move {
-        let make = |_| DeleteGroupsRequest {
-            groups_names: items.iter().map(|&i| groups[i].clone()).collect(),
-        };
-        match call.request(Target::Node(node), make).await {
-            Ok(r) => match_results(
-                &items,
-                |i| groups[i].clone(),
-                r.results.into_iter().map(|g| (g.group_id, outcome(g.error_code, None))),
-            ),
-            Err(e) => all_failed(&items, &e),
-        }
-    });
+    let gone = by_coordinator(
+        &mut call,
+        CoordinatorType::Group,
+        &groups,
+        |call, node, groups, items| async move {
+            let make = |_| DeleteGroupsRequest {
+                groups_names: items.iter().map(|&i| groups[i].clone()).collect(),
+            };
+            match call.request(Target::Node(node), make).await {
+                Ok(r) => match_results(
+                    &items,
+                    |i| groups[i].clone(),
+                    r.results.into_iter().map(|g| (g.group_id, outcome(g.error_code, None))),
+                ),
+                Err(e) => all_failed(&items, &e),
+            }
+        },
+    );
     let gone = gone.await?;
     Ok(groups.iter().cloned().zip(gone).collect())
 }
@@ -324,7 +306,7 @@ pub(super) async fn delete_offsets(
                     .collect();
                 let request = OffsetDeleteRequest { group_id: group.to_string(), topics };
                 let requested = async {
-                    let node = call.coordinator(&group).await?;
+                    let node = call.coordinator(CoordinatorType::Group, &group).await?;
                     let r = call.request(Target::Node(node), |_| request).await?;
                     outcome(r.error_code, None).map(|()| r.topics)
                 };

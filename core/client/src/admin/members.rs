@@ -3,7 +3,7 @@
 use super::call::outcome;
 use super::groups::coordinator_error;
 use super::{Admin, Outcomes, reject_duplicates};
-use crate::cluster::Target;
+use crate::cluster::{CoordinatorType, Target};
 use std::time::Duration;
 use wellhead_base::Result;
 use wellhead_wire::messages::LeaveGroupRequest;
@@ -22,7 +22,7 @@ impl Admin {
         let members: Vec<String> = members.iter().map(|m| (*m).to_owned()).collect();
         self.run("removing members of a group", timeout, |call| async move {
             call.ensure_brokers().await?;
-            let node = call.coordinator(&group).await?;
+            let node = call.coordinator(CoordinatorType::Group, &group).await?;
             let moved = |e| coordinator_error(&call.cluster, &group, e);
             let mut out = Vec::with_capacity(members.len());
             // One request per member: old brokers accept no more.

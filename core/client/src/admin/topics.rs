@@ -404,7 +404,7 @@ pub(super) async fn operations(
 }
 
 /// A partition's leader in the freshly updated cache.
-fn leader(call: &AdminCall, topic: &str, partition: i32) -> Result<i32> {
+pub(super) fn leader(call: &AdminCall, topic: &str, partition: i32) -> Result<i32> {
     match call.cluster.with_cache(|c| c.leader(topic, partition)) {
         Some(p) if p.leader >= 0 => Ok(p.leader),
         Some(_) => Err(Error::new(
@@ -421,12 +421,47 @@ fn leader(call: &AdminCall, topic: &str, partition: i32) -> Result<i32> {
 }
 
 /// A leader missing from the metadata is transient: it returns or is replaced.
-fn leader_error(e: Error) -> Error {
+pub(super) fn leader_error(e: Error) -> Error {
     if e.code == Code::UNKNOWN_BROKER {
         Error::new(Code::LEADER_NOT_AVAILABLE, e.message())
     } else {
         e
     }
+}
+
+/// Sends each partition to its leader, and retries until all results are final.
+pub(super) async fn by_leader<T, F>(
+    call: &mut AdminCall,
+    partitions: &[TopicPartition],
+    request: impl Fn(AdminCall, i32, Vec<usize>) -> F + Send + Sync,
+) -> Result<Vec<Result<T>>>
+where
+    T: Send + 'static,
+    F: Future<Output = Vec<(usize, Result<T>)>> + Send + 'static,
+{
+    let request = &request;
+    call.retry_items(partitions.len(), |call, pending| async move {
+        let mut names: Vec<&str> = pending.iter().map(|&i| &*partitions[i].topic).collect();
+        names.sort_unstable();
+        names.dedup();
+        call.refresh_metadata(&names).await?;
+        let (mut rows, mut requests) = (Vec::new(), Vec::new());
+        let mut by_node: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
+        for i in pending {
+            match leader(&call, &partitions[i].topic, partitions[i].partition) {
+                Ok(node) => by_node.entry(node).or_default().push(i),
+                Err(e) => rows.push((i, Err(e))),
+            }
+        }
+        for (node, items) in by_node {
+            for chunk in items.chunks(CLIENT_REQUEST_ELEMENTS_MAX) {
+                requests.push(request(call.clone(), node, chunk.to_vec()));
+            }
+        }
+        rows.extend(concurrently(requests).await);
+        Ok(rows)
+    })
+    .await
 }
 
 pub(super) async fn delete_records(
@@ -441,33 +476,9 @@ pub(super) async fn delete_records(
             o.offset
         )));
     }
-    let firsts = call
-        .retry_items(before.len(), |call, pending| {
-            let before = before.clone();
-            async move {
-                let mut names: Vec<&str> = pending.iter().map(|&i| &*before[i].topic).collect();
-                names.sort_unstable();
-                names.dedup();
-                call.refresh_metadata(&names).await?;
-                let mut rows = Vec::new();
-                let mut by_leader: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
-                for i in pending {
-                    match leader(&call, &before[i].topic, before[i].partition) {
-                        Ok(node) => by_leader.entry(node).or_default().push(i),
-                        Err(e) => rows.push((i, Err(e))),
-                    }
-                }
-                let requests = by_leader.into_iter().flat_map(|(node, items)| {
-                    let (call, before) = (call.clone(), before.clone());
-                    weighted_chunks(&items, CLIENT_REQUEST_ELEMENTS_MAX, |_| 1)
-                        .into_iter()
-                        .map(move |items| delete_at(call.clone(), node, before.clone(), items))
-                });
-                rows.extend(concurrently(requests).await);
-                Ok(rows)
-            }
-        })
-        .await?;
+    let partitions: Vec<_> = before.iter().map(TopicPartitionOffset::tp).collect();
+    let request = |call, node, items| delete_at(call, node, before.clone(), items);
+    let firsts = by_leader(&mut call, &partitions, request).await?;
     let row = |(o, first): (&TopicPartitionOffset, Result<i64>)| {
         let (offset, error) = match first {
             Ok(offset) => (offset, None),

@@ -3,7 +3,8 @@
 use crate::admin::{
     Acl, AclFilter, Admin, ClusterDescription, ConfigChange, ConfigEntry, ConfigResource,
     ConfigValue, DeletedAcls, GroupDescription, GroupListing, ListedOffset, NewTopic, OffsetSpec,
-    Outcomes, PartitionReassignment, Quota, ScramChange, ScramCredential, WantedState,
+    Outcomes, PartitionReassignment, ProducerState, Quota, ScramChange, ScramCredential,
+    TransactionDescription, TransactionListing, WantedState,
 };
 use crate::types::{Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
 use std::time::Duration;
@@ -206,6 +207,56 @@ impl AsyncAdmin {
     ) -> Result<Vec<(TopicPartition, Result<ListedOffset>)>> {
         let specs = specs.to_vec();
         self.call(move |a| a.list_offsets(&specs, read_committed, timeout)).await
+    }
+    /// Like [`Admin::list_transactions`].
+    pub async fn list_transactions(
+        &self,
+        states: &[&str],
+        producer_ids: &[i64],
+        min_duration: Option<Duration>,
+        timeout: Duration,
+    ) -> Result<(Vec<TransactionListing>, Vec<Error>)> {
+        let (states, ids) = (owned(states), producer_ids.to_vec());
+        self.call(move |a| a.list_transactions(&borrowed(&states), &ids, min_duration, timeout))
+            .await
+    }
+    /// Like [`Admin::describe_transactions`].
+    pub async fn describe_transactions(
+        &self,
+        ids: &[&str],
+        timeout: Duration,
+    ) -> Result<Outcomes<TransactionDescription>> {
+        let ids = owned(ids);
+        self.call(move |a| a.describe_transactions(&borrowed(&ids), timeout)).await
+    }
+    /// Like [`Admin::fence_producers`].
+    pub async fn fence_producers(&self, ids: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
+        let ids = owned(ids);
+        self.call(move |a| a.fence_producers(&borrowed(&ids), timeout)).await
+    }
+    /// Like [`Admin::describe_producers`].
+    pub async fn describe_producers(
+        &self,
+        partitions: &[TopicPartition],
+        timeout: Duration,
+    ) -> Result<Vec<(TopicPartition, Result<Vec<ProducerState>>)>> {
+        let partitions = partitions.to_vec();
+        self.call(move |a| a.describe_producers(&partitions, timeout)).await
+    }
+    /// Like [`Admin::abort_transaction`].
+    pub async fn abort_transaction(
+        &self,
+        partition: &TopicPartition,
+        producer_id: i64,
+        producer_epoch: i16,
+        coordinator_epoch: i32,
+        timeout: Duration,
+    ) -> Result<()> {
+        let tp = partition.clone();
+        self.call(move |a| {
+            a.abort_transaction(&tp, producer_id, producer_epoch, coordinator_epoch, timeout)
+        })
+        .await
     }
     /// Like [`Admin::remove_members`].
     pub async fn remove_members(

@@ -18,16 +18,25 @@ use wellhead_wire::{Api, ApiKey, Request};
 /// Our highest ApiVersions version. An older broker responds in version 0 with its own range.
 const API_VERSIONS: i16 = 4;
 
-/// The broker's supported APIs as (key, lowest version, highest version), sorted by key.
+/// What a broker supports, according to its ApiVersions response.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct BrokerApiVersions(Vec<(i16, i16, i16)>);
+pub(crate) struct BrokerApiVersions {
+    /// (key, lowest version, highest version), sorted by key.
+    apis: Vec<(i16, i16, i16)>,
+    /// The cluster's finalized `transaction.version`.
+    pub transaction_version: i16,
+}
 
 impl BrokerApiVersions {
     pub fn of(r: &ApiVersionsResponse) -> BrokerApiVersions {
         let mut v: Vec<_> =
             r.api_keys.iter().map(|k| (k.api_key, k.min_version, k.max_version)).collect();
         v.sort_unstable();
-        BrokerApiVersions(v)
+        let feature = r.finalized_features.iter().find(|f| f.name == "transaction.version");
+        BrokerApiVersions {
+            apis: v,
+            transaction_version: feature.map_or(0, |f| f.max_version_level),
+        }
     }
     /// The newest version that both sides serve, at most `max`.
     pub fn newest<R: Request>(&self, max: i16) -> Result<i16> {
@@ -38,10 +47,10 @@ impl BrokerApiVersions {
         let lacking = |what: String| {
             Err(Error::new(Code::UNSUPPORTED_FEATURE, format!("the broker {what} {}", api.name)))
         };
-        let Ok(i) = self.0.binary_search_by_key(&key, |v| v.0) else {
+        let Ok(i) = self.apis.binary_search_by_key(&key, |v| v.0) else {
             return lacking("does not support".into());
         };
-        let (_, low, high) = self.0[i];
+        let (_, low, high) = self.apis[i];
         let newest = api.max.min(high).min(max);
         if newest < low.max(api.clients_from) {
             lacking(format!("supports only versions {low} to {high} of"))

@@ -54,6 +54,13 @@ pub(crate) enum Target {
     Controller,
 }
 
+/// FindCoordinator's key type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum CoordinatorType {
+    Group = 0,
+    Transaction = 1,
+}
+
 /// After this long without a response, the client checks whether the coordinator has changed.
 const COORDINATOR_RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -65,7 +72,7 @@ pub(crate) enum RequestClass {
     Fetch,
     /// Fetches that must not wait for a pending long poll.
     ImmediateFetch,
-    /// Heartbeat, OffsetCommit, OffsetFetch, LeaveGroup.
+    /// Heartbeat, OffsetCommit, OffsetFetch, LeaveGroup, and a producer's transaction requests.
     Group,
     /// JoinGroup and SyncGroup wait for other members, and must not block commits or LeaveGroup.
     Join,
@@ -84,7 +91,7 @@ pub(crate) struct Cluster {
     cache: Mutex<MetadataCache>,
     pool: ConnectionPool,
     counters: Mutex<HashMap<Address, Arc<BrokerCounters>>>,
-    coordinators: Mutex<HashMap<String, i32>>,
+    coordinators: Mutex<HashMap<(CoordinatorType, String), i32>>,
     /// The id of the other cluster that was last warned about.
     foreign_cluster: Mutex<Option<String>>,
     correlation: AtomicI32,
@@ -549,14 +556,24 @@ impl Cluster {
 
     // --- coordinators ---
 
-    /// The coordinator of `group`, from the cache or from one lookup.
-    pub async fn coordinator(&self, group: &str, timeout: Duration) -> Result<i32> {
-        if let Some(&n) = self.coordinators.lock().get(group) {
+    /// The coordinator of a group or transactional id, from the cache or from one lookup.
+    pub async fn coordinator(
+        &self,
+        kind: CoordinatorType,
+        key: &str,
+        timeout: Duration,
+    ) -> Result<i32> {
+        if let Some(&n) = self.coordinators.lock().get(&(kind, key.to_owned())) {
             return Ok(n);
         }
-        self.find_coordinator(group, timeout).await
+        self.find_coordinator(kind, key, timeout).await
     }
-    async fn find_coordinator(&self, group: &str, timeout: Duration) -> Result<i32> {
+    async fn find_coordinator(
+        &self,
+        kind: CoordinatorType,
+        key: &str,
+        timeout: Duration,
+    ) -> Result<i32> {
         if self.cache.lock().addresses().is_empty() {
             // Fetch the broker list first, so that the coordinator's address suits the transport in
             // use.
@@ -565,12 +582,16 @@ impl Cluster {
         let request = |version| {
             if version >= 4 {
                 FindCoordinatorRequest {
-                    key_type: 0,
-                    coordinator_keys: vec![group.to_owned()],
+                    key_type: kind as i8,
+                    coordinator_keys: vec![key.to_owned()],
                     ..Default::default()
                 }
             } else {
-                FindCoordinatorRequest { key: group.to_owned(), key_type: 0, ..Default::default() }
+                FindCoordinatorRequest {
+                    key: key.to_owned(),
+                    key_type: kind as i8,
+                    ..Default::default()
+                }
             }
         };
         let (connection, r) = self.call_any(timeout.min(self.cfg.request_timeout), request).await?;
@@ -585,14 +606,15 @@ impl Cluster {
             });
         }
         self.cache.lock().add_node(&connection.address, node, &host, port);
-        self.coordinators.lock().insert(group.to_owned(), node);
+        self.coordinators.lock().insert((kind, key.to_owned()), node);
         Ok(node)
     }
-    /// Awaits a response while `node` remains the group's coordinator. A frozen or partitioned
+    /// Awaits a response while `node` remains the coordinator. A frozen or partitioned
     /// coordinator cannot report its own failover.
     pub async fn while_coordinator<T>(
         &self,
-        group: &str,
+        kind: CoordinatorType,
+        key: &str,
         node: i32,
         answer: impl Future<Output = Result<T>>,
     ) -> Result<T> {
@@ -606,16 +628,18 @@ impl Cluster {
             let timeout = self.cfg.request_timeout;
             tokio::select! {
                 outcome = &mut answer => return outcome,
-                found = self.find_coordinator(group, timeout) => if found.is_ok_and(|n| n != node) {
-                    tracing::debug!(group, node, "the group coordinator has changed");
+                found = self.find_coordinator(kind, key, timeout) => if found.is_ok_and(|n| n != node) {
+                    tracing::debug!(key, node, "the coordinator has changed");
                     return Err(Error::code(Code::NOT_COORDINATOR));
                 }
             }
         }
     }
     /// After NOT_COORDINATOR, or when the coordinator cannot be reached.
-    pub fn forget_coordinator(&self, group: &str) {
-        self.coordinators.lock().remove(group);
+    pub fn forget_coordinator(&self, key: &str) {
+        for kind in [CoordinatorType::Group, CoordinatorType::Transaction] {
+            self.coordinators.lock().remove(&(kind, key.to_owned()));
+        }
     }
     /// The broker with this id, as the metadata named it.
     pub fn broker(&self, node: i32) -> Option<BrokerMetadata> {

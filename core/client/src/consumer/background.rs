@@ -237,7 +237,7 @@ async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Off
             &inner.cluster,
             group,
             Some(&tps),
-            true,
+            inner.cfg.read_committed,
             inner.cluster.cfg.request_timeout,
         )
         .await

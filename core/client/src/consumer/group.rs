@@ -10,7 +10,7 @@ use super::inner::{Inner, lock};
 use super::membership::{GroupAction, Membership};
 use super::state::RevocationStep;
 use crate::assignor::{self, Assignor, Partition};
-use crate::cluster::{RequestClass, Target};
+use crate::cluster::{CoordinatorType, RequestClass, Target};
 use crate::offset_requests;
 use crate::types::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
@@ -186,7 +186,14 @@ impl GroupDriver {
     }
 
     async fn coordinator(&self) -> Result<i32> {
-        self.inner.cluster.coordinator(&self.group, self.inner.cluster.cfg.request_timeout).await
+        self.inner
+            .cluster
+            .coordinator(
+                CoordinatorType::Group,
+                &self.group,
+                self.inner.cluster.cfg.request_timeout,
+            )
+            .await
     }
 
     async fn join_and_sync(&mut self) -> Result<GroupAction> {
@@ -220,6 +227,7 @@ impl GroupDriver {
         };
         let timeout = Duration::from_millis(cfg.max_poll_interval_ms as u64) + JOIN_GRACE;
         let joined = cluster.while_coordinator(
+            CoordinatorType::Group,
             &self.group,
             node,
             cluster.call(Target::Node(node), RequestClass::Join, timeout, &request),
@@ -270,6 +278,7 @@ impl GroupDriver {
         };
         let r = cluster
             .while_coordinator(
+                CoordinatorType::Group,
                 &self.group,
                 node,
                 cluster.call(Target::Node(node), RequestClass::Join, timeout, &request),
@@ -476,6 +485,7 @@ impl GroupDriver {
         let cluster = &self.inner.cluster;
         let r = cluster
             .while_coordinator(
+                CoordinatorType::Group,
                 &self.group,
                 node,
                 cluster.call(Target::Node(node), RequestClass::Group, timeout, &request),
@@ -596,7 +606,7 @@ pub(super) async fn leave(inner: &Arc<Inner>, group: &str, why: &str) {
         return;
     }
     let send = async {
-        let node = inner.cluster.coordinator(group, LEAVE_TIMEOUT).await?;
+        let node = inner.cluster.coordinator(CoordinatorType::Group, group, LEAVE_TIMEOUT).await?;
         let make = |version: i16| {
             if version >= 3 {
                 let reason = (version >= 5).then(|| why.to_owned());

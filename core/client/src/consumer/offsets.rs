@@ -102,7 +102,8 @@ impl Consumer {
         }
         if some { Ok(()) } else { last }
     }
-    /// Fetches the group's committed offsets. A partition without one has `OFFSET_INVALID`.
+    /// Fetches the group's committed offsets. A partition without one has `OFFSET_INVALID`. With
+    /// `read_committed`, waits for open transactions that have offsets for these partitions.
     pub fn committed(
         &self,
         partitions: &[TopicPartition],
@@ -111,6 +112,7 @@ impl Consumer {
         let group = self.inner().committer()?.group;
         drop(self.lock_open()?);
         let (cluster, requested) = (self.inner().cluster.clone(), Arc::new(partitions.to_vec()));
+        let stable = self.inner().cfg.read_committed;
         let rows = self.inner().cluster.block_on(timeout, async move {
             background::with_retries(&cluster, timeout, |left| {
                 let (cluster, requested, group) =
@@ -121,9 +123,16 @@ impl Consumer {
                         let again = offset_requests::coordinator_moved(e.code) || e.retriable();
                         (e, again)
                     };
-                    offset_requests::fetch_committed(&cluster, &group, Some(&requested), true, left)
-                        .await
-                        .map_err(moved)
+                    let rows = offset_requests::fetch_committed(
+                        &cluster,
+                        &group,
+                        Some(&requested),
+                        stable,
+                        left,
+                    )
+                    .await
+                    .map_err(moved)?;
+                    check_stable(rows).map_err(|e| (e, true))
                 }
             })
             .await
@@ -136,7 +145,8 @@ impl Consumer {
             .map(|tp| rows.get(tp).cloned().unwrap_or_else(|| tp.at(OFFSET_INVALID)))
             .collect())
     }
-    /// One past the last record that `poll` returned; OFFSET_INVALID before the first.
+    /// One past the last record that `poll` returned, and past any transaction markers and aborted
+    /// records that it skipped; OFFSET_INVALID before the first.
     pub fn position(&self, partitions: &[TopicPartition]) -> Vec<TopicPartitionOffset> {
         let mut s = lock(self.inner());
         partitions.iter().map(|tp| tp.at(s.position(tp))).collect()
@@ -171,7 +181,8 @@ impl Consumer {
             .map_err(|e| cluster.without_bootstrap(e, Code::ALL_BROKERS_DOWN))
         })
     }
-    /// Fetches the low and high watermark from the leader.
+    /// Fetches the low and high watermark from the leader. With `read_committed`, the latter is
+    /// the last stable offset.
     pub fn query_watermarks(
         &self,
         partition: &TopicPartition,
@@ -246,6 +257,19 @@ impl Consumer {
         });
         requested.map_err(|e| self.inner().cluster.map_unreachable(e))
     }
+}
+
+/// Fails with the error for a timeout if a transaction has pending offsets (KIP-447).
+fn check_stable(rows: Vec<TopicPartitionOffset>) -> Result<Vec<TopicPartitionOffset>> {
+    let unstable = |e: &Error| e.code == Code::UNSTABLE_OFFSET_COMMIT;
+    let Some(row) = rows.iter().find(|r| r.error.as_ref().is_some_and(unstable)) else {
+        return Ok(rows);
+    };
+    let message = format!(
+        "{}: an open transaction has a pending offset (UNSTABLE_OFFSET_COMMIT); retry when it ends",
+        row.tp()
+    );
+    Err(Error::new(Code::TIMED_OUT, message))
 }
 
 /// librdkafka uses one code for a missing partition and a missing topic.

@@ -20,6 +20,7 @@ pub(crate) struct BatchLimits {
     pub record_bytes: usize,
     pub codec: Codec,
     pub level: i32,
+    pub transactional: bool,
 }
 
 /// A batch's producer id, epoch and base sequence number.
@@ -77,6 +78,7 @@ impl ProducerBatch {
         let mut builder = BatchBuilder::new(BuilderOptions {
             codec: limits.codec,
             level: limits.level,
+            transactional: limits.transactional,
             ..Default::default()
         });
         builder.reserve(like_bytes);
@@ -155,6 +157,7 @@ impl ProducerBatch {
             record_bytes: usize::MAX,
             codec,
             level,
+            transactional: whole.is_transactional(),
         };
         let mut parts: Vec<ProducerBatch> = Vec::new();
         let mut filled = 0;

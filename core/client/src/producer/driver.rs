@@ -1,13 +1,16 @@
 //! The producer's I/O task. It passes events to the `Sender` state machine and executes its
-//! effects. `topics` tracks metadata, and `produce` encodes requests.
+//! effects. `topics` tracks metadata, and `produce` and `transaction` encode requests.
 
 mod produce;
 mod topics;
+mod transaction;
 
 use super::DeliveryReport;
 use super::sender::{Effect, PartitionResponse, Sender};
 use super::shared::ProducerCore;
+use super::transaction::{Session, TransactionManager};
 use crate::cluster::{BrokerConnection, RequestClass, Target};
+use crate::types::OFFSET_INVALID;
 use bytes::Bytes;
 use produce::ProduceOutcome;
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -34,6 +37,7 @@ enum Completion {
     Response { node: i32, request: u64, outcome: Result<ProduceOutcome> },
     ProducerId(Result<(i64, i16)>),
     RequestMax(i32, Option<usize>),
+    Transaction(Result<Option<Session>>),
     Metadata(Vec<Arc<str>>, Result<()>),
 }
 
@@ -90,11 +94,13 @@ impl Driver {
             if self.core.closing.load(Ordering::Acquire) {
                 break;
             }
-            let mut next = self.poll_metadata(now);
+            let metadata_due = self.poll_metadata(now);
             let flushing = self.core.flushing.load(Ordering::Acquire) > 0;
-            let (effects, due) = self.sender.poll(now, flushing);
+            let committing = self.apply_transaction_state(now);
+            let (effects, due) = self.sender.poll(now, flushing || committing);
             let acted = self.perform(now, effects);
             self.publish_reports();
+            let transaction_due = self.poll_transaction(now);
             if flushing {
                 // Records sent at or after `now` may not be visible yet.
                 self.core.reports.settled_before(self.oldest_us().unwrap_or(now).min(now));
@@ -102,10 +108,7 @@ impl Driver {
             if acted {
                 continue; // an immediate completion (acks=0) may allow more sends
             }
-            next = match (next, due) {
-                (Some(a), Some(b)) => Some(a.min(b)),
-                (a, b) => a.or(b),
-            };
+            let next = [metadata_due, due, transaction_due].into_iter().flatten().min();
             let core = self.core.clone();
             let pause = next.map_or(Duration::from_secs(3600), |at| {
                 Duration::from_micros((at - now).max(0) as u64)
@@ -125,6 +128,9 @@ impl Driver {
         // accepted record must get a report.
         let gone = |code| Error::new(code, "the producer was closed");
         self.core.reports.close();
+        if let Some(transaction) = &self.core.transaction {
+            transaction.with(|m| m.on_fatal(gone(Code::STATE)));
+        }
         for _ in 0..LATE_RECORD_POLLS {
             let now = self.now_us();
             self.drain_mailbox(now);
@@ -185,10 +191,84 @@ impl Driver {
     }
 
     fn publish_reports(&mut self) {
+        // The transaction must know of a failure before the application or `drained` does.
+        self.with_transaction(|driver, manager| {
+            if let Some(e) = &driver.sender.fatal {
+                manager.on_fatal(e.clone());
+            }
+            for (r, _) in &driver.reports {
+                if let Some(e) = r.error.clone() {
+                    let e = e.at(r.topic.clone(), r.partition, OFFSET_INVALID);
+                    manager.on_record_failed(driver.now_us(), &e);
+                }
+            }
+        });
         if let Some(e) = &self.sender.fatal {
             self.core.fatal.lock().get_or_insert_with(|| e.clone());
         }
         self.core.reports.push(std::mem::take(&mut self.reports));
+    }
+
+    // --- transactions ---
+
+    /// Runs `f` if the producer is transactional, and publishes a resulting fatal error.
+    fn with_transaction<T>(
+        &mut self,
+        f: impl FnOnce(&mut Self, &mut TransactionManager) -> T,
+    ) -> Option<T> {
+        let core = self.core.transaction.is_some().then(|| self.core.clone())?;
+        core.transaction.as_ref()?.with(|manager| {
+            let result = f(self, manager);
+            if let Some(e) = manager.fatal_error()
+                && !core.closing.load(Ordering::Acquire)
+            {
+                core.fatal.lock().get_or_insert_with(|| e.clone());
+            }
+            Some(result)
+        })
+    }
+
+    /// Purges the records of a failed or aborted transaction. Returns whether to ignore the linger.
+    fn apply_transaction_state(&mut self, now: i64) -> bool {
+        let (purge_reason, flush) =
+            self.with_transaction(|_, m| (m.purge_reason(), m.needs_flush())).unwrap_or_default();
+        if let Some(reason) = purge_reason {
+            self.purge(now, true, false, &reason, &reason);
+        }
+        flush
+    }
+
+    /// Sends the transaction's next request. Returns the time of its next retry.
+    fn poll_transaction(&mut self, now: i64) -> Option<i64> {
+        let (request, retry_at) = self.with_transaction(|driver, manager| {
+            // Read under the lock, so after a commit has stopped further sends.
+            let drained = driver.core.reports.outstanding() == 0;
+            (manager.poll(now, &mut driver.sender, drained), manager.retry_at_us(now))
+        })?;
+        if let Some((session, request)) = request {
+            let (cluster, cfg) = (self.core.cluster.clone(), self.core.cfg.transaction.clone()?);
+            self.tasks.spawn(async move {
+                Completion::Transaction(transaction::send(&cluster, &cfg, session, &request).await)
+            });
+        }
+        retry_at
+    }
+
+    fn on_transaction_response(&mut self, now: i64, result: Result<Option<Session>>) {
+        match &result {
+            Ok(Some(s)) => self.core.metrics.set_producer_id(s.producer_id, s.epoch, now),
+            Ok(None) => {}
+            Err(e) => {
+                tracing::debug!(error = %e, "a transaction request failed");
+                if let Some(at) = e.location()
+                    && e.code == Code::UNKNOWN_TOPIC_OR_PART
+                    && self.topics.contains_key(&at.topic)
+                {
+                    self.stale.insert(at.topic.clone());
+                }
+            }
+        }
+        self.with_transaction(|driver, m| m.on_response(now, &mut driver.sender, result));
     }
 
     // --- effects ---
@@ -413,6 +493,7 @@ impl Driver {
                     Error::fatal(e.code, format!("cannot get a producer id: {}", e.message()));
                 self.sender.fatal.get_or_insert(fatal);
             }
+            Completion::Transaction(result) => self.on_transaction_response(now, result),
             Completion::RequestMax(node, max) => self.sender.on_request_max(node, max),
             Completion::Metadata(requested, outcome) => self.on_metadata(now, &requested, outcome),
         }

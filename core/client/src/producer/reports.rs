@@ -253,7 +253,7 @@ impl ReportQueue {
         self.wanted.store(wanted, Ordering::Relaxed);
     }
     pub fn outstanding(&self) -> usize {
-        self.outstanding.load(Ordering::Acquire)
+        self.outstanding.load(Ordering::SeqCst)
     }
     pub fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)

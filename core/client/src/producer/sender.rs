@@ -2,6 +2,7 @@
 //! events and the time, and returns effects. A sink is the state of one broker connection.
 //!
 //! `responses` handles results, `failover` unresponsive leaders, and `fail` expiry and purges.
+//! `transaction` holds batches back for the transaction state machine.
 //!
 //! Invariants:
 //! - A partition's batches are sent in order. After a retriable failure, nothing newer is sent
@@ -13,7 +14,8 @@
 //!   happens on a new topic, when the broker becomes leader between the two.
 //! - A batch keeps its sequence across retries. A partition gets a new producer id and restarts at
 //!   0 only if the batch cannot be in the log: after OUT_OF_ORDER_SEQUENCE_NUMBER for its oldest
-//!   batch, or UNKNOWN_PRODUCER_ID without an earlier ambiguous attempt.
+//!   batch, or UNKNOWN_PRODUCER_ID without an earlier ambiguous attempt. In a transaction the batch
+//!   fails instead, and the abort brings a new epoch.
 //! - A batch rejected as too large is split, keeping its sequence numbers (KIP-126). An oversize
 //!   record fails alone. If a large request breaks the connection, the broker's request size limit
 //!   is fetched and then enforced here.
@@ -25,6 +27,7 @@
 mod fail;
 mod failover;
 mod responses;
+mod transaction;
 
 use super::accumulator::{Accumulator, BatchReadiness, ProducerBatch, SenderProgress, Sequence};
 use super::{DeliveryReport, Persisted};
@@ -35,6 +38,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use transaction::TransactionGate;
 use wellhead_base::{Code, Error};
 
 /// The target request size. A larger batch is sent alone.
@@ -217,6 +221,8 @@ pub(crate) struct Sender {
     sinks: BTreeMap<i32, Sink>,
     ids: Option<ProducerIdentity>,
     ids_wanted: bool,
+    /// Set for a transactional producer, whose ids come from its coordinator.
+    gate: Option<TransactionGate>,
     next_request: u64,
     /// Where the last round ended, so that no partition is always last.
     cursor: usize,
@@ -230,6 +236,7 @@ impl Sender {
     pub fn new(cfg: ProducerConfig, backoff: Backoff) -> Sender {
         Sender {
             idempotent: cfg.idempotent,
+            gate: cfg.transaction.as_ref().map(|_| TransactionGate::default()),
             cfg,
             backoff,
             partitions: Vec::new(),
@@ -272,7 +279,8 @@ impl Sender {
     }
     /// Whether to request a producer id now. Returns true only once per request.
     pub fn needs_producer_id(&mut self) -> bool {
-        let wants = self.idempotent && self.ids.is_none() && !self.ids_wanted;
+        let wants =
+            self.idempotent && self.gate.is_none() && self.ids.is_none() && !self.ids_wanted;
         self.ids_wanted |= wants;
         wants
     }
@@ -451,6 +459,9 @@ impl Sender {
         if p.leader < 0 {
             return None;
         }
+        if self.gate.as_mut().is_some_and(|gate| !gate.admit(i)) {
+            return None;
+        }
         if idempotent {
             let has = p.ids;
             let usable = match (has, self.ids) {
@@ -460,7 +471,7 @@ impl Sender {
                 (_, None) => false,
             };
             if !usable {
-                if !self.ids_wanted {
+                if !self.ids_wanted && self.gate.is_none() {
                     self.ids_wanted = true;
                     out.push(Effect::InitProducerId);
                 }
@@ -503,7 +514,17 @@ impl Sender {
                 continue;
             };
             let sequence = if self.idempotent {
-                if p.renew || p.ids.is_none() {
+                if let Some(gate) = &mut self.gate {
+                    gate.wrote = true;
+                    if p.ids != self.ids {
+                        debug_assert!(batch.sequence.is_none(), "a batch outlived its transaction");
+                        // A broker that knows the producer id requires sequence 0 of a new epoch,
+                        // so in v2 the first batch of each transaction need not go alone.
+                        let id = |ids: Option<ProducerIdentity>| ids.map(|i| i.producer_id);
+                        p.known &= gate.v2 && id(p.ids) == id(self.ids);
+                        (p.ids, p.renew, p.next_sequence) = (self.ids, false, 0);
+                    }
+                } else if p.renew || p.ids.is_none() {
                     // Nothing is in flight, so the sequence can restart with this batch.
                     p.ids = self.ids;
                     (p.renew, p.known, p.next_sequence) = (false, false, 0);

@@ -3,6 +3,7 @@
 use super::accumulator::{Accumulator, BatchLimits};
 use super::metrics::ProducerMetrics;
 use super::reports::ReportQueue;
+use super::shared_transaction::SharedTransaction;
 use super::topic::{Partitioning, SharedMailbox, Topic, TopicState, Topics};
 use crate::cluster::Cluster;
 use crate::config::ProducerConfig;
@@ -10,6 +11,7 @@ use crate::stats::{PartitionStats, Stats, TopicStats};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 use tokio::sync::Notify;
 use wellhead_base::Error;
 
@@ -19,7 +21,9 @@ pub(crate) struct ProducerCore {
     pub limits: BatchLimits,
     pub topics: Topics,
     pub mailbox: SharedMailbox,
-    pub notify: Notify,
+    pub notify: Arc<Notify>,
+    /// Set with a `transactional.id`.
+    pub transaction: Option<Box<SharedTransaction>>,
     pub reports: ReportQueue,
     pub metrics: ProducerMetrics,
     /// The number of active flushes. While nonzero, the linger is ignored.
@@ -33,6 +37,10 @@ impl ProducerCore {
     pub fn stop(&self) {
         self.closing.store(true, Ordering::Release);
         self.notify.notify_one();
+    }
+    /// See `SharedTransaction::abandon`.
+    pub fn abandon_transaction(&self, timeout: Duration) -> bool {
+        self.transaction.as_ref().is_none_or(|t| t.abandon(timeout))
     }
     pub fn partitioning(&self) -> Partitioning<'_> {
         Partitioning {

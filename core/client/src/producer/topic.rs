@@ -348,6 +348,7 @@ mod tests {
             record_bytes: 1000,
             codec: wellhead_record::Codec::None,
             level: 0,
+            transactional: false,
         };
         let partitioning =
             Partitioning { partitioner: Partitioner::Random, sticky_ms: 10, limits: &limits };

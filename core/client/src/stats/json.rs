@@ -1,7 +1,9 @@
 //! Formats statistics as librdkafka's JSON (its STATISTICS.md), for exporters and dashboards. Keys
 //! that do not apply here have neutral values.
 
-use super::{BrokerStats, GroupStats, PartitionStats, ProducerIdStats, Stats, TopicStats};
+use super::{
+    BrokerStats, GroupStats, PartitionStats, ProducerIdStats, Stats, TopicStats, TransactionStats,
+};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -36,6 +38,15 @@ impl Stats {
     /// Formats the statistics as librdkafka's JSON. `kind` is "producer" or "consumer", and
     /// `wall_ms` is the current time.
     pub fn json(&self, kind: &str, wall_ms: i64) -> String {
+        self.json_with(kind, wall_ms, None)
+    }
+
+    pub(crate) fn json_with(
+        &self,
+        kind: &str,
+        wall_ms: i64,
+        transaction: Option<TransactionStats>,
+    ) -> String {
         let producer = kind == "producer";
         let mut out = String::with_capacity(4096 + 700 * self.partitions.len());
         let age = self.age.as_micros();
@@ -75,7 +86,8 @@ impl Stats {
             group(&mut out, g);
         }
         if let Some(id) = &self.producer_id {
-            producer_id(&mut out, id, self.age);
+            let unused = TransactionStats { state: "Init", state_age: self.age, open: false };
+            producer_id(&mut out, id, &transaction.unwrap_or(unused));
         }
         if let Some(e) = &self.fatal {
             let _ = write!(
@@ -313,16 +325,17 @@ fn group(out: &mut String, g: &GroupStats) {
     );
 }
 
-/// `age` is the client's.
-fn producer_id(out: &mut String, id: &ProducerIdStats, age: Duration) {
+fn producer_id(out: &mut String, id: &ProducerIdStats, transaction: &TransactionStats) {
     let _ = write!(
         out,
-        ",\"eos\":{{\"idemp_state\":\"{}\",\"idemp_stateage\":{},\"txn_state\":\"Init\",\
-         \"txn_stateage\":{},\"txn_may_enq\":false,\"producer_id\":{},\"producer_epoch\":{},\
+        ",\"eos\":{{\"idemp_state\":\"{}\",\"idemp_stateage\":{},\"txn_state\":\"{}\",\
+         \"txn_stateage\":{},\"txn_may_enq\":{},\"producer_id\":{},\"producer_epoch\":{},\
          \"epoch_cnt\":{}}}",
         if id.id < 0 { "RequestPID" } else { "Assigned" },
         id.age.as_millis(),
-        age.as_millis(),
+        transaction.state,
+        transaction.state_age.as_millis(),
+        transaction.open,
         id.id,
         id.epoch,
         id.count

@@ -177,7 +177,8 @@ impl ConsumerState {
             self.record_delivered(&fetch.tp, &head, cfg.auto_store.then_some(done));
             out.push(Event::Records(head));
         }
-        let store = (cfg.auto_store && delivered > 0).then_some(done);
+        // Also without records: a trailing marker would otherwise show as consumer lag forever.
+        let store = cfg.auto_store.then_some(done);
         self.put_back(fetch, store, Some((now_ms, cfg.fetch_error_backoff_ms)));
         delivered
     }

@@ -54,8 +54,8 @@ pub(super) fn encode(
         }
     }
     let by_id = topics.iter().all(|t| !t.1.is_zero());
-    let version =
-        connection.versions.newest::<ProduceRequest>(if by_id { i16::MAX } else { 12 })?;
+    let version_max = sender.produce_version_max().min(if by_id { i16::MAX } else { 12 });
+    let version = connection.versions.newest::<ProduceRequest>(version_max)?;
     let refused = |e: wellhead_wire::EncodeError| Error::new(Code::INVALID_ARG, e.to_string());
     let cluster = &core.cluster;
     let acks = core.cfg.acks;
@@ -63,7 +63,7 @@ pub(super) fn encode(
         version,
         cluster.correlation_id(),
         Some(&cluster.cfg.client_id),
-        None,
+        core.cfg.transaction.as_ref().map(|t| &*t.id),
         acks,
         timeout_ms,
         topics.len(),

@@ -129,6 +129,7 @@ impl Sender {
             // An earlier batch must be retried first.
             p.in_flight[at].retry = true;
         } else if sequence_lost
+            && self.gate.is_none()
             && !batch.part_of_ambiguous
             && (code == Code::OUT_OF_ORDER_SEQUENCE_NUMBER || !batch.ambiguous)
             && batch.renewals < RENEWALS_MAX

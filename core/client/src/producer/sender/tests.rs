@@ -44,6 +44,7 @@ impl Rig {
             record_bytes: cfg.message_bytes_max,
             codec: cfg.codec,
             level: cfg.level,
+            transactional: false,
         };
         let mut sender = Sender::new(cfg, Backoff { first_ms: 10, max_ms: 10 });
         for i in 0..partitions {
@@ -637,6 +638,7 @@ fn split_batches_release_the_original_queue_space() {
         record_bytes: 1 << 20,
         codec: wellhead_record::Codec::None,
         level: 0,
+        transactional: false,
     };
     let mut q = BatchQueue::default();
     for n in 0..7 {

@@ -1,0 +1,113 @@
+//! Classifies the errors of a transaction, and words them with the application's next step.
+
+use crate::config::TransactionConfig;
+use wellhead_base::{Code, Error};
+
+/// Whether a request is retried. Local codes are connection failures, except for a missing API.
+pub(super) fn is_transient(code: Code) -> bool {
+    code.retriable() || (code.is_local() && code != Code::UNSUPPORTED_FEATURE)
+}
+
+/// Whether an abort and a new epoch cure this error of EndTxn (KIP-360).
+pub(super) fn new_epoch_recovers(code: Code) -> bool {
+    matches!(
+        code,
+        Code::TRANSACTION_ABORTABLE | Code::INVALID_PRODUCER_ID_MAPPING | Code::UNKNOWN_PRODUCER_ID
+    )
+}
+
+fn is_fenced(code: Code) -> bool {
+    matches!(code, Code::PRODUCER_FENCED | Code::INVALID_PRODUCER_EPOCH)
+}
+
+/// Whether the error ends the producer, whichever request got it.
+pub(super) fn is_fatal(code: Code) -> bool {
+    is_fenced(code) || code == Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+}
+
+pub(super) fn abortable(what: &str, cause: &Error) -> Error {
+    let next = match cause.code {
+        Code::ILLEGAL_GENERATION | Code::UNKNOWN_MEMBER_ID | Code::STALE_MEMBER_EPOCH => {
+            "The group has rebalanced: abort the transaction, rewind the consumer to its committed \
+             offsets and poll again"
+        }
+        Code::FENCED_INSTANCE_ID => {
+            "Another consumer has the same group.instance.id: abort the transaction and close this \
+             consumer"
+        }
+        Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC_ID => {
+            "Abort the transaction, and create the topic before you retry"
+        }
+        _ => "Abort the transaction; the producer can then begin another",
+    };
+    let topic = cause.location().map(|l| format!(" (topic \"{}\")", l.topic)).unwrap_or_default();
+    let reason = cause.message().trim_end_matches('.');
+    let message = format!("the transaction failed because {what}{topic}: {reason}. {next}");
+    let error = Error::new(cause.code, message).into_abortable();
+    match cause.location() {
+        Some(l) => error.at(l.topic.clone(), l.partition, l.offset),
+        None => error,
+    }
+}
+
+/// `expired`: the transaction is older than its timeout. Brokers use the same codes for that as for
+/// a second producer, and some also INVALID_TXN_STATE (KAFKA-20785).
+pub(super) fn fatal(cfg: &TransactionConfig, cause: &Error, expired: bool) -> Error {
+    let (code, timeout_ms) = (cause.code, cfg.timeout_ms);
+    let (code, reason) = match code {
+        _ if expired && (is_fenced(code) || code == Code::INVALID_TXN_STATE) => (
+            Code::FENCED,
+            format!(
+                "the transaction was open for longer than transaction.timeout.ms={timeout_ms}, so \
+                 it was aborted and the producer fenced ({code}). Create a new producer, and \
+                 commit sooner or raise the timeout"
+            ),
+        ),
+        _ if is_fenced(code) => (
+            Code::FENCED,
+            format!(
+                "the producer was fenced by a newer producer with the same id, or by a transaction \
+                 timeout ({code}). Close it; producers that run at the same time need different ids"
+            ),
+        ),
+        Code::INVALID_TRANSACTION_TIMEOUT => (
+            code,
+            format!(
+                "transaction.timeout.ms={timeout_ms} exceeds the broker's \
+                 transaction.max.timeout.ms. Create a producer with a lower timeout"
+            ),
+        ),
+        Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => (
+            code,
+            "authorization failed. Allow this user to Write to the transactional id, then create a \
+             new producer"
+                .to_owned(),
+        ),
+        _ => (code, format!("{}. Close this producer", cause.message().trim_end_matches('.'))),
+    };
+    Error::fatal(code, format!("transactional.id \"{}\": {reason}", cfg.id))
+}
+
+pub(super) fn unknown_outcome(cause: &Error) -> Error {
+    let message = format!(
+        "{cause}. The last transaction may or may not be committed: check its offsets or records \
+         before you repeat it"
+    );
+    Error::fatal(cause.code, message)
+}
+
+/// `operation` conflicts with an earlier call that has not returned its result.
+pub(super) fn unfinished(operation: &str, earlier: &str) -> Error {
+    let message = format!(
+        "{operation} is not possible until {earlier} has returned its result: call {earlier} again \
+         if it timed out"
+    );
+    Error::new(Code::CONFLICT, message).into_retriable()
+}
+
+pub(super) fn still_running(call: &str, last_error: Option<&Error>) -> Error {
+    let cause = last_error.map(|e| format!(" (last error: {e})")).unwrap_or_default();
+    let message =
+        format!("{call} timed out{cause} and continues in the background: call it again to resume");
+    Error::new(Code::TIMED_OUT, message)
+}
