@@ -343,13 +343,19 @@ impl Consumer {
         lock(self.inner()).halted()
     }
 
-    /// None without a group.
+    /// The membership for `Producer::send_offsets_to_transaction`; None without a group. Call it
+    /// once per transaction, after reading the positions.
+    ///
+    /// If a rebalance took partitions away after records were polled, and the application did not
+    /// unassign them itself, the generation is -2 until the next poll. That fails the transaction.
     pub fn group_metadata(&self) -> Option<GroupMetadata> {
         let group_id = self.inner().cfg.group_id.clone()?;
         let m = self.inner().membership();
+        // In this order: a revocation precedes the generation that reassigns its partitions.
+        let stale = self.lock_open().is_ok_and(|mut s| s.check_stale(m.outside_generation()));
         Some(GroupMetadata {
             group_id,
-            generation_id: m.generation,
+            generation_id: if stale { GroupMetadata::STALE_GENERATION } else { m.generation },
             member_id: m.member_id,
             group_instance_id: self.inner().cfg.instance_id.clone(),
         })

@@ -85,6 +85,14 @@ pub struct GroupMetadata {
     pub group_instance_id: Option<String>,
 }
 impl GroupMetadata {
+    /// The generation of a consumer that has lost partitions whose records it may be processing.
+    /// Brokers would accept both its next generation and -1.
+    pub(crate) const STALE_GENERATION: i32 = -2;
+
+    pub(crate) fn is_stale(&self) -> bool {
+        self.generation_id == Self::STALE_GENERATION
+    }
+
     /// For a consumer that assigns its own partitions. Rebalances do not fence its commits.
     pub fn new(group_id: impl Into<String>) -> Self {
         Self {

@@ -1,6 +1,6 @@
 //! Admin calls for topics, partitions and records.
 
-use super::call::{AdminCall, all_failed, concurrently, match_results, outcome, weighted_chunks};
+use super::call::{AdminCall, all_failed, concurrently, match_results, outcome};
 use super::{ListedOffset, NewTopic, OffsetSpec, Outcomes};
 use crate::cluster::Target;
 use crate::offset_requests;

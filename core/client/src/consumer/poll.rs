@@ -243,6 +243,7 @@ impl Consumer {
         let inner = self.inner();
         let mut s = self.lock_open()?;
         s.mark_processed();
+        s.clear_reported_fence();
         s.polling += 1;
         if std::mem::take(&mut s.poll_timed_out) {
             inner.notify_tasks(); // rejoin the group

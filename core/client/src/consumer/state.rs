@@ -87,6 +87,7 @@ pub(crate) struct ConsumerState {
     withdrawn: BTreeSet<TopicPartition>,
     /// Partitions that were revoked before the application acknowledged it.
     revoked: BTreeSet<TopicPartition>,
+    fence: rebalance::TransactionFence,
     /// A rebalance waits for the application to assign or unassign.
     pub rebalance_pending: bool,
     pub rebalance_events: bool,

@@ -83,6 +83,8 @@ enum State {
     Flushing,
     /// EndTxn was sent, so the coordinator may have committed.
     Committing,
+    /// Like `Ready`, but a repeated commit succeeds.
+    Committed,
     Abortable(Error),
     Aborting,
     /// Like `Ready`, but a repeated abort succeeds.
@@ -158,9 +160,14 @@ impl TransactionManager {
             (Call::Init, State::Uninitialized) => {
                 (self.state, self.needs_epoch) = (State::Initializing, true);
             }
-            (Call::Begin, State::Ready | State::Aborted) => {
+            (Call::Begin, State::Ready | State::Committed | State::Aborted) => {
                 self.state = State::Open;
                 return Poll::Ready(Ok(()));
+            }
+            (Call::SendOffsets(sent), State::Open) if sent.group.is_stale() => {
+                let cause = Error::new(Code::ILLEGAL_GENERATION, "its partitions were revoked");
+                self.state = State::Abortable(errors::abortable("the consumer is fenced", &cause));
+                return self.call(call);
             }
             (Call::SendOffsets(offsets), State::Open) => match &self.offsets {
                 Some((sent, OffsetStep::Done)) if sent == offsets => return Poll::Ready(Ok(())),
@@ -180,7 +187,9 @@ impl TransactionManager {
             (Call::Init, State::Initializing | State::Aborting)
             | (Call::Commit, State::Flushing | State::Committing)
             | (Call::Abort, State::Aborting) => {}
-            (Call::Init, State::Ready | State::Aborted) | (Call::Abort, State::Aborted) => {
+            (Call::Init, State::Ready | State::Committed | State::Aborted)
+            | (Call::Commit, State::Committed)
+            | (Call::Abort, State::Aborted) => {
                 return Poll::Ready(Ok(()));
             }
             _ => return Poll::Ready(Err(self.rejection(call.name()))),
@@ -202,7 +211,7 @@ impl TransactionManager {
         match &self.state {
             State::Fatal(e) | State::Abortable(e) => e.clone(),
             State::Uninitialized => invalid("call init_transactions first"),
-            State::Ready | State::Aborted => {
+            State::Ready | State::Committed | State::Aborted => {
                 invalid("no transaction is open; call begin_transaction first")
             }
             State::Open => invalid("a transaction is open; commit or abort it first"),
@@ -236,7 +245,7 @@ impl TransactionManager {
     }
     /// Whether the state leaves nothing for the driver to do.
     pub fn is_idle(&self) -> bool {
-        matches!(self.state, State::Ready | State::Aborted | State::Open)
+        matches!(self.state, State::Ready | State::Committed | State::Aborted | State::Open)
             && !self.has_pending_offsets()
     }
     /// Whether a commit or abort is in progress.
@@ -269,7 +278,7 @@ impl TransactionManager {
         match self.state {
             State::Uninitialized => "Init",
             State::Initializing => "WaitPID",
-            State::Ready | State::Aborted => "Ready",
+            State::Ready | State::Committed | State::Aborted => "Ready",
             State::Open => "InTransaction",
             State::Flushing => "BeginCommit",
             State::Committing => "CommittingTransaction",
@@ -385,7 +394,7 @@ impl TransactionManager {
     fn complete(&mut self, sender: &mut Sender) {
         debug_assert!(self.is_ending(), "{:?}", self.state);
         self.unreported_commit = !matches!(self.state, State::Aborting);
-        self.state = if self.unreported_commit { State::Ready } else { State::Aborted };
+        self.state = if self.unreported_commit { State::Committed } else { State::Aborted };
         (self.started_us, self.offsets) = (None, None);
         sender.on_transaction_end(self.needs_epoch);
     }

@@ -53,7 +53,7 @@ impl Producer {
     /// Commits a consumer's offsets as part of the transaction. Each is the offset of the next
     /// record to read; negative ones are ignored. Queued records are sent at the same time.
     ///
-    /// `group` comes from `Consumer::group_metadata`. The consumer needs `enable.auto.commit=false`.
+    /// `group` comes from `Consumer::group_metadata`. Disable `enable.auto.commit` there.
     pub fn send_offsets_to_transaction(
         &self,
         offsets: &[TopicPartitionOffset],
@@ -122,12 +122,13 @@ impl Drop for AbortOnDrop<'_> {
     }
 }
 
-/// None if there is nothing to commit.
+/// None if there is nothing to commit. A consumer that lost its partitions has no positions, which
+/// must fail the transaction.
 pub(crate) fn send_offsets_call(
     offsets: &[TopicPartitionOffset],
     group: &GroupMetadata,
 ) -> Option<Call> {
     let offsets: Vec<_> = offsets.iter().filter(|o| o.offset >= 0).cloned().collect();
-    (!offsets.is_empty())
+    (!offsets.is_empty() || group.is_stale())
         .then(|| Call::SendOffsets(Arc::new(GroupOffsets { group: group.clone(), offsets })))
 }

@@ -33,6 +33,17 @@ pub(super) struct Revocation {
     until_ms: i64,
 }
 
+/// Keeps a transaction from committing the results of records whose partitions were revoked in the
+/// background. Their next owner, which may be this consumer, reads those records again.
+#[derive(Debug, Default)]
+pub(super) struct TransactionFence {
+    /// `ConsumerState::delivered` when the application last read its group metadata.
+    delivered: u64,
+    raised: bool,
+    /// The application has seen the fence or the revocation.
+    reported: bool,
+}
+
 /// The next step of a revocation.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum RevocationStep {
@@ -68,6 +79,20 @@ impl ConsumerState {
         self.losses += u64::from(lost);
         let until_ms = now_ms + cfg.max_poll_interval_ms;
         self.revocation = Some(Revocation { partitions, lost, stage: Stage::Notified, until_ms });
+    }
+
+    /// Whether a transaction must not commit this consumer's offsets.
+    pub fn check_stale(&mut self, outside_generation: bool) -> bool {
+        self.end_leases();
+        (self.fence.delivered, self.fence.reported) = (self.delivered, true);
+        let removed = outside_generation
+            && !self.subscription.topics.is_empty()
+            && (self.expelled || !self.cursors.is_empty());
+        !self.auto_commit && (self.fence.raised || removed)
+    }
+    /// Called at each poll.
+    pub fn clear_reported_fence(&mut self) {
+        self.fence.raised &= !self.fence.reported;
     }
 
     /// Cancels an `Assign` event that the application has not applied.
@@ -192,6 +217,7 @@ impl ConsumerState {
 
     /// A new rebalance event implies that the application has handled the previous one.
     pub fn on_event_delivered(&mut self, event: Event) -> Event {
+        self.fence.reported |= matches!(event, Event::Revoke { .. });
         if let Event::Assign(offers) = &event {
             for o in offers {
                 self.revoked.remove(&o.tp());
@@ -213,7 +239,10 @@ impl ConsumerState {
         self.end_leases();
         for p in partitions {
             if !self.assigned_since(p) {
-                self.cursors.remove(p);
+                let consumed = self.cursors.remove(p).is_some_and(|c| c.delivered > 0);
+                if consumed && self.delivered > self.fence.delivered {
+                    (self.fence.raised, self.fence.reported) = (true, false);
+                }
                 self.processing.remove(p);
                 self.unassigned.remove(p);
             }
