@@ -2,6 +2,7 @@
 
 use super::limit_log;
 use super::request::{RequestBody, RequestContext};
+use crate::coordinator::group::CoordinatorResult;
 use crate::node::Node;
 use crate::security::authorizer::RequestAuthorizer;
 use std::sync::Arc;
@@ -29,7 +30,7 @@ pub fn handle(
     let version = context.version();
     let authorizer = context.authorizer(node);
     let group = authorizer.group(Operation::Read, &request.group_id);
-    let ValidatedOffsets { mut response, offsets, response_indexes } = validate(
+    let (offsets, pending) = validate(
         &node.metadata.image(),
         request.topics,
         version >= TOPIC_IDS_FROM,
@@ -37,7 +38,7 @@ pub fn handle(
         group,
     );
     if offsets.is_empty() {
-        return Ok(context.respond(&response));
+        return Ok(context.respond(&pending.response));
     }
     let group = request.group_id.clone();
     let (generation, member_id, instance_id) =
@@ -48,6 +49,7 @@ pub fn handle(
         generation < 0,
         move |groups, now, token, _, fx| {
             let commit = OffsetCommit {
+                producer_id: None,
                 group: &group,
                 generation,
                 member_id: &member_id,
@@ -59,42 +61,62 @@ pub fn handle(
             groups.commit(now, token, &commit, fx);
         },
     );
-    let timeout = node.coordinator.commit_timeout();
     let (node, client) = (node.clone(), context.client_id().to_owned());
     Ok(context.respond_later(async move {
-        let codes = match tokio::time::timeout(timeout, committed).await {
-            Ok(Ok(Reply::Commit(codes))) => codes,
-            Ok(Ok(_)) => vec![Code::UNKNOWN_SERVER_ERROR; response_indexes.len()],
-            Ok(Err(code)) => vec![code; response_indexes.len()],
-            Err(_) => vec![Code::REQUEST_TIMED_OUT; response_indexes.len()],
-        };
-        if codes.contains(&Code::OFFSET_METADATA_TOO_LARGE) {
-            limit_log::OFFSET_METADATA.log_rejection(&node, &request.group_id, &client);
-        }
-        for ((topic, partition), code) in response_indexes.into_iter().zip(codes) {
-            response.topics[topic].partitions[partition].error_code = code.get();
-        }
-        response
+        let codes = pending.wait(&node, &request.group_id, &client, committed).await;
+        pending.complete(codes)
     }))
 }
 
-/// A request's partitions, split into rejected ones and offsets to commit.
-struct ValidatedOffsets {
+/// A response that lacks the results of the offsets to commit.
+pub(super) struct PendingResponse {
     /// Has the errors of the rejected partitions.
-    response: OffsetCommitResponse,
-    offsets: Vec<NewOffset>,
-    /// The topic and partition index in `response` for each of `offsets`.
+    pub response: OffsetCommitResponse,
+    /// The topic and partition index in `response` for each offset.
     response_indexes: Vec<(usize, usize)>,
 }
 
-/// `group` is the result of the group's ACL check.
-fn validate(
+impl PendingResponse {
+    /// Waits for the commit, and returns one code per offset.
+    pub(super) async fn wait(
+        &self,
+        node: &Node,
+        group: &str,
+        client: &str,
+        committed: impl Future<Output = CoordinatorResult<Reply>>,
+    ) -> Vec<Code> {
+        let all = |code| vec![code; self.response_indexes.len()];
+        let codes = match tokio::time::timeout(node.coordinator.commit_timeout(), committed).await {
+            Ok(Ok(Reply::Commit(codes))) => codes,
+            Ok(Ok(_)) => all(Code::UNKNOWN_SERVER_ERROR),
+            Ok(Err(code)) => all(code),
+            Err(_) => all(Code::REQUEST_TIMED_OUT),
+        };
+        if codes.contains(&Code::OFFSET_METADATA_TOO_LARGE) {
+            limit_log::OFFSET_METADATA.log_rejection(node, group, client);
+        }
+        codes
+    }
+
+    pub(super) fn complete(
+        mut self,
+        codes: impl IntoIterator<Item = Code>,
+    ) -> OffsetCommitResponse {
+        for ((topic, partition), code) in self.response_indexes.into_iter().zip(codes) {
+            self.response.topics[topic].partitions[partition].error_code = code.get();
+        }
+        self.response
+    }
+}
+
+/// Returns the offsets to commit. `group` is the result of the group's ACL check.
+pub(super) fn validate(
     image: &MetadataImage,
     topics: Vec<OffsetCommitRequestTopic>,
     by_id: bool,
     authorizer: &RequestAuthorizer,
     group: Result<(), Code>,
-) -> ValidatedOffsets {
+) -> (Vec<NewOffset>, PendingResponse) {
     let mut response = OffsetCommitResponse::default();
     let (mut offsets, mut response_indexes) = (Vec::new(), Vec::new());
     let unknown = if by_id { Code::UNKNOWN_TOPIC_ID } else { Code::UNKNOWN_TOPIC_OR_PARTITION };
@@ -140,5 +162,5 @@ fn validate(
             partitions,
         });
     }
-    ValidatedOffsets { response, offsets, response_indexes }
+    (offsets, PendingResponse { response, response_indexes })
 }

@@ -1,4 +1,5 @@
-//! OffsetFetch: the committed offsets of one group, or of several from version 8.
+//! OffsetFetch: the committed offsets of one group, or of several from version 8. With
+//! `require_stable`, an offset in an open transaction gives UNSTABLE_OFFSET_COMMIT (KIP-447).
 
 use super::request::{RequestBody, RequestContext};
 use crate::coordinator::group::CoordinatorResult;
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, TopicId};
 use wellhead_net::ServiceReply;
-use wellhead_state::group::OffsetAndMetadata;
+use wellhead_state::group::{GroupMetadataManager, OffsetAndMetadata};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
@@ -30,6 +31,9 @@ const TOPIC_IDS_FROM: i16 = 10;
 
 type GroupFuture = Pin<Box<dyn Future<Output = OffsetFetchResponseGroup> + Send>>;
 
+/// One partition's committed offset, if it has one.
+type Fetched = Result<Option<OffsetAndMetadata>, Code>;
+
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
@@ -37,9 +41,13 @@ pub fn handle(
 ) -> Result<ServiceReply, DecodeError> {
     let request: OffsetFetchRequest = body.decode(&context)?;
     let (version, authorizer) = (context.version(), context.authorizer(node));
+    let require_stable = request.require_stable;
     if version >= BATCHED_FROM {
-        let groups: Vec<GroupFuture> =
-            request.groups.into_iter().map(|g| fetch(node, g, version, &authorizer)).collect();
+        let groups: Vec<GroupFuture> = request
+            .groups
+            .into_iter()
+            .map(|g| fetch(node, g, version, require_stable, &authorizer))
+            .collect();
         return Ok(context.respond_later(async move {
             let mut response = OffsetFetchResponse::default();
             for g in groups {
@@ -66,6 +74,7 @@ pub fn handle(
             ..OffsetFetchRequestGroup::default()
         },
         version,
+        require_stable,
         &authorizer,
     );
     Ok(context.respond_later(async move {
@@ -96,12 +105,13 @@ fn fetch(
     node: &Arc<Node>,
     requested: OffsetFetchRequestGroup,
     version: i16,
+    require_stable: bool,
     authorizer: &RequestAuthorizer,
 ) -> GroupFuture {
     let OffsetFetchRequestGroup { group_id, topics, .. } = requested;
     if let Err(code) = authorizer.group(Operation::Describe, &group_id) {
         let refused = |t: OffsetFetchRequestTopics| OffsetFetchResponseTopics {
-            partitions: t.partition_indexes.iter().map(|p| partition(*p, None, code)).collect(),
+            partitions: t.partition_indexes.iter().map(|p| partition(*p, Err(code))).collect(),
             name: t.name,
             topic_id: t.topic_id,
         };
@@ -118,8 +128,15 @@ fn fetch(
         }));
     }
     match topics {
-        Some(topics) => Box::pin(fetch_named(node, group_id, topics, version, authorizer.clone())),
-        None => Box::pin(fetch_all(node, group_id, authorizer.clone())),
+        Some(topics) => Box::pin(fetch_named(
+            node,
+            group_id,
+            topics,
+            version,
+            require_stable,
+            authorizer.clone(),
+        )),
+        None => Box::pin(fetch_all(node, group_id, require_stable, authorizer.clone())),
     }
 }
 
@@ -130,6 +147,7 @@ fn fetch_named(
     group_id: String,
     requested: Vec<OffsetFetchRequestTopics>,
     version: i16,
+    require_stable: bool,
     authorizer: RequestAuthorizer,
 ) -> impl Future<Output = OffsetFetchResponseGroup> + Send + use<> {
     // The topic's present name and id; None for an id that no topic has.
@@ -152,14 +170,16 @@ fn fetch_named(
     let found = node.coordinator.read(&group_id, move |groups, _| {
         let each = wanted.iter().zip(&partitions).map(|(name, partitions)| {
             let of = |p: &i32| {
-                name.as_ref().and_then(|(n, id)| groups.fetch(&group, n, *id, *p).cloned())
+                let Some((name, id)) = name else { return Ok(None) };
+                check_stable(groups, require_stable, &group, name, *p)?;
+                Ok(groups.fetch(&group, name, *id, *p).cloned())
             };
-            partitions.iter().map(of).collect::<Vec<Option<OffsetAndMetadata>>>()
+            partitions.iter().map(of).collect::<Vec<Fetched>>()
         });
         each.collect::<Vec<_>>()
     });
     async move {
-        let found: CoordinatorResult<Vec<Vec<Option<OffsetAndMetadata>>>> = found.await;
+        let found: CoordinatorResult<Vec<Vec<Fetched>>> = found.await;
         let error = found.as_ref().err().copied().unwrap_or(Code::NONE);
         let mut out = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
         if !error.is_ok() && version >= GROUP_ERROR_FROM {
@@ -179,7 +199,9 @@ fn fetch_named(
             let partitions = topic
                 .partition_indexes
                 .iter()
-                .map(|p| partition(*p, of_topic.next().flatten(), code))
+                .map(|p| {
+                    partition(*p, of_topic.next().filter(|_| code.is_ok()).unwrap_or(Err(code)))
+                })
                 .collect();
             out.topics.push(OffsetFetchResponseTopics {
                 name: topic.name,
@@ -195,15 +217,15 @@ fn fetch_named(
 fn fetch_all(
     node: &Arc<Node>,
     group_id: String,
+    require_stable: bool,
     authorizer: RequestAuthorizer,
 ) -> impl Future<Output = OffsetFetchResponseGroup> + Send + use<> {
     let group = group_id.clone();
     let node = node.clone();
     let found = node.coordinator.read(&group_id, move |groups, _| {
-        groups
-            .get(&group)
-            .map(|g| g.offsets().map(|(t, p, c)| (t.clone(), p, c.clone())).collect::<Vec<_>>())
-            .unwrap_or_default()
+        let offsets = groups.get(&group).into_iter().flat_map(|g| g.offsets());
+        let stable = |topic: &str, p| check_stable(groups, require_stable, &group, topic, p);
+        offsets.map(|(t, p, c)| (t.clone(), p, c.clone(), stable(t, p))).collect::<Vec<_>>()
     });
     async move {
         let mut out = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
@@ -211,7 +233,7 @@ fn fetch_all(
             Err(code) => out.error_code = code.get(),
             Ok(offsets) => {
                 let image = node.metadata.image();
-                for (name, p, committed) in offsets
+                for (name, p, committed, stable) in offsets
                     .into_iter()
                     .filter(|(name, ..)| authorizer.permits(Operation::Describe, Kind::Topic, name))
                 {
@@ -229,7 +251,7 @@ fn fetch_all(
                         });
                     }
                     if let Some(t) = out.topics.last_mut() {
-                        t.partitions.push(partition(p, Some(committed), Code::NONE));
+                        t.partitions.push(partition(p, stable.map(|()| Some(committed))));
                     }
                 }
             }
@@ -238,20 +260,27 @@ fn fetch_all(
     }
 }
 
-fn partition(
-    index: i32,
-    committed: Option<OffsetAndMetadata>,
-    code: Code,
-) -> OffsetFetchResponsePartitions {
+fn check_stable(
+    groups: &GroupMetadataManager,
+    required: bool,
+    group: &str,
+    topic: &str,
+    partition: i32,
+) -> Result<(), Code> {
+    let unstable = required && groups.is_unstable(group, topic, partition);
+    if unstable { Err(Code::UNSTABLE_OFFSET_COMMIT) } else { Ok(()) }
+}
+
+fn partition(index: i32, fetched: Fetched) -> OffsetFetchResponsePartitions {
     let none = OffsetFetchResponsePartitions {
         partition_index: index,
         committed_offset: -1,
         committed_leader_epoch: -1,
         metadata: Some(String::new()),
-        error_code: code.get(),
+        error_code: fetched.as_ref().err().map_or(0, |code| code.get()),
     };
-    match committed {
-        Some(c) if code.is_ok() => OffsetFetchResponsePartitions {
+    match fetched {
+        Ok(Some(c)) => OffsetFetchResponsePartitions {
             committed_offset: c.offset,
             committed_leader_epoch: c.leader_epoch,
             metadata: Some(c.metadata.to_string()),

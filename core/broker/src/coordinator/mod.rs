@@ -1,5 +1,6 @@
 //! Coordinators: state machines that are stored in an internal topic. `runtime` hosts them.
 
 pub mod group;
+pub(crate) mod markers;
 pub mod runtime;
 pub mod schema_registry;

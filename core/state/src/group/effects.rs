@@ -64,6 +64,7 @@ pub enum AfterAppend {
     Offsets {
         incarnation: u64,
         offsets: Vec<OffsetChange>,
+        producer_id: Option<i64>,
         token: Option<Token>,
         codes: Vec<Code>,
     },

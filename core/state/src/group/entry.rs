@@ -119,7 +119,7 @@ impl Group {
                 topic_id: new.topic_id,
             };
             records.push((offset_key(&self.id, &new.topic, new.partition), Some(offset_value(&c))));
-            self.offsets.begin_commit(new.topic.clone(), new.partition);
+            self.offsets.begin_commit(new.topic.clone(), new.partition, request.producer_id);
             offsets.push((new.topic.clone(), new.partition, Some(c)));
         }
         if records.is_empty() {
@@ -128,6 +128,7 @@ impl Group {
         let after = AfterAppend::Offsets {
             incarnation: self.incarnation,
             offsets,
+            producer_id: request.producer_id,
             token: Some(token),
             codes,
         };
@@ -205,6 +206,7 @@ impl Group {
         let after = AfterAppend::Offsets {
             incarnation: self.incarnation,
             offsets,
+            producer_id: None,
             token,
             codes: Vec::new(),
         };

@@ -7,7 +7,7 @@ use super::config::{GroupConfig, ID_SHOWN_LEN_MAX};
 use super::effects::{AfterAppend, Append, Effects, Now, Reply, Token};
 use super::entry::Group;
 use super::offsets::{OffsetAndMetadata, OffsetCommit};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, TopicId};
@@ -35,11 +35,19 @@ pub struct GroupMetadataManager {
     /// Groups whose tombstones are being appended, by incarnation.
     deleting: BTreeMap<u64, Group>,
     incarnations: u64,
+    /// The groups that may have offsets awaiting a marker, by producer id.
+    open_transactions: BTreeMap<i64, BTreeSet<String>>,
 }
 
 impl GroupMetadataManager {
     pub fn new(config: GroupConfig) -> Self {
-        Self { config, groups: BTreeMap::new(), deleting: BTreeMap::new(), incarnations: 0 }
+        Self {
+            config,
+            groups: BTreeMap::new(),
+            deleting: BTreeMap::new(),
+            incarnations: 0,
+            open_transactions: BTreeMap::new(),
+        }
     }
     pub fn get(&self, group: &str) -> Option<&Group> {
         self.groups.get(group)
@@ -142,7 +150,7 @@ impl GroupMetadataManager {
         self.forget_if_blank(&request.group_id);
     }
 
-    /// OffsetCommit. The caller has already rejected unknown topics.
+    /// OffsetCommit and TxnOffsetCommit. The caller has already rejected unknown topics.
     pub fn commit(&mut self, now: Now, token: Token, request: &OffsetCommit<'_>, fx: &mut Effects) {
         let metadata_bytes_max = self.config.metadata_bytes_max;
         if request.generation < 0 {
@@ -174,6 +182,38 @@ impl GroupMetadataManager {
         partition: i32,
     ) -> Option<&OffsetAndMetadata> {
         self.groups.get(group)?.offsets.get(topic, topic_id, partition)
+    }
+
+    /// Whether an open transaction has an offset for the partition (UNSTABLE_OFFSET_COMMIT).
+    pub fn is_unstable(&self, group: &str, topic: &str, partition: i32) -> bool {
+        self.groups.get(group).is_some_and(|g| g.offsets.is_unstable(topic, partition))
+    }
+
+    /// Applies a durable marker. Must be called in log order with the other records.
+    pub fn end_transaction(&mut self, producer_id: i64, commit: bool) {
+        for id in self.open_transactions.remove(&producer_id).unwrap_or_default() {
+            self.incarnations_of(&id).for_each(|g| g.offsets.end_transaction(producer_id, commit));
+            self.forget_if_blank(&id);
+        }
+    }
+
+    /// Discards the offsets of all open transactions, and returns the number of transactions.
+    pub fn abort_open_transactions(&mut self) -> usize {
+        let producer_ids: Vec<i64> = self.open_transactions.keys().copied().collect();
+        producer_ids.iter().for_each(|id| self.end_transaction(*id, false));
+        producer_ids.len()
+    }
+
+    fn track_transaction(&mut self, producer_id: Option<i64>, group: &str) {
+        if let Some(id) = producer_id {
+            self.open_transactions.entry(id).or_default().insert(group.to_owned());
+        }
+    }
+
+    /// Includes those being deleted, which a failed append would restore.
+    fn incarnations_of(&mut self, id: &str) -> impl Iterator<Item = &mut Group> {
+        let deleting = self.deleting.values_mut().filter(move |g| &*g.id == id);
+        self.groups.get_mut(id).into_iter().chain(deleting)
     }
 
     /// OffsetDelete: one code per partition, or one for all. The reply `Done` follows under `token`
@@ -310,19 +350,19 @@ impl GroupMetadataManager {
                     && !self.groups.contains_key(&deleted.id)
                 {
                     deleted.update_classic(ClassicGroup::revive);
-                    deleted.offsets.clear_pending();
                     self.groups.insert(deleted.id.clone(), deleted);
                 }
                 if let Some(token) = token {
                     fx.reply(token, Reply::Done(code));
                 }
             }
-            AfterAppend::Offsets { incarnation, offsets, token, codes } => {
+            AfterAppend::Offsets { incarnation, offsets, producer_id, token, codes } => {
                 let is_commit = !codes.is_empty();
-                if let Some(g) = self.groups.get_mut(group).filter(|g| g.incarnation == incarnation)
+                if let Some(g) = self.incarnations_of(group).find(|g| g.incarnation == incarnation)
                 {
-                    g.offsets.on_appended(offsets, code.is_ok());
+                    g.offsets.on_appended(offsets, producer_id, code.is_ok());
                 }
+                self.track_transaction(producer_id.filter(|_| code.is_ok()), group);
                 if let Some(token) = token {
                     let codes = if code.is_ok() {
                         codes
@@ -353,15 +393,17 @@ impl GroupMetadataManager {
         }
     }
 
-    /// Applies one record of the log while loading.
-    pub fn replay(&mut self, now: Now, entry: GroupRecord) {
+    /// Applies one record of the log while loading. `producer_id` is set if it is transactional.
+    pub fn replay(&mut self, now: Now, entry: GroupRecord, producer_id: Option<i64>) {
         match entry {
             GroupRecord::Offset { group, topic, partition, value: Some(value) } => {
-                self.get_or_create(&group, now).offsets.set(topic.into(), partition, Some(value));
+                let change = (topic.into(), partition, Some(value));
+                self.get_or_create(&group, now).offsets.apply(change, producer_id);
+                self.track_transaction(producer_id, &group);
             }
             GroupRecord::Offset { group, topic, partition, value: None } => {
                 if let Some(g) = self.groups.get_mut(group.as_str()) {
-                    g.offsets.set(topic.into(), partition, None);
+                    g.offsets.apply((topic.into(), partition, None), None);
                 }
                 self.forget_if_blank(&group);
             }

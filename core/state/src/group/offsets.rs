@@ -1,10 +1,13 @@
 //! One group's committed offsets (the state of Kafka's `OffsetMetadataManager`).
 //!
-//! A commit is pending until its append completes, and only durable offsets can be fetched.
+//! A commit is pending until its append completes, and only durable offsets can be fetched. A
+//! transactional commit (KIP-447) stays pending until its producer's marker. Of two commits for one
+//! partition, the later record wins whatever the order of the markers, as it does in compaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::TopicId;
+use wellhead_base::bugs::{self, Bug};
 
 /// An offset as it was committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +35,7 @@ pub struct NewOffset {
     pub metadata: Option<String>,
 }
 
-/// An OffsetCommit request.
+/// An OffsetCommit or TxnOffsetCommit request.
 #[derive(Debug, Clone)]
 pub struct OffsetCommit<'a> {
     pub group: &'a str,
@@ -43,6 +46,8 @@ pub struct OffsetCommit<'a> {
     /// -1 for the broker's retention.
     pub retention_ms: i64,
     pub version: i16,
+    /// Set for a commit in this producer's transaction.
+    pub producer_id: Option<i64>,
     pub offsets: Vec<NewOffset>,
 }
 
@@ -54,8 +59,32 @@ pub(super) type OffsetChange = (Arc<str>, i32, Option<OffsetAndMetadata>);
 pub(super) struct OffsetStore {
     /// No inner map is empty.
     committed: BTreeMap<Arc<str>, BTreeMap<i32, OffsetAndMetadata>>,
-    /// The number of commits in flight for each partition.
-    pending: BTreeMap<(Arc<str>, i32), u32>,
+    /// In log order. No list is empty.
+    pending: BTreeMap<(Arc<str>, i32), Vec<PendingCommit>>,
+}
+
+#[derive(Debug)]
+struct PendingCommit {
+    producer_id: Option<i64>,
+    state: PendingState,
+}
+
+#[derive(Debug, PartialEq)]
+enum PendingState {
+    Appending,
+    AwaitingMarker(OffsetAndMetadata),
+    /// Also awaits its marker, but a later record is committed already.
+    Superseded,
+}
+
+impl PendingCommit {
+    fn is_appending(&self) -> bool {
+        self.state == PendingState::Appending
+    }
+
+    fn awaits_marker_of(&self, producer_id: i64) -> bool {
+        self.producer_id == Some(producer_id) && !self.is_appending()
+    }
 }
 
 impl OffsetStore {
@@ -95,45 +124,106 @@ impl OffsetStore {
         self.committed.is_empty() && self.pending.is_empty()
     }
 
-    pub(super) fn begin_commit(&mut self, topic: Arc<str>, partition: i32) {
-        *self.pending.entry((topic, partition)).or_default() += 1;
+    /// Whether an open transaction has an offset for the partition.
+    pub(super) fn is_unstable(&self, topic: &str, partition: i32) -> bool {
+        let commits = self.pending.get(&(topic.into(), partition));
+        commits.is_some_and(|commits| commits.iter().any(|c| c.producer_id.is_some()))
+            && !bugs::on(Bug::PendingOffsetsServed)
     }
 
-    /// Completes an append, and applies its changes if it is `durable`.
-    pub(super) fn on_appended(&mut self, changes: Vec<OffsetChange>, durable: bool) {
-        for (topic, partition, value) in changes {
-            let key = (topic, partition);
-            if value.is_some() {
-                debug_assert!(self.pending.contains_key(&key), "no commit of {key:?} is pending");
-                match self.pending.get_mut(&key) {
-                    Some(count) if *count > 1 => *count -= 1,
-                    _ => drop(self.pending.remove(&key)),
-                }
-            }
-            if durable {
-                self.set(key.0, partition, value);
-            }
-        }
-    }
-
-    pub(super) fn clear_pending(&mut self) {
-        self.pending.clear();
-    }
-
-    /// Applies a durable offset record or tombstone.
-    pub(super) fn set(
+    pub(super) fn begin_commit(
         &mut self,
         topic: Arc<str>,
         partition: i32,
-        value: Option<OffsetAndMetadata>,
+        producer_id: Option<i64>,
     ) {
-        if let Some(value) = value {
-            self.committed.entry(topic).or_default().insert(partition, value);
-        } else if let Some(partitions) = self.committed.get_mut(&topic) {
-            partitions.remove(&partition);
-            if partitions.is_empty() {
-                self.committed.remove(&topic);
+        let commit = PendingCommit { producer_id, state: PendingState::Appending };
+        self.pending.entry((topic, partition)).or_default().push(commit);
+    }
+
+    /// Completes an append, and applies its changes if it is `durable`.
+    pub(super) fn on_appended(
+        &mut self,
+        changes: Vec<OffsetChange>,
+        producer_id: Option<i64>,
+        durable: bool,
+    ) {
+        for (topic, partition, value) in changes {
+            if value.is_some() {
+                self.update_pending(&topic, partition, |commits| {
+                    let oldest = commits.iter().position(PendingCommit::is_appending);
+                    let completed = oldest.map(|i| commits.remove(i).producer_id);
+                    debug_assert_eq!(completed, Some(producer_id), "{topic}-{partition}");
+                });
+            }
+            if durable {
+                self.apply((topic, partition, value), producer_id);
             }
         }
+    }
+
+    /// Applies a durable record. A tombstone also deletes the offsets of open transactions.
+    pub(super) fn apply(
+        &mut self,
+        (topic, partition, value): OffsetChange,
+        producer_id: Option<i64>,
+    ) {
+        match (value, producer_id) {
+            (Some(value), Some(id)) if !bugs::on(Bug::PendingOffsetsServed) => {
+                self.update_pending(&topic, partition, |commits| {
+                    commits.retain(|c| !c.awaits_marker_of(id));
+                    let at = commits.partition_point(|c| !c.is_appending());
+                    let state = PendingState::AwaitingMarker(value);
+                    commits.insert(at, PendingCommit { producer_id, state });
+                });
+            }
+            (Some(value), _) => {
+                self.update_pending(&topic, partition, |commits| supersede(commits));
+                self.committed.entry(topic).or_default().insert(partition, value);
+            }
+            (None, _) => {
+                self.update_pending(&topic, partition, |c| c.retain(PendingCommit::is_appending));
+                if let Some(partitions) = self.committed.get_mut(&topic) {
+                    partitions.remove(&partition);
+                    if partitions.is_empty() {
+                        self.committed.remove(&topic);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Applies a durable marker.
+    pub(super) fn end_transaction(&mut self, producer_id: i64, commit: bool) {
+        self.pending.retain(|(topic, partition), commits| {
+            if let Some(i) = commits.iter().position(|c| c.awaits_marker_of(producer_id))
+                && let PendingState::AwaitingMarker(value) = commits.remove(i).state
+                && commit
+            {
+                supersede(&mut commits[..i]);
+                self.committed.entry(topic.clone()).or_default().insert(*partition, value);
+            }
+            !commits.is_empty()
+        });
+    }
+
+    fn update_pending(
+        &mut self,
+        topic: &Arc<str>,
+        partition: i32,
+        update: impl FnOnce(&mut Vec<PendingCommit>),
+    ) {
+        let key = (topic.clone(), partition);
+        let mut commits = self.pending.remove(&key).unwrap_or_default();
+        update(&mut commits);
+        if !commits.is_empty() {
+            self.pending.insert(key, commits);
+        }
+    }
+}
+
+fn supersede(commits: &mut [PendingCommit]) {
+    for commit in commits.iter_mut().filter(|c| !c.is_appending()) {
+        commit.state = PendingState::Superseded;
     }
 }

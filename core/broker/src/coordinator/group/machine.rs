@@ -2,7 +2,10 @@
 
 use super::damage::Damage;
 use crate::cluster::Membership;
-use crate::coordinator::runtime::{CoordinatorResult, LogEntry, Operation, StateMachine};
+use crate::coordinator::runtime::{
+    BatchKind, CoordinatorResult, LogEntry, Operation, StateMachine,
+};
+use crate::partition::TxnMarker;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
@@ -11,6 +14,7 @@ use std::sync::{Arc, Weak};
 use tokio::sync::oneshot;
 use wellhead_base::Code;
 use wellhead_base::env::Rng;
+use wellhead_record::RecordRef;
 use wellhead_state::group::{
     AfterAppend, Effects, GroupConfig, GroupMetadataManager, GroupOverview, KeyValue, Now, Reply,
     Token, decode,
@@ -55,12 +59,23 @@ pub(crate) struct GroupMachine {
     effects: Effects,
     /// The groups whose deadline the current event may have changed.
     touched: Vec<Arc<str>>,
+    /// How the current event's records are appended.
+    batch_kind: BatchKind,
+    /// The current event's marker.
+    marker: Option<GroupWrite>,
+}
+
+/// An incomplete write.
+pub(crate) enum GroupWrite {
+    Records(BatchKind, Vec<(Arc<str>, AfterAppend)>),
+    Marker(TxnMarker, oneshot::Sender<CoordinatorResult<()>>),
 }
 
 impl GroupMachine {
     /// An operation on `group` whose reply may come later, under the token that `f` gets.
     pub fn operation<F>(
         group: &str,
+        batch_kind: BatchKind,
         f: F,
     ) -> (Operation<Self>, oneshot::Receiver<CoordinatorResult<Reply>>)
     where
@@ -69,6 +84,8 @@ impl GroupMachine {
         let ((sender, receiver), group) = (oneshot::channel(), Arc::from(group));
         let operation: Operation<Self> = Box::new(move |shard| match shard {
             Ok((this, now)) => {
+                debug_assert!(this.effects.appends.is_empty(), "two events share a batch");
+                this.batch_kind = batch_kind;
                 this.last_token += 1;
                 this.waiting.insert(this.last_token, sender);
                 f(&mut this.groups, now, this.last_token, &mut this.rng, &mut this.effects);
@@ -79,8 +96,37 @@ impl GroupMachine {
         (operation, receiver)
     }
 
+    /// Appends a marker, and ends its transaction in all groups once it is committed.
+    pub fn write_marker(
+        marker: TxnMarker,
+    ) -> (Operation<Self>, oneshot::Receiver<CoordinatorResult<()>>) {
+        let (sender, receiver) = oneshot::channel();
+        let operation: Operation<Self> = Box::new(move |shard| match shard {
+            Ok((this, _)) => this.marker = Some(GroupWrite::Marker(marker, sender)),
+            Err(code) => drop(sender.send(Err(code))),
+        });
+        (operation, receiver)
+    }
+
     pub fn list(&self) -> Vec<GroupOverview> {
         self.groups.list().collect()
+    }
+
+    fn replay_record(&mut self, now: Now, record: &RecordRef<'_>, producer_id: Option<i64>) {
+        let Some(key) = record.key else { return };
+        // A transactional record may yet be aborted.
+        if producer_id.is_none() {
+            self.damage.replaced(key);
+        }
+        match decode(key, record.value) {
+            Ok(decoded) => self.groups.replay(now, decoded, producer_id),
+            // A record from a newer version must not prevent loading the others.
+            Err(e) => tracing::warn!(
+                partition = self.partition,
+                offset = record.offset,
+                "a record of the offsets topic cannot be read: {e}"
+            ),
+        }
     }
 
     fn schedule_timers(&mut self) {
@@ -99,7 +145,7 @@ impl StateMachine for GroupMachine {
     const TOPIC: &'static str = OFFSETS_TOPIC;
     const LOG_DRIVEN: bool = false;
     type Context = Arc<GroupContext>;
-    type Continuation = Vec<(Arc<str>, AfterAppend)>;
+    type Continuation = GroupWrite;
 
     fn new(context: &Self::Context, partition: i32, seed: u64) -> Self {
         Self {
@@ -114,6 +160,8 @@ impl StateMachine for GroupMachine {
             deadlines: HashMap::new(),
             effects: Effects::default(),
             touched: Vec::new(),
+            batch_kind: BatchKind::Plain,
+            marker: None,
         }
     }
 
@@ -121,26 +169,24 @@ impl StateMachine for GroupMachine {
     fn replay(&mut self, now: Now, entry: LogEntry<'_>) -> Result<(), String> {
         let partition = self.partition;
         match entry {
-            LogEntry::Record(record) => {
-                let Some(key) = record.key else { return Ok(()) };
-                self.damage.replaced(key);
-                match decode(key, record.value) {
-                    Ok(decoded) => self.groups.replay(now, decoded),
-                    // A record from a newer version must not prevent loading the others.
-                    Err(e) => tracing::warn!(
-                        partition,
-                        offset = record.offset,
-                        "a record of the offsets topic cannot be read: {e}"
-                    ),
-                }
+            LogEntry::Record(record) => self.replay_record(now, &record, None),
+            LogEntry::Transactional { producer_id, record } => {
+                self.replay_record(now, &record, Some(producer_id));
+            }
+            LogEntry::Marker { producer_id, commit } => {
+                self.groups.end_transaction(producer_id, commit);
             }
             LogEntry::Corrupt(record) => {
                 self.damage.corrupt(record.offset, record.key.unwrap_or_default());
             }
             LogEntry::Unreadable { offset, records, reason } => {
+                // A lost marker would leave its offsets unstable for ever, or let the producer's
+                // next marker commit aborted ones.
+                let discarded_transactions = self.groups.abort_open_transactions();
                 tracing::warn!(
                     partition,
                     records,
+                    discarded_transactions,
                     "the offsets topic cannot be read from offset {offset}: {reason}"
                 );
                 self.damage.unreadable(offset, records);
@@ -170,6 +216,10 @@ impl StateMachine for GroupMachine {
                 drop(sender.send(Ok(reply)));
             }
         }
+        if let Some(marker) = self.marker.take() {
+            return Some((Vec::new(), marker));
+        }
+        let batch_kind = std::mem::take(&mut self.batch_kind);
         if self.effects.appends.is_empty() {
             self.schedule_timers();
             return None;
@@ -179,13 +229,31 @@ impl StateMachine for GroupMachine {
             records.extend(append.records);
             then.push((append.group, append.after));
         }
-        Some((records, then))
+        Some((records, GroupWrite::Records(batch_kind, then)))
     }
 
-    fn on_write_complete(&mut self, now: Now, then: Self::Continuation, result: Result<(), Code>) {
-        for (group, after) in then {
-            self.groups.on_appended(now, &group, after, result, &mut self.effects);
-            self.touched.push(group);
+    fn batch_kind(write: &GroupWrite) -> BatchKind {
+        match write {
+            GroupWrite::Records(kind, _) => *kind,
+            GroupWrite::Marker(marker, _) => BatchKind::Marker(*marker),
+        }
+    }
+
+    fn on_write_complete(&mut self, now: Now, write: GroupWrite, result: Result<(), Code>) {
+        match write {
+            GroupWrite::Records(_, appends) => {
+                for (group, after) in appends {
+                    self.groups.on_appended(now, &group, after, result, &mut self.effects);
+                    self.touched.push(group);
+                }
+            }
+            GroupWrite::Marker(marker, sender) => {
+                if result.is_ok() {
+                    self.groups.end_transaction(marker.producer_id, marker.commit);
+                }
+                // The request may have timed out.
+                let _ = sender.send(result);
+            }
         }
     }
 

@@ -10,8 +10,10 @@ mod tests;
 pub use super::runtime::{CoordinatorResult, partition_of};
 pub(crate) use machine::EMBEDDED_HOST;
 
-use super::runtime::{CoordinatorRuntime, RuntimeConfig, read_operation, response};
+use super::runtime::{BatchKind, CoordinatorRuntime, RuntimeConfig, read_operation, response};
 use crate::cluster::Membership;
+use crate::local::LocalNode;
+use crate::partition::TxnMarker;
 use futures_core::future::BoxFuture;
 use machine::{GroupContext, GroupMachine};
 use std::sync::Arc;
@@ -26,6 +28,7 @@ use wellhead_state::group::{
 
 /// The groups that this node coordinates. Each method submits its operation before it returns, so
 /// requests keep their order no matter when the futures are polled.
+#[derive(Clone)]
 pub struct GroupCoordinator {
     pub(crate) runtime: Arc<CoordinatorRuntime<GroupMachine>>,
     commit_timeout: Duration,
@@ -81,8 +84,37 @@ impl GroupCoordinator {
     where
         F: FnOnce(&mut GroupMetadataManager, Now, Token, &mut Rng, &mut Effects) + Send + 'static,
     {
-        let (operation, receiver) = GroupMachine::operation(group, f);
+        self.write_as(group, create, BatchKind::Plain, f)
+    }
+
+    /// Like [`Self::write`], for records that may belong to a transaction.
+    pub(crate) fn write_as<F>(
+        &self,
+        group: &str,
+        create: bool,
+        kind: BatchKind,
+        f: F,
+    ) -> impl Future<Output = CoordinatorResult<Reply>> + Send + 'static + use<F>
+    where
+        F: FnOnce(&mut GroupMetadataManager, Now, Token, &mut Rng, &mut Effects) + Send + 'static,
+    {
+        let (operation, receiver) = GroupMachine::operation(group, kind, f);
         self.runtime.submit(group, create, operation);
+        response(receiver)
+    }
+
+    /// Commits or aborts a producer's pending offsets in one partition of the offsets topic.
+    pub(crate) fn write_marker(
+        &self,
+        local: &LocalNode,
+        partition: i32,
+        marker: TxnMarker,
+    ) -> impl Future<Output = CoordinatorResult<()>> + Send + 'static + use<> {
+        let (operation, receiver) = GroupMachine::write_marker(marker);
+        match self.runtime.running() {
+            Some(_) => self.runtime.submit_to(local, partition, operation),
+            None => operation(Err(Code::COORDINATOR_NOT_AVAILABLE)),
+        }
         response(receiver)
     }
 

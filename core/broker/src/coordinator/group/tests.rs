@@ -93,7 +93,7 @@ fn group_bench() -> Bench<GroupMachine> {
 impl Bench<GroupMachine> {
     fn commit(&self, offset: i64) -> oneshot::Receiver<CoordinatorResult<Reply>> {
         let (operation, receiver) =
-            GroupMachine::operation("g", move |groups, now, token, _, fx| {
+            GroupMachine::operation("g", BatchKind::Plain, move |groups, now, token, _, fx| {
                 let topic_id = wellhead_base::TopicId::ZERO;
                 let offsets = vec![NewOffset {
                     topic: "t".into(),
@@ -104,6 +104,7 @@ impl Bench<GroupMachine> {
                     metadata: None,
                 }];
                 let commit = OffsetCommit {
+                    producer_id: None,
                     group: "g",
                     generation: -1,
                     member_id: "",

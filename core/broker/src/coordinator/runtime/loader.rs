@@ -3,7 +3,7 @@
 use super::machine::LogEntry;
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use wellhead_log::{LogError, PartitionLog, ReadError, ReadUpTo};
-use wellhead_record::{BatchRef, Batches};
+use wellhead_record::{BatchRef, Batches, ControlType};
 
 type Sink<'a> = &'a mut dyn FnMut(LogEntry<'_>) -> Result<(), String>;
 
@@ -47,7 +47,7 @@ pub(super) fn replay(
     Ok(())
 }
 
-/// Skips control records, and intact records below `from`.
+/// Skips intact records below `from`, and control records other than transaction markers.
 fn replay_batch(
     batch: &BatchRef<'_>,
     from: i64,
@@ -56,8 +56,9 @@ fn replay_batch(
 ) -> Result<(), String> {
     let checksum = batch.verify_crc().map_err(|e| e.to_string());
     let (offset, mut left) = (batch.base_offset(), i64::from(batch.record_count()));
+    let producer_id = batch.producer_id();
     let error = 'decode: {
-        if batch.is_control() || left <= 0 {
+        if (batch.is_control() && checksum.is_err()) || left <= 0 {
             break 'decode checksum.err();
         }
         let records = match batch.records(scratch, DECOMPRESSED_BATCH_BYTES_MAX) {
@@ -68,8 +69,21 @@ fn replay_batch(
             match record {
                 Err(e) => break 'decode Some(e.to_string()),
                 Ok(record) if checksum.is_err() => sink(LogEntry::Corrupt(record))?,
-                Ok(record) if record.offset >= from => sink(LogEntry::Record(record))?,
-                Ok(_) => {}
+                Ok(record) if record.offset < from => {}
+                Ok(record) if batch.is_control() => match ControlType::parse(record.key) {
+                    Ok(ControlType::Commit) => {
+                        sink(LogEntry::Marker { producer_id, commit: true })?;
+                    }
+                    Ok(ControlType::Abort) => {
+                        sink(LogEntry::Marker { producer_id, commit: false })?;
+                    }
+                    Ok(_) => {}
+                    Err(e) => break 'decode Some(e.to_string()),
+                },
+                Ok(record) if batch.is_transactional() => {
+                    sink(LogEntry::Transactional { producer_id, record })?;
+                }
+                Ok(record) => sink(LogEntry::Record(record))?,
             }
             left -= 1;
         }

@@ -1,8 +1,9 @@
 //! What a coordinator implements to be hosted by the runtime.
 
+use crate::partition::TxnMarker;
 use std::sync::Arc;
 use wellhead_base::Code;
-use wellhead_log::AppendOrigin;
+use wellhead_log::{AppendOrigin, VerificationGuard};
 use wellhead_record::{Codec, RecordRef};
 use wellhead_state::group::{KeyValue, Now};
 
@@ -34,6 +35,10 @@ pub(crate) trait StateMachine: Send + Sized + 'static {
         None
     }
 
+    fn batch_kind(_write: &Self::Continuation) -> BatchKind {
+        BatchKind::Plain
+    }
+
     /// Called in the order of the writes. A failed write may still commit.
     fn on_write_complete(&mut self, _now: Now, _then: Self::Continuation, _: Result<(), Code>) {}
 
@@ -57,9 +62,29 @@ pub(crate) trait StateMachine: Send + Sized + 'static {
     fn fail_pending(&mut self, _code: Code) {}
 }
 
+/// How a write is appended.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) enum BatchKind {
+    #[default]
+    Plain,
+    /// As part of a client's transaction.
+    Transactional { producer_id: i64, producer_epoch: i16, guard: Option<VerificationGuard> },
+    /// The write has no other records.
+    Marker(TxnMarker),
+}
+
 /// One item of a replay. The machine decides whether corruption is fatal.
 pub(crate) enum LogEntry<'a> {
     Record(RecordRef<'a>),
+    /// A record that its producer's next marker commits or aborts.
+    Transactional {
+        producer_id: i64,
+        record: RecordRef<'a>,
+    },
+    Marker {
+        producer_id: i64,
+        commit: bool,
+    },
     /// A record of a batch with a bad checksum. Any of its fields may be wrong.
     Corrupt(RecordRef<'a>),
     Unreadable {

@@ -13,7 +13,7 @@ mod shard;
 #[cfg(test)]
 pub(super) mod tests;
 
-pub(crate) use machine::{LogEntry, RuntimeConfig, StateMachine};
+pub(crate) use machine::{BatchKind, LogEntry, RuntimeConfig, StateMachine};
 pub use shard::CoordinatorResult;
 pub(crate) use shard::{Operation, Shard, ShardEnv, WriteError};
 

@@ -1,7 +1,7 @@
 //! One partition of an internal topic and its state machine, for one leader epoch.
 
 use super::loader;
-use super::machine::{RuntimeConfig, StateMachine};
+use super::machine::{BatchKind, RuntimeConfig, StateMachine};
 use crate::partition::Partition;
 use crate::task::waiters::Waiters;
 use parking_lot::Mutex;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use wellhead_base::Code;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::Clock;
-use wellhead_log::{AppendError, ReadUpTo};
+use wellhead_log::{AppendError, AppendOrigin, ReadUpTo};
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 use wellhead_state::group::{KeyValue, Now};
 
@@ -149,7 +149,7 @@ impl<S: StateMachine> Shard<S> {
             State { phase: Phase::Closed, .. } => {
                 Err(WriteError::Rejected(append_error(Code::NOT_COORDINATOR, "the leader changed")))
             }
-            state => self.append(state, records),
+            state => self.append(state, records, BatchKind::Plain),
         }?;
         let committed = self.partition.wait_committed_in(last, self.epoch, deadline);
         committed.await.map_err(WriteError::Uncommitted)
@@ -308,9 +308,11 @@ impl<S: StateMachine> Shard<S> {
     /// Appends the machine's queued writes and schedules its next timer.
     fn flush(&self, state: &mut State<S>, now: Now) {
         while let Some((records, then)) = state.machine.poll_write() {
-            let last = self.append(state, &records).map_err(|error| match error {
+            let kind = S::batch_kind(&then);
+            let last = self.append(state, &records, kind).map_err(|error| match error {
                 _ if !self.is_leader() => Code::NOT_COORDINATOR,
                 WriteError::Uncommitted(code) => code,
+                WriteError::Rejected(e) if is_fenced(e.code) => e.code,
                 WriteError::Rejected(e) | WriteError::Partial(e) => {
                     let partition = self.partition.log.partition();
                     tracing::error!("cannot append to {}-{partition}: {e}", S::TOPIC);
@@ -332,21 +334,44 @@ impl<S: StateMachine> Shard<S> {
     }
 
     /// Returns the last offset. Holding `state` keeps the log in the order of the decisions.
-    fn append(&self, state: &State<S>, records: &[KeyValue]) -> Result<i64, WriteError> {
+    fn append(
+        &self,
+        state: &State<S>,
+        records: &[KeyValue],
+        kind: BatchKind,
+    ) -> Result<i64, WriteError> {
         debug_assert!(matches!(state.phase, Phase::Active), "an inactive shard appended");
         let mut rest = records;
-        let mut last = self.append_batch(&mut rest).map_err(WriteError::Rejected)?;
+        let mut last = self.append_batch(&mut rest, kind).map_err(WriteError::Rejected)?;
         while !rest.is_empty() {
-            last = self.append_batch(&mut rest).map_err(WriteError::Partial)?;
+            last = self.append_batch(&mut rest, kind).map_err(WriteError::Partial)?;
         }
         Ok(last)
     }
 
     /// Takes one batch from the front of `records`.
-    fn append_batch(&self, records: &mut &[KeyValue]) -> Result<i64, AppendError> {
-        let (RuntimeConfig { codec, origin, batch_bytes, .. }, clock) =
+    fn append_batch(&self, records: &mut &[KeyValue], kind: BatchKind) -> Result<i64, AppendError> {
+        let (RuntimeConfig { codec, mut origin, batch_bytes, .. }, clock) =
             (self.env.config, &*self.env.clock);
-        let mut builder = BatchBuilder::new(BuilderOptions { codec, ..BuilderOptions::default() });
+        let mut options = BuilderOptions { codec, ..BuilderOptions::default() };
+        match kind {
+            BatchKind::Plain => {}
+            BatchKind::Transactional { producer_id, producer_epoch, guard } => {
+                origin = AppendOrigin::TransactionalCoordinator { guard };
+                options = BuilderOptions {
+                    producer_id,
+                    producer_epoch,
+                    base_sequence: 0,
+                    transactional: true,
+                    ..options
+                };
+            }
+            BatchKind::Marker(marker) => {
+                debug_assert!(records.is_empty(), "a marker has records");
+                return self.append_encoded(marker.to_batch(clock.wall_ms()), marker.origin());
+            }
+        }
+        let mut builder = BatchBuilder::new(options);
         let (mut bytes, now_ms) = (0, clock.wall_ms());
         while bytes < batch_bytes
             && let Some((key, value)) = records.split_off_first()
@@ -355,7 +380,12 @@ impl<S: StateMachine> Shard<S> {
             added.map_err(|e| append_error(e.code(), &e.to_string()))?;
             bytes += key.len() + value.as_deref().map_or(0, <[u8]>::len);
         }
-        let mut batch = builder.finish().map_err(|e| append_error(e.code(), &e.to_string()))?;
+        let batch = builder.finish().map_err(|e| append_error(e.code(), &e.to_string()))?;
+        self.append_encoded(batch, origin)
+    }
+
+    fn append_encoded(&self, mut batch: Vec<u8>, origin: AppendOrigin) -> Result<i64, AppendError> {
+        let clock = &*self.env.clock;
         let appended = self.partition.append_in_epoch(self.epoch, &mut batch, origin, clock)?;
         debug_assert_eq!(appended.leader_epoch, self.epoch, "a shard wrote in another epoch");
         Ok(appended.last_offset)
@@ -385,4 +415,14 @@ impl<S: StateMachine> Shard<S> {
 
 fn append_error(code: Code, message: &str) -> AppendError {
     AppendError { code, message: message.to_owned(), record_errors: Vec::new() }
+}
+
+/// Whether the log rejected a stale transactional write, which is not a fault of this node.
+fn is_fenced(code: Code) -> bool {
+    matches!(
+        code,
+        Code::INVALID_PRODUCER_EPOCH
+            | Code::INVALID_TXN_STATE
+            | Code::TRANSACTION_COORDINATOR_FENCED
+    )
 }

@@ -31,7 +31,9 @@ impl StateMachine for SchemaMachine {
         let (offset, reason) = match entry {
             LogEntry::Corrupt(record) => (record.offset, "checksum mismatch"),
             LogEntry::Unreadable { offset, reason, .. } => (offset, reason),
-            LogEntry::Record(record) => {
+            // Like Confluent's registry, this one reads uncommitted records.
+            LogEntry::Marker { .. } => return Ok(()),
+            LogEntry::Record(record) | LogEntry::Transactional { record, .. } => {
                 let (state, key) = (Arc::make_mut(&mut self.0), record.key.unwrap_or_default());
                 if let Err(reason) = state.replay(key, record.value, record.timestamp) {
                     tracing::warn!(

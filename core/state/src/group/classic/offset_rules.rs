@@ -18,9 +18,14 @@ impl Membership for ClassicGroup {
             if request.generation != self.generation() {
                 return Err(Code::ILLEGAL_GENERATION);
             }
-        } else {
-            // Neither member nor generation: only an empty group takes that.
+        } else if request.producer_id.is_none() {
+            // Only an empty group accepts a commit without a member. TxnOffsetCommit is exempt,
+            // because it has no member before version 3.
             return Err(Code::UNKNOWN_MEMBER_ID);
+        }
+        if request.producer_id.is_some() {
+            // It comes from a producer, which does not prove that the consumer is alive.
+            return Ok(());
         }
         if self.state() == GroupState::CompletingRebalance {
             return Err(Code::REBALANCE_IN_PROGRESS);

@@ -453,7 +453,7 @@ fn an_inconsistent_group_record_trips_no_assertion() {
         ..GroupMetadataValue::default()
     };
     let mut w = World::new();
-    w.groups.replay(w.now, GroupRecord::Group { group: G.into(), value: Some(value) });
+    w.groups.replay(w.now, GroupRecord::Group { group: G.into(), value: Some(value) }, None);
     w.groups.loaded(w.now, &mut Effects::default());
     assert!(w.groups.get(G).unwrap().classic().violated_invariant().is_some());
     assert_eq!(w.beat("a", 3), Code::NONE);

@@ -4,6 +4,7 @@ mod classic;
 mod embedded_members;
 mod model;
 mod offsets;
+mod transactions;
 
 use super::*;
 use bytes::Bytes;
@@ -37,6 +38,8 @@ struct World {
     company: bool,
     /// Where members join from.
     host: &'static str,
+    /// Makes commits transactional.
+    producer_id: Option<i64>,
 }
 
 impl World {
@@ -55,6 +58,7 @@ impl World {
             auto: true,
             company: false,
             host: "/127.0.0.1",
+            producer_id: None,
         }
     }
     fn token(&mut self) -> Token {
@@ -218,6 +222,7 @@ impl World {
     fn commit(&mut self, member: &str, generation: i32, topic: &str, offset: i64) -> Token {
         let token = self.token();
         let request = OffsetCommit {
+            producer_id: self.producer_id,
             group: G,
             generation,
             member_id: member,
@@ -292,7 +297,7 @@ impl World {
     fn restarted(&self) -> GroupMetadataManager {
         let mut groups = GroupMetadataManager::new(GroupConfig::default());
         for (k, v) in &self.log {
-            groups.replay(self.now, decode(k, v.as_deref()).unwrap());
+            groups.replay(self.now, decode(k, v.as_deref()).unwrap(), None);
         }
         groups
     }

@@ -109,6 +109,7 @@ fn metadata_has_a_limit_and_a_recreated_topic_has_no_offset() {
         metadata: Some(metadata),
     };
     let request = OffsetCommit {
+        producer_id: None,
         group: G,
         generation: -1,
         member_id: "",
@@ -182,6 +183,7 @@ fn offsets_expire_after_the_group_was_empty_for_the_retention() {
         metadata: None,
     }];
     let request = OffsetCommit {
+        producer_id: None,
         group: G,
         generation: -1,
         member_id: "",
