@@ -9,7 +9,7 @@
 //! | `server` | startup, shutdown, background tasks, HTTP endpoints |
 //! | `authentication` | SASL, mTLS and HTTP credentials |
 //! | `node` | the state that handlers share |
-//! | `coordinator` | the coordinator runtime, consumer groups, the schema registry |
+//! | `coordinator` | the coordinator runtime, consumer groups, transactions, the schema registry |
 //! | `repair` | offline repair and disaster recovery |
 //! | `cluster` | the controller, heartbeats, failover, joining |
 //! | `replication` | replica fetchers, ISR changes |

@@ -9,7 +9,7 @@ use crate::metadata::MetadataStore;
 use crate::network::dial::Dialer;
 use crate::network::listeners::AdvertisedEndpoint;
 use crate::partition::{Partition, Partitions};
-use crate::storage::identity::new_id;
+use crate::storage::identity::{DataFormat, new_id};
 use crate::storage::log_dirs::{LogDirs, ReplicaDir};
 use crate::task::blocking::Blocking;
 use parking_lot::Mutex;
@@ -280,6 +280,24 @@ impl LocalNode {
                 }
             }
         }
+    }
+
+    /// Once transactions are in use, marks the directories so that earlier releases refuse them.
+    /// After a failure, the next metadata change tries again.
+    pub(crate) fn upgrade_data_format(&self) {
+        let in_use = |image: &MetadataImage| image.transactions_in_use() && self.is_current(image);
+        if self.dirs.format().transactions || !in_use(&self.metadata.image()) {
+            return;
+        }
+        self.blocking.in_place(|| {
+            match self.dirs.change_format(|format| DataFormat { transactions: true, ..format }) {
+                Ok(()) if self.dirs.format().member => {
+                    self.dirs.back_up_identity(&**self.metadata.disk());
+                }
+                Ok(()) => {}
+                Err(e) => tracing::warn!("cannot update the data format in meta.properties: {e}"),
+            }
+        });
     }
 
     /// Removes the files of deleted topics. Blocks on the disk.

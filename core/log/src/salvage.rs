@@ -153,7 +153,11 @@ impl PartitionSalvage<'_> {
             segments.push(Segment::existing(&store.pool, &self.path, base, 0)?);
         }
         // A cluster member fetches the skipped records from another replica if it can.
-        let member = self.dir.meta_properties()?.get("wellhead.format").is_some_and(|f| f != "1");
+        let member = self
+            .dir
+            .meta_properties()?
+            .get("wellhead.format")
+            .is_some_and(|f| f == "2" || f == "4");
         if member && self.apply {
             disk.create_dir_all(&self.path).map_err(|e| LogError::io("making", &self.path, e))?;
             let earlier = marker::read(disk, &self.path).ok().flatten();

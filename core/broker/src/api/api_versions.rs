@@ -41,7 +41,8 @@ pub(super) fn handle(
         }
         let features = node.metadata.image().features();
         response.finalized_features_epoch = node.metadata.offset();
-        for f in features {
+        // Older clients reject a level of 0 (KAFKA-17011).
+        for f in features.into_iter().filter(|f| f.level > 0) {
             response.supported_features.push(SupportedFeatureKey {
                 name: f.name.into(),
                 min_version: f.min,

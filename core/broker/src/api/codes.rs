@@ -21,6 +21,14 @@ pub(super) fn wire_code(e: &Error) -> Code {
     if e.code.is_local() { Code::UNKNOWN_SERVER_ERROR } else { e.code }
 }
 
+/// Request versions from before KIP-588 report fencing as INVALID_PRODUCER_EPOCH.
+pub(super) fn fencing_code(code: Code, knows_producer_fenced: bool) -> Code {
+    match code {
+        Code::PRODUCER_FENCED if !knows_producer_fenced => Code::INVALID_PRODUCER_EPOCH,
+        code => code,
+    }
+}
+
 /// Validates a request's `current_leader_epoch` (KIP-320).
 pub(super) fn check_leader_epoch(requested: i32, ours: i32) -> Result<(), Code> {
     match requested {

@@ -1,16 +1,17 @@
-//! FindCoordinator: a group's coordinator is the leader of its `__consumer_offsets` partition. The
-//! topic is created on demand. If this node is the coordinator, the response waits until the
-//! partition is loaded.
+//! FindCoordinator: the leader of a group's `__consumer_offsets` partition, or of a transactional
+//! id's `__transaction_state` partition. The topics are created on demand. If this node is the
+//! coordinator, the response waits until the partition is loaded.
 
 use super::broker_view::{BrokerInfo, BrokerView};
 use super::request::{RequestBody, RequestContext};
 use crate::coordinator::group::{CoordinatorResult, partition_of};
 use crate::node::Node;
+use futures_core::future::BoxFuture;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_net::ServiceReply;
-use wellhead_state::image::{MetadataImage, OFFSETS_TOPIC};
+use wellhead_state::image::{MetadataImage, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::find_coordinator_response::Coordinator;
 use wellhead_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
@@ -19,6 +20,8 @@ use wellhead_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 const BATCHED_FROM: i16 = 4;
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
+const NOT_ENABLED: &str = "Transactions are disabled until every node of the cluster supports \
+                           them. Upgrade or remove the nodes of earlier releases.";
 
 pub fn handle(
     node: &Arc<Node>,
@@ -29,72 +32,62 @@ pub fn handle(
     let version = context.version();
     let keys = if version < BATCHED_FROM { vec![request.key] } else { request.coordinator_keys };
     let authorizer = context.authorizer(node);
-    let ready: Vec<_> = match request.key_type {
-        GROUP => keys
-            .iter()
-            .map(|k| {
-                authorizer.group(Operation::Describe, k).ok().map(|()| node.coordinator.ready(k))
-            })
-            .collect(),
-        _ => keys.iter().map(|_| None).collect(),
-    };
-    let refusal = match request.key_type {
-        GROUP => (Code::GROUP_AUTHORIZATION_FAILED, Code::GROUP_AUTHORIZATION_FAILED.description()),
-        TRANSACTION => {
-            (Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "Transactions are not supported yet.")
+    let described = |code: Code| (code, code.description());
+    let load = |key: &String| -> Result<BoxFuture<'static, _>, _> {
+        match request.key_type {
+            GROUP => {
+                authorizer.group(Operation::Describe, key).map_err(described)?;
+                Ok(Box::pin(node.coordinator.ready(key)))
+            }
+            TRANSACTION => {
+                authorizer.transactional_id(Operation::Describe, key).map_err(described)?;
+                if !node.metadata.image().transactions_enabled() {
+                    return Err((Code::COORDINATOR_NOT_AVAILABLE, NOT_ENABLED));
+                }
+                Ok(node.transactions.ready(key))
+            }
+            _ => Err((Code::INVALID_REQUEST, "This coordinator type is not supported.")),
         }
-        _ => (Code::INVALID_REQUEST, "This coordinator type is not supported."),
     };
-    if request.key_type == TRANSACTION {
-        tracing::info!(
-            client = context.client_id(),
-            "a client requested a transaction coordinator, but transactions are not supported yet"
-        );
-    }
+    let ready: Vec<_> = keys.iter().map(load).collect();
+    let topic = if request.key_type == GROUP { OFFSETS_TOPIC } else { TRANSACTIONS_TOPIC };
     let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.respond_later(async move {
         let mut requested = Vec::with_capacity(keys.len());
         for (key, ready) in keys.into_iter().zip(ready) {
-            requested.push((
-                key,
-                match ready {
-                    None => None,
-                    Some(r) => Some(r.await),
-                },
-            ));
+            requested.push((key, async { Ok(ready?.await) }.await));
         }
         if let Some(cluster) = node.cluster() {
             cluster.wait_until_settled().await;
         }
         let image = node.metadata.image();
         let brokers = BrokerView::for_client(&node, &image, &peer);
-        let found = |(key, ready): (String, Option<CoordinatorResult<()>>)| {
-            let coordinator = match ready {
-                None => Err((refusal.0, refusal.1)),
-                Some(ready) => coordinator_of(&image, &brokers, &key, ready)
-                    .map_err(|code| (code, code.description())),
-            };
-            match coordinator {
-                Ok(b) => Coordinator {
-                    key,
-                    node_id: b.id,
-                    host: b.host.clone(),
-                    port: b.port,
-                    ..Coordinator::default()
-                },
-                Err((code, message)) => {
-                    let error_message = Some(message.to_owned());
-                    Coordinator {
+        let found =
+            |(key, ready): (String, Result<CoordinatorResult<()>, (Code, &'static str)>)| {
+                let coordinator = ready.and_then(|ready| {
+                    coordinator_of(&image, &brokers, topic, &key, ready).map_err(described)
+                });
+                match coordinator {
+                    Ok(b) => Coordinator {
                         key,
-                        node_id: -1,
-                        port: -1,
-                        error_code: code.get(),
-                        error_message,
+                        node_id: b.id,
+                        host: b.host.clone(),
+                        port: b.port,
                         ..Coordinator::default()
+                    },
+                    Err((code, message)) => {
+                        let error_message = Some(message.to_owned());
+                        Coordinator {
+                            key,
+                            node_id: -1,
+                            port: -1,
+                            error_code: code.get(),
+                            error_message,
+                            ..Coordinator::default()
+                        }
                     }
                 }
-            }
-        };
+            };
         let mut coordinators: Vec<Coordinator> = requested.into_iter().map(found).collect();
         if version >= BATCHED_FROM {
             return FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() };
@@ -116,11 +109,12 @@ pub fn handle(
     }))
 }
 
-/// `ready` is the local coordinator's status for the group.
+/// `ready` is the local coordinator's status for the key.
 fn coordinator_of<'b>(
     image: &MetadataImage,
     brokers: &'b BrokerView,
-    group: &str,
+    topic: &str,
+    key: &str,
     ready: CoordinatorResult<()>,
 ) -> Result<&'b BrokerInfo, Code> {
     match ready {
@@ -128,8 +122,8 @@ fn coordinator_of<'b>(
         Ok(()) | Err(Code::COORDINATOR_LOAD_IN_PROGRESS | Code::NOT_COORDINATOR) => {}
         Err(code) => return Err(code),
     }
-    let partitions = image.topic(OFFSETS_TOPIC).map_or(&[][..], |t| &t.partitions);
-    let at = partition_of(group, partitions.len() as i32) as usize;
+    let partitions = image.topic(topic).map_or(&[][..], |t| &t.partitions);
+    let at = partition_of(key, partitions.len() as i32) as usize;
     let leader = partitions.get(at).and_then(|p| brokers.broker(p.leader));
     leader.ok_or(Code::COORDINATOR_NOT_AVAILABLE)
 }

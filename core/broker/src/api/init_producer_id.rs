@@ -1,72 +1,73 @@
-//! InitProducerId for idempotent producers. Ids are allocated in durable blocks, so a restart never
-//! reuses one. Transactions are not supported yet: a transactional id gets a non-retriable error.
+//! InitProducerId. An idempotent producer gets a new id from any node. A transactional producer
+//! gets its next epoch from its coordinator, which first ends the previous epoch's transaction.
 
-use super::codes::wire_code;
+use super::codes::{fencing_code, wire_code};
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
+use futures_core::future::BoxFuture;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_net::ServiceReply;
+use wellhead_state::txn::{ProducerEpoch, Request};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
+
+const PRODUCER_FENCED_FROM: i16 = 4;
 
 pub(super) fn handle(
     node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
-    let request: InitProducerIdRequest = body.decode(&context)?;
-    if let Some(id) = &request.transactional_id {
-        let code = if id.is_empty() {
-            Code::INVALID_REQUEST
-        } else {
-            Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-        };
-        warn_once(&context, id);
-        return Ok(context.respond(&error_response(code)));
-    }
-    let authorizer = context.authorizer(node);
-    // Write permission on any topic implies IdempotentWrite (KIP-679).
-    if !authorizer.permits_any_topic(Operation::Write)
-        && authorizer.cluster(Operation::IdempotentWrite).is_err()
-    {
-        return Ok(context.respond(&error_response(Code::CLUSTER_AUTHORIZATION_FAILED)));
-    }
-    // A producer that sends its old id gets a new one, as in Kafka without a transactional id.
-    if (request.producer_id >= 0) != (request.producer_epoch >= 0) {
-        return Ok(context.respond(&error_response(Code::INVALID_REQUEST)));
-    }
-    let node = node.clone();
+    let (initialized, version) = (init(node, &context, body.decode(&context)?), context.version());
     Ok(context.respond_later(async move {
-        match node.next_producer_id().await {
-            Ok(producer_id) => InitProducerIdResponse {
-                producer_id,
-                producer_epoch: 0,
-                ..InitProducerIdResponse::default()
-            },
-            Err(e) => error_response(wire_code(&e)),
+        let result = async { initialized?.await }.await;
+        let producer = result.unwrap_or(ProducerEpoch::NONE);
+        InitProducerIdResponse {
+            error_code: result
+                .err()
+                .map_or(0, |code| fencing_code(code, version >= PRODUCER_FENCED_FROM).get()),
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            ..InitProducerIdResponse::default()
         }
     }))
 }
 
-fn error_response(code: Code) -> InitProducerIdResponse {
-    InitProducerIdResponse {
-        error_code: code.get(),
-        producer_id: -1,
-        producer_epoch: -1,
-        ..InitProducerIdResponse::default()
+fn init(
+    node: &Node,
+    context: &RequestContext,
+    request: InitProducerIdRequest,
+) -> Result<BoxFuture<'static, Result<ProducerEpoch, Code>>, Code> {
+    let authorizer = context.authorizer(node);
+    match &request.transactional_id {
+        Some(id) => authorizer.transactional_id(Operation::Write, id)?,
+        // Write permission on any topic implies IdempotentWrite (KIP-679).
+        None if authorizer.permits_any_topic(Operation::Write) => {}
+        None => authorizer.cluster(Operation::IdempotentWrite)?,
     }
-}
-
-fn warn_once(context: &RequestContext, transactional_id: &str) {
-    static LOGGED: AtomicBool = AtomicBool::new(false);
-    if !LOGGED.swap(true, Ordering::Relaxed) {
-        tracing::warn!(
-            peer = %context.peer,
-            transactional_id,
-            "transactions are not supported yet: transactional ids are rejected (logged once)"
-        );
+    let current = match (request.producer_id, request.producer_epoch) {
+        (id @ 0.., epoch @ 0..) => Some(ProducerEpoch { id, epoch }),
+        (..0, ..0) => None,
+        _ => return Err(Code::INVALID_REQUEST),
+    };
+    let (coordinator, timeout_ms) = (node.transactions.clone(), request.transaction_timeout_ms);
+    let timeouts_ms = 1..=node.config.int("transaction.max.timeout.ms");
+    match request.transactional_id {
+        // A producer that sends its old id gets a new one, as in Kafka.
+        None => Ok(Box::pin(async move {
+            let id = coordinator.next_producer_id().await.map_err(|e| wire_code(&e))?;
+            Ok(ProducerEpoch { id, epoch: 0 })
+        })),
+        Some(id) if id.is_empty() => Err(Code::INVALID_REQUEST),
+        Some(_) if !timeouts_ms.contains(&timeout_ms.into()) => {
+            Err(Code::INVALID_TRANSACTION_TIMEOUT)
+        }
+        Some(id) => Ok(coordinator.update_producer(id, move |unused_id| Request::Init {
+            timeout_ms,
+            current,
+            unused_id,
+        })),
     }
 }

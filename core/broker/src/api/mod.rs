@@ -7,6 +7,8 @@
 //!   logged.
 
 mod acls;
+mod add_offsets_to_txn;
+mod add_partitions_to_txn;
 mod allocate_producer_ids;
 mod alter_configs;
 mod alter_partition;
@@ -33,6 +35,7 @@ mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
 mod elect_leaders;
+mod end_txn;
 mod envelope;
 mod fetch;
 mod fetch_snapshot;
@@ -182,10 +185,21 @@ pub const TABLE: &[ApiHandler] = &[
     any(ApiKey::DeleteRecords, &[(Delete, Topic)], delete_records::handle),
     any(
         ApiKey::InitProducerId,
-        &[(IdempotentWrite, Cluster), (Write, Topic)],
+        &[(IdempotentWrite, Cluster), (Write, Topic), (Write, TransactionalId)],
         init_producer_id::handle,
     ),
     any(ApiKey::OffsetForLeaderEpoch, &[(Describe, Topic)], offset_for_leader_epoch::handle),
+    any(
+        ApiKey::AddPartitionsToTxn,
+        &[(Write, TransactionalId), (Write, Topic), (ClusterAction, Cluster)],
+        add_partitions_to_txn::handle,
+    ),
+    any(
+        ApiKey::AddOffsetsToTxn,
+        &[(Write, TransactionalId), (Read, Group)],
+        add_offsets_to_txn::handle,
+    ),
+    any(ApiKey::EndTxn, &[(Write, TransactionalId)], end_txn::handle),
     any(ApiKey::DescribeAcls, DESCRIBE_CLUSTER, acls::describe),
     controller(ApiKey::CreateAcls, ALTER_CLUSTER, acls::create),
     controller(ApiKey::DeleteAcls, ALTER_CLUSTER, acls::delete),
@@ -234,7 +248,11 @@ pub const TABLE: &[ApiHandler] = &[
     nodes(ApiKey::BrokerRegistration, broker_registration::handle),
     nodes(ApiKey::BrokerHeartbeat, broker_heartbeat::handle),
     controller(ApiKey::UnregisterBroker, ALTER_CLUSTER, unregister_broker::handle),
-    any(ApiKey::DescribeTransactions, &[(Describe, TransactionalId)], transactions::describe),
+    any(
+        ApiKey::DescribeTransactions,
+        &[(Describe, TransactionalId), (Describe, Topic)],
+        transactions::describe,
+    ),
     any(ApiKey::ListTransactions, &[(Describe, TransactionalId)], transactions::list),
     nodes(ApiKey::AllocateProducerIds, allocate_producer_ids::handle),
     nodes(ApiKey::AssignReplicasToDirs, assign_replicas_to_dirs::handle),

@@ -1,41 +1,37 @@
-//! ListTransactions and DescribeTransactions. Transactions are not supported, so there are none.
+//! ListTransactions and DescribeTransactions (KIP-664), for the ids that this node coordinates.
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
+use std::collections::HashSet;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
-use wellhead_base::Code;
 use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_transactions_response::TransactionState;
 use wellhead_wire::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest,
-    ListTransactionsResponse,
 };
 
-/// Kafka's transaction states. Any other filter is returned as unknown.
-const STATES: [&str; 8] = [
-    "Empty",
-    "Ongoing",
-    "PrepareCommit",
-    "PrepareAbort",
-    "CompleteCommit",
-    "CompleteAbort",
-    "Dead",
-    "PrepareEpochFence",
-];
-
 pub(super) fn list(
-    _node: &Arc<Node>,
+    node: &Arc<Node>,
     context: RequestContext,
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let request: ListTransactionsRequest = body.decode(&context)?;
-    let unknown_state_filters =
-        request.state_filters.into_iter().filter(|s| !STATES.contains(&s.as_str())).collect();
-    Ok(context.respond(&ListTransactionsResponse {
-        unknown_state_filters,
-        ..ListTransactionsResponse::default()
+    let (authorizer, listed) = (context.authorizer(node), node.transactions.list(request));
+    // The check for hanging transactions relies on a complete list.
+    let is_node = node.is_cluster_peer(&context.peer);
+    Ok(context.respond_later(async move {
+        let mut response = listed.await;
+        response.transaction_states.retain(|t| {
+            is_node
+                || authorizer.permits(
+                    Operation::Describe,
+                    Kind::TransactionalId,
+                    &t.transactional_id,
+                )
+        });
+        response
     }))
 }
 
@@ -45,19 +41,26 @@ pub(super) fn describe(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let request: DescribeTransactionsRequest = body.decode(&context)?;
-    let authorizer = context.authorizer(node);
-    let unknown = |transactional_id: String| {
-        let allowed =
-            authorizer.authorize(Operation::Describe, Kind::TransactionalId, &transactional_id);
-        let code = if !allowed {
-            Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-        } else if transactional_id.is_empty() {
-            Code::INVALID_REQUEST
-        } else {
-            Code::TRANSACTIONAL_ID_NOT_FOUND
-        };
-        TransactionState { error_code: code.get(), transactional_id, ..TransactionState::default() }
-    };
-    let transaction_states = request.transactional_ids.into_iter().map(unknown).collect();
-    Ok(context.respond(&DescribeTransactionsResponse { throttle_time_ms: 0, transaction_states }))
+    let (authorizer, coordinator) = (context.authorizer(node), node.transactions.clone());
+    let is_node = node.is_cluster_peer(&context.peer);
+    Ok(context.respond_later(async move {
+        let (mut transaction_states, mut seen) = (Vec::new(), HashSet::new());
+        for id in request.transactional_ids.iter().filter(|id| seen.insert(*id)) {
+            let authorized =
+                if is_node { Ok(()) } else { authorizer.transactional_id(Operation::Describe, id) };
+            let mut state = match authorized {
+                Ok(()) => coordinator.describe(id).await,
+                Err(code) => TransactionState {
+                    error_code: code.get(),
+                    transactional_id: id.clone(),
+                    ..TransactionState::default()
+                },
+            };
+            state.topics.retain(|t| {
+                is_node || authorizer.permits(Operation::Describe, Kind::Topic, &t.topic)
+            });
+            transaction_states.push(state);
+        }
+        DescribeTransactionsResponse { throttle_time_ms: 0, transaction_states }
+    }))
 }

@@ -142,6 +142,18 @@ fn new_topic(local: &LocalNode, name: String) -> NewTopic {
                 config("segment.bytes", local.config.text("offsets.topic.segment.bytes")),
             ],
         ),
+        image::TRANSACTIONS_TOPIC => {
+            let mut configs = vec![
+                compact(),
+                config("compression.type", "uncompressed".into()),
+                config("segment.bytes", local.config.text("transaction.state.log.segment.bytes")),
+                config("unclean.leader.election.enable", "false".into()),
+            ];
+            let min_isr = local.config.given("transaction.state.log.min.isr");
+            configs.extend(min_isr.map(|value| config("min.insync.replicas", value.into())));
+            let factor = internal_topics::transactions_factor(&local.config).unwrap_or_else(factor);
+            (local.config.int("transaction.state.log.num.partitions") as i32, factor, configs)
+        }
         wellhead_registry::TOPIC => {
             // Replicas are added as nodes join (`cluster::internal_topics`).
             let staying =

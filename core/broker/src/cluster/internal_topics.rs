@@ -14,6 +14,7 @@ pub(super) fn policy(config: &Config, image: &MetadataImage) -> ReconcilePolicy 
         // Kafka does not call the registry's topic internal, since its registry is a client.
         is_internal: |name| is_internal(name) || name == wellhead_registry::TOPIC,
         internal_factor: usize::try_from(offsets_factor(config, image)).unwrap_or(0),
+        transactions_factor: transactions_factor(config).map(|factor| factor as usize),
         return_leaders: config.text("auto.leader.rebalance.enable") == "true",
     }
 }
@@ -26,4 +27,10 @@ pub(crate) fn offsets_factor(config: &Config, image: &MetadataImage) -> i16 {
     }
     let brokers = image.nodes().filter(|b| !b.stopping && !image.decommissioning(b.id));
     brokers.count().clamp(1, INTERNAL_REPLICAS) as i16
+}
+
+/// Replicas of the transaction topic, if they are configured. Otherwise as [`offsets_factor`].
+pub(super) fn transactions_factor(config: &Config) -> Option<i16> {
+    const PROPERTY: &str = "transaction.state.log.replication.factor";
+    config.given(PROPERTY).map(|_| config.int(PROPERTY) as i16)
 }

@@ -73,6 +73,7 @@ impl Membership {
     /// Applies config changes and topic deletions.
     pub fn settings_changed(&self, applied: &AppliedRecords) {
         self.local.reconfigure(&applied.records);
+        self.local.upgrade_data_format();
         if !applied.removed.is_empty() {
             let names = applied.removed.iter().map(|(name, ..)| name.clone()).collect();
             let listeners: Vec<_> =

@@ -45,6 +45,7 @@ impl Committed for MetadataPublisher {
         let gone = roles::deleted_topics(local, &image);
         local.metadata.install(image, offset - 1);
         local.config.apply_dynamic(&local.metadata.image());
+        local.upgrade_data_format();
         membership.deferred_deletions.lock().extend(gone);
         if is_current(local) {
             local.blocking.in_place(|| reconcile_files(&membership))?;

@@ -4,9 +4,10 @@ use super::Config;
 use wellhead_base::props::{self, Property, broker, topic};
 use wellhead_log::{CleanupPolicy, Compression, Durability, LogConfig};
 use wellhead_state::image::{
-    FeatureRange, MetadataImage, REPLICATION_SETTINGS, ReplicationRules, Topic, declared_defaults,
-    levels,
+    FeatureRange, MetadataImage, REPLICATION_SETTINGS, ReplicationRules, TRANSACTIONS_TOPIC, Topic,
+    declared_defaults, levels,
 };
+use wellhead_state::txn;
 
 /// Where a config's value comes from; the numbers are Kafka's
 /// (`DescribeConfigsResponse.ConfigSource`).
@@ -43,6 +44,9 @@ pub fn topic_synonyms(
     topic: Option<&Topic>,
     p: &'static Property,
 ) -> Vec<Synonym> {
+    if let Some(value) = topic.and_then(|t| t.fixed_config(p.name)) {
+        return vec![Synonym::new(p.name, value, Source::Default)];
+    }
     let mut out = Vec::new();
     if let Some(value) = topic.and_then(|t| t.configs.get(p.name)) {
         out.push(Synonym::new(p.name, value, Source::Topic));
@@ -128,13 +132,16 @@ pub fn log_config(config: &Config, image: &MetadataImage, topic: Option<&Topic>)
     let int = |name: &str| text(name).parse::<i64>().unwrap_or(-1);
     let policy = text("cleanup.policy");
     let level = |name: &str, none: i64| Some(int(name)).filter(|n| *n != none).map(|n| n as i32);
+    // A rejected record would block its transaction for ever.
+    let is_transaction_log = topic.is_some_and(|t| &*t.name == TRANSACTIONS_TOPIC);
+    let batch_bytes_min = if is_transaction_log { txn::BATCH_BYTES_MAX as i64 } else { 0 };
     LogConfig {
         segment_bytes: int("segment.bytes").max(1) as u64,
         segment_ms: int("segment.ms").max(1),
         segment_jitter_ms: int("segment.jitter.ms").max(0),
         segment_index_bytes: int("segment.index.bytes").max(12) as u64,
         index_interval_bytes: int("index.interval.bytes").max(0) as u64,
-        max_message_bytes: int("max.message.bytes").max(0) as u64,
+        max_message_bytes: int("max.message.bytes").max(batch_bytes_min) as u64,
         retention_bytes: int("retention.bytes"),
         retention_ms: int("retention.ms"),
         cleanup: CleanupPolicy {

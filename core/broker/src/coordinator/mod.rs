@@ -4,3 +4,4 @@ pub mod group;
 pub(crate) mod markers;
 pub mod runtime;
 pub mod schema_registry;
+pub mod transaction;

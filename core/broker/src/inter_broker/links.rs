@@ -119,6 +119,10 @@ pub enum Lane {
     Entries,
     /// Requests made for a scrape of the metrics.
     Metrics,
+    /// WriteTxnMarkers, which must not queue behind the enrolments that wait for it.
+    Markers,
+    /// AddPartitionsToTxn. A verification does not wait for the syncs of enrolments.
+    Enrolment { verify_only: bool },
     /// One fetcher of replicas.
     Replicas(u8),
 }

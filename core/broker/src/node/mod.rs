@@ -9,9 +9,10 @@ pub use crate::local::{LocalNode, NodeParts};
 pub(crate) use catch_up::StaleMetadata;
 
 use crate::cluster::commands;
-use crate::cluster::{Cluster, Membership, controller_client};
+use crate::cluster::{Cluster, Membership};
 use crate::coordinator::group::GroupCoordinator;
 use crate::coordinator::schema_registry::SchemaRegistry;
+use crate::coordinator::transaction::TransactionCoordinator;
 use crate::network::new_connections::NewConnections;
 use crate::network::request_metrics::{Metered, RequestMetrics};
 use crate::partition::Partition;
@@ -42,11 +43,10 @@ pub struct Node {
     /// Lock-free fast path for `new_connections`.
     has_new_connections: AtomicBool,
     pub coordinator: GroupCoordinator,
+    pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) schemas: Arc<SchemaRegistry>,
     pub sasl_exchanges: SaslExchanges,
     pub quotas: Quotas,
-    /// The next producer id, and the end of its block.
-    pub(crate) producer_ids: Mutex<(i64, i64)>,
     pub meters: RequestMetrics,
     /// Monotonic.
     pub started_ms: i64,
@@ -86,10 +86,10 @@ impl Node {
             new_connections: Mutex::default(),
             has_new_connections: AtomicBool::new(false),
             coordinator: GroupCoordinator::new(&membership),
+            transactions: TransactionCoordinator::new(&membership),
             schemas: SchemaRegistry::new(&membership),
             sasl_exchanges,
             quotas: Quotas::default(),
-            producer_ids: Mutex::new((0, 0)),
             meters: RequestMetrics::default(),
             recovering: AtomicBool::new(false),
             caught_up: AtomicBool::new(false),
@@ -132,6 +132,7 @@ impl Node {
         self.local.set_stopping();
         self.stop_waiters.wake();
         self.coordinator.runtime.begin_stop();
+        self.transactions.runtime.begin_stop();
     }
     /// Whether log recovery after an unclean shutdown is in progress.
     pub fn recovering(&self) -> bool {
@@ -202,29 +203,6 @@ impl Node {
         .await
     }
 
-    /// Allocates a unique producer id.
-    pub async fn next_producer_id(self: &Arc<Self>) -> Result<i64> {
-        loop {
-            {
-                let mut block = self.producer_ids.lock();
-                if block.0 < block.1 {
-                    block.0 += 1;
-                    return Ok(block.0 - 1);
-                }
-            }
-            let (first, count) = match self.cluster() {
-                Some(cluster) => controller_client::producer_ids(cluster).await?,
-                None => self.command(|image, _| image.allocate_producer_ids()).await??,
-            };
-            let mut block = self.producer_ids.lock();
-            if block.0 >= block.1 {
-                *block = (first, first + count);
-            }
-        }
-    }
-}
-
-impl Node {
     /// The quota that applies to this client, if any.
     pub(crate) fn quota(&self, peer: &Peer, client_id: &str, kind: QuotaType) -> Option<Quota> {
         self.quotas.find(&self.metadata, &self.clock, peer, client_id, kind)

@@ -7,7 +7,7 @@ pub use recovery::{RecoveryOptions, RecoveryReport, recover, rejoin};
 pub use shrink::Outcome;
 
 use crate::config::Config;
-use crate::storage::identity::{MEMBER_FORMAT, backup, data_format};
+use crate::storage::identity::{backup, data_format};
 use crate::storage::log_dirs::LogDirPaths;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub fn directories(dir: &Path, properties: &[(String, String)]) -> Result<Vec<Pa
 /// Whether the directory belongs to a member of a cluster. Blocks on the disk.
 pub fn is_member(dir: &Path) -> bool {
     backup::meta_properties(&*real_disk(), dir)
-        .is_ok_and(|meta| data_format(dir, &meta).is_ok_and(|format| format == MEMBER_FORMAT))
+        .is_ok_and(|meta| data_format(dir, &meta).is_ok_and(|format| format.member))
 }
 
 /// Whether this is one of the two logs in which a member keeps the cluster's metadata.

@@ -11,7 +11,7 @@ use crate::inter_broker::secret::Token;
 use crate::inter_broker::secret_file;
 use crate::metadata::salvage::{self, STAGING, Salvaged};
 use crate::metadata::{encode_snapshot, open_log};
-use crate::storage::identity::{DirIdentity, backup, new_id};
+use crate::storage::identity::{DataFormat, DirIdentity, backup, new_id};
 use crate::storage::log_dirs::{LogDirPaths, open_error};
 use crate::storage::preflight::metadata_log_limits;
 use std::collections::BTreeSet;
@@ -158,7 +158,7 @@ impl StoppedMember {
         let meta = backup::meta_properties(&*real, paths[0])?;
         let node_id = meta.get("node.id").and_then(|id| id.parse().ok()).unwrap_or(config.node_id);
         let DirIdentity {
-            member: true,
+            format: DataFormat { member: true, .. },
             cluster: Some(cluster_id),
             directory: Some(directory_id),
             ..

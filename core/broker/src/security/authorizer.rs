@@ -199,6 +199,11 @@ impl RequestAuthorizer {
             .then_some(())
             .ok_or(Code::GROUP_AUTHORIZATION_FAILED)
     }
+    pub fn transactional_id(&self, operation: Operation, id: &str) -> Result<(), Code> {
+        self.authorize(operation, Kind::TransactionalId, id)
+            .then_some(())
+            .ok_or(Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+    }
     pub fn cluster(&self, operation: Operation) -> Result<(), Code> {
         let allowed = self.authorize(operation, Kind::Cluster, CLUSTER);
         allowed.then_some(()).ok_or(Code::CLUSTER_AUTHORIZATION_FAILED)

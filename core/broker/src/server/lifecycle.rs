@@ -175,8 +175,10 @@ impl Node {
 
     /// Starts the background tasks. Pass them to [`Self::close`].
     pub fn start(self: &Arc<Self>) -> Vec<JoinHandle<()>> {
+        self.upgrade_data_format();
         self.coordinator.runtime.start();
-        let tasks = background::start(self);
+        let mut tasks = background::start(self);
+        tasks.extend(self.transactions.start(&self.coordinator));
         if let Some(cluster) = self.cluster() {
             cluster.start();
         }
@@ -193,7 +195,7 @@ impl Node {
     /// Syncs and unlocks the directories. Call it after `begin_stop`, with no request in flight.
     pub async fn close(self: &Arc<Self>, tasks: &[JoinHandle<()>]) -> Result<(), LogError> {
         tasks.iter().for_each(JoinHandle::abort);
-        self.coordinator.runtime.stop().await;
+        tokio::join!(self.transactions.runtime.stop(), self.coordinator.runtime.stop());
         match self.cluster() {
             Some(cluster) => cluster.close().await,
             None => self.metadata.snapshot_if_grown(SNAPSHOT_AT_CLOSE_BYTES).await,

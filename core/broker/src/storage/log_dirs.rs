@@ -9,7 +9,8 @@
 //! (`cluster::dir_assignments`).
 
 use crate::config::Config;
-use crate::storage::identity::{DirIdentity, FORMAT_KEY, MEMBER_FORMAT, backup, new_id};
+use crate::storage::identity::{DataFormat, DirIdentity, FORMAT_KEY, backup, new_id};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -88,6 +89,8 @@ pub struct LogDirs {
     member: bool,
     /// It became a member since it was opened.
     joined: AtomicBool,
+    /// Locked while `meta.properties` is rewritten.
+    format: Mutex<DataFormat>,
     /// Some of the Kafka broker's directories are missing, and may hold any partition that is not
     /// found.
     kafka_dirs_missing: bool,
@@ -150,7 +153,10 @@ impl LogDirs {
             || joins.map_or_else(|| new_id(rng).to_string(), str::to_owned),
             |c| c.1.clone(),
         );
-        let member = joins.is_some() || known.iter().flatten().any(|(identity, _)| identity.member);
+        let member =
+            joins.is_some() || known.iter().flatten().any(|(identity, _)| identity.format.member);
+        let transactions = known.iter().flatten().any(|(identity, _)| identity.format.transactions);
+        let format = DataFormat { member, transactions };
         let options = LogDirOptions { replicated: member, ..options.clone() };
         let mut all: Vec<DataDir> = Vec::new();
         for ((path, takes_partitions), known) in paths.all().zip(known) {
@@ -159,7 +165,7 @@ impl LogDirs {
                 id = *identity.directory.get_or_insert_with(|| new_id(rng));
                 identity.cluster = Some(cluster_id.clone());
                 identity.node = Some(node_id);
-                identity.member = member;
+                identity.format = format;
                 let log = LogDir::open(path, disk.clone(), clock.clone(), options.clone())?;
                 let damaged = backup::set_damaged_aside(&**disk, path);
                 if let Some(new) = identity.complete(&meta).or(damaged.then_some(meta)) {
@@ -180,6 +186,7 @@ impl LogDirs {
             cluster_id,
             member,
             joined: AtomicBool::new(false),
+            format: Mutex::new(format),
             kafka_dirs_missing: false,
         };
         match dirs.find_metadata(paths) {
@@ -292,13 +299,27 @@ impl LogDirs {
     }
     /// Durable. Blocks on the disk.
     pub fn mark_as_member(&self) -> Result<(), LogError> {
-        self.online().try_for_each(|(_, log)| {
-            let mut meta = log.meta_properties()?;
-            meta.insert(FORMAT_KEY.to_owned(), MEMBER_FORMAT.to_string());
-            log.set_meta_properties(&meta)
-        })?;
+        self.change_format(|format| DataFormat { member: true, ..format })?;
         self.online().for_each(|(_, log)| log.set_replicated());
         self.joined.store(true, Ordering::Release);
+        Ok(())
+    }
+    pub(crate) fn format(&self) -> DataFormat {
+        *self.format.lock()
+    }
+    /// Durable. Blocks on the disk.
+    pub(crate) fn change_format(
+        &self,
+        change: fn(DataFormat) -> DataFormat,
+    ) -> Result<(), LogError> {
+        let mut format = self.format.lock();
+        let next = change(*format);
+        for (_, log) in self.online() {
+            let mut meta = log.meta_properties()?;
+            meta.insert(FORMAT_KEY.to_owned(), next.number().to_string());
+            log.set_meta_properties(&meta)?;
+        }
+        *format = next;
         Ok(())
     }
     /// Refreshes each directory's copy of its `meta.properties`. Blocks on the disk.

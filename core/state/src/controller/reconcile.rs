@@ -7,7 +7,7 @@
 
 use super::isr::find;
 use super::{Controller, DecisionContext, reassignment};
-use crate::image::{MetadataImage, Partition, Record};
+use crate::image::{MetadataImage, Partition, Record, TRANSACTIONS_TOPIC};
 use crate::placement::Placer;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::TopicId;
@@ -29,6 +29,8 @@ pub struct ReconcilePolicy {
     /// Whether a topic grows to `internal_factor` replicas as nodes join.
     pub is_internal: fn(&str) -> bool,
     pub internal_factor: usize,
+    /// Overrides `internal_factor` for the transaction topic.
+    pub transactions_factor: Option<usize>,
     /// `auto.leader.rebalance.enable`.
     pub return_leaders: bool,
 }
@@ -137,7 +139,8 @@ fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32
     let mut records = Vec::new();
     for topic in image.topics() {
         let internal = (policy.is_internal)(&topic.name);
-        let minimum = if internal { policy.internal_factor } else { 0 };
+        let own_factor = policy.transactions_factor.filter(|_| &*topic.name == TRANSACTIONS_TOPIC);
+        let minimum = if internal { own_factor.unwrap_or(policy.internal_factor) } else { 0 };
         let factors = image.remembered_factors(topic);
         for (index, p) in (0..).zip(&topic.partitions) {
             if records.len() >= RECORDS_PER_STEP_MAX {

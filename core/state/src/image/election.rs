@@ -133,7 +133,8 @@ impl MetadataImage {
     pub fn rules(&self, topic: &Topic) -> ReplicationRules {
         ReplicationRules::read(|name| {
             let dynamic = topic.configs.get(name).or_else(|| self.broker_configs(None)?.get(name));
-            dynamic.map(String::as_str).or_else(|| self.agreed_default(name))
+            let configured = dynamic.map(String::as_str).or_else(|| self.agreed_default(name));
+            topic.fixed_config(name).or(configured)
         })
     }
 

@@ -1,22 +1,26 @@
-//! Feature levels and UpdateFeatures (KIP-584). `metadata.version` and `wellhead.version` are
-//! supported; other features written by Kafka are preserved but not advertised.
+//! Feature levels and UpdateFeatures (KIP-584). `metadata.version`, `transaction.version` and
+//! `wellhead.version` are supported; other features written by Kafka are preserved but not
+//! advertised.
 
 use super::brokers::APACHE_KAFKA_MARKER;
-use super::{Broker, Decision, FeatureRange, METADATA_VERSION, MetadataImage, Record, api_error};
+use super::{
+    Broker, Decision, FeatureRange, METADATA_VERSION, MetadataImage, Record, TRANSACTIONS_TOPIC,
+    api_error,
+};
 use wellhead_base::{Code, Error};
 
 /// Our own feature and its newest level. The controller raises it once every node of ours supports
 /// it; older nodes cannot register after that. Apache Kafka's brokers are exempt.
-pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 1);
+pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 2);
+/// The level of `wellhead.version` that has transactions. Finalizing `transaction.version` would not
+/// keep earlier releases out, because they accept all its levels.
+const TRANSACTIONS_LEVEL: i16 = 2;
+/// Tells clients that they may use protocol v2 (KIP-890).
+const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);
 
 /// Unsupported Kafka features, which can only be set to level 0.
-const SWITCHED_OFF: [&str; 5] = [
-    "group.version",
-    "transaction.version",
-    "share.version",
-    "streams.version",
-    "eligible.leader.replicas.version",
-];
+const SWITCHED_OFF: [&str; 4] =
+    ["group.version", "share.version", "streams.version", "eligible.leader.replicas.version"];
 
 /// The ranges that this node registers. Unsupported features are accepted at any level and ignored,
 /// since a directory from Kafka may have them.
@@ -27,24 +31,33 @@ pub fn levels() -> Vec<FeatureRange> {
         min: 0,
         max: i16::MAX,
     });
-    let ours =
-        FeatureRange { feature: WELLHEAD_VERSION.0.to_owned(), min: 0, max: WELLHEAD_VERSION.1 };
-    [FeatureRange { feature: name.to_owned(), min: 1, max: newest }, ours]
-        .into_iter()
+    let supported = [WELLHEAD_VERSION, TRANSACTION_VERSION].map(|(name, max)| FeatureRange {
+        feature: name.to_owned(),
+        min: 0,
+        max,
+    });
+    std::iter::once(FeatureRange { feature: name.to_owned(), min: 1, max: newest })
+        .chain(supported)
         .chain(off)
         .collect()
 }
 
-/// The ranges registered with Apache Kafka's controllers. A cluster that uses KIP-848 groups or
-/// transaction versions must reject this node, which would otherwise coordinate them.
+/// The ranges registered with Apache Kafka's controllers. A cluster that uses KIP-848 groups must
+/// reject this node, which would otherwise coordinate them.
 pub fn levels_under_kafka() -> Vec<FeatureRange> {
     let mut levels = levels();
-    levels
-        .iter_mut()
-        .filter(|l| matches!(l.feature.as_str(), "group.version" | "transaction.version"))
-        .for_each(|l| l.max = 0);
+    levels.iter_mut().filter(|l| l.feature == "group.version").for_each(|l| l.max = 0);
     levels.push(FeatureRange { feature: "kraft.version".to_owned(), min: 0, max: 1 });
     levels
+}
+
+/// Under Kafka's controllers its brokers have no marker, but they declare the highest
+/// `transaction.version` that they implement. Our earlier releases declare 0 or `i16::MAX`.
+fn supports_transactions(levels: &[FeatureRange]) -> bool {
+    levels.iter().any(|l| {
+        l.feature == APACHE_KAFKA_MARKER
+            || l.feature == TRANSACTION_VERSION.0 && (1..i16::MAX).contains(&l.max)
+    })
 }
 
 /// A feature that is known here.
@@ -80,8 +93,23 @@ impl MetadataImage {
         self.features.get(WELLHEAD_VERSION.0).copied().unwrap_or(0)
     }
 
+    /// Whether every node supports transactions. That includes a standalone node.
+    pub fn transactions_enabled(&self) -> bool {
+        self.feature_level() >= TRANSACTIONS_LEVEL
+            || self.nodes().all(|b| supports_transactions(&b.features))
+    }
+
+    /// Whether any log may have transactions, so that earlier releases must be kept out.
+    pub fn transactions_in_use(&self) -> bool {
+        self.topic(TRANSACTIONS_TOPIC).is_some() && self.transactions_enabled()
+    }
+
     /// A finalized feature and level that `levels` does not support.
     pub fn unsupported_feature(&self, levels: &[FeatureRange]) -> Option<(&str, i16)> {
+        // A cluster's first node may have used them before any level is finalized.
+        if self.transactions_in_use() && !supports_transactions(levels) {
+            return Some((WELLHEAD_VERSION.0, TRANSACTIONS_LEVEL));
+        }
         let known = |name: &str, level: i16| {
             levels.iter().any(|l| l.feature == name && (l.min..=l.max).contains(&level))
         };
@@ -111,7 +139,16 @@ impl MetadataImage {
         let metadata = Feature { name, min: level.min(newest), max: level.max(newest), level };
         let ((name, max), level) = (WELLHEAD_VERSION, self.feature_level());
         let ours = (level > 0).then_some(Feature { name, min: level, max: max.max(level), level });
-        std::iter::once(metadata).chain(ours).collect()
+        std::iter::once(metadata).chain(self.transaction_version()).chain(ours).collect()
+    }
+
+    /// The newest level, unless there are Apache Kafka brokers, which follow the finalized one.
+    fn transaction_version(&self) -> Option<Feature> {
+        let (name, max) = TRANSACTION_VERSION;
+        let only_ours = self.nodes().all(|b| b.supports(WELLHEAD_VERSION.0, TRANSACTIONS_LEVEL));
+        let level =
+            if only_ours { max } else { self.features.get(name).map_or(0, |l| max.min(*l)) };
+        self.transactions_enabled().then_some(Feature { name, min: level, max, level })
     }
 
     /// All of `updates`, or an error and none of them, as Kafka does it.

@@ -297,6 +297,13 @@ pub struct Topic {
     pub configs: BTreeMap<String, String>,
 }
 
+impl Topic {
+    /// A config that no setting overrides. A lost decision would break a transaction's atomicity.
+    pub fn fixed_config(&self, name: &str) -> Option<&'static str> {
+        (&*self.name == TRANSACTIONS_TOPIC && name == "wellhead.durability").then_some("fsync")
+    }
+}
+
 /// The local node's settings that commands depend on.
 #[derive(Debug, Clone)]
 pub struct ImageSettings {
@@ -688,6 +695,7 @@ impl PartialEq for MetadataImage {
             && self.features == other.features
             && self.acls == other.acls
             && self.users == other.users
+            && self.tokens == other.tokens
             && self.quotas == other.quotas
     }
 }

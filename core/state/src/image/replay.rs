@@ -26,7 +26,6 @@ pub struct ImageLoader {
     pending: Option<Vec<Record>>,
     /// Unsupported records by kind and key.
     unsupported: BTreeSet<(&'static str, String)>,
-    written_by_kafka: bool,
     directories: BTreeSet<TopicId>,
     standalone: bool,
 }
@@ -38,7 +37,6 @@ impl ImageLoader {
             image,
             pending: None,
             unsupported: BTreeSet::new(),
-            written_by_kafka: false,
             directories: BTreeSet::new(),
             standalone: true,
         }
@@ -55,7 +53,6 @@ impl ImageLoader {
                 if self.standalone
                     && (r.is_broker_record() || matches!(r, Record::ClearEligible { .. })) =>
             {
-                self.written_by_kafka = true;
                 if let Record::Broker(b) = r {
                     self.directories = b.directories.into_iter().collect();
                 }
@@ -74,25 +71,18 @@ impl ImageLoader {
             }
             MetadataEntry::Abort => self.pending = None,
             MetadataEntry::Unsupported { what, key, present: true } => {
-                self.written_by_kafka = true;
                 self.unsupported.insert((what, key));
             }
             MetadataEntry::Unsupported { what, key, present: false } => {
-                self.written_by_kafka = true;
                 self.unsupported.remove(&(what, key));
             }
-            MetadataEntry::Ignored => self.written_by_kafka = true,
+            MetadataEntry::Ignored => {}
         }
         Ok(())
     }
 
     fn apply(&mut self, r: &Record) -> Result<(), CodecError> {
         self.image.replay(r).map_err(|e| CodecError(e.to_string()))
-    }
-
-    /// Whether Kafka's controller wrote some of it.
-    pub fn written_by_kafka(&self) -> bool {
-        self.written_by_kafka
     }
 
     /// The data directories that Kafka's broker had at its last start; none where it never ran.

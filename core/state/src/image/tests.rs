@@ -726,8 +726,9 @@ fn an_older_metadata_version_can_be_raised() {
         records: vec![Record::Feature { name: "metadata.version".into(), level: 27 }],
         response: (),
     });
-    let level =
-        |w: &World| w.image.features().iter().map(|f| (f.min, f.level, f.max)).collect::<Vec<_>>();
+    let level = |w: &World| {
+        w.image.features()[..1].iter().map(|f| (f.min, f.level, f.max)).collect::<Vec<_>>()
+    };
     assert_eq!(level(&w), [(27, 27, 30)]);
     let update =
         |level, upgrade| [FeatureUpdate { name: "metadata.version".into(), level, upgrade }];

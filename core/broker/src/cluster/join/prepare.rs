@@ -9,7 +9,7 @@ use crate::inter_broker::handshake::{self, AuthenticatedNode};
 use crate::inter_broker::links::ConnectionPool;
 use crate::inter_broker::secret::{Secret, Token};
 use crate::inter_broker::{address_file, secret_file};
-use crate::storage::identity::{MEMBER_FORMAT, backup, data_format, new_id};
+use crate::storage::identity::{backup, data_format, new_id};
 use crate::storage::log_dirs::{LogDirPaths, open_error};
 use std::collections::BTreeMap;
 use std::fs;
@@ -50,7 +50,7 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
     if meta.is_empty() && is_initialized(&*disk, &metadata_dir) {
         return Ok(());
     }
-    if data_format(&metadata_dir, &meta)? == MEMBER_FORMAT {
+    if data_format(&metadata_dir, &meta)?.member {
         return prepare_member(&metadata_dir, &meta, token, runtime);
     }
     // A file system of its own has this folder.
@@ -91,7 +91,7 @@ pub(crate) fn adopt_node_id(dir: &Path, config: &mut Config) -> Result<()> {
         return Err(Error::invalid_arg(format!("{CONFLICT_FILE}: {}", reason.trim())));
     }
     let Ok(meta) = backup::meta_properties(&*real_disk(), &metadata_dir) else { return Ok(()) };
-    if (data_format(&metadata_dir, &meta)? == MEMBER_FORMAT || !config.seeds.is_empty())
+    if (data_format(&metadata_dir, &meta)?.member || !config.seeds.is_empty())
         && config.given("node.id").is_none()
         && let Some(id) = meta.get("node.id").and_then(|id| id.parse().ok())
     {

@@ -4,7 +4,7 @@
 use super::CONTROLLERS;
 use crate::config::Config;
 use crate::inter_broker::links::{ConnectionPool, Lane, NodeAddress};
-use crate::storage::identity::{MEMBER_FORMAT, data_format};
+use crate::storage::identity::data_format;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(crate) fn prepare(
              not assign one"
         ));
     }
-    if data_format(dir, meta)? == MEMBER_FORMAT {
+    if data_format(dir, meta)?.member {
         if dir.join("cluster.secret").exists() {
             return reject(format!(
                 "the data directory {} belongs to a cluster of Wellhead's own controllers",

@@ -5,13 +5,11 @@ use super::machine::GroupMachine;
 use crate::coordinator::runtime::{
     CoordinatorResult, CoordinatorRuntime, read_operation, response,
 };
-use crate::local::LocalNode;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use wellhead_base::Code;
 use wellhead_state::group::GroupOverview;
-use wellhead_state::image::{OFFSETS_TOPIC, Partition};
 
 /// How long a request waits for an election, since librdkafka does not retry ListGroups.
 const ELECTION_WAIT: Duration = Duration::from_secs(2);
@@ -35,7 +33,7 @@ pub(super) async fn in_cluster(runtime: Arc<Runtime>) -> CoordinatorResult<Vec<G
 async fn try_list(runtime: &Runtime) -> CoordinatorResult<Vec<GroupOverview>> {
     let membership = runtime.running().ok_or(Code::COORDINATOR_NOT_AVAILABLE)?;
     let local = &membership.local;
-    let led = led_partitions(local).ok_or(Code::NOT_COORDINATOR)?;
+    let led = Runtime::led_partitions(local).ok_or(Code::NOT_COORDINATOR)?;
     let mut groups = Vec::new();
     runtime.with_shards(|shards| {
         // The metadata changes a moment before the handover is recorded.
@@ -52,24 +50,4 @@ async fn try_list(runtime: &Runtime) -> CoordinatorResult<Vec<GroupOverview>> {
         groups.extend(response(receiver).await?);
     }
     Ok(groups)
-}
-
-/// The offsets partitions that this node leads. None if its metadata is stale, or if it has to
-/// report a partition without a leader. The active replicas do that, or else the first active
-/// broker, so that the groups of all other brokers can still be listed.
-fn led_partitions(local: &LocalNode) -> Option<Vec<i32>> {
-    let (image, me) = (local.metadata.image(), local.node_id());
-    let first = image.nodes().find(|b| b.active()).map_or(me, |b| b.id);
-    let reports = |p: &Partition| {
-        p.replicas.contains(&me) || me == first && !p.replicas.iter().any(|id| image.active(*id))
-    };
-    let mut led = Vec::new();
-    for (index, p) in (0..).zip(image.topic(OFFSETS_TOPIC).iter().flat_map(|t| &t.partitions)) {
-        if p.leader == me {
-            led.push(index);
-        } else if p.leader < 0 && reports(p) {
-            return None;
-        }
-    }
-    local.is_current(&image).then_some(led)
 }

@@ -30,6 +30,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use wellhead_base::{Code, Result};
 use wellhead_state::group::Now;
+use wellhead_state::image;
 
 /// Threads that load the partitions of a standalone node at startup.
 const LOAD_THREADS: usize = 4;
@@ -189,7 +190,28 @@ impl<S: StateMachine> CoordinatorRuntime<S> {
         self.membership.upgrade().filter(|_| !self.stopping.load(Ordering::SeqCst))
     }
 
-    fn all(&self) -> Vec<Arc<Shard<S>>> {
+    /// The partitions that this member leads. None if its metadata is stale, or if it has to report
+    /// a partition without a leader. The active replicas do that, or else the first active broker,
+    /// so that all other brokers can still list their state.
+    pub fn led_partitions(local: &LocalNode) -> Option<Vec<i32>> {
+        let (image, me) = (local.metadata.image(), local.node_id());
+        let first = image.nodes().find(|b| b.active()).map_or(me, |b| b.id);
+        let reports = |p: &image::Partition| {
+            p.replicas.contains(&me)
+                || me == first && !p.replicas.iter().any(|id| image.active(*id))
+        };
+        let mut led = Vec::new();
+        for (index, p) in (0..).zip(image.topic(S::TOPIC).iter().flat_map(|t| &t.partitions)) {
+            if p.leader == me {
+                led.push(index);
+            } else if p.leader < 0 && reports(p) {
+                return None;
+            }
+        }
+        local.is_current(&image).then_some(led)
+    }
+
+    pub fn all(&self) -> Vec<Arc<Shard<S>>> {
         self.shards.lock().values().cloned().collect()
     }
 

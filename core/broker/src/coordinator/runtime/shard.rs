@@ -65,7 +65,7 @@ impl<S: StateMachine> ShardEnv<S> {
 /// A state machine bound to a partition and a leader epoch.
 pub(crate) struct Shard<S: StateMachine> {
     pub partition: Arc<Partition>,
-    pub(super) epoch: i32,
+    pub epoch: i32,
     env: Arc<ShardEnv<S>>,
     seed: u64,
     /// The next offset to replay into a log-driven machine. Locked before `state`.

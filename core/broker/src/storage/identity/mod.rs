@@ -7,12 +7,27 @@ use std::path::Path;
 use wellhead_base::env::Rng;
 use wellhead_base::{Error, Result, TopicId};
 
-/// The data format of a standalone node. CONTRIBUTING.md explains when to raise it.
+/// The data format of a new standalone node. CONTRIBUTING.md explains when to raise it.
 pub const DATA_FORMAT: u32 = 1;
 
-/// The format of a cluster member, which a version without quorum support must not open. Later
-/// formats are rejected.
-pub const MEMBER_FORMAT: u32 = 2;
+/// Later formats are rejected.
+const FORMAT_MAX: u32 = 4;
+
+/// What a release must support to open a directory. Formats 2 and 4 are those of a member, and 3
+/// and 4 have transactions.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub struct DataFormat {
+    /// The node is, or is about to be, a member of a cluster.
+    pub member: bool,
+    /// The logs may have aborted records, which an earlier release would serve as committed.
+    pub transactions: bool,
+}
+
+impl DataFormat {
+    pub fn number(self) -> u32 {
+        DATA_FORMAT + u32::from(self.member) + 2 * u32::from(self.transactions)
+    }
+}
 
 /// Kafka ignores this key. A directory without it has format 1.
 pub const FORMAT_KEY: &str = "wellhead.format";
@@ -28,12 +43,11 @@ pub struct DirIdentity {
     pub directory: Option<TopicId>,
     /// Written by Kafka in ZooKeeper mode.
     pub from_zookeeper: bool,
-    /// The node is, or is about to be, a member of a cluster.
-    pub member: bool,
+    pub format: DataFormat,
 }
 
 /// The format of the data directory with these properties.
-pub fn data_format(dir: &Path, meta: &BTreeMap<String, String>) -> Result<u32> {
+pub fn data_format(dir: &Path, meta: &BTreeMap<String, String>) -> Result<DataFormat> {
     let refused = |what: &str| {
         let dir = dir.display();
         Error::invalid_arg(format!(
@@ -41,11 +55,13 @@ pub fn data_format(dir: &Path, meta: &BTreeMap<String, String>) -> Result<u32> {
              it, or a later one"
         ))
     };
-    let Some(text) = meta.get(FORMAT_KEY) else { return Ok(1) };
+    let Some(text) = meta.get(FORMAT_KEY) else { return Ok(DataFormat::default()) };
     match text.parse::<u32>() {
-        Ok(format @ 1..=MEMBER_FORMAT) => Ok(format),
+        Ok(n @ 1..=FORMAT_MAX) => {
+            Ok(DataFormat { member: matches!(n, 2 | 4), transactions: n >= 3 })
+        }
         _ => Err(refused(&format!(
-            "the format {text:?}, and this version ({}) supports formats up to {MEMBER_FORMAT}",
+            "the format {text:?}, and this version ({}) supports formats up to {FORMAT_MAX}",
             env!("CARGO_PKG_VERSION")
         ))),
     }
@@ -54,7 +70,7 @@ pub fn data_format(dir: &Path, meta: &BTreeMap<String, String>) -> Result<u32> {
 impl DirIdentity {
     /// Fails if this version or this node must not open the directory.
     pub fn read(dir: &Path, meta: &BTreeMap<String, String>, node_id: i32) -> Result<DirIdentity> {
-        let member = data_format(dir, meta)? == MEMBER_FORMAT;
+        let format = data_format(dir, meta)?;
         let get = |key: &str| meta.get(key).filter(|v| !v.is_empty());
         let refused = |what: String| {
             Err(Error::invalid_arg(format!("the data directory {} {what}", dir.display())))
@@ -83,7 +99,7 @@ impl DirIdentity {
             node: node.map(|_| node_id),
             directory,
             from_zookeeper,
-            member,
+            format,
         })
     }
 
@@ -100,7 +116,8 @@ impl DirIdentity {
         set("cluster.id", self.cluster.clone());
         set("node.id", self.node.map(|n| n.to_string()));
         set("directory.id", self.directory.map(|d| d.to_string()));
-        set(FORMAT_KEY, self.member.then(|| MEMBER_FORMAT.to_string()));
+        let format = self.format.number();
+        set(FORMAT_KEY, (format != DATA_FORMAT).then(|| format.to_string()));
         (!whole || new != *meta).then_some(new)
     }
 }

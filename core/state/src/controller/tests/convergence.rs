@@ -7,6 +7,7 @@ use crate::image::GrowTopic;
 const POLICY: ReconcilePolicy = ReconcilePolicy {
     is_internal: |name| name == "internal",
     internal_factor: 3,
+    transactions_factor: None,
     return_leaders: true,
 };
 

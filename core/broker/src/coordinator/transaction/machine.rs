@@ -1,0 +1,131 @@
+//! Adapts `wellhead_state::txn` to the runtime.
+
+use crate::coordinator::runtime::{CoordinatorResult, LogEntry, StateMachine};
+use std::mem::take;
+use tokio::sync::{mpsc, oneshot};
+use wellhead_base::Code;
+use wellhead_state::group::{KeyValue, Now};
+use wellhead_state::image::TRANSACTIONS_TOPIC;
+use wellhead_state::txn::{Markers, Reply, TransactionManager, Write};
+
+type Responder = oneshot::Sender<CoordinatorResult<Reply>>;
+pub(super) type Replies = Vec<(Responder, CoordinatorResult<Reply>)>;
+
+/// State that all transaction shards of a node share.
+#[derive(Clone)]
+pub(crate) struct TransactionContext {
+    pub(super) expiration_ms: i64,
+    /// To the marker sender. It holds at most one entry per transactional id and shard.
+    pub(super) decisions: mpsc::UnboundedSender<Decisions>,
+}
+
+/// Durable decisions of one machine.
+pub(super) struct Decisions {
+    pub partition: i32,
+    pub incarnation: u64,
+    pub markers: Vec<Markers>,
+    /// Sent once the local markers are appended, so that the client's next request finds them.
+    pub replies: Replies,
+}
+
+/// The transactional ids of one `__transaction_state` partition.
+pub(crate) struct TransactionMachine {
+    pub(super) transactions: TransactionManager<Responder>,
+    /// Distinguishes this machine from those of the partition's other leader epochs.
+    pub(super) incarnation: u64,
+    partition: i32,
+    context: TransactionContext,
+}
+
+impl StateMachine for TransactionMachine {
+    const TOPIC: &'static str = TRANSACTIONS_TOPIC;
+    const LOG_DRIVEN: bool = false;
+    type Context = TransactionContext;
+    type Continuation = Write;
+
+    fn new(context: &Self::Context, partition: i32, seed: u64) -> Self {
+        Self {
+            transactions: TransactionManager::default(),
+            incarnation: seed,
+            partition,
+            context: context.clone(),
+        }
+    }
+
+    /// Corruption is fatal: without its decision, a partly committed transaction would be aborted.
+    fn replay(&mut self, _now: Now, entry: LogEntry<'_>) -> Result<(), String> {
+        let (offset, result) = match entry {
+            LogEntry::Record(record) => (
+                record.offset,
+                self.transactions.replay(record.key.unwrap_or_default(), record.value),
+            ),
+            LogEntry::Corrupt(record) => (record.offset, Err("its checksum is wrong".to_owned())),
+            LogEntry::Unreadable { offset, reason, .. } => (offset, Err(reason.to_owned())),
+            LogEntry::Transactional { .. } | LogEntry::Marker { .. } => return Ok(()),
+        };
+        result.map_err(|reason| {
+            format!(
+                "the record at offset {offset} cannot be read: {reason}. Its transactional ids are \
+                 unavailable; `wellhead doctor --data DIR` lists the options"
+            )
+        })
+    }
+
+    fn on_loaded(&mut self, now: Now) {
+        self.transactions.on_loaded(now);
+    }
+
+    fn poll_write(&mut self) -> Option<(Vec<KeyValue>, Write)> {
+        let effects = &mut self.transactions.effects;
+        for id in effects.timed_out.drain(..) {
+            tracing::info!(
+                transactional_id = &*id,
+                "aborting a transaction that exceeded its transaction.timeout.ms"
+            );
+        }
+        let (markers, replies) = (take(&mut effects.markers), take(&mut effects.replies));
+        if markers.is_empty() {
+            respond(replies);
+        } else {
+            let (partition, incarnation) = (self.partition, self.incarnation);
+            // If the node is stopping, the next coordinator sends the markers.
+            drop(self.context.decisions.send(Decisions {
+                partition,
+                incarnation,
+                markers,
+                replies,
+            }));
+        }
+        self.transactions.poll_write()
+    }
+
+    fn on_write_complete(&mut self, now: Now, write: Write, result: Result<(), Code>) {
+        self.transactions.on_write_complete(now, write, result);
+    }
+
+    fn next_deadline(&self) -> Option<i64> {
+        self.transactions.next_deadline()
+    }
+
+    fn on_deadline(&mut self, now: Now) {
+        self.transactions.on_deadline(now);
+    }
+
+    fn expire(&mut self, now: Now) {
+        self.transactions.expire(now, self.context.expiration_ms);
+    }
+
+    fn fail_pending(&mut self, code: Code) {
+        self.transactions.fail_pending(code);
+        if code != Code::NOT_COORDINATOR {
+            self.transactions.flush();
+        }
+    }
+}
+
+pub(super) fn respond(replies: Replies) {
+    for (responder, reply) in replies {
+        // The client may have disconnected.
+        drop(responder.send(reply));
+    }
+}
