@@ -50,6 +50,8 @@ pub(crate) struct State {
     pub was_in_sync: bool,
     /// It may have been away for longer than tombstones are kept; see `Partition::missed_deletes`.
     pub may_be_stale: bool,
+    /// The partition's last leader, or -1.
+    pub last_leader: i32,
     /// The leader's epoch and log start, until `Partition::adopt_starts` has made that durable.
     pub pending_start: Option<(i32, i64)>,
 }
@@ -82,6 +84,7 @@ impl ReplicaState {
                 partition_epoch: -1,
                 was_in_sync: false,
                 may_be_stale: false,
+                last_leader: -1,
                 pending_start: None,
             }),
             follower_write: Mutex::new(()),

@@ -103,9 +103,8 @@ impl PartitionLog {
         self.flush_to(plan.end)?;
         self.take_durable_snapshot()?;
         self.dir.checkpoint()?;
-        let all = self.syncer.view().segments.clone();
-        let mut producers = ProducerRetention::new(self.log()?.producers(), &all);
-        drop(all);
+        let last_records = self.log()?.producers().last_records();
+        let mut producers = ProducerRetention::new(last_records, &self.snapshot_view()?.segments);
         let map = KeyOffsetMap { keep_tombstones_from, ..self.map_keys(&plan, &producers)? };
         let mut done =
             CompactionStats { ran: true, more: map.end < plan.end, ..CompactionStats::default() };

@@ -5,7 +5,6 @@
 //! (KAFKA-8351). So one [`ProducerRetention`] observes a whole run, from the first segment on.
 
 use crate::batch::BatchHeader;
-use crate::producers::ProducerStateManager;
 use crate::segment::Segment;
 use crate::txn_index::AbortedTxn;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -23,18 +22,16 @@ pub(super) struct ProducerRetention {
 }
 
 impl ProducerRetention {
-    pub(super) fn new(producers: &ProducerStateManager, segments: &[Arc<Segment>]) -> Self {
+    pub(super) fn new(
+        last_records: HashMap<i64, (i16, Option<i64>)>,
+        segments: &[Arc<Segment>],
+    ) -> Self {
         let mut aborted = BTreeMap::new();
         for segment in segments {
             let entry = |txn: &AbortedTxn| ((txn.producer_id, txn.last_offset), txn.first_offset);
             aborted.extend(segment.aborted.entries().iter().map(entry));
         }
-        Self {
-            last_records: producers.last_records(),
-            aborted,
-            in_transaction: HashSet::new(),
-            saw_corruption: false,
-        }
+        Self { last_records, aborted, in_transaction: HashSet::new(), saw_corruption: false }
     }
 
     pub(super) fn is_aborted(&self, h: &BatchHeader) -> bool {

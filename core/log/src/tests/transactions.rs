@@ -438,7 +438,7 @@ fn random_histories_match_a_model() {
                     }
                 }
             }
-            p.flush().unwrap();
+            dir.commit_now().unwrap();
             check(&events);
             (cleaned, now) = (p.log_end_offset(), now + 5 * DAY);
             sim.power_off_at(sim.changes() + rng.below(200));

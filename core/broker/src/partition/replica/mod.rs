@@ -83,6 +83,11 @@ impl Partition {
                 state.may_be_stale = log_ends(&self.log).appended > 0;
             }
             state.partition_epoch = role.partition_epoch;
+            if role.leader >= 0
+                && std::mem::replace(&mut state.last_leader, role.leader) != role.leader
+            {
+                state.may_be_stale |= log_ends(&self.log).appended > 0;
+            }
             state.was_in_sync |= role.leader >= 0 && role.isr.contains(&me);
             // Fences the previous epoch's appends before reading the log end.
             let fenced = self.log.fence(epoch);
@@ -255,8 +260,9 @@ impl Partition {
     }
 
     /// Whether the leader has compacted records that this replica never saw, after an absence in
-    /// which tombstones could expire. Keys that they deleted would live on here. Tombstones are
-    /// kept while a replica is out of sync, but a restored or repaired one has gone back in time.
+    /// which tombstones or transaction markers could expire. Deleted keys and aborted records would
+    /// live on here. Both are kept while a replica is out of sync, but a restored or repaired one
+    /// has gone back in time, and a new one may have begun with a leader that had compacted less.
     fn missed_deletes(&self, wall_ms: i64, mut next: i64, records: &[u8]) -> bool {
         let config = self.log.config();
         let stale = || {

@@ -616,3 +616,36 @@ fn a_page_cache_transaction_is_synced_by_the_isr_and_survives_failover() {
     let refused = c.leader().p().append_marker(&abort, &*c.clock).unwrap_err();
     assert_eq!(refused.code, Code::NOT_ENOUGH_REPLICAS);
 }
+
+/// Redpanda's report of June 2026 on diverging Kafka replicas.
+#[test]
+fn a_new_replica_starts_over_if_its_next_leader_may_have_expired_a_marker() {
+    let mut c = Cluster::new(&[1, 2]);
+    let cleanup = wellhead_log::CleanupPolicy { delete: false, compact: true };
+    for b in &c.brokers {
+        b.p().log.set_config(LogConfig {
+            cleanup,
+            segment_bytes: 100,
+            delete_retention_ms: 10,
+            ..LogConfig::default()
+        });
+    }
+    for _ in 0..4 {
+        let mut batch = BatchBuilder::new(BuilderOptions::default());
+        batch.append(1, Some(b"k"), Some(b"v"), NO_HEADERS).unwrap();
+        c.leader()
+            .p()
+            .append(&mut batch.finish().unwrap(), wellhead_log::AppendOrigin::Client, &*c.clock)
+            .unwrap();
+    }
+    for _ in 0..5 {
+        assert!(c.fetch(2, 1));
+        c.brokers.iter().for_each(Broker::sync);
+    }
+    assert_eq!(c.broker(2).p().log.compact(c.now()).unwrap().records_removed, 2);
+    assert!(c.fetch(3, 1));
+    c.elect(2);
+    c.settle();
+    let distrusted = |id| c.broker(id).p().log.defect().and_then(|d| d.distrust_from);
+    assert_eq!([1, 2, 3].map(distrusted), [None, None, Some(0)]);
+}
