@@ -68,8 +68,11 @@ mod service;
 mod sync_group;
 mod throttling;
 mod transactions;
+mod txn_offset_commit;
+mod txn_verification;
 mod unregister_broker;
 mod update_features;
+mod write_txn_markers;
 
 pub use crate::security::authorizer::RequiredPermission;
 pub use request::{Handler, RequestBody, RequestContext};
@@ -153,7 +156,7 @@ const ALTER_CONFIGS: &[RequiredPermission] =
 
 /// The supported APIs, sorted by key.
 pub const TABLE: &[ApiHandler] = &[
-    any(ApiKey::Produce, &[(Write, Topic)], produce::handle),
+    any(ApiKey::Produce, &[(Write, Topic), (Write, TransactionalId)], produce::handle),
     any(ApiKey::Fetch, &[(Read, Topic)], fetch::handle),
     any(ApiKey::ListOffsets, &[(Describe, Topic)], list_offsets::handle),
     any(
@@ -200,6 +203,16 @@ pub const TABLE: &[ApiHandler] = &[
         add_offsets_to_txn::handle,
     ),
     any(ApiKey::EndTxn, &[(Write, TransactionalId)], end_txn::handle),
+    any(
+        ApiKey::WriteTxnMarkers,
+        &[(Alter, Cluster), (ClusterAction, Cluster)],
+        write_txn_markers::handle,
+    ),
+    any(
+        ApiKey::TxnOffsetCommit,
+        &[(Write, TransactionalId), (Read, Group), (Read, Topic)],
+        txn_offset_commit::handle,
+    ),
     any(ApiKey::DescribeAcls, DESCRIBE_CLUSTER, acls::describe),
     controller(ApiKey::CreateAcls, ALTER_CLUSTER, acls::create),
     controller(ApiKey::DeleteAcls, ALTER_CLUSTER, acls::delete),

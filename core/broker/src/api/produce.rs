@@ -1,7 +1,8 @@
 //! Produce. Batches are appended on arrival, without copying the frame. Only the wait for acks=all
-//! is asynchronous.
+//! and the verification of a transaction are asynchronous.
 
 use super::request::{RequestBody, RequestContext};
+use super::txn_verification::{TxnProducer, TxnProtocol, append_when_verified, verify};
 use crate::node::Node;
 use crate::partition::Partition;
 use crate::partition::replica::LeaderHint;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
-use wellhead_auth::acl::Operation;
+use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{AppendError, AppendOrigin, AppendResult, RecordError};
 use wellhead_net::{Frame, ServiceReply};
@@ -47,8 +48,12 @@ struct Request {
     timeout: Duration,
     topics: Vec<Topic>,
     /// The error for all partitions, if nothing may be appended.
-    rejection: Option<(Code, &'static str)>,
+    rejection: Option<Rejection>,
+    /// The sender of the transactional batches, if there are any.
+    producer: Option<TxnProducer>,
 }
+
+type Rejection = (Code, &'static str);
 
 /// One topic of the request.
 struct Topic {
@@ -61,6 +66,8 @@ struct Topic {
 struct PartitionAppend {
     index: i32,
     records: Range<usize>,
+    /// None if the batch is already rejected.
+    origin: Option<AppendOrigin>,
     outcome: Result<AppendResult, AppendError>,
     /// Set after a successful append.
     partition: Option<Arc<Partition>>,
@@ -82,15 +89,12 @@ pub(super) fn handle(
     reader.skip(start)?;
     let view = ProduceRequestView::parse(&mut reader, version)?;
     let (acks, timeout_ms) = (view.acks, view.timeout_ms);
-    // The batches decide this: some clients set a transactional id without using transactions.
-    let transactional =
-        |p: Range<usize>| BatchRef::parse(&frame[p]).is_ok_and(|b| b.is_transactional());
-    let rejection = if !matches!(acks, -1..=1) {
-        Some((Code::INVALID_REQUIRED_ACKS, "acks must be -1, 0 or 1"))
-    } else if view.topics().any(|t| t.partitions().any(|p| transactional(p.range))) {
-        Some((Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactions are not supported yet"))
-    } else {
-        None
+    let (producer, rejection) = match transactional_producer(node, &context, &view, &frame) {
+        _ if !matches!(acks, -1..=1) => {
+            (None, Some((Code::INVALID_REQUIRED_ACKS, "acks must be -1, 0 or 1")))
+        }
+        Ok(producer) => (producer, None),
+        Err(rejection) => (None, Some(rejection)),
     };
     let topics: Vec<Topic> = view
         .topics()
@@ -102,6 +106,7 @@ pub(super) fn handle(
                 .map(|p| PartitionAppend {
                     index: p.index,
                     records: p.range,
+                    origin: Some(AppendOrigin::Client),
                     outcome: rejected(Code::UNKNOWN_SERVER_ERROR, ""),
                     partition: None,
                     leader_hint: None,
@@ -111,11 +116,52 @@ pub(super) fn handle(
         .collect();
 
     let timeout = Duration::from_millis(timeout_ms.max(0) as u64);
-    let request = Request { frame, acks, timeout, topics, rejection };
+    let request = Request { frame, acks, timeout, topics, rejection, producer };
     Ok(match context.quota(node, QuotaType::Produce) {
         Some(quota) => produce_with_quota(quota, node, context, request),
         None => produce(node, context, request, 0),
     })
+}
+
+fn transactional_batch(records: &[u8]) -> Option<BatchRef<'_>> {
+    BatchRef::parse(records).ok().filter(BatchRef::is_transactional)
+}
+
+/// The batches decide whether a request is transactional: some clients set a transactional id
+/// without using transactions.
+fn transactional_producer(
+    node: &Node,
+    context: &RequestContext,
+    view: &ProduceRequestView<'_>,
+    frame: &[u8],
+) -> Result<Option<TxnProducer>, Rejection> {
+    let mut producers = view
+        .topics()
+        .flat_map(|topic| topic.partitions())
+        .filter_map(|partition| transactional_batch(&frame[partition.range]))
+        .map(|batch| (batch.producer_id(), batch.producer_epoch()));
+    let Some((id, epoch)) = producers.next() else { return Ok(None) };
+    let denied = |reason| Err((Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, reason));
+    let Some(transactional_id) = view.transactional_id else {
+        return denied("a transactional batch needs a transactional id; set transactional.id");
+    };
+    if !context.authorizer(node).authorize(
+        Operation::Write,
+        Kind::TransactionalId,
+        transactional_id,
+    ) {
+        return denied("the producer needs an ACL that allows Write on its transactional id");
+    }
+    if producers.any(|other| other != (id, epoch)) {
+        let reason = "a request's transactional batches must share one producer id and epoch";
+        return Err((Code::INVALID_PRODUCER_ID_MAPPING, reason));
+    }
+    let protocol = match context.version() {
+        ..=10 => TxnProtocol::Legacy,
+        11 => TxnProtocol::V1,
+        _ => TxnProtocol::V2,
+    };
+    Ok(Some(TxnProducer { transactional_id: transactional_id.to_owned(), id, epoch, protocol }))
 }
 
 /// Delays the append until the entity's earlier requests, on any connection, are paid for.
@@ -148,27 +194,88 @@ fn produce_with_quota(
     }))
 }
 
+/// Verifies the request's transactional batches, if it has any, and then appends.
 fn produce(
+    node: &Arc<Node>,
+    context: RequestContext,
+    mut request: Request,
+    throttle_ms: i32,
+) -> ServiceReply {
+    let Some(producer) = request.producer.take().filter(|_| request.rejection.is_none()) else {
+        return append_all(node, context, request, throttle_ms);
+    };
+    let authorizer = context.authorizer(node);
+    let (mut writes, mut positions) = (Vec::new(), Vec::new());
+    for (t, topic) in request.topics.iter_mut().enumerate() {
+        for (p, target) in topic.partitions.iter_mut().enumerate() {
+            let Some(batch) = transactional_batch(&request.frame[target.records.clone()]) else {
+                continue;
+            };
+            target.origin = None;
+            let name = (&*topic.name, topic.id);
+            match writable_partition(node, &context, &authorizer, request.acks, name, target.index)
+            {
+                Ok(partition) => {
+                    writes.push((partition, batch.base_sequence()));
+                    positions.push((t, p));
+                }
+                Err(e) => target.outcome = Err(e),
+            }
+        }
+    }
+    let (verification, v2) =
+        (verify(node, &producer, &writes), producer.protocol == TxnProtocol::V2);
+    let (connection, bytes, owned) = (context.peer.id, request.frame.len(), node.clone());
+    append_when_verified(node, connection, bytes, verification, move |results| {
+        for ((t, p), result) in positions.into_iter().zip(results) {
+            let target = &mut request.topics[t].partitions[p];
+            match result {
+                Ok(guard) => target.origin = Some(AppendOrigin::TransactionalClient { guard, v2 }),
+                Err(code) => target.outcome = verification_failed(code),
+            }
+        }
+        append_all(&owned, context, request, throttle_ms)
+    })
+}
+
+fn verification_failed<T>(code: Code) -> Result<T, AppendError> {
+    let message = match code {
+        // Every producer retries this code, and without refreshing its metadata.
+        Code::COORDINATOR_LOAD_IN_PROGRESS => {
+            let reason = "the transaction coordinator cannot verify the partition yet; retry";
+            return rejected(Code::NOT_ENOUGH_REPLICAS, reason);
+        }
+        Code::INVALID_TXN_STATE | Code::TRANSACTION_ABORTABLE => {
+            "the partition is not part of an ongoing transaction; abort the transaction"
+        }
+        Code::INVALID_PRODUCER_EPOCH => {
+            "the transaction timed out, or a newer producer has the same transactional.id; abort \
+             the transaction, and close the producer if that fails"
+        }
+        Code::INVALID_PRODUCER_ID_MAPPING => {
+            "the transactional id has expired or has another producer id; create a new producer"
+        }
+        _ => code.description(),
+    };
+    rejected(code, message)
+}
+
+fn append_all(
     node: &Arc<Node>,
     context: RequestContext,
     request: Request,
     throttle_ms: i32,
 ) -> ServiceReply {
-    let Request { mut frame, acks, timeout, mut topics, rejection } = request;
+    let Request { mut frame, acks, timeout, mut topics, rejection, .. } = request;
     let authorizer = context.authorizer(node);
     for topic in &mut topics {
+        let name = (&*topic.name, topic.id);
         for target in &mut topic.partitions {
+            let Some(origin) = target.origin else { continue };
             target.outcome = match rejection {
                 Some((code, message)) => rejected(code, message),
-                None => append(
-                    node,
-                    &context,
-                    &authorizer,
-                    acks,
-                    (&topic.name, topic.id),
-                    target,
-                    &mut frame,
-                ),
+                None => writable_partition(node, &context, &authorizer, acks, name, target.index)
+                    .and_then(|found| append(node, &context, found, origin, target, &mut frame)),
             };
         }
     }
@@ -283,6 +390,7 @@ pub(super) fn reject_oversized(
     let target = PartitionAppend {
         index,
         records: 0..0,
+        origin: None,
         outcome: rejected(Code::MESSAGE_TOO_LARGE, reason),
         partition: None,
         leader_hint: None,
@@ -290,16 +398,14 @@ pub(super) fn reject_oversized(
     Some(respond(context, &[Topic { name, id, partitions: vec![target] }], 0))
 }
 
-fn append(
+fn writable_partition(
     node: &Node,
     context: &RequestContext,
     authorizer: &RequestAuthorizer,
     acks: i16,
     (name, id): (&str, TopicId),
-    target: &mut PartitionAppend,
-    frame: &mut [u8],
-) -> Result<AppendResult, AppendError> {
-    let (index, records) = (target.index, &mut frame[target.records.clone()]);
+    index: i32,
+) -> Result<Arc<Partition>, AppendError> {
     let by_id = context.version() >= 13;
     if !by_id && let Err(code) = authorizer.topic(Operation::Write, name) {
         return rejected(code, code.description());
@@ -331,8 +437,20 @@ fn append(
             "the partition has fewer in-sync replicas than min.insync.replicas",
         );
     }
+    Ok(found)
+}
+
+fn append(
+    node: &Node,
+    context: &RequestContext,
+    found: Arc<Partition>,
+    origin: AppendOrigin,
+    target: &mut PartitionAppend,
+    frame: &mut [u8],
+) -> Result<AppendResult, AppendError> {
+    let (index, records) = (target.index, &mut frame[target.records.clone()]);
     let batch = 0..check_batch(context.version(), records)?;
-    let appended = match found.append(&mut records[batch], AppendOrigin::Client, &*node.clock) {
+    let appended = match found.append(&mut records[batch], origin, &*node.clock) {
         Ok(a) => a,
         Err(e) => {
             if e.code == Code::KAFKA_STORAGE_ERROR {

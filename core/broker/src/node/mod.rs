@@ -20,6 +20,7 @@ use crate::partition::fetch_session::FetchSessionCache;
 use crate::security::quotas::{Quota, QuotaType, Quotas};
 use crate::security::sasl_state::SaslExchanges;
 use crate::storage::log_dirs::ReplicaDir;
+use crate::task::append_order::AppendOrder;
 use crate::task::waiters::Waiters;
 use parking_lot::Mutex;
 use std::ops::Deref;
@@ -47,6 +48,7 @@ pub struct Node {
     pub(crate) schemas: Arc<SchemaRegistry>,
     pub sasl_exchanges: SaslExchanges,
     pub quotas: Quotas,
+    pub(crate) append_order: AppendOrder,
     pub meters: RequestMetrics,
     /// Monotonic.
     pub started_ms: i64,
@@ -90,6 +92,7 @@ impl Node {
             schemas: SchemaRegistry::new(&membership),
             sasl_exchanges,
             quotas: Quotas::default(),
+            append_order: AppendOrder::default(),
             meters: RequestMetrics::default(),
             recovering: AtomicBool::new(false),
             caught_up: AtomicBool::new(false),

@@ -1,4 +1,5 @@
 //! Primitives for asynchronous tasks: blocking work and delayed operations.
 
+pub(crate) mod append_order;
 pub mod blocking;
 pub mod waiters;
