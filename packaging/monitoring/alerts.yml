@@ -135,3 +135,15 @@ groups:
         annotations:
           summary: "The lag of group {{ $labels.group }} is incomplete."
           description: "A partition is offline, or the coordinator cannot reach its leader."
+      - alert: WellheadTransactionBlocksConsumers
+        expr: max by (job, topic) (wellhead_topic_oldest_transaction_age_seconds) > 600
+        labels: {severity: warning}
+        annotations:
+          summary: "A transaction has held back the LSO of {{ $labels.topic }} for ten minutes."
+          description: "Run `wellhead txn list --topic {{ $labels.topic }}`."
+      - alert: WellheadHangingTransactionAborted
+        expr: increase(wellhead_hanging_transactions_aborted_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} aborted a transaction that no coordinator knew."
+          description: "Its log names the partition and offset. Look for an unclean election."

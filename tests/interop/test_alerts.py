@@ -18,6 +18,7 @@ HEALTHY = {
     "disk_free_bytes": "10+0",
     "disk_size_bytes": "100+0",
     "group_lag_seconds": "600+0",
+    "topic_oldest_transaction_age_seconds": "600+0",
     "node_replicas_repaired_total": "4+0",
 }
 #: What changes on both nodes, and exactly the alerts that fire.
@@ -45,6 +46,8 @@ CASES: list[tuple[dict[str, str], list[str]]] = [
     ({"disk_free_bytes": "9+0"}, ["DiskAlmostFull"]),
     ({"group_lag_seconds": "601+0"}, ["ConsumerLag"]),
     ({"group_lag_unknown_partitions": "1+0"}, ["ConsumerLagUnknown"]),
+    ({"topic_oldest_transaction_age_seconds": "601+0"}, ["TransactionBlocksConsumers"]),
+    ({"hanging_transactions_aborted_total": "0+1"}, ["HangingTransactionAborted"]),
 ]
 
 

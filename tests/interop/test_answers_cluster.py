@@ -5,7 +5,7 @@ the comparison."""
 import re
 
 import pytest
-from judge import Do, ask, both, codes, judge, records, topic, with_wanted
+from judge import ask, both, codes, judge, records, topic, with_wanted
 from protocol import CLOSED, Connection, versions
 
 ANY_ACL = {
@@ -107,30 +107,6 @@ CASES = {
             None,
             Owners=[{"PrincipalType": "User", "PrincipalName": "a"}],
         ),
-    ],
-    "transactions": [
-        ask("ListTransactions", None, StateFilters=[], ProducerIdFilters=[]),
-        ask("ListTransactions", None, StateFilters=["Ongoing", "nonsense"], ProducerIdFilters=[7]),
-        ask(
-            "ListTransactions",
-            2,
-            StateFilters=[],
-            ProducerIdFilters=[],
-            DurationFilter=5,
-            TransactionalIdPattern="a.*",
-        ),
-        ask(
-            "ListTransactions", 2, StateFilters=[], ProducerIdFilters=[], TransactionalIdPattern=""
-        ),
-        Do(
-            lambda side: side.connection.ask(
-                "FindCoordinator", 4, {"CoordinatorKeys": ["t"], "KeyType": 1}
-            )
-        ),
-        ask("DescribeTransactions", 0, TransactionalIds=["~t"]),
-        ask("DescribeTransactions", 0, TransactionalIds=["~t", "~t", "~u"]),
-        ask("DescribeTransactions", 0, TransactionalIds=[]),
-        ask("DescribeTransactions", 0, TransactionalIds=[""]),
     ],
     "producers": [
         topic("~a", 2),
@@ -303,7 +279,7 @@ def test_versions_that_nobody_serves(both):
 
 # Kafka's own tools for what is switched off here.
 TOOLS = [
-    ("org.apache.kafka.tools.TransactionsCommand", "list"),
+    ("org.apache.kafka.tools.TransactionsCommand", "list", "--transactional-id-pattern", "none"),
     ("org.apache.kafka.tools.TransactionsCommand", "describe", "--transactional-id", "t"),
     ("org.apache.kafka.tools.AclCommand", "--list"),
     ("kafka.admin.ConfigCommand", "--describe", "--entity-type", "users"),

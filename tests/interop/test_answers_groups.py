@@ -447,6 +447,7 @@ CASES = {
         *coordinator(0, "~g"),
         *coordinator(0, ""),
         *coordinator(0, "~g", "~g", ""),
+        *coordinator(1, "~t"),
         *coordinator(7, "~g"),
         *coordinator(-1, "~g"),
         ask("FindCoordinator", 0, Key="~g"),

@@ -298,11 +298,7 @@ fn every_version_of_every_group_api_is_answered() {
     let mut c = node.client();
     let id = c.create("t", 1);
     for v in versions::<FindCoordinatorRequest>() {
-        for (key_type, want) in [
-            (0i8, Code::NONE),
-            (1, Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
-            (2, Code::INVALID_REQUEST),
-        ] {
+        for (key_type, want) in [(0i8, Code::NONE), (1, Code::NONE), (2, Code::INVALID_REQUEST)] {
             if v == 0 && key_type != 0 {
                 continue;
             }

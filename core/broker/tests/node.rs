@@ -8,6 +8,8 @@ mod cluster;
 mod registry;
 #[path = "node/topics.rs"]
 mod topics;
+#[path = "node/transactions.rs"]
+mod transactions;
 
 use bytes::Bytes;
 use std::io::{Read, Write};
@@ -376,11 +378,6 @@ fn an_idempotent_producer_is_deduplicated_also_after_a_restart() {
     let second = c.call(5, &InitProducerIdRequest { transactional_id: None, ..Default::default() });
     assert_eq!((first.error_code, first.producer_epoch), (0, 0));
     assert_ne!(first.producer_id, second.producer_id);
-    let refused = c.call(
-        5,
-        &InitProducerIdRequest { transactional_id: Some("x".into()), ..Default::default() },
-    );
-    assert_eq!(Code(refused.error_code), Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     // A producer is forgotten by the age of its records, as in Kafka: these are new.
     let now = wellhead_base::env::Clock::wall_ms(&wellhead_base::env::SystemClock::default());
     let of = |sequence, values: &[&str]| {

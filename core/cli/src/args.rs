@@ -46,6 +46,11 @@ pub enum Command {
         #[command(subcommand)]
         command: Group,
     },
+    /// List, describe and abort transactions
+    Txn {
+        #[command(subcommand)]
+        command: crate::txn::Txn,
+    },
     /// List, describe and reset stream applications
     Streams {
         #[command(subcommand)]

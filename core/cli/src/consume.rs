@@ -18,7 +18,8 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 use wellhead::admin::OffsetSpec;
 use wellhead::{
-    Code, Consumer, Error, Event, OFFSET_INVALID, RecordSet, TopicPartition, TopicPartitionOffset,
+    Admin, Code, Consumer, Error, Event, OFFSET_INVALID, RecordSet, TopicPartition,
+    TopicPartitionOffset,
 };
 
 const POLL: Duration = Duration::from_millis(200);
@@ -129,7 +130,15 @@ fn plan(
             .filter(|p| args.partition.is_empty() || args.partition.contains(&p.id));
         partitions.extend(wanted.map(|p| TopicPartition::new(t.name.clone(), p.id)));
     }
-    let bounds = topic::bounds(cluster, &admin, &partitions)?;
+    let mut bounds = topic::bounds(cluster, &admin, &partitions)?;
+    let blocked = limit_to_stable(cluster, &admin, &partitions, &mut bounds)?;
+    if let Some(tp) = blocked.filter(|_| args.exit) {
+        note(format_args!(
+            "The newest records of {tp} are behind an open transaction, and are not printed. \
+             `wellhead txn list --topic {}` shows it.",
+            tp.topic
+        ));
+    }
     let at_time = |ms| topic::offsets(cluster, &admin, &partitions, OffsetSpec::Timestamp(ms));
     let starts =
         if let Start::Time(ms) = start { at_time(ms)? } else { vec![-1; partitions.len()] };
@@ -154,7 +163,7 @@ fn plan(
             let begin = offsets::resolve(start, first, next, found(starts[i]));
             // A time that no record has reached yet ends at what is there now.
             let end = match (&ends, args.exit) {
-                (Some(ends), _) => found(ends[i]).unwrap_or(next),
+                (Some(ends), _) => found(ends[i]).map_or(next, |end| end.min(next)),
                 (None, true) => next,
                 (None, false) => i64::MAX,
             };
@@ -162,6 +171,29 @@ fn plan(
             (tp, begin.min(next), Span { begin, end })
         })
         .collect())
+}
+
+/// Lowers the end offsets to the last stable offsets, unless the consumer reads uncommitted
+/// records. Returns a partition where they differ.
+fn limit_to_stable<'a>(
+    cluster: &Cluster,
+    admin: &Admin,
+    partitions: &'a [TopicPartition],
+    bounds: &mut [(i64, i64)],
+) -> Result<Option<&'a TopicPartition>> {
+    let level = cluster.properties(&[]).into_iter().rfind(|(name, _)| name == "isolation.level");
+    if level.is_some_and(|(_, level)| level.trim().eq_ignore_ascii_case("read_uncommitted")) {
+        return Ok(None);
+    }
+    let mut blocked = None;
+    let stable = topic::last_stable_offsets(cluster, admin, partitions)?;
+    for ((tp, (_, end)), stable) in partitions.iter().zip(bounds).zip(stable) {
+        if stable < *end {
+            *end = stable;
+            blocked.get_or_insert(tp);
+        }
+    }
+    Ok(blocked)
 }
 
 /// With several partitions, an out-of-range offset is a warning, not an error.
@@ -373,6 +405,7 @@ fn in_group(
         group,
         errors: ErrorTracker::new(cluster, args),
         assigned: HashMap::new(),
+        printed: BTreeSet::new(),
         joined: false,
     };
     let done = |member: &Member| args.exit && member.at_end();
@@ -454,6 +487,8 @@ struct Member<'a> {
     errors: ErrorTracker<'a>,
     /// The assigned partitions, and whether each has reached its end.
     assigned: HashMap<TopicPartition, bool>,
+    /// The partitions from which records were printed.
+    printed: BTreeSet<TopicPartition>,
     joined: bool,
 }
 impl Member<'_> {
@@ -479,11 +514,17 @@ impl Member<'_> {
                 printer.out.flush()?;
                 if !set.is_empty() {
                     let _ = consumer.store_offsets(&[tp.at(set.last_offset() + 1)]);
+                    self.printed.insert(tp);
                 }
             }
-            Event::PartitionEof { topic, partition, .. } => {
+            Event::PartitionEof { topic, partition, offset } => {
                 self.errors.on_response();
-                self.assigned.insert(TopicPartition::new(topic, partition), true);
+                let tp = TopicPartition::new(topic, partition);
+                // Commits past trailing markers, which would otherwise count as lag.
+                if self.printed.contains(&tp) && printer.left > 0 {
+                    let _ = consumer.store_offsets(&[tp.at(offset)]);
+                }
+                self.assigned.insert(tp, true);
             }
             Event::Assign(partitions) => {
                 self.joined = true;

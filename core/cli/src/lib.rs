@@ -32,6 +32,7 @@ mod stop;
 mod streams;
 mod time;
 mod topic;
+mod txn;
 
 /// The hook for an external SQL engine, in builds without the feature `sql`.
 pub use sql::{Engine, EngineFactory, ResultStream, set_engine_factory};
@@ -109,6 +110,7 @@ fn dispatch(cli: Cli) -> CommandResult {
         Command::Load(a) => load::run(&global, &a),
         Command::Consume(a) => consume::run(&global, &a),
         Command::Group { command } => group::run(&global, command),
+        Command::Txn { command } => txn::run(&global, command),
         Command::Streams { command } => streams::run(&global, command),
         Command::Sql(a) => sql::run(&global, &a),
         Command::Bench { command } => bench::run(&global, command),

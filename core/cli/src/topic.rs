@@ -193,9 +193,29 @@ pub fn offsets(
     partitions: &[TopicPartition],
     spec: OffsetSpec,
 ) -> Result<Vec<i64>> {
+    list_offsets(cluster, admin, partitions, spec, false)
+}
+
+/// The offset up to which a `read_committed` consumer can read each partition.
+pub fn last_stable_offsets(
+    cluster: &Cluster,
+    admin: &Admin,
+    partitions: &[TopicPartition],
+) -> Result<Vec<i64>> {
+    list_offsets(cluster, admin, partitions, OffsetSpec::Latest, true)
+}
+
+fn list_offsets(
+    cluster: &Cluster,
+    admin: &Admin,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+    read_committed: bool,
+) -> Result<Vec<i64>> {
     let specs: Vec<_> = partitions.iter().map(|tp| (tp.clone(), spec)).collect();
-    let answers = in_chunks(&specs, |asked| admin.list_offsets(asked, false, cluster.timeout))
-        .map_err(|e| cluster.failure(&e))?;
+    let answers =
+        in_chunks(&specs, |asked| admin.list_offsets(asked, read_committed, cluster.timeout))
+            .map_err(|e| cluster.failure(&e))?;
     let mut found = HashMap::new();
     for (tp, answer) in answers {
         let offset = answer.map_err(|e| cluster.topic_failure(admin, &tp.topic, &e))?.offset;

@@ -2,7 +2,9 @@
 //! `require_stable`, an offset in an open transaction gives UNSTABLE_OFFSET_COMMIT (KIP-447).
 
 use super::request::{RequestBody, RequestContext};
-use crate::coordinator::group::CoordinatorResult;
+use crate::coordinator::group::{CoordinatorResult, partition_of};
+use crate::partition::PendingAppends;
+use wellhead_state::image::OFFSETS_TOPIC;
 use crate::node::Node;
 use crate::security::authorizer::RequestAuthorizer;
 use std::future::{Future, ready};
@@ -127,17 +129,24 @@ fn fetch(
             error_code: code.get(),
         }));
     }
-    match topics {
-        Some(topics) => Box::pin(fetch_named(
-            node,
-            group_id,
-            topics,
-            version,
-            require_stable,
-            authorizer.clone(),
-        )),
-        None => Box::pin(fetch_all(node, group_id, require_stable, authorizer.clone())),
-    }
+    let markers = pending_markers(node, &group_id);
+let (node, authorizer) = (node.clone(), authorizer.clone());
+let read = move || -> GroupFuture { match topics {
+Some(topics) => Box::pin(fetch_named(&node, group_id, topics, version, require_stable, authorizer)),
+None => Box::pin(fetch_all(&node, group_id, require_stable, authorizer)),
+} };
+let Some(markers) = markers else { return read() };
+Box::pin(async move { markers.wait_committed().await; read().await })
+}
+
+/// The uncommitted appends that may end a transaction of this group. EndTxn does not wait for its
+/// markers, so a fetch right after it would otherwise get the old offset, or have to back off.
+fn pending_markers(node: &Node, group: &str) -> Option<PendingAppends> {
+let topic = node.topic(OFFSETS_TOPIC)?;
+let partition = node.partitions.get(topic.id, partition_of(group, topic.partitions.len() as i32))?;
+let mut appends = PendingAppends::default();
+if partition.log.last_stable_offset() < partition.log.high_watermark() { appends.add(&partition); }
+(!appends.is_empty()).then_some(appends)
 }
 
 /// The offsets of the partitions that the request names, in its order; -1 where nothing is

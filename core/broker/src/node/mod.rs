@@ -17,6 +17,7 @@ use crate::network::new_connections::NewConnections;
 use crate::network::request_metrics::{Metered, RequestMetrics};
 use crate::partition::Partition;
 use crate::partition::fetch_session::FetchSessionCache;
+use crate::partition::open_transactions::OpenTransactions;
 use crate::security::quotas::{Quota, QuotaType, Quotas};
 use crate::security::sasl_state::SaslExchanges;
 use crate::storage::log_dirs::ReplicaDir;
@@ -49,6 +50,7 @@ pub struct Node {
     pub sasl_exchanges: SaslExchanges,
     pub quotas: Quotas,
     pub(crate) append_order: AppendOrder,
+    pub(crate) open_transactions: OpenTransactions,
     pub meters: RequestMetrics,
     /// Monotonic.
     pub started_ms: i64,
@@ -93,6 +95,7 @@ impl Node {
             sasl_exchanges,
             quotas: Quotas::default(),
             append_order: AppendOrder::default(),
+            open_transactions: OpenTransactions::default(),
             meters: RequestMetrics::default(),
             recovering: AtomicBool::new(false),
             caught_up: AtomicBool::new(false),

@@ -3,6 +3,7 @@
 
 pub mod changes;
 pub mod fetch_session;
+pub(crate) mod open_transactions;
 pub mod replica;
 pub mod replica_state;
 pub mod throttle;

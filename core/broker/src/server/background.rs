@@ -40,6 +40,7 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
     let mut tasks = vec![
         every(retention_period, apply_retention),
         node.runtime.spawn(reload_keys(Arc::downgrade(node))),
+        node.runtime.spawn(super::hanging_transactions::run(node.clone())),
     ];
     if node.config.bool("log.cleaner.enable") {
         tasks.push(node.runtime.spawn(run_log_cleaner(node.clone())));

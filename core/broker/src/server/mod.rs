@@ -4,5 +4,6 @@ pub mod admin;
 mod admission;
 mod background;
 pub mod broker;
+mod hanging_transactions;
 pub mod lifecycle;
 mod registry;

@@ -215,6 +215,8 @@ impl<'a> CheckpointStore<'a> {
             ("group.id", group.as_str()),
             ("enable.auto.commit", "false"),
             ("enable.partition.eof", "true"),
+            // Another producer's open transaction must not hide the records that were delivered.
+            ("isolation.level", "read_uncommitted"),
         ];
         let pairs = properties.iter().map(|(k, v)| (k.as_str(), v.as_str())).chain(ours);
         let consumer = Consumer::new(pairs)?;

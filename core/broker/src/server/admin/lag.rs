@@ -90,11 +90,12 @@ async fn read_local(node: &Arc<Node>, positions: Vec<CommittedOffset>) -> Lags {
         let next = position.offset.max(offsets.log_start);
         let records = (offsets.high_watermark - next).max(0);
         let age = |ms: i64| local.clock.wall_ms().saturating_sub(ms).max(0) as f64 / 1000.0;
-        let seconds = match records {
-            0 => Some(0.0),
-            _ => p.log.time_at(next).ok().map(|time| time.map_or(0.0, age)),
-        };
-        Some(Lag { records, seconds })
+        let next_time = if records == 0 { Ok(None) } else { p.log.time_at(next) };
+        Some(match next_time {
+            // At most markers and aborted records remain, and consumers need not commit past those.
+            Ok(None) => Lag { records: 0, seconds: Some(0.0) },
+            time => Lag { records, seconds: time.ok().flatten().map(age) },
+        })
     };
     node.spawn_blocking(move || positions.iter().map(read).collect()).await.ok()
 }

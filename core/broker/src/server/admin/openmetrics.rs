@@ -178,6 +178,18 @@ impl MetricsSnapshot {
                 unit: None,
                 rows: unlabeled(Value::Gauge(i64::from(self.recovering))),
             },
+            MetricFamily {
+                name: "wellhead_transactions_open",
+                help: "Incomplete transactions that this node coordinates",
+                unit: None,
+                rows: unlabeled(Value::Gauge(self.open_transactions as i64)),
+            },
+            MetricFamily {
+                name: "wellhead_hanging_transactions_aborted",
+                help: "Transactions that this node aborted because no coordinator knew them",
+                unit: None,
+                rows: unlabeled(Value::Counter(self.hanging_transactions_aborted)),
+            },
         ];
         families.iter().try_for_each(|f| f.write(encoder))?;
         if let Some((size, free)) = self.disk {
@@ -255,7 +267,7 @@ impl MetricsSnapshot {
             MetricFamily { name, help, unit, rows }.write(encoder)?;
         }
         type OfTopic = fn(&TopicMetrics) -> u64;
-        let gauges: [(&'static str, &'static str, Option<Unit>, OfTopic); 2] = [
+        let gauges: [(&'static str, &'static str, Option<Unit>, OfTopic); 4] = [
             (
                 "wellhead_topic_size",
                 "Size of the topic's partitions on this node",
@@ -267,6 +279,18 @@ impl MetricsSnapshot {
                 "Partitions of the topic that have no leader or are out of service on this node",
                 None,
                 |t| t.offline as u64,
+            ),
+            (
+                "wellhead_topic_open_transactions",
+                "Open transactions, summed over the partitions that this node leads",
+                None,
+                |t| t.open_transactions as u64,
+            ),
+            (
+                "wellhead_topic_oldest_transaction_age",
+                "Time since this leader first saw the topic's oldest open transaction",
+                Some(Unit::Seconds),
+                |t| t.oldest_transaction_ms as u64 / 1000,
             ),
         ];
         for (name, help, unit, getter) in gauges {
@@ -291,7 +315,7 @@ impl MetricsSnapshot {
             })
             .collect();
         type OfPartition = fn(&PartitionMetrics) -> i64;
-        let each: [(&'static str, &'static str, Option<Unit>, OfPartition); 4] = [
+        let each: [(&'static str, &'static str, Option<Unit>, OfPartition); 5] = [
             ("wellhead_partition_size", "Size of the partition's log", Some(Unit::Bytes), |p| {
                 p.size_bytes as i64
             }),
@@ -312,6 +336,12 @@ impl MetricsSnapshot {
                 "Offset of the next record to be appended",
                 None,
                 |p| p.log_end,
+            ),
+            (
+                "wellhead_partition_last_stable_offset_lag",
+                "Offsets that open transactions hold back from read_committed consumers",
+                None,
+                |p| p.last_stable_offset_lag,
             ),
         ];
         for (name, help, unit, getter) in each {

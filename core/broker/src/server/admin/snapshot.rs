@@ -4,6 +4,7 @@ use super::cluster::{self, Gauge};
 use super::lag::{self, CommittedOffset, Lag};
 use crate::node::Node;
 use crate::partition::Partition;
+use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::meter::HistogramSnapshot;
 use wellhead_log::Durability;
@@ -26,6 +27,9 @@ pub struct MetricsSnapshot {
     pub cluster: Vec<Gauge>,
     pub replicas_repaired: u64,
     pub scrubbed_bytes: u64,
+    /// Of this node's transaction coordinator.
+    pub open_transactions: usize,
+    pub hanging_transactions_aborted: u64,
     pub topics: Vec<TopicMetrics>,
     pub groups: Vec<GroupMetrics>,
     pub process: ProcessMetrics,
@@ -39,6 +43,9 @@ pub struct TopicMetrics {
     pub durability: &'static str,
     /// Partitions without a leader, or whose replica on this node is out of service.
     pub offline: usize,
+    /// In the partitions that this node leads.
+    pub open_transactions: usize,
+    pub oldest_transaction_ms: i64,
     pub partitions: Vec<PartitionMetrics>,
 }
 
@@ -50,6 +57,7 @@ pub struct PartitionMetrics {
     pub log_start: i64,
     pub high_watermark: i64,
     pub log_end: i64,
+    pub last_stable_offset_lag: i64,
     pub records_in: u64,
     pub bytes_in: u64,
     pub bytes_out: u64,
@@ -78,8 +86,10 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Met
     let blocking_node = node.clone();
     let gathered = node.spawn_blocking(move || {
         let image = blocking_node.metadata.image();
-        let topics: Vec<TopicMetrics> = image.topics().map(|t| topic(&blocking_node, t)).collect();
+        let mut topics: Vec<TopicMetrics> =
+            image.topics().map(|t| topic(&blocking_node, t)).collect();
         drop(image);
+        add_open_transactions(&blocking_node, &mut topics);
         (
             topics,
             cluster::gauges(&blocking_node),
@@ -103,6 +113,8 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Met
         cluster,
         replicas_repaired: node.repairs.repaired.get(),
         scrubbed_bytes: node.repairs.scrubbed_bytes.get(),
+        open_transactions: node.transactions.open_transactions(),
+        hanging_transactions_aborted: node.open_transactions.hanging_aborted.get(),
         topics,
         groups,
         process,
@@ -137,7 +149,23 @@ fn topic(node: &Node, topic: &Topic) -> TopicMetrics {
     let failed =
         |p: &&PartitionMetrics| p.offline && leaderless.binary_search(&p.partition).is_err();
     let offline = leaderless.len() + partitions.iter().filter(failed).count();
-    TopicMetrics { name: topic.name.clone(), durability, offline, partitions }
+    TopicMetrics {
+        name: topic.name.clone(),
+        durability,
+        offline,
+        partitions,
+        ..TopicMetrics::default()
+    }
+}
+
+fn add_open_transactions(node: &Node, topics: &mut [TopicMetrics]) {
+    let mut by_name: HashMap<_, _> = topics.iter_mut().map(|t| (t.name.clone(), t)).collect();
+    for open in node.open_transactions.scan(&node.partitions, node.clock.mono_ms()) {
+        if let Some(topic) = by_name.get_mut(open.partition.log.topic()) {
+            topic.open_transactions += 1;
+            topic.oldest_transaction_ms = topic.oldest_transaction_ms.max(open.age_ms);
+        }
+    }
 }
 
 fn partition_metrics(p: &Partition, partition: i32) -> PartitionMetrics {
@@ -154,6 +182,7 @@ fn partition_metrics(p: &Partition, partition: i32) -> PartitionMetrics {
             log_start: o.log_start,
             high_watermark: o.high_watermark,
             log_end: o.log_end,
+            last_stable_offset_lag: (o.high_watermark - p.log.last_stable_offset()).max(0),
             ..counts
         },
         Err(_) => PartitionMetrics { offline: true, ..counts },
