@@ -3,9 +3,8 @@
 
 use super::request::{RequestBody, RequestContext};
 use crate::coordinator::group::{CoordinatorResult, partition_of};
-use crate::partition::PendingAppends;
-use wellhead_state::image::OFFSETS_TOPIC;
 use crate::node::Node;
+use crate::partition::PendingAppends;
 use crate::security::authorizer::RequestAuthorizer;
 use std::future::{Future, ready};
 use std::pin::Pin;
@@ -14,6 +13,7 @@ use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, TopicId};
 use wellhead_net::ServiceReply;
 use wellhead_state::group::{GroupMetadataManager, OffsetAndMetadata};
+use wellhead_state::image::OFFSETS_TOPIC;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
@@ -130,23 +130,33 @@ fn fetch(
         }));
     }
     let markers = pending_markers(node, &group_id);
-let (node, authorizer) = (node.clone(), authorizer.clone());
-let read = move || -> GroupFuture { match topics {
-Some(topics) => Box::pin(fetch_named(&node, group_id, topics, version, require_stable, authorizer)),
-None => Box::pin(fetch_all(&node, group_id, require_stable, authorizer)),
-} };
-let Some(markers) = markers else { return read() };
-Box::pin(async move { markers.wait_committed().await; read().await })
+    let (node, authorizer) = (node.clone(), authorizer.clone());
+    let read = move || -> GroupFuture {
+        match topics {
+            Some(topics) => {
+                Box::pin(fetch_named(&node, group_id, topics, version, require_stable, authorizer))
+            }
+            None => Box::pin(fetch_all(&node, group_id, require_stable, authorizer)),
+        }
+    };
+    let Some(markers) = markers else { return read() };
+    Box::pin(async move {
+        markers.wait_committed().await;
+        read().await
+    })
 }
 
 /// The uncommitted appends that may end a transaction of this group. EndTxn does not wait for its
 /// markers, so a fetch right after it would otherwise get the old offset, or have to back off.
 fn pending_markers(node: &Node, group: &str) -> Option<PendingAppends> {
-let topic = node.topic(OFFSETS_TOPIC)?;
-let partition = node.partitions.get(topic.id, partition_of(group, topic.partitions.len() as i32))?;
-let mut appends = PendingAppends::default();
-if partition.log.last_stable_offset() < partition.log.high_watermark() { appends.add(&partition); }
-(!appends.is_empty()).then_some(appends)
+    let topic = node.topic(OFFSETS_TOPIC)?;
+    let partition =
+        node.partitions.get(topic.id, partition_of(group, topic.partitions.len() as i32))?;
+    let mut appends = PendingAppends::default();
+    if partition.log.last_stable_offset() < partition.log.high_watermark() {
+        appends.add(&partition);
+    }
+    (!appends.is_empty()).then_some(appends)
 }
 
 /// The offsets of the partitions that the request names, in its order; -1 where nothing is

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
-use wellhead_auth::acl::{Kind, Operation};
+use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, TopicId};
 use wellhead_log::{AppendError, AppendOrigin, AppendResult, RecordError};
 use wellhead_net::{Frame, ServiceReply};
@@ -145,11 +145,7 @@ fn transactional_producer(
     let Some(transactional_id) = view.transactional_id else {
         return denied("a transactional batch needs a transactional id; set transactional.id");
     };
-    if !context.authorizer(node).authorize(
-        Operation::Write,
-        Kind::TransactionalId,
-        transactional_id,
-    ) {
+    if context.authorizer(node).transactional_id(Operation::Write, transactional_id).is_err() {
         return denied("the producer needs an ACL that allows Write on its transactional id");
     }
     if producers.any(|other| other != (id, epoch)) {

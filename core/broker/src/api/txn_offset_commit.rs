@@ -8,7 +8,7 @@ use crate::coordinator::runtime::BatchKind;
 use crate::node::Node;
 use std::iter::repeat;
 use std::sync::Arc;
-use wellhead_auth::acl::{Kind, Operation};
+use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_net::ServiceReply;
 use wellhead_state::group::{OffsetCommit, append_failure};
@@ -43,12 +43,9 @@ pub(super) fn handle(
         topics,
     } = request;
     let (version, authorizer) = (context.version(), context.authorizer(node));
-    let allowed =
-        if authorizer.authorize(Operation::Write, Kind::TransactionalId, &transactional_id) {
-            authorizer.group(Operation::Read, &group_id)
-        } else {
-            Err(Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-        };
+    let allowed = authorizer
+        .transactional_id(Operation::Write, &transactional_id)
+        .and_then(|()| authorizer.group(Operation::Read, &group_id));
     let topics = topics.into_iter().map(plain_topic).collect();
     let (offsets, pending) = validate(&node.metadata.image(), topics, false, &authorizer, allowed);
     if offsets.is_empty() {

@@ -22,6 +22,17 @@ pub(super) fn handle(
     {
         return Ok(context.respond(&response_with(request, code)));
     }
+    // A coordinator retries a timed-out request on a new connection. If the original arrived after
+    // the retry, its v1 marker would end the producer's next transaction. So older connections are
+    // fenced, under a lock that also covers the appends.
+    let mut connections = node.marker_connections.lock();
+    if let Some(sender) = context.peer.node.get() {
+        let newest = connections.entry(*sender).or_default();
+        if context.peer.id < *newest {
+            return Ok(ServiceReply::Close("markers from a superseded connection".into()));
+        }
+        *newest = context.peer.id;
+    }
     Ok(context.respond_later(write_markers(node, &node.coordinator, request)))
 }
 

@@ -24,6 +24,7 @@ use crate::storage::log_dirs::ReplicaDir;
 use crate::task::append_order::AppendOrder;
 use crate::task::waiters::Waiters;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -50,6 +51,8 @@ pub struct Node {
     pub sasl_exchanges: SaslExchanges,
     pub quotas: Quotas,
     pub(crate) append_order: AppendOrder,
+    /// The newest connection on which each node has sent markers.
+    pub(crate) marker_connections: Mutex<BTreeMap<i32, u64>>,
     pub(crate) open_transactions: OpenTransactions,
     pub meters: RequestMetrics,
     /// Monotonic.
@@ -95,6 +98,7 @@ impl Node {
             sasl_exchanges,
             quotas: Quotas::default(),
             append_order: AppendOrder::default(),
+            marker_connections: Mutex::default(),
             open_transactions: OpenTransactions::default(),
             meters: RequestMetrics::default(),
             recovering: AtomicBool::new(false),

@@ -95,9 +95,11 @@ impl Txn {
         };
         let r = c.call(version, &request);
         assert_eq!(r.error_code, 0);
-        self.epoch = self.epoch.max(r.producer_epoch); }
-/// Also waits for the markers.
-fn end(&mut self, c: &mut Client, version: i16, committed: bool) { self.decide(c, version, committed);
+        self.epoch = self.epoch.max(r.producer_epoch);
+    }
+    /// Also waits for the markers.
+    fn end(&mut self, c: &mut Client, version: i16, committed: bool) {
+        self.decide(c, version, committed);
         let describe = DescribeTransactionsRequest { transactional_ids: vec![self.name.into()] };
         until(|| {
             c.call(0, &describe).transaction_states[0].transaction_state.starts_with("Complete")
@@ -208,13 +210,14 @@ fn offsets_take_effect_with_their_marker_across_restarts() {
 
 #[test]
 fn on_one_node_offsets_are_visible_as_soon_as_the_commit_returns() {
-let (_node, mut c) = start(&[]);
-let mut txn = Txn::init(&mut c, "a");
-for offset in 0..50 {
-assert_eq!(txn.commit_offset(&mut c, 5, offset), Code::NONE);
-txn.decide(&mut c, 5, true);
-assert_eq!(committed_offset(&mut c, true), (Code::NONE, offset));
-} }
+    let (_node, mut c) = start(&[]);
+    let mut txn = Txn::init(&mut c, "a");
+    for offset in 0..50 {
+        assert_eq!(txn.commit_offset(&mut c, 5, offset), Code::NONE);
+        txn.decide(&mut c, 5, true);
+        assert_eq!(committed_offset(&mut c, true), (Code::NONE, offset));
+    }
+}
 
 #[test]
 fn a_commit_does_not_restore_the_offsets_of_a_deleted_topic() {

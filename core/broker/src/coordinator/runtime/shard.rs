@@ -201,6 +201,9 @@ impl<S: StateMachine> Shard<S> {
             }
             Phase::Loading(loading) => loading.queued.push(operation),
             Phase::Active => {
+                // The driver may lag behind, and the operation must see all committed writes.
+                self.complete_writes(state, now);
+                self.flush(state, now);
                 operation(Ok((&mut state.machine, now)));
                 self.flush(state, now);
             }
