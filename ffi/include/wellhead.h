@@ -499,6 +499,9 @@ enum wh_code {
 // On a revocation: the partitions were lost, so a commit would fail.
 #define WH_FLAG_LOST 4
 
+// The transaction cannot commit. Abort it; the producer can then begin another.
+#define WH_FLAG_TXN_REQUIRES_ABORT 8
+
 // wh_consumer_assign: the list replaces the assignment.
 #define WH_ASSIGN_REPLACE 0
 
@@ -587,7 +590,7 @@ typedef struct wh_property {
 // and codes below -100 from the client. The numbers are librdkafka's.
 typedef struct wh_error {
   int32_t code;
-  // WH_FLAG_FATAL, WH_FLAG_RETRIABLE.
+  // WH_FLAG_FATAL, WH_FLAG_RETRIABLE, WH_FLAG_TXN_REQUIRES_ABORT.
   uint32_t flags;
   // The length of `message`, excluding the terminating NUL.
   uint32_t message_len;
@@ -1656,6 +1659,63 @@ int32_t wh_streams_stop(uint64_t program, int32_t timeout_ms, struct wh_error *e
 // # Safety
 // `err` is null or points to a wh_error.
 int32_t wh_streams_close(uint64_t program, int32_t timeout_ms, struct wh_error *err);
+
+// Fences earlier producers with the same transactional.id and completes their transactions. Call
+// it before the first transaction.
+//
+// The flags of a transactional call's error say what to do next. WH_FLAG_RETRIABLE: repeat the
+// call; after TIMED_OUT (-185), the operation continues in the background.
+// WH_FLAG_TXN_REQUIRES_ABORT: abort the transaction. WH_FLAG_FATAL: close the producer.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_producer_init_transactions(uint64_t producer, int32_t timeout_ms, struct wh_error *err);
+
+// Begins a transaction without blocking. A transactional producer accepts records only inside one.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_producer_begin_transaction(uint64_t producer, struct wh_error *err);
+
+// Adds a consumer group's offsets to the transaction. Each is the offset of the next record to
+// read; negative ones are skipped. `group_metadata` is the JSON from wh_consumer_group_metadata.
+//
+// # Safety
+// Pointers are valid for their lengths; `err` is null or points to a wh_error.
+int32_t wh_producer_send_offsets_to_transaction(uint64_t producer,
+                                                const struct wh_partition *list,
+                                                size_t count,
+                                                const uint8_t *arena,
+                                                size_t arena_len,
+                                                const uint8_t *group_metadata,
+                                                size_t group_metadata_len,
+                                                int32_t timeout_ms,
+                                                struct wh_error *err);
+
+// Flushes and commits the transaction. It fails if any of the transaction's records failed.
+// Delivery reports need not be polled meanwhile. After TIMED_OUT (-185), the outcome is unknown
+// until a repeated call returns it.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_producer_commit_transaction(uint64_t producer, int32_t timeout_ms, struct wh_error *err);
+
+// Aborts the transaction. Records that are still queued fail with PURGE_QUEUE (-152).
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_producer_abort_transaction(uint64_t producer, int32_t timeout_ms, struct wh_error *err);
+
+// Makes the commit of the open transaction, if any, fail with this code and message. A language
+// binding calls it when it rejects a record that it has not passed to the library.
+//
+// # Safety
+// `message` is valid for its length; `err` is null or points to a wh_error.
+int32_t wh_producer_fail_transaction(uint64_t producer,
+                                     int16_t code,
+                                     const uint8_t *message,
+                                     size_t message_len,
+                                     struct wh_error *err);
 
 #ifdef __cplusplus
 }  // extern "C"

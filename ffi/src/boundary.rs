@@ -18,7 +18,7 @@ use wellhead_base::{Code, Error, Result};
 #[allow(non_camel_case_types)]
 pub struct wh_error {
     pub code: i32,
-    /// WH_FLAG_FATAL, WH_FLAG_RETRIABLE.
+    /// WH_FLAG_FATAL, WH_FLAG_RETRIABLE, WH_FLAG_TXN_REQUIRES_ABORT.
     pub flags: u32,
     /// The length of `message`, excluding the terminating NUL.
     pub message_len: u32,
@@ -32,12 +32,16 @@ pub const WH_FLAG_FATAL: u32 = 1;
 pub const WH_FLAG_RETRIABLE: u32 = 2;
 /// On a revocation: the partitions were lost, so a commit would fail.
 pub const WH_FLAG_LOST: u32 = 4;
+/// The transaction cannot commit. Abort it; the producer can then begin another.
+pub const WH_FLAG_TXN_REQUIRES_ABORT: u32 = 8;
 
 /// The flags of an error. An unknown topic is not retriable: it stays unknown until it is created,
 /// so a retry loop might never end.
 pub fn flags(e: &Error) -> u32 {
     let retriable = e.retriable() && e.code != Code::UNKNOWN_TOPIC_OR_PART;
-    (if e.fatal { WH_FLAG_FATAL } else { 0 }) | (if retriable { WH_FLAG_RETRIABLE } else { 0 })
+    (if e.fatal { WH_FLAG_FATAL } else { 0 })
+        | (if retriable { WH_FLAG_RETRIABLE } else { 0 })
+        | (if e.txn_requires_abort() { WH_FLAG_TXN_REQUIRES_ABORT } else { 0 })
 }
 
 /// Runs a function's body, catches panics, fills in `err` and returns the error code.

@@ -14,7 +14,8 @@ use serde_json::{Map, Value, json};
 use std::time::Duration;
 use wellhead::admin::{ConfigResource, ResourceType};
 use wellhead::{
-    Admin, BrokerMetadata, Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset,
+    Admin, BrokerMetadata, GroupMetadata, Metadata, TopicMetadata, TopicPartition,
+    TopicPartitionOffset,
 };
 use wellhead_base::{Error, Result};
 
@@ -95,6 +96,19 @@ impl<'a> RequestField<'a> {
         };
         Ok(ConfigResource { kind, name: self.get("name").text()?.to_owned() })
     }
+}
+
+/// Parses the output of `wh_consumer_group_metadata`.
+pub fn group_metadata(text: &str) -> Result<GroupMetadata> {
+    let parsed: Value = serde_json::from_str(text)
+        .map_err(|e| Error::invalid_arg(format!("the group metadata is not JSON: {e}")))?;
+    let r = RequestField(&parsed, "group metadata");
+    Ok(GroupMetadata {
+        group_id: r.get("group_id").text()?.to_owned(),
+        generation_id: r.get("generation_id").int32(-1)?,
+        member_id: r.get("member_id").text_or_none()?.unwrap_or_default().to_owned(),
+        group_instance_id: r.get("group_instance_id").text_or_none()?.map(str::to_owned),
+    })
 }
 
 /// Runs the operation `op` with a JSON request, and returns the JSON response.

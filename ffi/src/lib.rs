@@ -33,3 +33,4 @@ pub mod log;
 pub mod producer;
 pub mod stats;
 pub mod streams;
+pub mod transaction;

@@ -27,7 +27,7 @@ pub unsafe extern "C" fn wh_stats(
         let result = unsafe { BatchOut::new(batch, view)? };
         let wall_ms = SystemClock::default().wall_ms();
         let text = match handle::get(client)? {
-            Object::Producer(p) => p.stats().json("producer", wall_ms),
+            Object::Producer(p) => p.stats_json(wall_ms),
             Object::Consumer(c) => c.stats().json("consumer", wall_ms),
             _ => {
                 return Err(Error::new(

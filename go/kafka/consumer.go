@@ -501,13 +501,10 @@ func (c *Consumer) GetMetadata(topic *string, allTopics bool, timeoutMs int) (*M
 
 // ConsumerGroupMetadata identifies a group member and its generation.
 type ConsumerGroupMetadata struct {
-	groupID         string
-	generationID    int32
-	memberID        string
-	groupInstanceID *string
+	serialized string // JSON
 }
 
-// GetConsumerGroupMetadata returns this consumer's membership.
+// GetConsumerGroupMetadata returns this consumer's membership, for SendOffsetsToTransaction.
 func (c *Consumer) GetConsumerGroupMetadata() (*ConsumerGroupMetadata, error) {
 	if err := c.checkOpen(); err != nil {
 		return nil, err
@@ -516,24 +513,13 @@ func (c *Consumer) GetConsumerGroupMetadata() (*ConsumerGroupMetadata, error) {
 	if e != nil {
 		return nil, check(e)
 	}
-	var m struct {
-		GroupID         string  `json:"group_id"`
-		GenerationID    int32   `json:"generation_id"`
-		MemberID        string  `json:"member_id"`
-		GroupInstanceID *string `json:"group_instance_id"`
-	}
-	if err := json.Unmarshal(text, &m); err != nil {
-		return nil, errorf(ErrBadMsg, "the group's metadata cannot be read: %v", err)
-	}
-	return &ConsumerGroupMetadata{m.GroupID, m.GenerationID, m.MemberID, m.GroupInstanceID}, nil
+	return &ConsumerGroupMetadata{string(text)}, nil
 }
 
 // NewTestConsumerGroupMetadata creates group metadata without a consumer, for tests.
 func NewTestConsumerGroupMetadata(groupID string) (*ConsumerGroupMetadata, error) {
-	if groupID == "" {
-		return nil, errorf(ErrInvalidArg, "the group ID is empty")
-	}
-	return &ConsumerGroupMetadata{groupID: groupID, generationID: -1}, nil
+	text, err := json.Marshal(map[string]string{"group_id": groupID})
+	return &ConsumerGroupMetadata{string(text)}, err
 }
 
 // Close revokes the assignment through the rebalance callback, commits the stored offsets if

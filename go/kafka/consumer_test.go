@@ -4,6 +4,7 @@ package kafka
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,7 +31,15 @@ func TestConsumeInAGroup(t *testing.T) {
 	if a, err := c.Assignment(); err != nil || len(a) != 1 || a[0].Partition != 0 {
 		t.Error(a, err)
 	}
-	if meta, err := c.GetConsumerGroupMetadata(); err != nil || meta.groupID != "g" || meta.memberID == "" || meta.generationID < 1 {
+	meta, err := c.GetConsumerGroupMetadata()
+	must(t, err)
+	var member struct {
+		Group      string `json:"group_id"`
+		ID         string `json:"member_id"`
+		Generation int    `json:"generation_id"`
+	}
+	must(t, json.Unmarshal([]byte(meta.serialized), &member))
+	if member.Group != "g" || member.ID == "" || member.Generation < 1 {
 		t.Error(meta, err)
 	}
 	// Time runs out.

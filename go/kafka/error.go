@@ -53,7 +53,13 @@ func errorFromC(e *cabi.Error) Error {
 }
 
 func errorFromRow(code int32, flags uint32, message string) Error {
-	return Error{code: ErrorCode(code), str: message, fatal: flags&cabi.FlagFatal != 0, retriable: flags&cabi.FlagRetriable != 0}
+	return Error{
+		code:             ErrorCode(code),
+		str:              message,
+		fatal:            flags&cabi.FlagFatal != 0,
+		retriable:        flags&cabi.FlagRetriable != 0,
+		txnRequiresAbort: flags&cabi.FlagTxnRequiresAbort != 0,
+	}
 }
 
 // check converts a C library error, which may be nil. An event reports a fatal error under its own

@@ -45,6 +45,8 @@ type Producer struct {
 	wake     chan struct{} // the buffer is no longer empty
 	routines sync.WaitGroup
 
+	transactionTimeout time.Duration // 0 without a transactional.id
+
 	pending  pendingBatches
 	sendMu   sync.Mutex    // serializes sends to preserve order; taken before mu
 	lastSent outgoingBatch // recycled by the next send; guarded by sendMu
@@ -56,6 +58,9 @@ type Producer struct {
 	fatal  error // set by TestFatalError
 	// changed is created by waiters, and closed when count drops or events reach their channel.
 	changed chan struct{}
+	// inTransaction is set while a transaction accepts messages. The library's own check comes too
+	// late for a buffered message, which could reach it during the next transaction.
+	inTransaction bool
 
 	eventsMax   int
 	eventQueue  []queuedEvent // not yet in the channel
@@ -69,6 +74,7 @@ type Producer struct {
 	// backlog.
 	backlog         map[chan Event][]backloggedReport
 	backlogChannels atomic.Int32
+	backlogged      int // reports that are waiting for a full delivery channel
 
 	produceMax     int
 	produceChannel chan *Message
@@ -157,6 +163,10 @@ func (p *Producer) open(s *settings) error {
 	}
 	if p.limits.messages == 0 {
 		p.limits.messages = 1<<31 - 1
+	}
+	if s.props["transactional.id"] != "" {
+		timeoutMs := s.number(60_000, "transaction.timeout.ms")
+		p.transactionTimeout = time.Duration(timeoutMs) * time.Millisecond
 	}
 	w, err := newWaiter(handle)
 	if err != nil {
@@ -256,15 +266,15 @@ func (p *Producer) ProduceBatch(msgs []*Message, deliveryChan chan Event) (n int
 // validate checks a message and returns its size.
 func (p *Producer) validate(msg *Message) (size int, err error) {
 	if msg == nil || msg.TopicPartition.Topic == nil || *msg.TopicPartition.Topic == "" {
-		return 0, errorf(ErrInvalidArg, "the message has no topic")
+		return 0, p.failTransaction(errorf(ErrInvalidArg, "the message has no topic"))
 	}
 	size = len(msg.Key) + len(msg.Value)
 	for i := range msg.Headers {
 		size += len(msg.Headers[i].Key) + len(msg.Headers[i].Value)
 	}
 	if size > p.limits.messageBytes {
-		return 0, errorf(ErrMsgSizeTooLarge, "the message has %d bytes, message.max.bytes is %d",
-			size, p.limits.messageBytes)
+		return 0, p.failTransaction(errorf(ErrMsgSizeTooLarge,
+			"the message has %d bytes, message.max.bytes is %d", size, p.limits.messageBytes))
 	}
 	return size, nil
 }
@@ -277,6 +287,9 @@ func (p *Producer) bufferLocked(msg *Message, size int,
 	}
 	if p.fatal != nil {
 		return false, errorf(ErrFatal, "the producer had a fatal error: %v", p.fatal)
+	}
+	if p.transactionTimeout > 0 && !p.inTransaction {
+		return false, p.noTransactionError()
 	}
 	if p.count >= p.limits.messages || p.count > 0 && p.bytes+size > p.limits.bytes {
 		return false, errorOf(ErrQueueFull)
@@ -605,28 +618,3 @@ func (p *Producer) notifyLocked() {
 		p.changed = nil
 	}
 }
-
-func (p *Producer) noTransactions() error {
-	if p.closed.Load() {
-		return errClosed
-	}
-	return errorf(ErrNotImplemented, "transactions are not supported yet")
-}
-
-// InitTransactions returns ErrNotImplemented: transactions are not supported yet.
-func (p *Producer) InitTransactions(ctx context.Context) error { return p.noTransactions() }
-
-// BeginTransaction returns ErrNotImplemented: transactions are not supported yet.
-func (p *Producer) BeginTransaction() error { return p.noTransactions() }
-
-// SendOffsetsToTransaction returns ErrNotImplemented: transactions are not supported yet.
-func (p *Producer) SendOffsetsToTransaction(ctx context.Context, offsets []TopicPartition,
-	meta *ConsumerGroupMetadata) error {
-	return p.noTransactions()
-}
-
-// CommitTransaction returns ErrNotImplemented: transactions are not supported yet.
-func (p *Producer) CommitTransaction(ctx context.Context) error { return p.noTransactions() }
-
-// AbortTransaction returns ErrNotImplemented: transactions are not supported yet.
-func (p *Producer) AbortTransaction(ctx context.Context) error { return p.noTransactions() }

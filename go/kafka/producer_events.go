@@ -226,7 +226,7 @@ func (p *Producer) waitForEventSpace() {
 	for {
 		changed := p.watch()
 		p.mu.Lock()
-		space := p.events == nil || p.unreadLocked() < max(p.eventsMax, 1)
+		space := p.hasEventSpaceLocked()
 		p.mu.Unlock()
 		if space {
 			return
@@ -237,6 +237,10 @@ func (p *Producer) waitForEventSpace() {
 			return
 		}
 	}
+}
+
+func (p *Producer) hasEventSpaceLocked() bool {
+	return p.events == nil || p.unreadLocked() < max(p.eventsMax, 1)
 }
 
 // unreadLocked returns the number of events that have not reached the channel.

@@ -112,6 +112,10 @@ func (p *Producer) reportRejected(sends []cabi.Send, results []int16, err Error)
 				continue
 			}
 			failure = errorOf(ErrorCode(results[i]))
+			if failure.code == ErrState && p.transactionTimeout > 0 {
+				// The transaction failed or was aborted while the message was in the buffer.
+				failure = errorOf(ErrPurgeQueue)
+			}
 		}
 		batch := p.pending.lookup(sends[i].Token, &before)
 		r, e := batch.at(sends[i].Token)
@@ -265,6 +269,8 @@ func (p *Producer) sendOrBacklog(to chan Event, size int, m *Message) bool {
 		go p.drainBacklog(to)
 	}
 	p.backlog[to] = append(before, backloggedReport{m, size})
+	p.backlogged++
+	p.notifyLocked()
 	return true
 }
 
@@ -296,6 +302,7 @@ func (p *Producer) drainBacklog(to chan Event) {
 		p.mu.Unlock()
 		p.send(to, next.message)
 		p.mu.Lock()
+		p.backlogged--
 		p.releaseLocked(next.size)
 		p.mu.Unlock()
 	}
@@ -316,7 +323,7 @@ func (p *Producer) deliver(to chan Event, size int, m *Message) {
 		if p.sendOrBacklog(to, size, m) {
 			return
 		}
-	case p.forward:
+	case p.forward && p.transactionTimeout == 0: // A commit or abort must not wait for a reader.
 		p.waitForEventSpace()
 	}
 	p.mu.Lock()

@@ -340,7 +340,7 @@ func TestProducerMetadataAndOffsets(t *testing.T) {
 			t.Error(ms, found, err)
 		}
 	}
-	wantCode(t, p.InitTransactions(context.Background()), ErrNotImplemented)
+	wantCode(t, p.InitTransactions(context.Background()), ErrNotConfigured)
 	must(t, p.GetFatalError())
 }
 

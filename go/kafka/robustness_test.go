@@ -65,7 +65,7 @@ func argumentOf(t *testing.T, kind reflect.Type) reflect.Value {
 		ErrFail, ACLBindings{acl}, acl, ACLBindingFilters{acl},
 		[]UserScramCredentialUpsertion(nil),
 		[]UserScramCredentialDeletion{{User: "u", Mechanism: ScramMechanismSHA256}},
-		ElectLeadersRequest{},
+		ElectLeadersRequest{}, func() error { return nil },
 	} {
 		if reflect.TypeOf(v) == kind {
 			return reflect.ValueOf(v)

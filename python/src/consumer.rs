@@ -44,6 +44,8 @@ pub struct Consumer {
     rebalance_handled: AtomicBool,
     /// An async rebalance callback is running. No records are delivered until it finishes.
     rebalance_deferred: AtomicBool,
+    /// The assignment changes only inside `poll()`, even without rebalance callbacks.
+    rebalance_in_poll: AtomicBool,
     /// The missing address was logged once. Like confluent-kafka, do not also return an error
     /// message for every connection attempt.
     no_bootstrap_servers: AtomicBool,
@@ -76,7 +78,8 @@ impl Consumer {
     fn serve_stats(&self, py: Python<'_>) -> PyResult<()> {
         if let Some(Some(stats)) = self.stats.get() {
             let engine = self.engine()?;
-            stats.serve(py, "consumer", || engine.stats(), || engine.take_throttled())?;
+            let json = |wall_ms| engine.stats().json("consumer", wall_ms);
+            stats.serve(py, json, || engine.take_throttled())?;
         }
         Ok(())
     }
@@ -124,6 +127,7 @@ impl Consumer {
             borrowed: Mutex::default(),
             rebalance_handled: AtomicBool::new(false),
             rebalance_deferred: AtomicBool::new(false),
+            rebalance_in_poll: AtomicBool::new(false),
             no_bootstrap_servers: AtomicBool::new(false),
             closing: AtomicBool::new(false),
         }
@@ -205,7 +209,7 @@ impl Consumer {
             drop(c);
             drop(former);
         }
-        engine.set_rebalance_events(wanted);
+        engine.set_rebalance_events(wanted || self.rebalance_in_poll.load(Ordering::Relaxed));
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
         py.detach(|| engine.subscribe(&names))
             .map_err(|e| errors::raise_with(&e, "Failed to set subscription"))
@@ -469,6 +473,13 @@ impl Consumer {
     /// The member ID assigned by the group coordinator, or None.
     fn memberid(&self) -> PyResult<Option<String>> {
         Ok(Some(self.engine()?.member_id()).filter(|m| !m.is_empty()))
+    }
+    /// Makes rebalances wait for `poll()`, so that they do not interrupt a transaction.
+    fn _rebalance_in_poll(&self) -> PyResult<()> {
+        if !self.rebalance_in_poll.swap(true, Ordering::Relaxed) {
+            self.engine()?.set_rebalance_events(true);
+        }
+        Ok(())
     }
     /// (group, generation, member, instance), or None.
     fn _group_metadata(&self) -> PyResult<Option<(String, i32, String, Option<String>)>> {

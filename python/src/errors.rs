@@ -29,7 +29,7 @@ pub fn raise_with(e: &Error, context: &str) -> PyErr {
         } else {
             Some(format!("{context}: {}", e.message()))
         };
-        match new_kafka_error(py, e.code, text, e.fatal, e.retriable()) {
+        match new_kafka_error(py, e, text) {
             Ok(error) => KafkaException::new_err((error,)),
             Err(err) => err,
         }
@@ -59,32 +59,38 @@ fn reason(e: &Error) -> Option<String> {
     (e.message() != e.code.description()).then(|| e.message().to_owned())
 }
 
-fn new_kafka_error(
+fn new_kafka_error(py: Python<'_>, e: &Error, text: Option<String>) -> PyResult<Py<KafkaError>> {
+    // Applications check for the single code `_FATAL`, so the original code goes into the text.
+    if e.fatal && e.code != Code::FATAL {
+        let text = text.as_deref().unwrap_or(e.code.description());
+        return with_flags_of(py, e, Code::FATAL, Some(format!("{}: {text}", e.code.name())));
+    }
+    with_flags_of(py, e, e.code, text)
+}
+
+fn with_flags_of(
     py: Python<'_>,
+    e: &Error,
     code: Code,
     text: Option<String>,
-    fatal: bool,
-    retriable: bool,
 ) -> PyResult<Py<KafkaError>> {
-    // Applications check for the single code `_FATAL`, so the original code goes into the text.
-    let (code, text) = if fatal && code != Code::FATAL {
-        (
-            Code::FATAL,
-            Some(format!("{}: {}", code.name(), text.as_deref().unwrap_or(code.description()))),
-        )
-    } else {
-        (code, text)
-    };
     // An unknown topic stays unknown until it is created, so a retry loop could run forever.
-    let retriable = retriable && code != Code::UNKNOWN_TOPIC_OR_PART;
-    let made =
-        py.get_type::<KafkaError>().call1((i32::from(code.get()), text, fatal, retriable))?;
-    Ok(made.cast_into::<KafkaError>()?.unbind())
+    let retriable = e.retriable() && code != Code::UNKNOWN_TOPIC_OR_PART;
+    let args = (i32::from(code.get()), text, e.fatal, retriable, e.txn_requires_abort());
+    Ok(py.get_type::<KafkaError>().call1(args)?.cast_into::<KafkaError>()?.unbind())
+}
+
+/// The exception of a transactional call. As in confluent-kafka, a fatal error keeps its own code.
+pub fn raise_transactional(py: Python<'_>, e: &Error) -> PyErr {
+    match with_flags_of(py, e, e.code, reason(e)) {
+        Ok(error) => KafkaException::new_err((error,)),
+        Err(err) => err,
+    }
 }
 
 /// The error as a Python object, for callbacks and fields.
 pub fn to_kafka_error(py: Python<'_>, e: &Error) -> PyResult<Py<KafkaError>> {
-    new_kafka_error(py, e.code, reason(e), e.fatal, e.retriable())
+    new_kafka_error(py, e, reason(e))
 }
 
 pub fn kafka_error_with_text(
@@ -92,7 +98,7 @@ pub fn kafka_error_with_text(
     code: Code,
     text: Option<String>,
 ) -> PyResult<Py<KafkaError>> {
-    new_kafka_error(py, code, text, false, code.retriable())
+    new_kafka_error(py, &code.into(), text)
 }
 
 /// The message of a `KafkaError`, or of any object that the application set as the error.

@@ -7,7 +7,7 @@
 use crate::errors;
 use crate::message::{self, BytesArg, Message, OwnedFields};
 use crate::wait::{self, ForkGuard, InterruptibleWait, lock};
-use crate::{admin, log, stats::StatsCallback};
+use crate::{admin, log, stats::StatsCallback, types};
 use pyo3::exceptions::{PyRuntimeError, PyTypeError};
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
@@ -17,7 +17,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use wellhead::{DeliveryReport, Mark, ProducerRecord};
+use wellhead::{DeliveryReport, GroupMetadata, Mark, ProducerRecord};
 use wellhead_base::{Code, Error};
 
 /// Reports (one per batch) taken from the engine at a time.
@@ -100,6 +100,19 @@ impl Producer {
         Ok(inner)
     }
 
+    /// Runs a transactional call with the GIL released. `wellhead/_transaction.py` keeps each wait
+    /// short, and repeats the call.
+    fn transaction_step(
+        &self,
+        py: Python<'_>,
+        timeout: f64,
+        call: impl FnOnce(&wellhead::Producer, Duration) -> Result<(), Error> + Send,
+    ) -> PyResult<()> {
+        let engine = self.inner()?.engine.get();
+        let result = py.detach(|| call(engine, wait::seconds(Some(timeout))));
+        result.map_err(|e| errors::raise_transactional(py, &e))
+    }
+
     /// The next reported record that has a callback.
     fn next_report(&self) -> Option<(PendingDelivery, Arc<DeliveryReport>, usize)> {
         let mut waiting = lock(&self.waiting);
@@ -162,7 +175,7 @@ impl Producer {
     fn serve_stats(&self, py: Python<'_>, inner: &Inner) -> PyResult<usize> {
         let Some(stats) = &inner.stats else { return Ok(0) };
         let engine = inner.engine.get();
-        stats.serve(py, "producer", || engine.stats(), || engine.take_throttled())
+        stats.serve(py, |wall_ms| engine.stats_json(wall_ms), || engine.take_throttled())
     }
 
     /// Passes client-level errors to `error_cb`, and returns their number. If the callback raises,
@@ -458,6 +471,41 @@ impl Producer {
         let _ = blocking;
         self.inner()?.engine.get().purge(in_queue, in_flight);
         Ok(())
+    }
+
+    /// transaction.timeout.ms in seconds, or 0 without a transactional.id.
+    fn _transaction_timeout(&self) -> PyResult<f64> {
+        Ok(self.inner()?.engine.get().transaction_timeout().unwrap_or_default().as_secs_f64())
+    }
+    /// Begins a transaction. A transactional producer accepts records only inside one.
+    fn begin_transaction(&self, py: Python<'_>) -> PyResult<()> {
+        self.transaction_step(py, 0.0, |engine, _| engine.begin_transaction())
+    }
+    fn _init_transactions(&self, py: Python<'_>, timeout: f64) -> PyResult<()> {
+        self.transaction_step(py, timeout, wellhead::Producer::init_transactions)
+    }
+    fn _commit_transaction(&self, py: Python<'_>, timeout: f64) -> PyResult<()> {
+        self.transaction_step(py, timeout, wellhead::Producer::commit_transaction)
+    }
+    fn _abort_transaction(&self, py: Python<'_>, timeout: f64) -> PyResult<()> {
+        self.transaction_step(py, timeout, wellhead::Producer::abort_transaction)
+    }
+    fn _send_offsets(
+        &self,
+        positions: &Bound<'_, PyAny>,
+        group: &Bound<'_, PyAny>,
+        timeout: f64,
+    ) -> PyResult<()> {
+        self.inner()?;
+        let offsets = types::extract_offsets(positions)?;
+        let (group_id, generation_id, member_id, group_instance_id) =
+            group.extract().map_err(|_| {
+                PyTypeError::new_err("group_metadata must come from consumer_group_metadata()")
+            })?;
+        let group = GroupMetadata { group_id, generation_id, member_id, group_instance_id };
+        self.transaction_step(positions.py(), timeout, |engine, timeout| {
+            engine.send_offsets_to_transaction(&offsets, &group, timeout)
+        })
     }
 
     /// Sets the SASL credentials for new connections.

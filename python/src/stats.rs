@@ -5,7 +5,7 @@ use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
-use wellhead::stats::{Stats, Throttled};
+use wellhead::stats::Throttled;
 use wellhead_base::env::{Clock, SystemClock};
 
 pub struct StatsCallback {
@@ -38,8 +38,7 @@ impl StatsCallback {
     pub fn serve(
         &self,
         py: Python<'_>,
-        kind: &str,
-        snapshot: impl FnOnce() -> Stats,
+        json: impl FnOnce(i64) -> String,
         quotas: impl FnOnce() -> Vec<Throttled>,
     ) -> PyResult<usize> {
         let mut calls = 0;
@@ -62,7 +61,7 @@ impl StatsCallback {
             }
             *last = Instant::now();
         }
-        callback.call1(py, (snapshot().json(kind, SystemClock::default().wall_ms()),))?;
+        callback.call1(py, (json(SystemClock::default().wall_ms()),))?;
         Ok(calls + 1)
     }
 

@@ -21,9 +21,8 @@ LEFT_OUT = ("confluent_kafka.kafkatest",)
 HEAD = """# confluent-kafka compatibility (Python)
 
 This page lists the public names of confluent-kafka {version} that Wellhead lacks. All others exist
-under the same name, with `wellhead` in place of `confluent_kafka`. The transaction methods exist
-but raise an error, because transactions are not supported. `python/tests/surface.py` generates this
-page, and a test checks that it is current.
+under the same name, with `wellhead` in place of `confluent_kafka`. `python/tests/surface.py`
+generates this page, and a test checks that it is current.
 
 | Module | Missing | Why |
 |---|---|---|

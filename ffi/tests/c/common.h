@@ -37,6 +37,8 @@ static int failures; /* of threads as well: __atomic */
 
 #define TEXT(s) (const uint8_t *)(s), strlen(s)
 
+#define GROUP_METADATA "{\"group_id\":\"g\"}"
+
 /* A plan of one table: text keys and text values of the topic "rows". */
 #define TABLE_PLAN                                                                                                                        \
     "{\"nodes\":[{\"op\":{\"source\":{\"topic\":\"rows\",\"kind\":\"table\",\"key\":[{\"name\":\"k\",\"type\":\"string\"}],"                     \

@@ -194,6 +194,15 @@ static void every_bad_argument(const world *w) {
     LISTS(wh_consumer_offsets, COMMA WH_OFFSETS_POSITION, COMMA 0 COMMA &o.b COMMA &o.v);
     LISTS(wh_consumer_seek, , COMMA 0 COMMA &o.b COMMA &o.v);
     LISTS(wh_consumer_pause, COMMA 1, );
+#define BAD_OFFSETS(...) \
+    BAD(wh_producer_send_offsets_to_transaction, INVALID_ARG, producer, __VA_ARGS__, 0)
+    BAD_OFFSETS(NULL, 1, T, 1, TEXT(GROUP_METADATA));
+    BAD_OFFSETS(&outside, 1, T, 1, TEXT(GROUP_METADATA));
+    BAD_OFFSETS(&P, 1, T, 1, NULL, 2);
+    BAD_OFFSETS(&P, 1, T, 1, TEXT("{"));
+    BAD_OFFSETS(&P, 1, T, 1, TEXT("{}"));
+    BAD(wh_producer_fail_transaction, INVALID_ARG, producer, FAIL, NULL, 1);
+    BAD(wh_producer_fail_transaction, INVALID_ARG, producer, 0, T, 1);
     BAD(wh_consumer_watermarks, INVALID_ARG, consumer, 1, NULL, T, 1, 0, &o.low, &o.high);
     BAD(wh_consumer_watermarks, INVALID_ARG, consumer, 1, &outside, T, 1, 0, &o.low, &o.high);
     BAD(wh_consumer_watermarks, INVALID_ARG, consumer, 1, &P, T, 1, 0, NULL, &o.high);

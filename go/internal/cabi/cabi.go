@@ -27,9 +27,10 @@ import (
 
 // Flags of errors and events.
 const (
-	FlagFatal     = C.WH_FLAG_FATAL
-	FlagRetriable = C.WH_FLAG_RETRIABLE
-	FlagLost      = C.WH_FLAG_LOST
+	FlagFatal            = C.WH_FLAG_FATAL
+	FlagRetriable        = C.WH_FLAG_RETRIABLE
+	FlagLost             = C.WH_FLAG_LOST
+	FlagTxnRequiresAbort = C.WH_FLAG_TXN_REQUIRES_ABORT
 )
 
 // Kinds of events.

@@ -37,7 +37,6 @@ const head = `# Missing confluent-kafka-go APIs
 These exported names of confluent-kafka-go %s are missing from Wellhead. All others exist under
 the same name, with ` + "`github.com/wellhead-io/wellhead/go`" + ` in place of
 ` + "`%s`" + `. JSON marshaling methods are not compared.
-The transaction methods exist but return an error ([interoperability](../internals/interop.md)).
 The [schemas guide](../guides/schemas.md#go) lists differences in behaviour.
 
 ` + "`go run ./internal/surface` in `go/`" + ` generates this page, and a test checks it.

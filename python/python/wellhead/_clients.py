@@ -2,32 +2,18 @@
 engine's border."""
 
 import select
+from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Any, Iterator, NamedTuple, Optional, Sequence, Type, TypeVar
 
 from . import _live, _oauth
 from ._conf import Conf, check_credentials
-from ._wellhead import (
-    Batch,
-    KafkaError,
-    KafkaException,
-    Message,
-    TopicPartition,
-    _Consumer,
-    _Producer,
-)
+from ._transaction import STEP_MAX_S, Deadline, Step, timed_out
+from ._wellhead import Batch, KafkaException, Message, TopicPartition, _Consumer, _Producer
 from .admin._metadata import ClusterMetadata, cluster
 
 P = TypeVar("P", bound="Producer")
 C = TypeVar("C", bound="Consumer")
-
-
-def _transactional() -> KafkaException:
-    return KafkaException(
-        KafkaError(
-            KafkaError._NOT_CONFIGURED,
-            "The Transactional API requires transactional.id to be configured",
-        )
-    )
 
 
 class Producer(_Producer):
@@ -40,7 +26,6 @@ class Producer(_Producer):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         conf = Conf(args, kwargs)
-        self._transactional_id = conf.get("transactional.id")
         cb = conf.callbacks
         self._open(
             conf.pairs,
@@ -69,31 +54,67 @@ class Producer(_Producer):
         check_credentials(username, password)
         self._set_credentials(username, password)
 
-    def _transaction(self) -> None:
-        if self._closed():
-            raise RuntimeError("Producer has been closed")
-        if not self._transactional_id:
-            raise _transactional()
-        raise KafkaException(
-            KafkaError(KafkaError._NOT_IMPLEMENTED, "transactions are not implemented")
-        )
+    @contextmanager
+    def transaction(self: P, timeout: float = -1) -> Iterator[P]:
+        """Runs a `with` block in a transaction: commits at its end, or aborts if it raises.
+
+        It initializes the producer if needed, and also aborts if the commit fails with an abortable
+        error. `timeout` limits the initialization and the commit. If the commit times out or is
+        interrupted, its outcome is unknown until you repeat `commit_transaction()`.
+        """
+        self.init_transactions(timeout)
+        self.begin_transaction()
+        committing = False
+        try:
+            yield self
+            committing = True
+            self.commit_transaction(timeout)
+        except BaseException as e:
+            if not (committing and timed_out(e)) and not self._closed():
+                # A slow abort continues in the background, and the next call reports a failed one.
+                with suppress(KafkaException):
+                    self.abort_transaction(_live.EXIT_FLUSH_S)
+            raise
 
     def init_transactions(self, timeout: float = -1) -> None:
-        self._transaction()
+        """Fences earlier producers with this transactional.id, and completes their transactions.
 
-    def begin_transaction(self) -> None:
-        self._transaction()
-
-    def commit_transaction(self, timeout: float = -1) -> None:
-        self._transaction()
-
-    def abort_transaction(self, timeout: float = -1) -> None:
-        self._transaction()
+        The default timeout is twice transaction.timeout.ms. After an error of any transactional
+        call, repeat the call if the error is `retriable()`, abort if it `txn_requires_abort()`,
+        and close the producer if it is `fatal()`.
+        """
+        self._wait_for(self._init_transactions, self._init_deadline(timeout))
 
     def send_offsets_to_transaction(
         self, positions: Sequence[TopicPartition], group_metadata: Any, timeout: float = -1
     ) -> None:
-        self._transaction()
+        """Adds a consumer's offsets to the transaction.
+
+        `positions` has the next offsets to read, as from `consumer.position()`, and
+        `group_metadata` comes from `consumer.consumer_group_metadata()`.
+        """
+        step = partial(self._send_offsets, list(positions), group_metadata)
+        self._wait_for(step, Deadline(timeout))
+
+    def commit_transaction(self, timeout: float = -1) -> None:
+        """Flushes, runs the delivery callbacks, and commits. It fails if any record failed."""
+        deadline = Deadline(timeout)
+        if self._transaction_timeout():
+            # A callback that raises must do so while the transaction can still be aborted.
+            self.flush(timeout)
+        self._wait_for(self._commit_transaction, deadline)
+
+    def abort_transaction(self, timeout: float = -1) -> None:
+        """Aborts, and runs the delivery callbacks. Queued records fail with _PURGE_QUEUE."""
+        self._wait_for(self._abort_transaction, Deadline(timeout))
+        self.flush(0)
+
+    def _init_deadline(self, timeout: float) -> Deadline:
+        return Deadline(timeout if timeout >= 0 else 2 * self._transaction_timeout())
+
+    def _wait_for(self, step: Step, deadline: Deadline) -> None:
+        while not deadline.attempt(step, STEP_MAX_S):
+            self.poll(0)
 
     def __enter__(self: P) -> P:
         return self
@@ -182,6 +203,11 @@ class Consumer(_Consumer):
         return self._metadata(None, timeout)[0] or ""
 
     def consumer_group_metadata(self) -> Optional[ConsumerGroupMetadata]:
+        """Returns this member's identity, for `Producer.send_offsets_to_transaction()`.
+
+        From then on, rebalances wait for `poll()`, so that they do not interrupt a transaction.
+        """
+        self._rebalance_in_poll()
         found = self._group_metadata()
         return None if found is None else ConsumerGroupMetadata(*found)
 

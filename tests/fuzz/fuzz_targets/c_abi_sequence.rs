@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::ptr;
 use wellhead_c::{
     admin::*, batch::*, boundary::wh_error, broker::*, consumer::*, lists::*, log::*, producer::*,
+    transaction::*,
 };
 
 /// The limits on calls per input and on open handles.
@@ -507,12 +508,24 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
             ));
             hs.batch(code, out, &view);
         }
-        33 => match i.below(5) {
+        33 => match i.below(11) {
             0 => drop(call!(wh_producer_set_reports(h, i.below(2) as i32))),
             1 => drop(call!(wh_producer_flush(h, wait, &mut n))),
             2 => drop(call!(wh_producer_outstanding(h, &mut n, &mut out))),
             3 => drop(call!(wh_producer_purge(h, i.below(2) as i32, i.below(2) as i32))),
-            _ => drop(call!(wh_producer_close(h, wait))),
+            4 => drop(call!(wh_producer_close(h, wait))),
+            5 => drop(call!(wh_producer_init_transactions(h, wait))),
+            6 => drop(call!(wh_producer_begin_transaction(h))),
+            7 => drop(call!(wh_producer_commit_transaction(h, wait))),
+            8 => drop(call!(wh_producer_abort_transaction(h, wait))),
+            9 => drop(call!(wh_producer_fail_transaction(h, i.byte().into(), bytes, bytes_len))),
+            _ => {
+                let group = i.text(&[r#"{"group_id":"g"}"#]);
+                let (group, group_len) = table(i, &group);
+                call!(wh_producer_send_offsets_to_transaction(
+                    h, ps, ps_len, bytes, bytes_len, group, group_len, wait
+                ));
+            }
         },
         34 => {
             call!(wh_fatal_error(h));

@@ -4,12 +4,14 @@ engine knows alone."""
 import asyncio
 import inspect
 import logging
+from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
 from threading import get_ident
-from typing import Any, Callable, Mapping, Optional, Type, TypeVar
+from typing import Any, AsyncIterator, Callable, Iterator, Mapping, Optional, Type, TypeVar
 
 from .._clients import Producer
 from .._live import EXIT_FLUSH_S
+from .._transaction import STEP_MAX_S, Deadline, Step, timed_out
 from .._wellhead import KafkaError, KafkaException, Message
 from ..admin._metadata import ClusterMetadata
 from ._watch import Here, Turns, Watch, awaited, complain, in_loop, in_thread, spawn
@@ -37,6 +39,9 @@ class AsyncProducer:
         self._producer: Producer = _Border(*args, **kwargs)
         self._reports = Watch(self._producer._event_fd(), self._serve)
         self._turns = Turns()
+        #: One entry for each `produce()` that is waiting for queue space.
+        self._blocked: list[None] = []
+        self._transactional = self._producer._transaction_timeout() > 0
 
     def produce_nowait(
         self,
@@ -76,13 +81,21 @@ class AsyncProducer:
                     await asyncio.sleep(0)  # behind the record: before it, others would overtake
                 return future
         # One tries, and the others wait behind it: of thousands that all tried at each report most would fail.
-        with here:
+        with here, self._count_blocked():
             async with here.turn:
                 while True:
                     try:
                         return self._send(here, topic, value, key, partition, timestamp, headers, on_delivery)
                     except BufferError:
                         await here.news()
+
+    @contextmanager
+    def _count_blocked(self) -> Iterator[None]:
+        self._blocked.append(None)  # Unlike `+=`, this is atomic across threads.
+        try:
+            yield
+        finally:
+            self._blocked.pop()
 
     def _send(
         self, here: Here, topic: str, value: Any, key: Any, partition: int, timestamp: int, headers: Any, on_delivery: Optional[Callable[..., Any]]
@@ -112,6 +125,8 @@ class AsyncProducer:
                     future.set_result(message)
                 else:
                     future.set_exception(KafkaException(error))
+                    if self._transactional:
+                        future.exception()  # The commit reports it, so asyncio need not log it.
             if here.reasons > 1:
                 here.reasons -= 1
             else:
@@ -172,20 +187,65 @@ class AsyncProducer:
     async def set_sasl_credentials(self, username: str, password: str) -> None:
         self._producer.set_sasl_credentials(username, password)
 
+    @asynccontextmanager
+    async def transaction(self: P, timeout: float = -1) -> AsyncIterator[P]:
+        """`Producer.transaction()` for `async with`. Cancelling the block aborts it.
+
+        A producer has one transaction at a time, so tasks that share it need an `asyncio.Lock`.
+        """
+        await self.init_transactions(timeout)
+        await self.begin_transaction()
+        committing = False
+        try:
+            yield self
+            committing = True
+            await self.commit_transaction(timeout)
+        except BaseException as e:
+            if not (committing and timed_out(e)) and not self._producer._closed():
+                with suppress(KafkaException):
+                    await self.abort_transaction(EXIT_FLUSH_S)
+            raise
+
     async def init_transactions(self, timeout: float = -1) -> None:
-        self._producer.init_transactions(timeout)
+        deadline = self._producer._init_deadline(timeout)
+        await self._wait_for(self._producer._init_transactions, deadline)
 
     async def begin_transaction(self) -> None:
         self._producer.begin_transaction()
 
-    async def send_offsets_to_transaction(self, positions: Any, group_metadata: Any, timeout: float = -1) -> None:
-        self._producer.send_offsets_to_transaction(positions, group_metadata, timeout)
+    async def send_offsets_to_transaction(
+        self, positions: Any, group_metadata: Any, timeout: float = -1
+    ) -> None:
+        step = partial(self._producer._send_offsets, list(positions), group_metadata)
+        await self._wait_for(step, Deadline(timeout))
 
     async def commit_transaction(self, timeout: float = -1) -> None:
-        self._producer.commit_transaction(timeout)
+        deadline = Deadline(timeout)
+        if self._transactional:
+            await self._wait_for(self._check_no_blocked_records, deadline)
+            await self.flush(deadline.timeout())
+        await self._wait_for(self._producer._commit_transaction, deadline)
 
     async def abort_transaction(self, timeout: float = -1) -> None:
-        self._producer.abort_transaction(timeout)
+        deadline = Deadline(timeout)
+        await self._wait_for(self._producer._abort_transaction, deadline)
+        await self.flush(0)
+        await self._wait_for(self._check_no_blocked_records, deadline)
+
+    def _check_no_blocked_records(self, _timeout: float) -> None:
+        """A `produce()` that is waiting for queue space must not slip into the next transaction."""
+        if self._blocked:
+            text = "produce() calls are still waiting for queue space; repeat this call"
+            raise KafkaException(KafkaError(KafkaError._TIMED_OUT, text, retriable=True))
+
+    async def _wait_for(self, step: Step, deadline: Deadline) -> None:
+        # Polls with backoff. A helper thread could outlive a cancelled await, and then commit or
+        # abort the next transaction.
+        delay = 0.0005
+        while not deadline.attempt(step, 0):
+            self._serve()
+            await asyncio.sleep(delay)
+            delay = min(delay * 1.1, STEP_MAX_S)
 
     async def close(self, timeout: float = -1) -> None:
         """Flushes and closes the producer.

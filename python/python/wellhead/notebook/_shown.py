@@ -86,8 +86,8 @@ def _producer(p: Producer) -> Optional[str]:
 def _consumer(c: Consumer) -> Optional[str]:
     if c._closed():
         return html([], [], ["a consumer, closed"])
-    member = c.consumer_group_metadata()
-    group = "" if member is None else f" of the group {member.group_id}"
+    member = c._group_metadata()
+    group = "" if member is None else f" of the group {member[0]}"
     rows = []
     for at in c.position(c.assignment()):
         low, high = c.get_watermark_offsets(at, timeout=PATIENCE_S)
