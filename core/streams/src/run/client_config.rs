@@ -4,7 +4,7 @@
 //! Services often share one configuration among all clients, so setting them is a warning
 //! (`ClientConfig::ignored`), not an error. All other properties are validated before startup.
 
-use super::dead_members;
+use super::{dead_members, transactional_id};
 use wellhead_base::props::{client::TABLE, find, nearest};
 use wellhead_base::{Error, Result};
 
@@ -49,8 +49,24 @@ pub const STREAMS_PROPERTIES: &[&str] = &[
     "poll.records",
     "state.rebuild",
     "max.timestamp.ahead.ms",
-    "processing.guarantee",
+    GUARANTEE,
 ];
+
+pub const GUARANTEE: &str = "processing.guarantee";
+const TRANSACTION_TIMEOUT: &str = "transaction.timeout.ms";
+/// Kafka Streams' default. A dead process can block `read_committed` consumers for this long.
+const TRANSACTION_TIMEOUT_MS: i64 = 10_000;
+
+/// Whether the properties select exactly-once processing.
+pub fn is_exactly_once(properties: &[(String, String)]) -> Result<bool> {
+    match properties.iter().rfind(|(k, _)| k == GUARANTEE).map(|(_, v)| v.as_str()) {
+        None | Some("at_least_once") => Ok(false),
+        Some("exactly_once_v2") => Ok(true),
+        Some(v) => Err(Error::invalid_arg(format!(
+            "{GUARANTEE}={v}: use at_least_once or exactly_once_v2"
+        ))),
+    }
+}
 
 /// Rejects an unknown client property, and suggests a client or streams property.
 pub fn check_property_name(name: &str) -> Result<()> {
@@ -68,6 +84,8 @@ pub fn check_property_name(name: &str) -> Result<()> {
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
     properties: Pairs,
+    /// With exactly-once processing: what follows the application id in the transactional id.
+    pub transactional_suffix: Option<String>,
 }
 
 impl ClientConfig {
@@ -77,7 +95,34 @@ impl ClientConfig {
             let p = find(TABLE, k).expect("it is known");
             Ok((p.name.to_owned(), p.check(v)?))
         };
-        Ok(ClientConfig { properties: properties.iter().map(one).collect::<Result<_>>()? })
+        Ok(ClientConfig {
+            properties: properties
+                .iter()
+                .filter(|(k, _)| k != GUARANTEE)
+                .map(one)
+                .collect::<Result<_>>()?,
+            transactional_suffix: is_exactly_once(properties)?
+                .then(transactional_id::new_suffix)
+                .transpose()?,
+        })
+    }
+    /// Makes sure that a transaction does not time out before its commit is due.
+    pub fn fit_transaction_timeout(&mut self, commit_interval_ms: i64) -> Result<()> {
+        if self.transactional_suffix.is_none() {
+            return Ok(());
+        }
+        match self.get(TRANSACTION_TIMEOUT).and_then(|v| v.parse::<i64>().ok()) {
+            Some(ms) if ms <= commit_interval_ms => Err(Error::invalid_arg(format!(
+                "{TRANSACTION_TIMEOUT}={ms} must be greater than \
+                 commit.interval.ms={commit_interval_ms}, or every transaction times out"
+            ))),
+            Some(_) => Ok(()),
+            None => {
+                let ms = commit_interval_ms.saturating_mul(2).max(TRANSACTION_TIMEOUT_MS);
+                self.properties.push((TRANSACTION_TIMEOUT.to_owned(), ms.to_string()));
+                Ok(())
+            }
+        }
     }
     /// Validates the configuration without connecting.
     pub fn check(&self, application: &str) -> Result<()> {
@@ -85,6 +130,16 @@ impl ClientConfig {
             return Err(Error::invalid_arg(
                 "bootstrap.servers is missing: set it to the address of a broker",
             ));
+        }
+        if self.get("transactional.id").is_some_and(|v| !v.is_empty()) {
+            return Err(Error::invalid_arg(
+                "a streams application generates its own transactional.id: remove that property, \
+                 and set processing.guarantee=exactly_once_v2",
+            ));
+        }
+        if let Some((_, properties)) = self.transactional_producer(application, "consistent_random")
+        {
+            wellhead_client::check_properties(properties)?;
         }
         wellhead_client::check_properties(self.member(application))?;
         wellhead_client::check_properties(self.producer("consistent_random"))
@@ -116,7 +171,9 @@ impl ClientConfig {
         let mut out = owned(MEMBER_DEFAULTS);
         out.extend(self.with_overrides(&[CONSUMER_OVERRIDES, &[MEMBER_OVERRIDE]].concat()));
         out.push(("group.id".to_owned(), application.to_owned()));
-        let id = format!("{}{MARKER_PROTOCOL_TAG}", self.get("client.id").unwrap_or(application));
+        let base = self.get("client.id").unwrap_or(application);
+        let suffix = self.transactional_suffix.as_deref().unwrap_or_default();
+        let id = format!("{base}{MARKER_PROTOCOL_TAG}{suffix}");
         out.push(("client.id".to_owned(), dead_members::client_id(&id).unwrap_or(id)));
         out
     }
@@ -135,6 +192,17 @@ impl ClientConfig {
                     .filter(|(k, v)| !conflicts_with_idempotence(k, v)),
             )
             .collect()
+    }
+    /// With exactly-once processing: the transactional id and its producer's properties.
+    pub fn transactional_producer(
+        &self,
+        application: &str,
+        partitioner: &str,
+    ) -> Option<(String, Pairs)> {
+        let id = format!("{application}{}", self.transactional_suffix.as_ref()?);
+        let mut properties = self.producer(partitioner);
+        properties.push(("transactional.id".to_owned(), id.clone()));
+        Some((id, properties))
     }
     /// A `group.id` that differs from the application id. An earlier release committed to that
     /// group.
@@ -277,6 +345,23 @@ mod tests {
             "what was given counts"
         );
         c.check("counts").expect("clients can be made of them");
+    }
+
+    #[test]
+    fn a_transaction_outlasts_the_commit_interval() {
+        for (interval_ms, timeout) in [(100, "10000"), (30_000, "60000")] {
+            let mut c = clients(&[(GUARANTEE, "exactly_once_v2")]);
+            c.fit_transaction_timeout(interval_ms).unwrap();
+            let (id, producer) = c.transactional_producer("counts", "consistent").unwrap();
+            assert_eq!(last(&producer, TRANSACTION_TIMEOUT), Some(timeout));
+            let member = c.member("counts");
+            assert_eq!(
+                transactional_id::parse("counts", last(&member, "client.id").unwrap()),
+                Some(id)
+            );
+            let e = c.fit_transaction_timeout(60_000).unwrap_err();
+            assert!(e.message().contains("greater than commit.interval.ms=60000"), "{e}");
+        }
     }
 
     #[test]

@@ -15,14 +15,21 @@ pub fn client_id(base: &str) -> Option<String> {
 
 /// Whether the `client.id` names a local process that no longer exists.
 pub fn is_dead(client_id: &str) -> bool {
-    let gone = || {
-        let mut parts = client_id.rsplitn(3, '-');
-        let (at, pid, rest) =
-            (parts.next()?.parse::<u64>().ok()?, parts.next()?.parse::<u32>().ok()?, parts.next()?);
-        // The start time detects a reused pid.
-        Some(rest.ends_with(&format!("-{}", machine_id()?)) && start_time(pid) != Some(at))
-    };
-    gone().unwrap_or(false)
+    is_running(client_id) == Some(false)
+}
+
+/// Whether the `client.id` names a running local process.
+pub fn is_alive(client_id: &str) -> bool {
+    is_running(client_id) == Some(true)
+}
+
+/// None unless the `client.id` is from this machine.
+fn is_running(client_id: &str) -> Option<bool> {
+    let mut parts = client_id.rsplitn(3, '-');
+    let (at, pid, rest) =
+        (parts.next()?.parse::<u64>().ok()?, parts.next()?.parse::<u32>().ok()?, parts.next()?);
+    // The start time detects a reused pid.
+    rest.ends_with(&format!("-{}", machine_id()?)).then(|| start_time(pid) == Some(at))
 }
 
 /// The boot id and the pid namespace, which differs per container.

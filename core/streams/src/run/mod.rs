@@ -2,8 +2,9 @@
 //!
 //! A commit first flushes the outputs and changelog records, then commits the input offsets and the
 //! changelog end offsets in one request. A restart restores each changelog up to its committed
-//! offset. State therefore reflects each record exactly once, and outputs are at-least-once. See
-//! docs/guides/state.md.
+//! offset. State therefore reflects each record exactly once, and outputs are at-least-once. With
+//! `processing.guarantee=exactly_once_v2` each commit is a transaction, and outputs do not
+//! repeat. See docs/guides/state.md.
 
 pub mod admin;
 mod aio;
@@ -26,6 +27,8 @@ mod sim;
 mod sink_ownership;
 mod snapshot;
 mod topics;
+mod transactional_id;
+mod transactions;
 mod worker;
 mod writer;
 
@@ -54,7 +57,7 @@ use wellhead_base::{Code, Error, Result};
 use worker::Worker;
 
 /// The configuration of an application. `client` holds librdkafka-style connection properties, such
-/// as `bootstrap.servers`.
+/// as `bootstrap.servers`, and `processing.guarantee`, which makes the clients transactional.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// `application.id`: the consumer group, and the prefix of internal topics.
@@ -112,6 +115,7 @@ impl Config {
     ) -> Result<Config> {
         let mut c = Config::new("", "");
         c.client.clear();
+        let mut commit_interval_ms = None;
         for (k, v) in pairs {
             let (k, v) = (k.as_ref(), v.as_ref());
             let number = || {
@@ -121,7 +125,7 @@ impl Config {
             };
             match k {
                 "application.id" => v.clone_into(&mut c.application),
-                "commit.interval.ms" => c.commit_interval_ms = number()?,
+                "commit.interval.ms" => commit_interval_ms = Some(number()?),
                 "snapshot.interval.ms" => c.snapshot_interval_ms = number()?,
                 "repartition.purge.interval.ms" => c.purge_interval_ms = number()?,
                 "state.dir" => c.state_dir = (!v.is_empty()).then(|| PathBuf::from(v)),
@@ -149,14 +153,7 @@ impl Config {
                     };
                 }
                 "poll.records" => c.poll_records = number()?.max(1) as usize,
-                "processing.guarantee" if v == "at_least_once" => {}
-                "processing.guarantee" => {
-                    return Err(Error::new(
-                        Code::NOT_IMPLEMENTED,
-                        "processing.guarantee must be at_least_once: exactly-once needs \
-                         transactions, which the broker does not support yet",
-                    ));
-                }
+                client_config::GUARANTEE => c.client.push((k.to_owned(), v.to_owned())),
                 _ if k.starts_with("topic.") => c.topics.push(topics::setting(k, v)?),
                 _ => {
                     client_config::check_property_name(k)?;
@@ -164,6 +161,10 @@ impl Config {
                 }
             }
         }
+        // As in Kafka Streams: consumers see the output of a transaction only after its commit.
+        let transactional_ms = client_config::is_exactly_once(&c.client)?.then_some(100);
+        c.commit_interval_ms =
+            commit_interval_ms.or(transactional_ms).unwrap_or(c.commit_interval_ms);
         if !wellhead_base::ids::topic_name_valid(&c.application) {
             return Err(Error::invalid_arg(format!(
                 "application.id \"{}\" is invalid: use 1 to 249 of the characters a-z A-Z 0-9 \
@@ -172,6 +173,10 @@ impl Config {
             )));
         }
         Ok(c)
+    }
+
+    fn is_exactly_once(&self) -> bool {
+        client_config::is_exactly_once(&self.client) == Ok(true)
     }
 }
 
@@ -328,7 +333,8 @@ impl App {
     /// Validates the plan and the configuration, and starts the worker thread. Use `wait_running`
     /// to wait for the cluster.
     pub fn start(plan: &Plan, functions: Functions, config: Config) -> Result<App> {
-        let clients = ClientConfig::new(&config.client)?;
+        let mut clients = ClientConfig::new(&config.client)?;
+        clients.fit_transaction_timeout(config.commit_interval_ms)?;
         clients.check(&config.application)?;
         let mut plan = plan.clone();
         if clients.starts_from_latest() {
@@ -352,6 +358,10 @@ impl App {
                 let _exit_guard = exit_guard;
                 let run = || {
                     let cluster = port::KafkaCluster::new(clients, port::TIMEOUT, shutdown)?;
+                    let _id_file = config
+                        .state_dir
+                        .as_ref()
+                        .and_then(|dir| cluster.adopt_state_dir(dir, &config.application));
                     Worker::new(
                         Box::new(cluster),
                         Arc::new(SystemClock::default()),
@@ -490,12 +500,12 @@ impl App {
     }
     /// Commits and waits for the result. Group errors (REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID,
     /// ILLEGAL_GENERATION, FENCED_INSTANCE_ID) are not fatal: the partitions' next owner resumes
-    /// from the previous commit.
+    /// from the previous commit. Nor is a failed transaction, whose input is processed again.
     pub fn commit(&self, timeout: Duration) -> Result<()> {
         self.request(WorkerRequest::Commit, timeout)?
     }
     /// Waits until all records that the sources hold now are processed and committed. Later queries
-    /// reflect them.
+    /// reflect them. It also waits for the transactions that are open in the sources.
     pub fn catch_up(&self, timeout: Duration) -> Result<()> {
         self.request(WorkerRequest::CatchUp, timeout)?
     }

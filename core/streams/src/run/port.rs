@@ -5,13 +5,17 @@
 
 use super::client_config::ClientConfig;
 use super::dead_members;
-use super::shutdown::{COMMIT_GRACE, REQUEST_GRACE, ShutdownSignal, stopped};
+use super::shutdown::{COMMIT_GRACE, REQUEST_GRACE, ShutdownSignal, stopped, unanswered};
+use super::transactional_id::{self, IdFile};
+use super::transactions::{KafkaTransactions, Transactions};
+use std::path::Path;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client as client;
 use wellhead_client::admin::{ConfigResource, NewTopic, OffsetSpec, ResourceType};
 use wellhead_client::{
-    Admin, DeliveryReport, Event, ProducerRecord, TopicPartition, TopicPartitionOffset,
+    Admin, DeliveryReport, Event, GroupMetadata, ProducerRecord, TopicPartition,
+    TopicPartitionOffset,
 };
 
 /// The timeout of requests that the application cannot proceed without.
@@ -33,26 +37,40 @@ pub struct TopicInfo {
     pub partitions: i32,
 }
 
+pub type TransactionalProducer = (Box<dyn Producer>, Box<dyn Transactions>);
+
 pub trait Cluster {
     /// A member of the application's group, with rebalance events and manual commits.
     fn group_consumer(&self, application: &str) -> Result<Box<dyn Consumer>>;
     /// A consumer without a group.
     fn standalone_consumer(&self) -> Result<Box<dyn Consumer>>;
+    /// A consumer without a group, with the isolation level `read_uncommitted`.
+    fn uncommitted_consumer(&self) -> Result<Box<dyn Consumer>>;
     fn producer(&self, partitioner: &str) -> Result<Box<dyn Producer>>;
+    /// Initializes a producer with this process's transactional id, which fences the previous one.
+    fn transactional_producer(
+        &self,
+        application: &str,
+        partitioner: &str,
+    ) -> Result<TransactionalProducer>;
     fn topics(&self) -> Result<Vec<TopicInfo>>;
     /// Returns each topic's result, in request order.
     fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<(String, Result<()>)>>;
     fn delete_topic(&self, topic: &str) -> Result<()>;
     /// The names of all groups.
     fn groups(&self) -> Result<Vec<String>>;
-    /// A group's committed offsets. Empty if the group does not exist.
+    /// A group's committed offsets. Empty if the group does not exist. It does not wait for
+    /// transactions, because in a large group one of them is always committing.
     fn group_offsets(&self, group: &str) -> Result<Vec<TopicPartitionOffset>>;
+    /// Waits until no transaction has pending offsets for these partitions.
+    fn await_stable_offsets(&self, group: &str, partitions: &[TopicPartition]) -> Result<()>;
     /// The client ids of a group's members.
     fn members(&self, group: &str) -> Result<Vec<String>>;
     /// Commits for a group that has no members.
     fn commit_idle(&self, group: &str, offsets: &[TopicPartitionOffset]) -> Result<()>;
     fn is_compacted(&self, topic: &str) -> Result<bool>;
-    /// The last stable offsets, with a short timeout.
+    /// The high watermarks, with a short timeout. A partition with an open transaction is neither
+    /// caught up nor idle: its rows would be late once they are committed.
     fn probe(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>>;
     /// Succeeds if the group does not exist, and fails while it has members.
     fn delete_group(&self, group: &str) -> Result<()>;
@@ -77,6 +95,8 @@ pub trait Consumer {
     fn pause(&self, partitions: &[TopicPartition]) -> Result<()>;
     fn resume(&self, partitions: &[TopicPartition]) -> Result<()>;
     fn cached_watermarks(&self, partition: &TopicPartition) -> (i64, i64);
+    fn group_metadata(&self) -> Option<GroupMetadata>;
+    /// The stable offsets: it waits for transactions that are committing some.
     fn committed(&self, partitions: &[TopicPartition]) -> Result<Vec<TopicPartitionOffset>>;
     fn commit(&self, offsets: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>>;
     /// Leaves the group.
@@ -115,40 +135,65 @@ impl KafkaCluster {
     pub fn new_standalone_consumer(&self) -> Result<client::Consumer> {
         client::Consumer::new(self.clients.reader())
     }
+    /// Fences the producers that crashed with this `state.dir`, and records this process's id.
+    pub fn adopt_state_dir(&self, state_dir: &Path, application: &str) -> Option<IdFile> {
+        let dir = state_dir.join(application);
+        let (ids, _files): (_, Vec<IdFile>) =
+            IdFile::abandoned(&dir, application).into_iter().unzip();
+        self.fence(ids);
+        IdFile::create(&dir, self.clients.transactional_suffix.as_ref()?)
+            .inspect_err(|e| tracing::warn!("cannot write to {}: {e}", dir.display()))
+            .ok()
+    }
+    /// Aborts the transactions of dead processes. If that fails, they time out as usual.
+    fn fence(&self, ids: Vec<String>) {
+        if ids.is_empty() {
+            return;
+        }
+        let fenced = self.admin_request(move |admin, timeout| {
+            let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
+            admin.fence_producers(&ids, timeout)?.into_iter().try_for_each(|(_, outcome)| outcome)
+        });
+        if let Err(e) = fenced {
+            tracing::info!("cannot fence the producer of a dead process: {e}");
+        }
+    }
     /// Removes dead local members from the group. If that fails, their sessions time out as usual.
     fn remove_dead_members(&self, application: &str) -> Result<()> {
-        let group = application.to_owned();
-        let removed = self.admin_request(move |admin, timeout| {
-            let known = admin
-                .describe_groups(&[&group], timeout)?
-                .into_iter()
-                .filter_map(|(_, g)| g.ok())
-                .flat_map(|g| g.members);
-            let removed: Vec<String> = known
-                .filter(|m| dead_members::is_dead(&m.client_id))
-                .map(|m| m.member_id)
-                .collect();
-            if removed.is_empty() {
-                Ok(Vec::new())
-            } else {
-                admin.remove_members(
-                    &group,
-                    &removed.iter().map(String::as_str).collect::<Vec<_>>(),
-                    timeout,
-                )
+        let remove = || {
+            let group = application.to_owned();
+            let found = self
+                .admin_request(move |admin, timeout| admin.describe_groups(&[&group], timeout))?;
+            let members = found.into_iter().filter_map(|(_, g)| g.ok()).flat_map(|g| g.members);
+            let dead: Vec<_> = members.filter(|m| dead_members::is_dead(&m.client_id)).collect();
+            if dead.is_empty() {
+                return Ok(());
             }
-        });
-        match removed {
-            Err(e) if self.shutdown.is_requested() => Err(e),
-            Err(e) => {
-                tracing::info!(
-                    "{application}: cannot check the group for dead members: {}",
-                    e.message()
-                );
+            self.fence(
+                dead.iter()
+                    .filter_map(|m| transactional_id::parse(application, &m.client_id))
+                    .collect(),
+            );
+            let group = application.to_owned();
+            self.admin_request(move |admin, timeout| {
+                let ids: Vec<&str> = dead.iter().map(|m| m.member_id.as_str()).collect();
+                admin.remove_members(&group, &ids, timeout).map(drop)
+            })
+        };
+        match remove() {
+            Err(e) if !self.shutdown.is_requested() => {
+                tracing::info!("{application}: cannot check the group for dead members: {e}");
                 Ok(())
             }
-            Ok(_) => Ok(()),
+            outcome => outcome,
         }
+    }
+    fn interruptible(&self, consumer: client::Consumer) -> Box<dyn Consumer> {
+        Box::new(InterruptibleConsumer {
+            consumer,
+            legacy_group: None,
+            shutdown: self.shutdown.clone(),
+        })
     }
     fn admin_request<T: Send + 'static>(
         &self,
@@ -178,11 +223,42 @@ impl Cluster for KafkaCluster {
         }))
     }
     fn standalone_consumer(&self) -> Result<Box<dyn Consumer>> {
-        Ok(Box::new(InterruptibleConsumer {
-            consumer: self.new_standalone_consumer()?,
-            legacy_group: None,
+        Ok(self.interruptible(self.new_standalone_consumer()?))
+    }
+    fn uncommitted_consumer(&self) -> Result<Box<dyn Consumer>> {
+        let mut properties = self.clients.reader();
+        properties.push(("isolation.level".to_owned(), "read_uncommitted".to_owned()));
+        Ok(self.interruptible(client::Consumer::new(properties)?))
+    }
+    fn transactional_producer(
+        &self,
+        application: &str,
+        partitioner: &str,
+    ) -> Result<TransactionalProducer> {
+        let (transactional_id, properties) = self
+            .clients
+            .transactional_producer(application, partitioner)
+            .expect("the application is exactly-once");
+        let producer = client::Producer::new(properties)?;
+        let (initializing, timeout) = (producer.clone(), self.timeout);
+        self.shutdown
+            .run_interruptible(REQUEST_GRACE, move || initializing.init_transactions(timeout))
+            .ok_or_else(stopped)?
+            .map_err(|e| {
+                Error::new(
+                    e.code,
+                    format!("exactly_once_v2 cannot initialize {transactional_id}: {e}"),
+                )
+            })?;
+        let transactions = KafkaTransactions {
+            producer: producer.clone(),
+            admin: self.admin.clone(),
+            transactional_id,
+            timeout,
             shutdown: self.shutdown.clone(),
-        }))
+            commit: None,
+        };
+        Ok((Box::new(producer), Box::new(transactions)))
     }
     fn producer(&self, partitioner: &str) -> Result<Box<dyn Producer>> {
         Ok(Box::new(client::Producer::new(self.clients.producer(partitioner))?))
@@ -222,7 +298,7 @@ impl Cluster for KafkaCluster {
     fn group_offsets(&self, group: &str) -> Result<Vec<TopicPartitionOffset>> {
         let list = |group: String| {
             let mut found = self.admin_request(move |admin, timeout| {
-                admin.list_group_offsets(&group, None, true, timeout)
+                admin.list_group_offsets(&group, None, false, timeout)
             })?;
             found.retain(|o| o.offset >= 0);
             Ok::<_, Error>(found)
@@ -236,6 +312,12 @@ impl Cluster for KafkaCluster {
         let ours =
             earlier.iter().any(|o| o.topic.starts_with(&prefix) && o.topic.ends_with("-changelog"));
         Ok(if ours { earlier } else { found })
+    }
+    fn await_stable_offsets(&self, group: &str, partitions: &[TopicPartition]) -> Result<()> {
+        let (group, partitions) = (group.to_owned(), partitions.to_vec());
+        self.admin_request(move |admin, timeout| {
+            admin.list_group_offsets(&group, Some(&partitions), true, timeout).map(drop)
+        })
     }
     fn members(&self, group: &str) -> Result<Vec<String>> {
         self.remove_dead_members(group)?;
@@ -267,7 +349,7 @@ impl Cluster for KafkaCluster {
     }
     fn probe(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>> {
         let specs: Vec<_> = partitions.iter().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
-        let found = self.admin.list_offsets(&specs, true, PROBE_TIMEOUT)?;
+        let found = self.admin.list_offsets(&specs, false, PROBE_TIMEOUT)?;
         found.into_iter().map(|(_, end)| Ok(end?.offset)).collect()
     }
     fn delete_group(&self, group: &str) -> Result<()> {
@@ -366,6 +448,9 @@ impl Consumer for InterruptibleConsumer {
     fn cached_watermarks(&self, partition: &TopicPartition) -> (i64, i64) {
         self.consumer.cached_watermarks(partition)
     }
+    fn group_metadata(&self) -> Option<GroupMetadata> {
+        self.consumer.group_metadata()
+    }
     fn committed(&self, partitions: &[TopicPartition]) -> Result<Vec<TopicPartitionOffset>> {
         let (consumer, earlier, partitions) =
             (self.consumer.clone(), self.legacy_group.clone(), partitions.to_vec());
@@ -380,18 +465,9 @@ impl Consumer for InterruptibleConsumer {
     }
     fn commit(&self, offsets: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>> {
         let (consumer, offsets) = (self.consumer.clone(), offsets.to_vec());
-        let timed_out = || {
-            Error::new(
-                Code::TIMED_OUT,
-                format!(
-                    "the cluster did not respond within {} s of shutdown",
-                    COMMIT_GRACE.as_secs()
-                ),
-            )
-        };
         self.shutdown
             .run_interruptible(COMMIT_GRACE, move || consumer.commit(Some(&offsets), TIMEOUT))
-            .unwrap_or_else(|| Err(timed_out()))
+            .unwrap_or_else(|| Err(unanswered()))
     }
     fn close(&self) -> Result<()> {
         self.consumer.close(if self.shutdown.is_requested() {

@@ -190,6 +190,12 @@ impl Query {
                 remaining.insert(tp.clone(), extent.end);
             }
         }
+        // A query that keeps running waits for open transactions, whose rows would be late.
+        let extents = if until == Until::Now {
+            extents
+        } else {
+            connection.log_extents(all.iter().cloned())?
+        };
         engine.probed(
             clock.wall_ms(),
             extents.iter().map(|(tp, extent)| (&*tp.topic, tp.partition, extent.end)),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
-use wellhead_client::{Event, RecordSet, TopicPartition};
+use wellhead_client::{Event, RecordSet, TopicPartition, TopicPartitionOffset};
 
 pub type OffsetRanges = BTreeMap<TopicPartition, Range<i64>>;
 
@@ -36,13 +36,36 @@ impl<'a> Connection<'a> {
         self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<OffsetRanges> {
+        self.list_extents(partitions, true)
+    }
+
+    /// From the log start offset to the high watermark. Reading it waits for open transactions.
+    pub fn log_extents(
+        self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+    ) -> Result<OffsetRanges> {
+        self.list_extents(partitions, false)
+    }
+
+    fn list_extents(
+        self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+        stable: bool,
+    ) -> Result<OffsetRanges> {
         let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
         if partitions.is_empty() {
             return Ok(OffsetRanges::new());
         }
         let starts = self.cluster.list_offsets(&partitions, OffsetSpec::Earliest, true)?;
-        let ends = self.cluster.list_offsets(&partitions, OffsetSpec::Latest, true)?;
+        let ends = self.cluster.list_offsets(&partitions, OffsetSpec::Latest, stable)?;
         Ok(partitions.into_iter().zip(starts.into_iter().zip(ends).map(|(s, e)| s..e)).collect())
+    }
+
+    pub fn group_offsets(
+        self,
+        group: &str,
+    ) -> Result<BTreeMap<TopicPartition, TopicPartitionOffset>> {
+        Ok(self.cluster.group_offsets(group)?.into_iter().map(|o| (o.tp(), o)).collect())
     }
 
     pub fn open(self, mut remaining: OffsetRanges) -> Result<RangeReader<'a>> {

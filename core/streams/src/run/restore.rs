@@ -230,7 +230,7 @@ impl StateRestorer<'_> {
                     Code::TIMED_OUT,
                     format!(
                         "state restore timed out: no records from {} changelog partition(s) \
-                         for a minute",
+                         for a minute. If a transaction blocks them, `wellhead txn list` shows it",
                         reading.len()
                     ),
                 ));
@@ -270,9 +270,13 @@ impl StateRestorer<'_> {
                         }
                     }
                     // Compaction or aborted transactions may have removed the last records before
-                    // `end`.
-                    Event::PartitionEof { topic, partition, .. } => {
-                        reading.remove(&TopicPartition::new(topic, partition));
+                    // `end`. But an open transaction also causes this event, and committed records
+                    // may follow it (KAFKA-10167).
+                    Event::PartitionEof { topic, partition, offset } => {
+                        let tp = TopicPartition::new(topic, partition);
+                        if reading.get(&tp).is_some_and(|r| offset >= r.end) {
+                            reading.remove(&tp);
+                        }
                     }
                     Event::Error(e) if is_fatal(&e) => return Err(e),
                     Event::Error(e) => tracing::warn!("while restoring state: {}", e.message()),

@@ -55,22 +55,41 @@ impl ShutdownSignal {
         grace: Duration,
         call: impl FnOnce() -> Result<T> + Send + 'static,
     ) -> Option<Result<T>> {
+        match BackgroundCall::spawn(call) {
+            Ok(call) => call.join(self, grace),
+            Err(e) => Some(Err(e)),
+        }
+    }
+}
+
+/// A blocking call on its own thread.
+pub struct BackgroundCall<T>(Receiver<Result<T>>);
+
+impl<T: Send + 'static> BackgroundCall<T> {
+    pub fn spawn(call: impl FnOnce() -> Result<T> + Send + 'static) -> Result<Self> {
         let (to, response) = bounded(1);
         let work = move || {
             let _ = to.send(call());
         };
-        if let Err(e) = std::thread::Builder::new().name("wellhead-call".to_owned()).spawn(work) {
-            return Some(Err(Error::new(
-                Code::CRIT_SYS_RESOURCE,
-                format!("cannot spawn a thread: {e}"),
-            )));
+        match std::thread::Builder::new().name("wellhead-call".to_owned()).spawn(work) {
+            Ok(_) => Ok(BackgroundCall(response)),
+            Err(e) => {
+                Err(Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot spawn a thread: {e}")))
+            }
         }
+    }
+    pub fn is_finished(&self) -> bool {
+        !self.0.is_empty()
+    }
+    /// Waits for the result. None if there is none within `grace` after the signal.
+    pub fn join(self, shutdown: &ShutdownSignal, grace: Duration) -> Option<Result<T>> {
+        let response = self.0;
         let panicked = || {
             Err(Error::new(Code::FAIL, "a call to the cluster panicked; its message is in the log"))
         };
         select! {
             recv(response) -> result => Some(result.unwrap_or_else(|_| panicked())),
-            recv(self.0) -> _ => match response.recv_timeout(grace) {
+            recv(shutdown.0) -> _ => match response.recv_timeout(grace) {
                 Ok(result) => Some(result),
                 Err(e) if e.is_timeout() => None,
                 Err(_) => Some(panicked()),
@@ -82,6 +101,15 @@ impl ShutdownSignal {
 /// Shutdown interrupted startup or a restore. `Worker::run` treats it as a clean stop.
 pub fn stopped() -> Error {
     Error::new(Code::DESTROY, "the application was stopped during startup")
+}
+
+/// The final commit got no response.
+pub fn unanswered() -> Error {
+    let seconds = COMMIT_GRACE.as_secs();
+    Error::new(
+        Code::TIMED_OUT,
+        format!("the cluster did not respond within {seconds} s of shutdown"),
+    )
 }
 
 #[cfg(test)]

@@ -41,6 +41,7 @@ fn start_rejects_an_invalid_property() {
     for (property, says) in [
         (("commit.interval", "5"), "commit.interval.ms"),
         (("fetch.min.bytes", "many"), "fetch.min.bytes"),
+        (("processing.guarantee", "exactly_once"), "exactly_once_v2"),
     ] {
         let e = start(&silent, &[property]).err().expect("it is wrong");
         assert!(e.code == Code::INVALID_ARG && e.message().contains(says), "{e}");

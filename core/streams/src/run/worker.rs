@@ -1,6 +1,7 @@
 //! The worker thread's loop: poll, process, produce, commit (Kafka Streams' `StreamThread`).
 
 mod commit;
+mod exactly_once;
 mod idle_member;
 mod inputs;
 mod rebalance;
@@ -12,6 +13,7 @@ use super::placement::{PlacementMonitor, without_self_joins};
 use super::port::{Cluster, Consumer, is_fatal};
 use super::ranges::{Connection, partitions_of};
 use super::shutdown::stopped;
+use super::transactions::is_group_error;
 use super::writer::RecordWriter;
 use super::{
     Config, DroppedRecords, ExistingOutput, Metrics, SharedStatus, State, WorkerRequest,
@@ -21,6 +23,7 @@ use crate::engine::{Engine, EngineOptions, TaskId};
 use crate::ops::{self, Functions};
 use crate::plan::{Checked, Kind, NodeKind};
 use crossbeam_channel::{Receiver, Sender};
+use exactly_once::TransactionState;
 use idle_member::StandbyState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,8 +35,6 @@ use wellhead_client::{Event, OFFSET_BEGINNING, TopicPartition, TopicPartitionOff
 
 /// Bounds the delay of timers and requests while no records arrive.
 const POLL_TIMEOUT: Duration = Duration::from_millis(20);
-/// Other processes see repartitioned rows only after a commit, so it comes this soon.
-const EXCHANGE_COMMIT_MS: i64 = 100;
 /// How long startup waits for the members of an earlier generation to leave, and how often it
 /// polls.
 const MEMBERS_WAIT_MS: i64 = 120_000;
@@ -55,6 +56,9 @@ pub struct Worker {
     waiting_since: Option<i64>,
     /// An earlier deployment of this process became outdated.
     restarted: bool,
+    /// A planted bug, which the simulation must find.
+    #[cfg(test)]
+    pub snapshot_before_commit: bool,
 }
 
 /// A pending `catch_up` call.
@@ -72,6 +76,9 @@ pub struct WorkerState {
     consumer: Box<dyn Consumer>,
     globals: Option<Box<dyn Consumer>>,
     writer: RecordWriter,
+    /// Writes the plan topic if `writer` is transactional.
+    plan_writer: Option<RecordWriter>,
+    transaction: TransactionState,
     topic_ids: BTreeMap<String, String>,
     assigned: BTreeSet<TopicPartition>,
     /// The input partitions of all processes.
@@ -151,9 +158,10 @@ impl WorkerState {
     }
     /// Leaves the group.
     pub fn close(&self) -> Result<()> {
-        let left = self.consumer.close();
+        // The next owner would wait for an open transaction, so that is aborted first.
         self.writer.close();
-        left
+        self.plan_writer.iter().for_each(RecordWriter::close);
+        self.consumer.close()
     }
     fn close_tasks(&mut self, stays: impl Fn(TaskId) -> bool) {
         let closing: Vec<TaskId> = self.engine.tasks().filter(|id| !stays(*id)).collect();
@@ -189,6 +197,8 @@ impl Worker {
             suspects,
             waiting_since,
             restarted: false,
+            #[cfg(test)]
+            snapshot_before_commit: false,
         }
     }
 
@@ -298,6 +308,11 @@ impl Worker {
             RecordWriter::new(producer, self.clock.clone(), self.status.shutdown.clone());
         let Some((deployment, engine)) = self.deploy(&mut writer)? else { return Ok(None) };
         (self.plan, self.options) = (deployment.plan.clone(), deployment.options.clone());
+        let mut plan_writer = None;
+        if self.config.is_exactly_once() {
+            plan_writer = Some(writer);
+            writer = self.deployer().transactional_writer()?;
+        }
         let counts = deployment.counts.clone();
         let topic_ids: BTreeMap<String, String> =
             self.cluster.topics()?.into_iter().map(|t| (t.name, t.id)).collect();
@@ -329,6 +344,8 @@ impl Worker {
             consumer: self.cluster.group_consumer(&self.config.application)?,
             globals: None,
             writer,
+            plan_writer,
+            transaction: TransactionState::default(),
             topic_ids,
             assigned: BTreeSet::new(),
             all_partitions,
@@ -388,7 +405,8 @@ impl Worker {
         if tps.is_empty() {
             return Ok(());
         }
-        let mut left = self.end_offsets(&tps)?;
+        let stable = self.cluster.list_offsets(&tps, OffsetSpec::Latest, true)?;
+        let mut left: BTreeMap<TopicPartition, i64> = tps.iter().cloned().zip(stable).collect();
         left.retain(|_, end| *end > 0);
         let consumer = self.cluster.standalone_consumer()?;
         consumer.assign(&tps.iter().map(|t| t.at(OFFSET_BEGINNING)).collect::<Vec<_>>())?;
@@ -423,12 +441,12 @@ impl Worker {
         Ok(())
     }
 
-    /// The partitions' last stable offsets.
+    /// The partitions' high watermarks. Committed records may lie beyond the last stable offset.
     fn end_offsets(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<TopicPartition, i64>> {
         Ok(partitions
             .iter()
             .cloned()
-            .zip(self.cluster.list_offsets(partitions, OffsetSpec::Latest, true)?)
+            .zip(self.cluster.list_offsets(partitions, OffsetSpec::Latest, false)?)
             .collect())
     }
 
@@ -441,13 +459,15 @@ impl Worker {
         let mut rebalanced = false;
         for e in events {
             let rebalances = matches!(e, Event::Assign(_) | Event::Revoke { .. });
-            // What was fetched before a rebalance is fetched again.
-            let stale = rebalanced && matches!(e, Event::Records(_) | Event::PartitionEof { .. });
+            // What was fetched before a rebalance or a recovery is fetched again.
+            let stale = (rebalanced || r.writer.failure().is_some())
+                && matches!(e, Event::Records(_) | Event::PartitionEof { .. });
             if !r.needs_restart && !stale {
                 self.handle_event(r, e)?;
             }
             rebalanced |= rebalances;
         }
+        self.recover(r)?;
         self.watch_plan(r)?;
         self.take_over(r)?;
         if let Some(g) = &r.globals {
@@ -463,21 +483,7 @@ impl Worker {
         self.process(r)?;
         self.finish_draining(r)?;
         self.complete_catch_ups(r)?;
-        let now = self.clock.mono_ms();
-        let since = now - r.committed_ms;
-        if r.dirty && since >= self.config.commit_interval_ms
-            || since >= EXCHANGE_COMMIT_MS && r.engine.has_pending_markers()
-        {
-            self.log_dropped_records(r, false);
-            self.commit(r)?;
-        }
-        if self.config.state_dir.is_some()
-            && now - r.snapshot_ms >= self.config.snapshot_interval_ms
-            && r.dirty
-        {
-            self.commit(r)?;
-            self.write_snapshots(r)?;
-        }
+        self.commit_if_due(r)?;
         while let Ok(request) = self.inbox.try_recv() {
             match request {
                 WorkerRequest::Find(node, keys, reply) => {
@@ -506,8 +512,10 @@ impl Worker {
             }
         }
         if self.status.shutdown.is_requested() || r.needs_restart {
-            self.commit(r)?;
-            self.write_snapshots(r)?;
+            self.commit_and_snapshot(r)?;
+            if let Some(e) = r.writer.failure().filter(|e| !r.needs_restart && !is_group_error(e)) {
+                return Err(e.clone());
+            }
             return Ok(true);
         }
         Ok(false)
@@ -516,14 +524,15 @@ impl Worker {
     fn handle_event(&mut self, r: &mut WorkerState, e: Event) -> Result<()> {
         match e {
             Event::Records(set) => self.feed(r, &set)?,
-            Event::Assign(list) => self.assign(r, &list)?,
+            Event::Assign(list) => {
+                r.transaction.group = r.consumer.group_metadata();
+                self.assign(r, list.iter().map(TopicPartitionOffset::tp).collect())?;
+            }
             Event::Revoke { lost, .. } => self.revoke(r, lost)?,
             Event::Error(e) if is_fatal(&e) => return Err(e),
             Event::Error(e) => tracing::warn!("{}: {}", self.config.application, e.message()),
-            // Advances past trailing transaction markers.
             Event::PartitionEof { topic, partition, offset } => {
-                r.engine.set_position(&topic, partition, offset);
-                self.check_gap(r, &TopicPartition::new(topic, partition), offset)?;
+                self.reach_end(r, &TopicPartition::new(topic, partition), offset)?;
             }
             Event::Committed { .. } => {}
         }
@@ -532,7 +541,7 @@ impl Worker {
 
     /// Processes queued rows and produces the outputs.
     fn process(&mut self, r: &mut WorkerState) -> Result<()> {
-        if r.taking_over || r.assigned.is_empty() {
+        if r.taking_over || r.assigned.is_empty() || r.writer.failure().is_some() {
             return r.writer.poll();
         }
         let now = self.clock.wall_ms();
@@ -544,10 +553,7 @@ impl Worker {
         if r.draining.is_none() {
             pause_waiting(&r.engine, &*r.consumer, &r.assigned, &mut r.paused)?;
         }
-        for b in r.engine.take_outputs() {
-            r.writer.write(&b)?;
-            r.dirty = true;
-        }
+        self.produce(r)?;
         r.writer.poll()
     }
 
@@ -599,7 +605,7 @@ impl Worker {
         }
 
         let outcome = match self.commit(r) {
-            // The group rejected the commit. Keep waiting for the next assignment.
+            // Not committed. Keep waiting for the next assignment or the recovery.
             Ok(Some(_)) => {
                 r.catch_up_waiters.extend(ready);
                 return Ok(());

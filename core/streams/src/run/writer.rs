@@ -2,18 +2,22 @@
 //! (Kafka Streams' `RecordCollector`).
 //!
 //! `flush` returns only when every record is acknowledged. Any delivery failure fails the
-//! application, because a later commit would cover a lost record.
+//! application, because a later commit would cover a lost record. In a transaction it fails only
+//! that transaction: the writer then discards all records, and its owner checks `failure`.
 
 use super::fragments::{self, VALUE_BYTES_MAX};
 use super::port::{Producer, TIMEOUT};
 use super::shutdown::{COMMIT_GRACE, ShutdownSignal};
+use super::transactions::{Transactions, is_group_error, is_permanent};
 use crate::engine::OutputBatch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::{DeliveryReport, ProducerRecord, TopicPartition};
+use wellhead_client::{
+    DeliveryReport, GroupMetadata, ProducerRecord, TopicPartition, TopicPartitionOffset,
+};
 
 pub struct RecordWriter {
     producer: Box<dyn Producer>,
@@ -23,12 +27,29 @@ pub struct RecordWriter {
     ends: BTreeMap<(Arc<str>, i32), ChangelogEnd>,
     /// By key, then changelog partition: how many fragments its value has.
     fragmented: BTreeMap<Vec<u8>, BTreeMap<TopicPartition, usize>>,
+    /// None with at-least-once processing.
+    transactions: Option<Box<dyn Transactions>>,
+    phase: TransactionPhase,
+    /// The markers of the last commit may not be written yet.
+    markers_pending: bool,
+}
+
+enum TransactionPhase {
+    Idle,
+    Open,
+    Committing,
+    /// It was aborted or fenced, or its outcome is unknown. This is final.
+    Failed(Error),
 }
 
 #[derive(Default)]
 struct ChangelogEnd {
     next: i64,
     foreign: Vec<(i64, i64)>,
+    /// The open transaction has written here.
+    in_transaction: bool,
+    /// One of the offsets from `next` on is this producer's commit marker.
+    marker_follows: bool,
 }
 
 /// The delivery token of changelog records.
@@ -46,7 +67,14 @@ impl RecordWriter {
             shutdown,
             ends: BTreeMap::new(),
             fragmented: BTreeMap::new(),
+            transactions: None,
+            phase: TransactionPhase::Idle,
+            markers_pending: false,
         }
+    }
+    /// Writes all records in transactions, each of which begins with its first record.
+    pub fn with_transactions(self, transactions: Box<dyn Transactions>) -> RecordWriter {
+        RecordWriter { transactions: Some(transactions), ..self }
     }
     /// Whether deliveries have stalled for longer than `timeout`, which is shortened during
     /// shutdown.
@@ -59,6 +87,12 @@ impl RecordWriter {
 
     /// Sends; waits while the producer's queue is full.
     pub fn send(&mut self, record: &ProducerRecord<'_>) -> Result<()> {
+        if self.transactions.is_some() && !self.begin()? {
+            return Ok(());
+        }
+        self.enqueue(record).or_else(|e| self.fail(e))
+    }
+    fn enqueue(&mut self, record: &ProducerRecord<'_>) -> Result<()> {
         let mut last_progress_ms = None;
         loop {
             match self.producer.send(record) {
@@ -80,6 +114,8 @@ impl RecordWriter {
                     }
                 }
                 Err(e) => {
+                    // An earlier record's failure may be the cause.
+                    self.take_reports(Duration::ZERO)?;
                     return Err(Error::new(
                         e.code,
                         format!("writing to {}: {}", record.topic, e.message()),
@@ -165,14 +201,11 @@ impl RecordWriter {
     }
     /// Starts tracking a newly assigned changelog partition at its end offset.
     pub fn track_changelog(&mut self, topic: &Arc<str>, partition: i32, next: i64) {
-        self.ends.insert((topic.clone(), partition), ChangelogEnd { next, foreign: Vec::new() });
+        self.ends
+            .insert((topic.clone(), partition), ChangelogEnd { next, ..ChangelogEnd::default() });
     }
     pub fn untrack_changelogs(&mut self) {
         self.ends.clear();
-    }
-    /// The offset to commit for each changelog.
-    pub fn ends(&self) -> impl Iterator<Item = (&Arc<str>, i32, i64)> {
-        self.ends.iter().map(|((t, p), e)| (t, *p, e.next))
     }
     /// The ranges that other processes wrote since the last call: (topic, partition, from, to).
     pub fn take_foreign(&mut self) -> Vec<(Arc<str>, i32, i64, i64)> {
@@ -198,7 +231,8 @@ impl RecordWriter {
         }
         if r.tokens.first() == Some(&TRACKED) && r.base_offset >= 0 {
             let end = self.ends.entry((r.topic.clone(), r.partition)).or_default();
-            if r.base_offset > end.next {
+            end.in_transaction = true;
+            if r.base_offset > end.next + i64::from(std::mem::take(&mut end.marker_follows)) {
                 end.foreign.push((end.next, r.base_offset));
             }
             end.next = end.next.max(r.base_offset + r.tokens.len() as i64);
@@ -208,13 +242,19 @@ impl RecordWriter {
     /// Handles pending delivery reports without blocking.
     pub fn poll(&mut self) -> Result<()> {
         if self.producer.reports_waiting() > 0 {
-            self.take_reports(Duration::ZERO).map(drop)
+            self.take_reports(Duration::ZERO).map(drop).or_else(|e| self.fail(e))
         } else {
             Ok(())
         }
     }
     /// Waits until every record is acknowledged. Times out only without progress.
     pub fn flush(&mut self) -> Result<()> {
+        if self.failure().is_some() {
+            return Ok(());
+        }
+        self.await_acknowledgements().or_else(|e| self.fail(e))
+    }
+    fn await_acknowledgements(&mut self) -> Result<()> {
         let (mut fewest, mut last_progress_ms) = (usize::MAX, self.clock.mono_ms());
         loop {
             let left = self.producer.flush(Duration::from_millis(200));
@@ -244,5 +284,89 @@ impl RecordWriter {
     }
     pub fn close(&self) {
         self.producer.close();
+    }
+}
+
+/// Transactions.
+impl RecordWriter {
+    pub fn is_transactional(&self) -> bool {
+        self.transactions.is_some()
+    }
+    pub fn in_transaction(&self) -> bool {
+        !matches!(self.phase, TransactionPhase::Idle)
+    }
+    /// Why the transaction failed, if it has.
+    pub fn failure(&self) -> Option<&Error> {
+        if let TransactionPhase::Failed(e) = &self.phase { Some(e) } else { None }
+    }
+    /// Fails the transaction. Returns the error if it must fail the application instead.
+    pub fn fail(&mut self, e: Error) -> Result<()> {
+        if self.failure().is_some() {
+            return Ok(());
+        }
+        let is_last = self.shutdown.is_requested() && !is_group_error(&e);
+        if !self.is_transactional() || is_permanent(&e) || is_last {
+            return Err(e);
+        }
+        tracing::warn!("a transaction failed; processing resumes from the last commit: {e}");
+        self.phase = TransactionPhase::Failed(e);
+        Ok(())
+    }
+    fn transactions(&mut self) -> &mut dyn Transactions {
+        self.transactions.as_deref_mut().expect("the writer is transactional")
+    }
+    /// Begins a transaction unless one is open. Returns false if it has failed.
+    fn begin(&mut self) -> Result<bool> {
+        debug_assert!(!matches!(self.phase, TransactionPhase::Committing));
+        if !self.in_transaction() {
+            self.phase = TransactionPhase::Open;
+            self.transactions().begin().or_else(|e| self.fail(e))?;
+        }
+        Ok(self.failure().is_none())
+    }
+    pub fn send_offsets(
+        &mut self,
+        offsets: &[TopicPartitionOffset],
+        group: &GroupMetadata,
+    ) -> Result<()> {
+        if self.begin()? {
+            self.transactions().send_offsets(offsets, group).or_else(|e| self.fail(e))?;
+        }
+        Ok(())
+    }
+    /// Call it after `flush`. Nothing may be written until `poll_commit` returns true.
+    pub fn start_commit(
+        &mut self,
+        offsets: &[TopicPartitionOffset],
+        group: &GroupMetadata,
+    ) -> Result<()> {
+        if self.begin()? {
+            self.phase = TransactionPhase::Committing;
+            for end in self.ends.values_mut() {
+                end.marker_follows |= std::mem::take(&mut end.in_transaction);
+            }
+            self.transactions().start_commit(offsets, group)?;
+        }
+        Ok(())
+    }
+    /// Returns whether the commit has succeeded or failed.
+    pub fn poll_commit(&mut self, wait: bool) -> Result<bool> {
+        if self.failure().is_some() {
+            return Ok(true);
+        }
+        match self.transactions().commit_result(wait) {
+            None => return Ok(false),
+            Some(Ok(())) => (self.phase, self.markers_pending) = (TransactionPhase::Idle, true),
+            Some(Err(e)) => self.fail(Error::new(e.code, format!("the commit failed: {e}")))?,
+        }
+        Ok(true)
+    }
+    /// Waits until the last commit no longer holds back `read_committed` consumers.
+    pub fn await_markers(&mut self) {
+        if std::mem::take(&mut self.markers_pending)
+            && let Err(e) = self.transactions().await_markers()
+        {
+            tracing::info!("a committed transaction may not be visible yet: {e}");
+        }
     }
 }

@@ -9,12 +9,13 @@ use crate::run::input::{pause_waiting, with_input_batch};
 use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint};
 use crate::run::ranges::{OffsetRanges, partition_of, partitions_of};
 use crate::run::restore::{restore_error, store_checkpoint};
+use crate::run::transactions::is_group_error;
 use crate::run::writer::RecordWriter;
 use crate::run::{Rebuild, sink_ownership, topics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::{ProducerRecord, TopicPartition};
+use wellhead_client::{GroupMetadata, ProducerRecord, TopicPartition, TopicPartitionOffset};
 
 /// The last record of each key of the tables' sinks: topic, partition and key to value and time.
 type TableRows = BTreeMap<(Arc<str>, i32, Option<Vec<u8>>), (Option<Vec<u8>>, i64)>;
@@ -93,19 +94,11 @@ impl Deployer<'_> {
         if self.is_overtaken(&observed.committed)? {
             return Ok(false);
         }
-        for ((topic, partition, key), (value, time)) in &table_rows {
-            let (key, value, timestamp_ms) = (key.as_deref(), value.as_deref(), (*time).max(1));
-            writer.send(&ProducerRecord {
-                topic,
-                partition: *partition,
-                key,
-                value,
-                headers: &[],
-                timestamp_ms,
-                token: 0,
-            })?;
+        // A process that has left the group may still be committing a transaction.
+        cluster.await_stable_offsets(application, &offsets.keys().cloned().collect::<Vec<_>>())?;
+        if self.is_overtaken(&observed.committed)? {
+            return Ok(false);
         }
-        writer.flush()?;
         let mark = sink_ownership::encode_sink_ids(&sink_ownership::committed_sink_ids(
             observed.committed.values(),
         ));
@@ -117,20 +110,50 @@ impl Deployer<'_> {
                 mark.as_deref(),
             )
         });
-        match cluster.commit_idle(application, &offsets.collect::<Vec<_>>()) {
-            // A member has joined.
-            Err(e)
-                if matches!(
-                    e.code,
-                    Code::UNKNOWN_MEMBER_ID
-                        | Code::REBALANCE_IN_PROGRESS
-                        | Code::ILLEGAL_GENERATION
-                ) =>
-            {
-                Ok(false)
-            }
-            result => result.map(|()| true),
+        let offsets: Vec<TopicPartitionOffset> = offsets.collect();
+        let committed = if self.config.is_exactly_once() {
+            let mut writer = self.transactional_writer()?;
+            let committed = write_rows(&mut writer, &table_rows)
+                .and_then(|()| self.commit_transaction(&mut writer, observed, &offsets));
+            writer.close();
+            committed
+        } else {
+            write_rows(writer, &table_rows)?;
+            cluster.commit_idle(application, &offsets).map(|()| true)
+        };
+        // A group error means that a member has joined.
+        committed.or_else(|e| if is_group_error(&e) { Ok(false) } else { Err(e) })
+    }
+
+    /// Commits the tables' rows together with the new generation, unless another process was first.
+    fn commit_transaction(
+        &self,
+        writer: &mut RecordWriter,
+        observed: &ObservedState,
+        offsets: &[TopicPartitionOffset],
+    ) -> Result<bool> {
+        let application = &self.config.application;
+        let group = GroupMetadata::new(application);
+        // The coordinator accepts these offsets even if the group has members. A member that joins
+        // after this call waits for them; one that joined before is found by the checks below.
+        writer.send_offsets(offsets, &group)?;
+        if !self.connection.cluster.members(application)?.is_empty()
+            || self.is_overtaken(&observed.committed)?
+        {
+            return Ok(false);
         }
+        writer.start_commit(&[], &group)?;
+        writer.poll_commit(true)?;
+        if let Some(e) = writer.failure() {
+            let text = format!(
+                "cannot commit the converted state of {application}: {e}. Start it again, with a \
+                 higher transaction.timeout.ms if its tables are large"
+            );
+            return Err(Error::new(e.code, text));
+        }
+        let partitions: Vec<TopicPartition> =
+            offsets.iter().map(TopicPartitionOffset::tp).collect();
+        self.connection.cluster.await_stable_offsets(application, &partitions).map(|()| true)
     }
 
     fn is_overtaken(&self, before: &CommittedOffsets) -> Result<bool> {
@@ -152,7 +175,7 @@ impl Deployer<'_> {
         for (store, migration) in &target.migrations {
             let (from, to) = (old.changelog_topic(migration.from()), new.changelog_topic(store));
             let partitions = partitions_of(&from, observed.topics.get(&from).copied().unwrap_or(0));
-            for (tp, extent) in self.connection.extents(partitions)? {
+            for (tp, extent) in self.connection.log_extents(partitions)? {
                 let Some(committed) = observed.committed.get(&tp) else { continue };
                 let (mut entries, mut assembler) = (BTreeMap::new(), FragmentAssembler::default());
                 let windowed = target.plan.nodes[store_node(&target.plan, store)]
@@ -285,7 +308,13 @@ impl Deployer<'_> {
         for (tp, (offset, checkpoint)) in
             offsets.iter_mut().filter(|(tp, _)| aligns && unread.contains_key(tp))
         {
-            *offset = engine.first_waiting(&tp.topic, tp.partition).unwrap_or(*offset);
+            if let Some(first) = engine.first_waiting(&tp.topic, tp.partition) {
+                self.check_repeated_output(
+                    plan,
+                    "its partitions stopped at different event times",
+                )?;
+                *offset = first;
+            }
             checkpoint.replace_watermarks(engine.checkpoint(&tp.topic, tp.partition, *offset));
         }
         unread.retain(|tp, range| !range.is_empty() && !paused.contains(tp));
@@ -311,6 +340,22 @@ impl Deployer<'_> {
         }
         Ok(())
     }
+}
+
+fn write_rows(writer: &mut RecordWriter, rows: &TableRows) -> Result<()> {
+    for ((topic, partition, key), (value, time)) in rows {
+        let (key, value, timestamp_ms) = (key.as_deref(), value.as_deref(), (*time).max(1));
+        writer.send(&ProducerRecord {
+            topic,
+            partition: *partition,
+            key,
+            value,
+            headers: &[],
+            timestamp_ms,
+            token: 0,
+        })?;
+    }
+    writer.flush()
 }
 
 /// The sink topics of the tables that a replay of `nodes` recomputes, and those whose events

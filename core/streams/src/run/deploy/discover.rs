@@ -62,8 +62,7 @@ impl Deployer<'_> {
         let (cluster, application) = (self.connection.cluster, &self.config.application);
         let counts = topics::sources(cluster, self.program, self.config)?;
         // Offsets first: the plan and the topics that they name are created before them.
-        let committed: CommittedOffsets =
-            cluster.group_offsets(application)?.into_iter().map(|o| (o.tp(), o)).collect();
+        let committed = self.connection.group_offsets(application)?;
         let has_plan = manifest::committed_generation(&committed).is_some();
         let plan_topic = has_plan.then(|| manifest::partition(application).topic.to_string());
         let mut topics = topics::existing(cluster)?;
@@ -173,7 +172,7 @@ impl Deployer<'_> {
         let count = |topic: &String| observed.topics.get(topic).copied().unwrap_or(0);
         let partitions: Vec<TopicPartition> =
             topics.iter().flat_map(|topic| partitions_of(topic, count(topic))).collect();
-        let (mut ranges, mut found) = (self.connection.extents(partitions)?, None);
+        let (mut ranges, mut found) = (self.connection.log_extents(partitions)?, None);
         for (tp, range) in &mut ranges {
             range.start = observed.committed.get(tp).map_or(0, |o| o.offset).max(range.start);
         }

@@ -19,7 +19,7 @@ use super::writer::RecordWriter;
 use super::{Config, Rebuild, topics};
 use crate::engine::{Engine, EngineOptions, RepartitionMode};
 use crate::ops::Functions;
-use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
+use crate::plan::{Checked, CheckedNode, Kind, NodeKind, NodeOp, Source, SourceKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -101,6 +101,34 @@ impl Deployer<'_> {
     fn options(&self, manifest: &Manifest) -> EngineOptions {
         let timestamp_ahead_ms = Some(self.config.timestamp_ahead_ms);
         EngineOptions { timestamp_ahead_ms, ..manifest.options(&self.config.application) }
+    }
+
+    pub fn transactional_writer(&self) -> Result<RecordWriter> {
+        let Connection { cluster, clock, shutdown } = self.connection;
+        let EngineOptions { application, partitioner, .. } =
+            EngineOptions::new(&self.config.application);
+        let (producer, transactions) =
+            cluster.transactional_producer(&application, partitioner.name())?;
+        Ok(RecordWriter::new(producer, clock.clone(), shutdown.clone())
+            .with_transactions(transactions))
+    }
+
+    /// Rejects a rebuild that would write records to a stream sink a second time.
+    fn check_repeated_output(&self, plan: &Checked, cause: &str) -> Result<()> {
+        let is_stream_sink = |n: &CheckedNode| {
+            n.shape == Kind::Stream && matches!(n.kind, NodeKind::Plan(NodeOp::Sink(_)))
+        };
+        if !self.config.is_exactly_once() || !plan.nodes.iter().any(is_stream_sink) {
+            return Ok(());
+        }
+        let text = format!(
+            "the state of {} must be rebuilt, which would repeat output because {cause}. The \
+             state is unchanged. After an edit, run one process of the previous topology until it \
+             has caught up. To accept duplicates, start once with \
+             processing.guarantee=at_least_once",
+            self.config.application
+        );
+        Err(Error::new(Code::STATE, text))
     }
 
     fn append(&self, writer: &mut RecordWriter, entry: &ManifestEntry) -> Result<i64> {
@@ -379,6 +407,9 @@ impl Deployer<'_> {
                      up, or run `wellhead streams reset {application}`"
                 );
                 return Err(Error::new(Code::STATE, text));
+            }
+            if repeats {
+                self.check_repeated_output(plan, &format!("{topic} holds unprocessed rows"))?;
             }
             target.rebuild_all(&format!(
                 "{topic} holds rows that the previous plan had not processed"

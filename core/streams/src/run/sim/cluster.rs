@@ -2,8 +2,11 @@
 //! or stall while other processes run.
 
 use super::Id;
+use super::coordinator::{Coordinator, Transaction};
 use super::group::{Group, Next};
-use crate::run::port::{Cluster, Consumer, Producer, TopicInfo};
+use super::log::{Log, SimRecord};
+use crate::run::port::{Cluster, Consumer, Producer, TopicInfo, TransactionalProducer};
+use crate::run::transactions::Transactions;
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,36 +18,17 @@ use wellhead_base::env::{Clock, ManualClock, Rng};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::{NewTopic, OffsetSpec};
 use wellhead_client::{
-    DeliveryReport, Event, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, Persisted, ProducerRecord,
-    RecordSet, TimestampType, TopicPartition, TopicPartitionOffset,
+    DeliveryReport, Event, GroupMetadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, Persisted,
+    ProducerRecord, RecordSet, TimestampType, TopicPartition, TopicPartitionOffset,
 };
 use wellhead_record::partitioner::Partitioner;
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
-
-#[derive(Clone, Debug)]
-pub struct SimRecord {
-    pub key: Option<Vec<u8>>,
-    pub value: Option<Vec<u8>>,
-    pub time: i64,
-}
-
-#[derive(Default)]
-pub struct Log {
-    pub first: i64,
-    /// Of every offset from 0 on, also of those that were deleted.
-    pub records: Vec<SimRecord>,
-}
-impl Log {
-    pub fn end(&self) -> i64 {
-        self.records.len() as i64
-    }
-}
 
 /// How often things happen, of 10,000 calls.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Faults {
     pub crashes: u64,
-    /// The group gives up on a process that is alive.
+    /// The group gives up on a process that is alive. Transactions fail in proportion.
     pub evictions: u64,
     /// Others go on before the call does.
     pub stalls: u64,
@@ -56,6 +40,7 @@ pub struct World {
     pub faults: Cell<Faults>,
     pub topics: RefCell<BTreeMap<TopicPartition, Log>>,
     pub group: RefCell<Group>,
+    pub coordinator: RefCell<Coordinator>,
     dead: RefCell<BTreeSet<Id>>,
     /// Records of the dead that are still on their way.
     late: RefCell<VecDeque<(TopicPartition, SimRecord)>>,
@@ -73,6 +58,7 @@ impl World {
             faults: Cell::new(faults),
             topics: RefCell::default(),
             group: RefCell::default(),
+            coordinator: RefCell::default(),
             dead: RefCell::default(),
             late: RefCell::default(),
             other: RefCell::default(),
@@ -100,11 +86,71 @@ impl World {
 
     /// Gives the record's offset.
     pub fn append(&self, tp: &TopicPartition, rec: SimRecord) -> i64 {
+        self.append_as(tp, rec, None).expect("only transactions fail")
+    }
+    /// Appends within the transaction of `producer`, if there is one.
+    pub fn append_as(
+        &self,
+        tp: &TopicPartition,
+        rec: SimRecord,
+        producer: Option<Id>,
+    ) -> Result<i64> {
+        if let Some(id) = producer {
+            self.coordinator.borrow_mut().ongoing(id)?.partitions.insert(tp.clone());
+        }
         (tp, &rec.key, &rec.value).hash(&mut *self.trace.borrow_mut());
-        let mut topics = self.topics.borrow_mut();
-        let log = topics.get_mut(tp).expect("the topic is there");
-        log.records.push(rec);
-        log.end() - 1
+        Ok(self.topics.borrow_mut().get_mut(tp).expect("the topic is there").append(rec, producer))
+    }
+    pub fn begin(&self, id: Id, times_out: bool) {
+        self.complete_transaction(id);
+        self.coordinator.borrow_mut().transactions.insert(id, Transaction::default());
+        if times_out {
+            self.start_timeout(id);
+        }
+    }
+    pub fn start_timeout(&self, id: Id) {
+        if let Some(transaction) = self.coordinator.borrow_mut().transactions.get_mut(&id) {
+            transaction.started_ms = Some(self.clock.mono_ms());
+        }
+    }
+    pub fn decide(&self, id: Id, commit: bool) {
+        self.coordinator.borrow_mut().ongoing(id).expect("it is open").decision = Some(commit);
+    }
+    fn step_transaction(&self, id: Id) {
+        let (logs, group) = (&mut self.topics.borrow_mut(), &mut self.group.borrow_mut());
+        self.coordinator.borrow_mut().step(
+            id,
+            self.clock.mono_ms(),
+            logs,
+            group,
+            &mut self.rng.borrow_mut(),
+        );
+    }
+    /// Runs a transaction to its end. One that is not ending yet times out.
+    fn complete_transaction(&self, id: Id) {
+        loop {
+            let ending = |t: &Transaction| t.request.is_some() || t.decision.is_some();
+            let ending = self.coordinator.borrow().transactions.get(&id).map(ending);
+            match ending {
+                Some(true) => self.step_transaction(id),
+                Some(false) => self.coordinator.borrow_mut().fence(id),
+                None => return,
+            }
+        }
+    }
+    fn await_stable_offsets(&self, partitions: &[TopicPartition]) {
+        let pending =
+            |t: &Transaction| t.pending_offsets.iter().any(|o| partitions.contains(&o.tp()));
+        self.transactions(pending).into_iter().for_each(|id| self.complete_transaction(id));
+    }
+    fn transactions(&self, filter: impl Fn(&Transaction) -> bool) -> Vec<Id> {
+        self.coordinator
+            .borrow()
+            .transactions
+            .iter()
+            .filter(|(_, t)| filter(t))
+            .map(|(id, _)| *id)
+            .collect()
     }
     pub fn is_dead(&self, id: Id) -> bool {
         self.dead.borrow().contains(&id)
@@ -132,6 +178,11 @@ impl World {
             self.dead.borrow_mut().insert(id);
         } else if dice < f.crashes + f.evictions {
             self.group.borrow_mut().remove(id);
+        } else if dice < f.crashes + f.evictions * 3 / 2 {
+            self.coordinator.borrow_mut().fence(id);
+        }
+        for id in self.transactions(|_| self.below(3) == 0) {
+            self.step_transaction(id);
         }
         if self.below(10_000) < f.stalls {
             let other = self.other.borrow().clone();
@@ -154,6 +205,66 @@ pub struct SimCluster {
     pub id: Id,
 }
 
+impl SimCluster {
+    fn new_producer(&self, partitioner: &str, transactional: bool) -> Result<Box<dyn Producer>> {
+        self.world.inject_faults(self.id)?;
+        let partitioner = Partitioner::parse(partitioner).expect("its name is known");
+        Ok(Box::new(SimProducer {
+            world: self.world.clone(),
+            id: self.id,
+            partitioner,
+            transactional,
+            pending: RefCell::default(),
+            reports: RefCell::default(),
+        }))
+    }
+}
+
+impl Transactions for SimCluster {
+    fn begin(&mut self) -> Result<()> {
+        self.world.alive(self.id)?;
+        self.world.begin(self.id, true);
+        Ok(())
+    }
+    fn send_offsets(&mut self, offsets: &[TopicPartitionOffset], _: &GroupMetadata) -> Result<()> {
+        self.world.inject_faults(self.id)?;
+        self.world.coordinator.borrow_mut().ongoing(self.id)?.pending_offsets = offsets.to_vec();
+        Ok(())
+    }
+    fn start_commit(
+        &mut self,
+        offsets: &[TopicPartitionOffset],
+        group: &GroupMetadata,
+    ) -> Result<()> {
+        self.world.inject_faults(self.id)?;
+        if let Ok(transaction) = self.world.coordinator.borrow_mut().ongoing(self.id) {
+            transaction.request = Some((offsets.to_vec(), group.generation_id));
+        }
+        Ok(())
+    }
+    fn commit_result(&mut self, wait: bool) -> Option<Result<()>> {
+        let SimCluster { world, id } = self;
+        loop {
+            // The outcome is unknown.
+            if world.inject_faults(*id).is_err()
+                || world.below(10_000) < world.faults.get().evictions
+            {
+                return Some(Err(Code::TIMED_OUT.into()));
+            }
+            let mut coordinator = world.coordinator.borrow_mut();
+            let fenced = coordinator.fenced.contains(id).then(|| Err(Code::FENCED.into()));
+            let result = coordinator.commit_results.remove(id).or(fenced);
+            if result.is_some() || !wait {
+                return result;
+            }
+        }
+    }
+    /// Correctness must not depend on this call.
+    fn await_markers(&mut self) -> Result<()> {
+        Ok(())
+    }
+}
+
 impl Cluster for SimCluster {
     fn group_consumer(&self, _: &str) -> Result<Box<dyn Consumer>> {
         self.world.inject_faults(self.id)?;
@@ -162,16 +273,27 @@ impl Cluster for SimCluster {
     fn standalone_consumer(&self) -> Result<Box<dyn Consumer>> {
         self.group_consumer("")
     }
-    fn producer(&self, partitioner: &str) -> Result<Box<dyn Producer>> {
-        self.world.inject_faults(self.id)?;
-        let partitioner = Partitioner::parse(partitioner).expect("its name is known");
-        Ok(Box::new(SimProducer {
-            world: self.world.clone(),
-            id: self.id,
-            partitioner,
-            pending: RefCell::default(),
-            reports: RefCell::default(),
+    fn uncommitted_consumer(&self) -> Result<Box<dyn Consumer>> {
+        Ok(Box::new(SimConsumer {
+            read_committed: false,
+            ..SimConsumer::new(&self.world, self.id)
         }))
+    }
+    fn producer(&self, partitioner: &str) -> Result<Box<dyn Producer>> {
+        self.new_producer(partitioner, false)
+    }
+    fn transactional_producer(&self, _: &str, partitioner: &str) -> Result<TransactionalProducer> {
+        let (world, id) = (self.world.clone(), self.id);
+        let producer = self.new_producer(partitioner, true)?;
+        world.complete_transaction(id);
+        world.coordinator.borrow_mut().fenced.remove(&id);
+        world.coordinator.borrow_mut().commit_results.remove(&id);
+        Ok((producer, Box::new(SimCluster { world, id })))
+    }
+    fn await_stable_offsets(&self, _: &str, partitions: &[TopicPartition]) -> Result<()> {
+        self.world.inject_faults(self.id)?;
+        self.world.await_stable_offsets(partitions);
+        Ok(())
     }
     fn topics(&self) -> Result<Vec<TopicInfo>> {
         self.world.inject_faults(self.id)?;
@@ -223,7 +345,7 @@ impl Cluster for SimCluster {
         if self.world.below(10_000) < self.world.faults.get().stalls {
             return Err(Error::code(Code::TIMED_OUT));
         }
-        self.list_offsets(partitions, OffsetSpec::Latest, true)
+        self.list_offsets(partitions, OffsetSpec::Latest, false)
     }
     fn delete_group(&self, _: &str) -> Result<()> {
         unreachable!("programs here share their topics")
@@ -232,12 +354,17 @@ impl Cluster for SimCluster {
         &self,
         partitions: &[TopicPartition],
         which: OffsetSpec,
-        _: bool,
+        committed: bool,
     ) -> Result<Vec<i64>> {
         self.world.inject_faults(self.id)?;
         let topics = self.world.topics.borrow();
-        let place =
-            |tp| if which == OffsetSpec::Earliest { topics[tp].first } else { topics[tp].end() };
+        let place = |tp| {
+            if which == OffsetSpec::Earliest {
+                topics[tp].first
+            } else {
+                topics[tp].visible_end(committed)
+            }
+        };
         Ok(partitions.iter().map(place).collect())
     }
     fn delete_records(&self, before: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>> {
@@ -277,12 +404,13 @@ struct ConsumerState {
 struct SimConsumer {
     world: Rc<World>,
     id: Id,
+    read_committed: bool,
     at: RefCell<ConsumerState>,
 }
 
 impl SimConsumer {
     fn new(world: &Rc<World>, id: Id) -> SimConsumer {
-        SimConsumer { world: world.clone(), id, at: RefCell::default() }
+        SimConsumer { world: world.clone(), id, read_committed: true, at: RefCell::default() }
     }
     /// The group's next rebalance event.
     fn rebalance_event(&self, at: &mut ConsumerState) -> Option<Event> {
@@ -323,13 +451,18 @@ impl SimConsumer {
         for (tp, place) in at.positions.iter_mut().filter(|(_, p)| !p.paused) {
             let log = &topics[tp];
             place.next = place.next.max(log.first);
-            if place.next >= log.end() {
-                if place.reported_eof != log.end() {
-                    place.reported_eof = log.end();
+            let end = log.visible_end(self.read_committed);
+            let get = |offset| log.get(offset, self.read_committed);
+            while place.next < end && get(place.next).is_none() {
+                place.next += 1;
+            }
+            if place.next >= end {
+                if place.reported_eof != place.next {
+                    place.reported_eof = place.next;
                     out.push(Event::PartitionEof {
                         topic: tp.topic.clone(),
                         partition: tp.partition,
-                        offset: log.end(),
+                        offset: place.next,
                     });
                 }
                 continue;
@@ -337,12 +470,13 @@ impl SimConsumer {
             if self.world.below(3) == 0 {
                 continue;
             }
-            let n = 1 + self.world.below((log.end() - place.next).min(max as i64) as u64) as i64;
+            let n = 1 + self.world.below((end - place.next).min(max as i64) as u64) as i64;
             let mut batch = BatchBuilder::new(BuilderOptions {
                 base_offset: place.next,
                 ..BuilderOptions::default()
             });
-            for r in &log.records[place.next as usize..(place.next + n) as usize] {
+            for r in (place.next..place.next + n).map_while(get) {
+                place.next += 1;
                 batch
                     .append(r.time, r.key.as_deref(), r.value.as_deref(), NO_HEADERS)
                     .expect("a small record");
@@ -354,7 +488,7 @@ impl SimConsumer {
                     .into_iter()
                     .map(Event::Records),
             );
-            place.next += n;
+
             place.high = log.end();
         }
         out
@@ -439,8 +573,13 @@ impl Consumer for SimConsumer {
             (self.world.topics.borrow()[partition].first, p.high)
         })
     }
+    fn group_metadata(&self) -> Option<GroupMetadata> {
+        let generation_id = self.world.group.borrow().generation_of(self.id);
+        Some(GroupMetadata { generation_id, ..GroupMetadata::new("program") })
+    }
     fn committed(&self, partitions: &[TopicPartition]) -> Result<Vec<TopicPartitionOffset>> {
         self.world.inject_faults(self.id)?;
+        self.world.await_stable_offsets(partitions);
         let group = self.world.group.borrow();
         Ok(partitions
             .iter()
@@ -470,6 +609,7 @@ struct SimProducer {
     world: Rc<World>,
     id: Id,
     partitioner: Partitioner,
+    transactional: bool,
     pending: RefCell<VecDeque<(TopicPartition, SimRecord, u64)>>,
     reports: RefCell<VecDeque<DeliveryReport>>,
 }
@@ -479,16 +619,16 @@ impl SimProducer {
     fn deliver_one(&self) {
         let Some((tp, r, token)) = self.pending.borrow_mut().pop_front() else { return };
         let time = r.time;
-        let base_offset = self.world.append(&tp, r);
+        let appended = self.world.append_as(&tp, r, self.transactional.then_some(self.id));
         self.reports.borrow_mut().push_back(DeliveryReport {
             topic: tp.topic,
             partition: tp.partition,
-            base_offset,
+            base_offset: *appended.as_ref().unwrap_or(&-1),
             leader_epoch: 0,
             timestamp_type: TimestampType::CreateTime,
             timestamps: vec![time],
             tokens: vec![token],
-            error: None,
+            error: appended.err(),
             persisted: Persisted::Yes,
             latency: Duration::ZERO,
         });
@@ -544,12 +684,19 @@ impl Producer for SimProducer {
     fn fatal_error(&self) -> Option<Error> {
         self.world.alive(self.id).err()
     }
-    fn close(&self) {}
+    fn close(&self) {
+        if self.transactional && !self.world.is_dead(self.id) {
+            self.world.coordinator.borrow_mut().fence(self.id);
+        }
+    }
 }
 
 impl Drop for SimProducer {
     /// Some of what a dead process sent is on its way, and may come long after.
     fn drop(&mut self) {
+        if self.transactional {
+            return;
+        }
         let sent = self.pending.take();
         let n = self.world.below(sent.len() as u64 + 1) as usize;
         self.world.late.borrow_mut().extend(sent.into_iter().take(n).map(|(tp, r, _)| (tp, r)));

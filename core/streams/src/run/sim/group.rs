@@ -32,6 +32,10 @@ impl Group {
     pub fn members(&self) -> usize {
         self.members.len()
     }
+    /// -1 unless the member has an assignment.
+    pub fn generation_of(&self, id: Id) -> i32 {
+        if matches!(self.members.get(&id), Some(Some(_))) { self.generation } else { -1 }
+    }
     /// Whether every member has its assignment.
     pub fn is_stable(&self) -> bool {
         !self.rebalancing

@@ -1,12 +1,16 @@
 //! Deterministic simulation of multi-process applications. Processes start, stop, crash, stall, and
-//! keep writing after eviction from their group. The final tables must match the input.
+//! keep writing after eviction from their group. The final tables must match the input. With
+//! exactly-once processing, transactions also fail, and the output must have no duplicates.
 //!
 //! `WELLHEAD_SEEDS=n` runs n seeds per scenario, and `WELLHEAD_SEED=x` runs one.
 
 mod cluster;
+mod coordinator;
 mod group;
+mod log;
 mod panics;
 mod statements;
+mod transactions;
 
 use super::shutdown::{ShutdownTrigger, shutdown_channel};
 use super::worker::{Worker, WorkerState};
@@ -19,17 +23,21 @@ use crate::plan::{Checked, NodeKind, Plan};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
-use cluster::{Faults, SimCluster, SimRecord, World};
+use cluster::{Faults, SimCluster, World};
 use crossbeam_channel::{Sender, bounded};
+use log::SimRecord;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use wellhead_base::Code;
 use wellhead_base::env::Clock;
 use wellhead_client::TopicPartition;
 
 /// A process, by the order in which they started.
 type Id = usize;
+/// The producer of transactional input.
+const UPSTREAM: Id = Id::MAX;
 
 /// The second topic has records only if the topology reads both.
 const INPUTS: [&str; 2] = ["in", "other"];
@@ -41,6 +49,7 @@ struct Process {
     /// None while it waits to start.
     running: Option<WorkerState>,
     shutdown: ShutdownTrigger,
+    stopping: Cell<bool>,
 }
 
 /// An application's processes and its expected table.
@@ -104,16 +113,23 @@ impl SimApplication {
     fn process(&self) -> Process {
         let id = self.started.replace(self.started.get() + 1);
         let ((requests, inbox), (shutdown, signal)) = (bounded(1), shutdown_channel());
-        let worker = Worker::new(
+        let mut config = self.config.borrow().clone();
+        if self.kind.guarantee == Guarantee::ExactlyOnce
+            || self.kind.guarantee == Guarantee::Mixed && self.world.below(2) == 0
+        {
+            config.client.push(("processing.guarantee".into(), "exactly_once_v2".into()));
+        }
+        let mut worker = Worker::new(
             Box::new(SimCluster { world: self.world.clone(), id }),
             self.world.clock.clone(),
             self.plan.borrow().clone(),
             Functions::default(),
-            self.config.borrow().clone(),
+            config,
             inbox,
             SharedStatus::new(signal),
         );
-        Process { requests, worker, running: None, shutdown }
+        worker.snapshot_before_commit = self.kind.snapshot_before_commit;
+        Process { requests, worker, running: None, shutdown, stopping: Cell::new(false) }
     }
 
     fn start(&self) {
@@ -161,8 +177,12 @@ impl SimApplication {
         let stays = match p.turn() {
             Ok(stays) => stays,
             Err(e) => {
+                // A failed transaction is reported if it is the last, or that of a conversion.
+                let not_committed = self.kind.guarantee != Guarantee::AtLeastOnce
+                    && matches!(e.code, Code::FENCED | Code::TIMED_OUT)
+                    && (p.stopping.get() || e.message().contains("converted state"));
                 assert!(
-                    self.world.is_dead(id) || p.worker.ended_early(&e),
+                    self.world.is_dead(id) || not_committed || p.worker.ended_early(&e),
                     "process {id} failed: {e}"
                 );
                 false
@@ -184,13 +204,20 @@ impl SimApplication {
     fn stop(&self, nth: usize) {
         if let Some(Some(p)) = self.processes.borrow().values().nth(nth) {
             p.shutdown.trigger();
+            p.stopping.set(true);
         }
     }
     fn produce(&self, n: u64) {
+        let producer =
+            (self.kind.transactional_input && self.world.below(4) > 0).then_some(UPSTREAM);
+        let commit = producer.is_none() || self.world.below(3) > 0;
+        producer.inspect(|id| self.world.begin(*id, false));
         for _ in 0..n {
             let k = self.world.below(12);
             let key = format!("k{k}");
-            *self.want.borrow_mut().entry(key.clone()).or_insert(0) += 1;
+            if commit {
+                *self.want.borrow_mut().entry(key.clone()).or_insert(0) += 1;
+            }
             let rec = SimRecord {
                 key: Some(key.clone().into()),
                 value: Some(key.into()),
@@ -201,8 +228,33 @@ impl SimApplication {
             } else {
                 INPUTS[0]
             };
-            self.world.append(&TopicPartition::new(topic, k as i32 % PARTITIONS), rec);
+            let tp = TopicPartition::new(topic, k as i32 % PARTITIONS);
+            self.world.append_as(&tp, rec, producer).expect("it is not fenced");
         }
+        producer.inspect(|id| self.world.decide(*id, commit));
+    }
+    /// What a `read_committed` consumer gets, partition by partition.
+    fn committed(&self, topic: &str) -> Vec<SimRecord> {
+        let topics = self.world.topics.borrow();
+        topics
+            .iter()
+            .filter(|(tp, _)| *tp.topic == *topic)
+            .flat_map(|(_, log)| log.committed())
+            .cloned()
+            .collect()
+    }
+    /// Each input record is copied once, and no count repeats or goes back.
+    fn check_output(&self) {
+        let key = |r: &SimRecord| String::from_utf8(r.key.clone().unwrap()).unwrap();
+        let (mut copies, mut counts) = (BTreeMap::new(), BTreeMap::new());
+        self.committed("copy").iter().for_each(|r| *copies.entry(key(r)).or_insert(0) += 1);
+        assert_eq!(copies, *self.want.borrow(), "the stream sink");
+        for r in self.committed("out") {
+            let row: serde_json::Value = serde_json::from_slice(r.value.as_ref().unwrap()).unwrap();
+            let n = row["n"].as_i64().unwrap();
+            assert!(counts.insert(key(&r), n) < Some(n), "{row} is a duplicate");
+        }
+        assert_eq!(counts, *self.want.borrow(), "the table sink");
     }
     /// Without faults, until everything that was written is worked on and committed.
     fn settle(&self) {
@@ -226,6 +278,13 @@ impl SimApplication {
             let behind =
                 |tp: &TopicPartition, end: i64| group.offsets.get(tp).map_or(0, |o| o.offset) < end;
             let done = group.is_stable()
+                && self
+                    .world
+                    .coordinator
+                    .borrow()
+                    .transactions
+                    .values()
+                    .all(|t| t.partitions.iter().all(|tp| tp.topic.ends_with("-repartition")))
                 && running().all(|r| r.is_some())
                 && !inputs.into_iter().any(|(tp, log)| behind(tp, log.end()));
             calm = if done { calm + 1 } else { 0 };
@@ -297,6 +356,28 @@ struct Scenario {
     rows: Rows,
     processes: usize,
     faults: Faults,
+    guarantee: Guarantee,
+    /// Most input is written in transactions, some of which abort.
+    transactional_input: bool,
+    /// A planted bug.
+    snapshot_before_commit: bool,
+}
+
+const SCENARIO: Scenario = Scenario {
+    rows: Rows::Stay,
+    processes: 3,
+    faults: ALL,
+    guarantee: Guarantee::AtLeastOnce,
+    transactional_input: false,
+    snapshot_before_commit: false,
+};
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Guarantee {
+    AtLeastOnce,
+    ExactlyOnce,
+    /// Each process has one of the two.
+    Mixed,
 }
 
 fn plan(rows: Rows) -> (Plan, usize) {
@@ -306,6 +387,7 @@ fn plan(rows: Rows) -> (Plan, usize) {
     let all = if rows == Rows::Merge { all.merge(&b.stream(other)) } else { all };
     let counts = all.group_by(&[if rows == Rows::Move { "value" } else { "k" }]).agg(&[count("n")]);
     counts.to("out");
+    all.to("copy");
     (b.plan().expect("a plan"), counts.node())
 }
 
@@ -337,11 +419,17 @@ fn run(seed: u64, kind: Scenario) -> RunOutcome {
         }
     }
     program.produce(5);
+    if kind.processes > PARTITIONS as usize && seed.is_multiple_of(3) {
+        (program.alive()..kind.processes).for_each(|_| program.start());
+    }
     let mut idle_members = 0;
     let mut check = |what: &str| {
         program.settle();
         let want = program.want.borrow().clone();
         assert_eq!(program.counts_in(table), want, "{what}");
+        if kind.guarantee == Guarantee::ExactlyOnce {
+            program.check_output();
+        }
         idle_members += program.idle_members(&want);
     };
     check("in the end");
@@ -381,12 +469,12 @@ const NONE: Faults = Faults { crashes: 0, evictions: 0, stalls: 0 };
 
 #[test]
 fn a_count_is_exact_whatever_becomes_of_its_processes() {
-    seeds(Scenario { rows: Rows::Stay, processes: 3, faults: ALL });
+    seeds(Scenario { rows: Rows::Stay, ..SCENARIO });
 }
 
 #[test]
 fn an_idle_member_serves_the_committed_state() {
-    let asked = seeds(Scenario { rows: Rows::Stay, processes: 6, faults: ALL });
+    let asked = seeds(Scenario { rows: Rows::Stay, processes: 6, ..SCENARIO });
     assert!(
         asked > 0 || std::env::var("WELLHEAD_SEED").is_ok(),
         "more processes than partitions leave some without"
@@ -395,27 +483,32 @@ fn an_idle_member_serves_the_committed_state() {
 
 #[test]
 fn rows_that_wait_for_others_are_not_committed() {
-    seeds(Scenario { rows: Rows::Merge, processes: 3, faults: ALL });
+    seeds(Scenario { rows: Rows::Merge, ..SCENARIO });
 }
 
 #[test]
 fn local_repartitions_count_once_despite_crashes() {
-    seeds(Scenario { rows: Rows::Move, processes: 1, faults: Faults { crashes: 40, ..NONE } });
+    seeds(Scenario {
+        rows: Rows::Move,
+        processes: 1,
+        faults: Faults { crashes: 40, ..NONE },
+        ..SCENARIO
+    });
 }
 
 #[test]
 fn remote_repartitions_count_once_without_crashes() {
-    seeds(Scenario { rows: Rows::Move, processes: 3, faults: Faults { stalls: 300, ..NONE } });
+    seeds(Scenario { rows: Rows::Move, faults: Faults { stalls: 300, ..NONE }, ..SCENARIO });
 }
 
 #[test]
 fn remote_repartitions_count_once_despite_crashes() {
-    seeds(Scenario { rows: Rows::Move, processes: 3, faults: ALL });
+    seeds(Scenario { rows: Rows::Move, ..SCENARIO });
 }
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    let kind = Scenario { rows: Rows::Move, processes: 3, faults: ALL };
+    let kind = Scenario { rows: Rows::Move, guarantee: Guarantee::Mixed, ..SCENARIO };
     for seed in 0..3 {
         assert_eq!(run(seed, kind), run(seed, kind), "seed {seed}");
     }

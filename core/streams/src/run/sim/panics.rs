@@ -1,7 +1,8 @@
 //! A panic in a user function must make the member leave its group at once, so that the others do
 //! not wait for its session timeout.
 
-use super::cluster::{SimCluster, SimRecord, World};
+use super::cluster::{SimCluster, World};
+use super::log::SimRecord;
 use super::{NONE, PARTITIONS};
 use crate::build::{Builder, Source};
 use crate::ops::Functions;

@@ -1,8 +1,11 @@
 //! SQL applications must give the same results in three failing processes as in one healthy
 //! process, with any input partitioner and after an edit.
 
-use super::cluster::{Faults, SimRecord, World};
-use super::{ALL, NONE, PARTITIONS, Rows, Scenario, SimApplication, each_seed};
+use super::cluster::{Faults, World};
+use super::log::SimRecord;
+use super::{
+    ALL, Guarantee, NONE, PARTITIONS, SCENARIO, Scenario, SimApplication, UPSTREAM, each_seed,
+};
 use crate::build::Builder;
 use crate::engine::partition_of;
 use crate::plan::{Checked, NodeOp};
@@ -28,8 +31,10 @@ fn checked(sql: &str) -> Arc<Checked> {
     Arc::new(builder.plan().and_then(|plan| plan.check()).expect("a valid plan"))
 }
 
+/// The guarantee changes every four seeds, beginning with at-least-once.
 fn program(seed: u64, sql: &str, processes: usize, faults: Faults) -> Rc<SimApplication> {
-    let kind = Scenario { rows: Rows::Stay, processes, faults };
+    let guarantee = [Guarantee::AtLeastOnce, Guarantee::ExactlyOnce][seed as usize / 4 % 2];
+    let kind = Scenario { processes, faults, guarantee, ..SCENARIO };
     SimApplication::new(Rc::new(World::new(seed, faults)), checked(sql), 0, kind, None)
 }
 
@@ -72,10 +77,7 @@ impl SimApplication {
 
     /// The distinct values of `out`. A crash may repeat one, but never change it.
     fn output(&self) -> BTreeSet<String> {
-        let topics = self.world.topics.borrow();
-        let records =
-            topics.iter().filter(|(tp, _)| *tp.topic == *"out").flat_map(|(_, log)| &log.records);
-        records.filter_map(|r| String::from_utf8(r.value.clone()?).ok()).collect()
+        self.committed("out").into_iter().filter_map(|r| String::from_utf8(r.value?).ok()).collect()
     }
 
     /// Stops the processes after they have caught up. Returns the first value column of `out`.
@@ -97,7 +99,7 @@ fn total(output: &BTreeSet<String>) -> i64 {
 
 /// `expected` computes the sum of the column `n` for input that is in order.
 fn compare(sql: &str, placed: [Option<Partitioner>; 2], expected: impl Fn(&Input) -> i64) {
-    each_seed(4, |seed| {
+    each_seed(6, |seed| {
         let (mut rng, disorder) = (Rng::seeded(seed), seed % 2 == 1);
         let phases: Vec<Input> =
             (0..PHASES).map(|p| backlog(&mut rng, p, placed, disorder)).collect();
@@ -116,6 +118,9 @@ fn compare(sql: &str, placed: [Option<Partitioner>; 2], expected: impl Fn(&Input
             program.settle();
             program.world.clock.advance(10_000);
             program.settle();
+            if program.kind.guarantee == Guarantee::ExactlyOnce {
+                assert_eq!(program.committed("out").len(), program.output().len(), "duplicates");
+            }
             program.output()
         });
         let (missing, extra) = (&alone - &several, &several - &alone);
@@ -205,7 +210,7 @@ fn counts_by(input: &Input, key: impl Fn(&SimRecord) -> Vec<u8>) -> BTreeMap<Str
 
 #[test]
 fn totals_survive_edits_whenever_processes_die() {
-    each_seed(10, |seed| {
+    each_seed(18, |seed| {
         let (mut rng, mut input) = (Rng::seeded(seed), Input::new());
         let program = program(seed, &format!("{STREAMS}{TOTALS}"), 3, ALL);
         for (phase, columns) in
@@ -226,7 +231,7 @@ fn totals_survive_edits_whenever_processes_die() {
 
 #[test]
 fn a_source_may_grow_and_change_its_partitioner_while_the_program_runs() {
-    each_seed(10, |seed| {
+    each_seed(18, |seed| {
         let sql =
             format!("{STREAMS} CREATE TABLE out AS SELECT k, count(*) AS n FROM a GROUP BY k");
         let (mut rng, program) = (Rng::seeded(seed), program(seed, &sql, 3, ALL));
@@ -304,5 +309,34 @@ fn state_follows_offsets_that_were_reset_or_deleted() {
             reset != "deleted"
         });
         assert_eq!(program.finish(), totals, "{reset:?}");
+    }
+}
+
+#[test]
+fn a_partition_with_an_open_transaction_holds_the_watermark() {
+    for (by, processes) in [("k", 1), ("g", 1), ("g", 3)] {
+        let sql = format!(
+            "{STREAMS} CREATE TABLE out AS SELECT count(*) AS n FROM a WHERE v > 0
+             GROUP BY {by}, TUMBLE('1s') EMIT FINAL"
+        );
+        let program = program(1, &sql, processes, NONE);
+        let world = &program.world;
+        (0..processes).for_each(|_| program.start());
+        program.settle();
+        let end = TopicPartition::new("in", partition_of(Consistent, b"end", PARTITIONS));
+        world.begin(UPSTREAM, false);
+        for (tp, record) in backlog(&mut Rng::seeded(1), 0, BY_KEY, false) {
+            world.append_as(&tp, record, (tp != end).then_some(UPSTREAM)).unwrap();
+        }
+        world.append(&end, record("end", 99, 0, 1_000_000));
+        for _ in 0..200 {
+            program.turn();
+            world.clock.advance(100);
+        }
+        world.decide(UPSTREAM, true);
+        program.settle();
+        world.clock.advance(10_000);
+        program.settle();
+        assert_eq!(total(&program.output()), ROWS as i64, "by {by} in {processes} processes");
     }
 }

@@ -7,6 +7,7 @@ use crate::run::manifest::{FIRST_OFFSET, GENERATION};
 use crate::run::port::{TIMEOUT, is_fatal};
 use crate::run::restore::store_checkpoint;
 use crate::run::shutdown::COMMIT_GRACE;
+use crate::run::transactions::is_group_error;
 use crate::run::{sink_ownership, snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,16 +16,59 @@ use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
 
 /// How often one commit overwrites a zombie's changelog records before it yields to the group.
 const REPAIR_ROUNDS_MAX: usize = 3;
+/// Other processes see repartitioned rows only after a commit, so it comes this soon.
+const EXCHANGE_COMMIT_MS: i64 = 100;
 
 impl Worker {
-    /// Flushes outputs and changelogs, then commits the offsets. Returns the group's error if it
-    /// rejected the commit; the next owner then resumes from the previous commit.
+    pub(super) fn commit_if_due(&mut self, r: &mut WorkerState) -> Result<()> {
+        if r.transaction.is_committing() {
+            return Ok(());
+        }
+        let now = self.clock.mono_ms();
+        let since = now - r.committed_ms;
+        if self.config.state_dir.is_some()
+            && now - r.snapshot_ms >= self.config.snapshot_interval_ms
+            && r.dirty
+        {
+            self.log_dropped_records(r, false);
+            self.commit_and_snapshot(r)?;
+        } else if r.dirty && since >= self.config.commit_interval_ms
+            || since >= EXCHANGE_COMMIT_MS && r.engine.has_pending_markers()
+        {
+            self.log_dropped_records(r, false);
+            self.start_commit(r)?;
+        }
+        Ok(())
+    }
+
+    /// Commits and waits for the result. Returns the reason if the group rejected the commit or
+    /// the transaction failed; processing then resumes from the previous commit.
     pub(super) fn commit(&mut self, r: &mut WorkerState) -> Result<Option<Error>> {
+        self.poll_commit(r, true)?;
+        let rejected = self.start_commit(r)?;
+        self.poll_commit(r, true)?;
+        r.writer.await_markers();
+        r.dirty |= r.writer.failure().is_some();
+        Ok(rejected.or_else(|| r.writer.failure().cloned()))
+    }
+
+    /// Flushes outputs and changelogs, then commits the offsets: a transaction in the background,
+    /// otherwise at once.
+    fn start_commit(&mut self, r: &mut WorkerState) -> Result<Option<Error>> {
+        if r.writer.failure().is_some() {
+            return Ok(None);
+        }
         r.committed_ms = self.clock.mono_ms();
         let due =
             std::mem::take(&mut r.dirty) || !r.repair.is_empty() || r.engine.has_pending_markers();
         if !due || r.assigned.is_empty() {
             return Ok(None);
+        }
+        let transactional = r.writer.is_transactional();
+        if transactional {
+            // The exchange's markers become visible together with their rows.
+            r.engine.prepare_commit();
+            r.engine.finish_commit();
         }
         self.write_all(r)?;
         self.repair(r)?;
@@ -32,7 +76,7 @@ impl Worker {
         // A zombie process may have written to these changelogs. Overwrite its keys.
         for round in 1.. {
             let foreign = r.writer.take_foreign();
-            if foreign.is_empty() {
+            if foreign.is_empty() || r.writer.failure().is_some() {
                 break;
             }
             self.foreign_keys(r, &foreign)?;
@@ -48,6 +92,10 @@ impl Worker {
             self.repair(r)?;
             r.writer.flush()?;
         }
+        if transactional {
+            let offsets = self.offsets_to_commit(r);
+            return Self::start_transaction_commit(r, offsets).map(|()| None);
+        }
         r.engine.prepare_commit();
         let offsets = self.offsets_to_commit(r);
         if offsets.is_empty() {
@@ -60,24 +108,14 @@ impl Worker {
         };
         match error {
             None => {
-                r.metrics.commits += 1;
                 r.engine.finish_commit();
                 r.engine.take_outputs().iter().try_for_each(|markers| r.writer.write(markers))?;
-                self.purge(r, &offsets);
-                r.last_commit = offsets.into_iter().map(|o| (o.tp(), o)).collect();
+                self.record_commit(r, offsets);
                 Ok(None)
             }
             // The group has rebalanced. The next owner reprocesses the uncommitted input, and the
             // coming revocation drops the local state.
-            Some(e)
-                if matches!(
-                    e.code,
-                    Code::ILLEGAL_GENERATION
-                        | Code::UNKNOWN_MEMBER_ID
-                        | Code::REBALANCE_IN_PROGRESS
-                        | Code::FENCED_INSTANCE_ID
-                ) =>
-            {
+            Some(e) if is_group_error(&e) => {
                 tracing::warn!(
                     "{}: not committed, the group is rebalancing: {}",
                     self.config.application,
@@ -91,6 +129,12 @@ impl Worker {
             }
             Some(e) => Err(Error::new(e.code, format!("the commit failed: {}", e.message()))),
         }
+    }
+
+    pub(super) fn record_commit(&self, r: &mut WorkerState, offsets: Vec<TopicPartitionOffset>) {
+        r.metrics.commits += 1;
+        self.purge(r, &offsets);
+        r.last_commit = offsets.into_iter().map(|o| (o.tp(), o)).collect();
     }
 
     /// Hands the outputs and the changes of state to the writer.
@@ -207,12 +251,9 @@ impl Worker {
         foreign: &[(Arc<str>, i32, i64, i64)],
     ) -> Result<()> {
         for (topic, partition, from, to) in foreign {
-            tracing::warn!(
-                "{topic} [{partition}]: another process wrote offsets {from} to {to}; \
-                 rewriting their keys"
-            );
             let Some((task, store)) = self.store_of(r, topic, *partition) else { continue };
-            let c = self.cluster.standalone_consumer()?;
+            // The range may lie behind an open transaction, even that of this process.
+            let (c, known) = (self.cluster.uncommitted_consumer()?, r.repair.len());
             c.assign(&[TopicPartitionOffset::new(topic.clone(), *partition, *from)])?;
             let mut next = *from;
             let started_ms = self.clock.mono_ms();
@@ -235,11 +276,18 @@ impl Worker {
                             }
                             next = set.last_offset() + 1;
                         }
-                        Event::PartitionEof { .. } => next = *to,
+                        Event::PartitionEof { offset, .. } => next = offset,
                         Event::Error(e) if is_fatal(&e) => return Err(e),
                         _ => {}
                     }
                 }
+            }
+            // Otherwise the range held only transaction markers.
+            if r.repair.len() > known {
+                tracing::warn!(
+                    "{topic} [{partition}]: another process wrote offsets {from} to {to}; \
+                     rewriting their keys"
+                );
             }
         }
         Ok(())
@@ -255,23 +303,36 @@ impl Worker {
         })
     }
 
-    /// Writes one snapshot per store. Call it directly after a commit.
-    pub(super) fn write_snapshots(&mut self, r: &mut WorkerState) -> Result<()> {
+    /// A snapshot holds committed state only, so that it stays valid after any crash.
+    pub(super) fn commit_and_snapshot(&mut self, r: &mut WorkerState) -> Result<()> {
+        #[cfg(test)]
+        if self.snapshot_before_commit {
+            self.poll_commit(r, true)?;
+            self.start_commit(r)?;
+            self.write_snapshots(r);
+            return self.commit(r).map(drop);
+        }
+        self.commit(r)?;
+        self.write_snapshots(r);
+        Ok(())
+    }
+
+    /// Writes one snapshot per store.
+    fn write_snapshots(&self, r: &mut WorkerState) {
         r.snapshot_ms = self.clock.mono_ms();
-        let Some(dir) = &self.config.state_dir else { return Ok(()) };
+        let Some(dir) = &self.config.state_dir else { return };
         if r.dirty {
             // The last commit failed, so memory holds uncommitted state.
-            return Ok(());
+            return;
         }
-        let ends: BTreeMap<(String, i32), i64> =
-            r.writer.ends().map(|(t, p, n)| ((t.to_string(), p), n)).collect();
         let tasks: Vec<TaskId> = r.engine.tasks().collect();
         for id in tasks {
             for spec in r.engine.stores(id).into_iter().filter(|s| s.source.is_none()) {
                 let topic = self.options.changelog_topic(&spec.name);
-                let Some(offset) = ends.get(&(topic.clone(), id.partition)).copied() else {
-                    continue;
-                };
+                // Not the changelog's end, which markers and aborted records move past the commit.
+                let committed =
+                    r.last_commit.get(&TopicPartition::new(topic.as_str(), id.partition));
+                let Some(offset) = committed.map(|o| o.offset.max(0)) else { continue };
                 let header = snapshot::Header {
                     topic_id: r.topic_ids.get(&topic).cloned().unwrap_or_default(),
                     topic,
@@ -290,6 +351,5 @@ impl Worker {
                 }
             }
         }
-        Ok(())
     }
 }

@@ -3,17 +3,16 @@
 //! Such a member restores the group's committed state into a second engine, which never processes
 //! input. The first query creates this standby copy, and later queries refresh it.
 
-use super::{POLL_TIMEOUT, Worker, WorkerState};
+use super::{Worker, WorkerState};
 use crate::chunk::Chunk;
 use crate::engine::{Engine, RepartitionMode, TaskId};
 use crate::keys::Keys;
 use crate::plan::Kind;
-use crate::run::port::is_fatal;
 use crate::run::restore::{StateRestorer, StoreToRestore};
 use std::collections::BTreeMap;
 use wellhead_base::Result;
+use wellhead_client::TopicPartition;
 use wellhead_client::admin::OffsetSpec;
-use wellhead_client::{Event, TopicPartition};
 
 /// The minimum time between fetches of the group's offsets.
 const REFRESH_INTERVAL_MS: i64 = 100;
@@ -77,7 +76,8 @@ impl Worker {
             })
             .collect();
         let mut stores = self.stores_to_restore(&o.engine, &tasks);
-        let committed = Self::fetch_committed(r, &mut stores, std::iter::empty())?;
+        let committed = self.connection().group_offsets(&self.config.application)?;
+        Self::locate_stores(r, &mut stores, &committed);
         let is = |w: &StoreToRestore| committed.get(&w.changelog()).map_or(-1, |c| c.offset);
         let same = |id: &TaskId| {
             stores
@@ -123,19 +123,12 @@ impl Worker {
         }
         let starts = self.cluster.list_offsets(&all, OffsetSpec::Earliest, true)?;
         let mut reached: BTreeMap<TopicPartition, i64> = all.iter().cloned().zip(starts).collect();
-        for o in r.consumer.committed(&all)? {
+        for o in self.cluster.group_offsets(&self.config.application)? {
             reached.entry(o.tp()).and_modify(|at| *at = o.offset.max(*at));
         }
         let mut waits = Vec::new();
         for b in std::mem::take(&mut r.catch_up_waiters) {
-            let left = b
-                .ends
-                .iter()
-                .flatten()
-                .filter(|(tp, end)| reached.get(tp).is_some_and(|at| at < end));
-            let left: Vec<(TopicPartition, i64, i64)> =
-                left.map(|(tp, end)| (tp.clone(), reached[tp], *end)).collect();
-            if self.holds_records(&left)? {
+            if b.ends.iter().flatten().any(|(tp, end)| reached.get(tp).is_some_and(|at| at < end)) {
                 waits.push(b);
             } else {
                 r.standby.iter_mut().for_each(|o| o.refreshed_ms = i64::MIN);
@@ -144,40 +137,5 @@ impl Worker {
         }
         r.catch_up_waiters = waits;
         Ok(())
-    }
-    /// Whether any range (partition, from, to) contains a record. Trailing transaction markers are
-    /// never committed, so offsets alone cannot tell.
-    fn holds_records(&self, ranges: &[(TopicPartition, i64, i64)]) -> Result<bool> {
-        if ranges.is_empty() {
-            return Ok(false);
-        }
-        let mut left: BTreeMap<TopicPartition, i64> =
-            ranges.iter().map(|(tp, _, to)| (tp.clone(), *to)).collect();
-        let reader = self.cluster.standalone_consumer()?;
-        reader.assign(&ranges.iter().map(|(tp, from, _)| tp.at(*from)).collect::<Vec<_>>())?;
-        let started_ms = self.clock.mono_ms();
-        while !left.is_empty() {
-            // Undecided: the caller retries.
-            if self.clock.mono_ms() - started_ms > 1000 || self.status.shutdown.is_requested() {
-                return Ok(true);
-            }
-            for e in reader.poll(1, POLL_TIMEOUT)? {
-                match e {
-                    Event::Records(set) => {
-                        let tp = TopicPartition::new(set.topic.clone(), set.partition);
-                        if left.get(&tp).is_some_and(|to| set.first_offset() < *to) {
-                            return Ok(true);
-                        }
-                        left.remove(&tp);
-                    }
-                    Event::PartitionEof { topic, partition, .. } => {
-                        left.remove(&TopicPartition::new(topic, partition));
-                    }
-                    Event::Error(e) if is_fatal(&e) => return Err(e),
-                    _ => {}
-                }
-            }
-        }
-        Ok(false)
     }
 }

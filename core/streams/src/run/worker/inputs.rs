@@ -48,13 +48,26 @@ impl Worker {
         Ok(())
     }
 
-    /// Reports records before `offset` that were deleted before they were read.
-    pub(super) fn check_gap(
+    /// Advances past trailing transaction markers and aborted records. The position is committed,
+    /// so that they count neither as consumer lag (KAFKA-6607) nor later as lost input.
+    pub(super) fn reach_end(
         &self,
         r: &mut WorkerState,
         tp: &TopicPartition,
         offset: i64,
     ) -> Result<()> {
+        r.engine.set_position(&tp.topic, tp.partition, offset);
+        self.check_gap(r, tp, offset)?;
+        if let Some(next) = r.positions.get_mut(tp).filter(|next| **next < offset)
+            && !r.needs_restart
+        {
+            (*next, r.dirty) = (offset, true);
+        }
+        Ok(())
+    }
+
+    /// Reports records before `offset` that were deleted before they were read.
+    fn check_gap(&self, r: &mut WorkerState, tp: &TopicPartition, offset: i64) -> Result<()> {
         match r.positions.get(tp).copied().filter(|expected| *expected < offset) {
             Some(expected) => {
                 let start = r.consumer.cached_watermarks(tp).0.min(offset);
@@ -117,7 +130,8 @@ impl Worker {
         suspect: Option<MisplacedRecord>,
     ) -> Result<bool> {
         self.suspects.extend(suspect);
-        r.needs_restart = !self.deployer().refresh(&mut r.writer, &mut r.deployment)?;
+        let writer = r.plan_writer.as_mut().unwrap_or(&mut r.writer);
+        r.needs_restart = !self.deployer().refresh(writer, &mut r.deployment)?;
         if !r.needs_restart {
             self.suspects.clear();
             for (topic, new) in PlacementMonitor::all(&self.plan, &r.deployment.manifest.sources)? {
@@ -169,7 +183,7 @@ impl Worker {
         if waits && now - r.fed_ms >= STALL_MS {
             r.fed_ms = now;
             tracing::warn!(
-                "{}: rows have waited {} s for a partition or a process that does not progress",
+                "{}: rows have waited {} s for a partition, a process or an open transaction",
                 self.config.application,
                 STALL_MS / 1000
             );
@@ -208,11 +222,11 @@ impl Worker {
             return;
         }
         r.offsets_fetched_ms = now;
-        let others: Vec<TopicPartition> =
-            r.all_partitions.difference(&r.assigned).cloned().collect();
-        match r.consumer.committed(&others) {
+        match self.connection().group_offsets(&self.config.application) {
             Ok(offsets) => {
-                offsets.iter().for_each(|o| r.engine.observe(&checkpoint(o), self.clock.wall_ms()));
+                let others =
+                    r.all_partitions.difference(&r.assigned).filter_map(|tp| offsets.get(tp));
+                others.for_each(|o| r.engine.observe(&checkpoint(o), self.clock.wall_ms()));
             }
             Err(e) => tracing::warn!(
                 "{}: cannot fetch the group's watermarks: {}",

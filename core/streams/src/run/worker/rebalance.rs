@@ -11,18 +11,22 @@ use crate::run::{State, topics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
-use wellhead_client::admin::OffsetSpec;
-
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
 
 impl Worker {
     pub(super) fn revoke(&mut self, r: &mut WorkerState, lost: bool) -> Result<()> {
+        self.release_tasks(r, lost)?;
+        r.consumer.unassign()
+    }
+
+    /// Commits and stops processing. `lost`: uncommitted work is discarded instead.
+    pub(super) fn release_tasks(&mut self, r: &mut WorkerState, lost: bool) -> Result<()> {
         self.status.set(State::Restoring);
         if !lost {
             self.process(r)?;
-            self.commit(r)?;
-            self.write_snapshots(r)?;
+            self.commit_and_snapshot(r)?;
         }
+        self.abandon_transaction(r)?;
         // Memory matches the committed state, unless the commit failed.
         r.commit_at_revoke = Some(std::mem::take(&mut r.last_commit)).filter(|_| !lost && !r.dirty);
         r.engine.reset_inputs();
@@ -40,22 +44,23 @@ impl Worker {
         r.repair.clear();
         r.dirty = false;
         r.writer.untrack_changelogs();
-        r.consumer.unassign()
+        Ok(())
     }
 
     pub(super) fn assign(
         &mut self,
         r: &mut WorkerState,
-        list: &[TopicPartitionOffset],
+        partitions: BTreeSet<TopicPartition>,
     ) -> Result<()> {
         self.status.set(State::Restoring);
         let started_ms = self.clock.mono_ms();
-        r.assigned = list.iter().map(TopicPartitionOffset::tp).collect();
+        r.assigned = partitions;
         (r.is_idle_member, r.standby) = (r.assigned.is_empty(), None);
         let tasks = Self::assigned_tasks(r);
         r.close_tasks(|id| tasks.contains(&id));
         let mut stores = self.stores_to_restore(&r.engine, &tasks);
-        let committed = Self::fetch_committed(r, &mut stores, r.assigned.iter().cloned())?;
+        let committed = Self::fetch_committed(r, &stores)?;
+        Self::locate_stores(r, &mut stores, &committed);
         if self.sources_grew(r)? || committed_generation(&committed) > r.deployment.generation {
             r.assigned.clear();
             r.needs_restart = true;
@@ -123,13 +128,17 @@ impl Worker {
     /// Reads each assigned partition from what was committed, or from where its source begins.
     fn resume(&self, r: &mut WorkerState, committed: &CommittedOffsets) -> Result<()> {
         let (now, extents) =
-            (self.clock.wall_ms(), self.connection().extents(r.assigned.iter().cloned())?);
+            (self.clock.wall_ms(), self.connection().log_extents(r.assigned.iter().cloned())?);
+        let from_latest = |tp: &&TopicPartition| {
+            self.plan.sources().any(|(_, s)| s.from_latest && s.topic == *tp.topic)
+        };
+        let stable = self.connection().extents(r.assigned.iter().filter(from_latest).cloned())?;
         for (tp, extent) in &extents {
-            let latest = self.plan.sources().any(|(_, s)| s.from_latest && s.topic == *tp.topic);
-            let mut first = if latest { extent.end } else { extent.start };
+            let latest = stable.contains_key(tp);
+            let mut first = stable.get(tp).map_or(extent.start, |stable| stable.end);
             r.positions.insert(tp.clone(), first);
             match committed.get(tp).filter(|o| o.offset >= 0) {
-                Some(o) if o.offset > extent.end && o.offset > self.log_end(tp)? => {
+                Some(o) if o.offset > extent.end => {
                     self.report_rewind(tp, o.offset, extent.start)?;
                     r.positions.insert(tp.clone(), extent.start);
                     r.dirty = true;
@@ -158,11 +167,6 @@ impl Worker {
             .assign(&r.positions.iter().map(|(tp, offset)| tp.at(*offset)).collect::<Vec<_>>())?;
         // A pause belongs to the partition and outlives its assignment.
         r.consumer.resume(&r.assigned.iter().cloned().collect::<Vec<_>>())
-    }
-
-    /// The end of a partition, open transactions included.
-    fn log_end(&self, tp: &TopicPartition) -> Result<i64> {
-        Ok(self.cluster.list_offsets(std::slice::from_ref(tp), OffsetSpec::Latest, false)?[0])
     }
 
     /// The assigned partitions of repartition topics that have unread records, with their ends.
@@ -242,14 +246,14 @@ impl Worker {
         }
         stores
     }
-    /// Fetches the committed offsets of the changelogs and of `others` in one request.
-    pub(super) fn fetch_committed(
-        r: &WorkerState,
-        stores: &mut [StoreToRestore],
-        others: impl Iterator<Item = TopicPartition>,
-    ) -> Result<BTreeMap<TopicPartition, TopicPartitionOffset>> {
-        let partitions: BTreeSet<TopicPartition> =
-            others.chain(stores.iter().map(StoreToRestore::changelog)).collect();
+    /// Fetches the stable offsets of the changelogs and of the inputs in one request.
+    fn fetch_committed(r: &WorkerState, stores: &[StoreToRestore]) -> Result<CommittedOffsets> {
+        let partitions: BTreeSet<TopicPartition> = r
+            .assigned
+            .iter()
+            .cloned()
+            .chain(stores.iter().map(StoreToRestore::changelog))
+            .collect();
         let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
         let committed: BTreeMap<TopicPartition, TopicPartitionOffset> = if partitions.is_empty() {
             BTreeMap::new()
@@ -262,6 +266,14 @@ impl Worker {
                 format!("cannot fetch the committed offsets: {}", e.message()),
             ));
         }
+        Ok(committed)
+    }
+    /// Sets the offset and the stream time to which each store is restored.
+    pub(super) fn locate_stores(
+        r: &WorkerState,
+        stores: &mut [StoreToRestore],
+        committed: &CommittedOffsets,
+    ) {
         for w in stores {
             if let Some(o) = committed.get(&w.changelog()).filter(|o| o.offset >= 0) {
                 w.committed = Some(o.offset);
@@ -275,7 +287,6 @@ impl Worker {
                 w.since = checkpoint.get("since");
             }
         }
-        Ok(committed)
     }
     pub(super) fn restorer<'a>(
         &'a self,

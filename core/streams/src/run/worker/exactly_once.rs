@@ -1,0 +1,122 @@
+//! Exactly-once commits (KIP-447), and recovery from a failed transaction.
+//!
+//! One transaction holds the outputs, repartitioned rows, changelog records and offsets. Processing
+//! continues while it commits, and the new outputs are buffered for the next one. After an abort, a
+//! fence or an unknown outcome, all tasks are dropped and restored at the group's stable offsets.
+
+use super::{Worker, WorkerState};
+use crate::engine::OutputBatch;
+use crate::run::transactions::is_group_error;
+use wellhead_base::{Code, Error, Result};
+use wellhead_client::{GroupMetadata, TopicPartitionOffset};
+
+/// Processing waits for a commit once it has buffered this much output.
+const BUFFERED_BYTES_MAX: usize = 32 << 20;
+/// The application fails after this many transactions in a row have failed.
+const FAILURES_MAX: u32 = 10;
+/// How long a member whose commit the group rejected waits for a revocation before it rejoins.
+const REVOCATION_WAIT_MS: i64 = 5_000;
+
+#[derive(Default)]
+pub struct TransactionState {
+    /// The membership under which the current partitions were assigned.
+    pub group: Option<GroupMetadata>,
+    in_flight: Option<CommitInFlight>,
+    failures: u32,
+}
+
+struct CommitInFlight {
+    offsets: Vec<TopicPartitionOffset>,
+    buffered: Vec<OutputBatch>,
+    buffered_bytes: usize,
+}
+
+impl TransactionState {
+    pub fn is_committing(&self) -> bool {
+        self.in_flight.is_some()
+    }
+}
+
+impl Worker {
+    /// Starts to commit the flushed records together with `offsets`.
+    pub(super) fn start_transaction_commit(
+        r: &mut WorkerState,
+        offsets: Vec<TopicPartitionOffset>,
+    ) -> Result<()> {
+        // The coordinator does not fence a commit without a generation.
+        match r.transaction.group.as_ref().filter(|group| group.generation_id >= 0) {
+            Some(group) => r.writer.start_commit(&offsets, group)?,
+            None => r.writer.fail(Error::code(Code::UNKNOWN_MEMBER_ID))?,
+        }
+        if r.writer.failure().is_none() {
+            r.transaction.in_flight =
+                Some(CommitInFlight { offsets, buffered: Vec::new(), buffered_bytes: 0 });
+        }
+        Ok(())
+    }
+
+    /// Produces the engine's outputs, or buffers them while a commit is in flight.
+    pub(super) fn produce(&self, r: &mut WorkerState) -> Result<()> {
+        let outputs = r.engine.take_outputs();
+        r.dirty |= !outputs.is_empty();
+        let Some(commit) = &mut r.transaction.in_flight else {
+            return outputs.iter().try_for_each(|batch| r.writer.write(batch));
+        };
+        commit.buffered_bytes += outputs.iter().map(memory_bytes).sum::<usize>();
+        commit.buffered.extend(outputs);
+        let full = commit.buffered_bytes >= BUFFERED_BYTES_MAX;
+        self.poll_commit(r, full)
+    }
+
+    /// Handles the result of the commit in flight, if there is one.
+    pub(super) fn poll_commit(&self, r: &mut WorkerState, wait: bool) -> Result<()> {
+        let ended = r.transaction.is_committing() && r.writer.poll_commit(wait)?;
+        let Some(commit) = r.transaction.in_flight.take_if(|_| ended) else { return Ok(()) };
+        if r.writer.failure().is_none() {
+            r.transaction.failures = 0;
+            self.record_commit(r, commit.offsets);
+            commit.buffered.iter().try_for_each(|batch| r.writer.write(batch))?;
+        }
+        Ok(())
+    }
+
+    /// Restores the assigned tasks if their transaction has failed.
+    pub(super) fn recover(&mut self, r: &mut WorkerState) -> Result<()> {
+        let Some(e) = r.writer.failure().filter(|_| !r.needs_restart) else { return Ok(()) };
+        if is_group_error(e) {
+            r.needs_restart = self.clock.mono_ms() - r.committed_ms >= REVOCATION_WAIT_MS;
+            return Ok(());
+        }
+        r.transaction.failures += 1;
+        if r.transaction.failures >= FAILURES_MAX {
+            let text = format!(
+                "{FAILURES_MAX} transactions in a row have failed, the last with: {e}. If they \
+                 time out, raise transaction.timeout.ms or lower poll.records"
+            );
+            return Err(Error::new(e.code, text));
+        }
+        let assigned = r.assigned.clone();
+        self.release_tasks(r, true)?;
+        self.assign(r, assigned)
+    }
+
+    /// Ends an open or failed transaction by initializing a new producer with the same id. The
+    /// coordinator aborts it, or completes it if its commit has arrived.
+    pub(super) fn abandon_transaction(&self, r: &mut WorkerState) -> Result<()> {
+        self.poll_commit(r, true)?;
+        if r.writer.in_transaction() {
+            r.engine.take_outputs();
+            r.writer.close();
+            r.writer = self.deployer().transactional_writer()?;
+        }
+        Ok(())
+    }
+}
+
+fn memory_bytes(batch: &OutputBatch) -> usize {
+    /// The offsets, null flags and timestamp of a record.
+    const OVERHEAD_BYTES: usize = 26;
+    let headers = batch.headers.iter().flat_map(|h| (0..batch.len()).flat_map(|i| h.get(i)));
+    let headers: usize = headers.map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len)).sum();
+    batch.keys.bytes.len() + batch.values.bytes.len() + headers + batch.len() * OVERHEAD_BYTES
+}
