@@ -10,7 +10,7 @@ import subprocess
 import sys
 
 import processes
-from common import BUILD, HERE, Wellhead, jars, machine, run, section, warn
+from common import BUILD, HERE, Figures, Wellhead, jars, machine, run, section, warn
 
 RECORDS, SLOW_RECORDS, KEYS, PARTITIONS = 2_000_000, 40_000, 1_000_000, 2
 RATE, SECONDS = 20_000, 15  # of the latency
@@ -159,6 +159,29 @@ class Work:
                     app.wait(30)
 
 
+def exactly_once(f: Figures, bootstrap: str) -> list[str]:
+    """Both guarantees at the same commit interval, in alternating runs."""
+    program, records, commit_ms = measure_program(), 5 * RECORDS, 100
+    run([program, "generate", bootstrap, "guarantees", records, PARTITIONS])
+    lines = [
+        "",
+        f"The cost of exactly-once: {records:,} records, with a commit every {commit_ms} ms.",
+        "",
+        "| workload | `at_least_once`, records/s | `exactly_once_v2`, records/s | ratio |",
+        "|---|---|---|---|",
+    ]
+    for workload in ("stateless", "tumbling", "words"):
+        command = [program, "run", workload, bootstrap, "guarantees", records]
+        plain, exact = [], []
+        for _ in range(f.rounds):
+            for guarantee, found in (("at_least_once", plain), ("exactly_once_v2", exact)):
+                found.append(json.loads(run([*command, guarantee, commit_ms]))["per_second"])
+        ratio = statistics.median(exact) / statistics.median(plain)
+        lines.append(f"| {WORKLOADS[workload]} | {median(plain)} | {median(exact)} | {ratio:.2f} |")
+        f.aim(ratio >= 0.85, f"{workload} exactly-once >= 0.85 of at-least-once: {ratio:.2f}")
+    return lines
+
+
 def aims(f, results):
     """What the project wants to hold, and which of it this run shows."""
 
@@ -184,7 +207,7 @@ def aims(f, results):
 
 def measure(f, names):
     results = []
-    asked = names or [*WORKLOADS, "restore", "latency", "processes"]
+    asked = names or [*WORKLOADS, "restore", "latency", "processes", "exactly-once"]
     scaling = []
     with Wellhead() as broker:
         work = Work(broker.address, sides(), f.rounds, results)
@@ -195,5 +218,7 @@ def measure(f, names):
             work.latency()
         if "processes" in asked:
             scaling = processes.table(work.measure, broker.address, RECORDS, f.rounds)
+        if "exactly-once" in asked:
+            scaling += exactly_once(f, broker.address)
     section("streams", "Streams", rates(results, f.rounds) + others(results) + scaling)
     aims(f, results)

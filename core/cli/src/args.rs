@@ -455,6 +455,9 @@ pub struct Sql {
     /// Store state snapshots in this directory, for faster restarts [default: nowhere]
     #[arg(long, value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
+    /// With exactly_once_v2, continuous queries write in transactions [default: at_least_once]
+    #[arg(long, value_name = "GUARANTEE", value_parser = ["at_least_once", "exactly_once_v2"])]
+    pub processing_guarantee: Option<String>,
     /// The replication factor of new topics, changelogs included [default: the broker's
     /// default.replication.factor]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..=32_767))]

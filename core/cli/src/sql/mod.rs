@@ -50,6 +50,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     session.catalog.registry = registry;
     session.selects.memory_limit = memory_limit;
     session.queries.replicas = args.replication_factor.unwrap_or(-1);
+    session.queries.guarantee.clone_from(&args.processing_guarantee);
     let done = match script {
         None => {
             // Files can be queried without a broker.

@@ -26,6 +26,8 @@ pub struct ContinuousQueries {
     state_dir: Option<PathBuf>,
     /// Of the topics that the session makes; -1: the broker's default.
     pub replicas: i32,
+    /// `processing.guarantee`.
+    pub guarantee: Option<String>,
     running: Vec<Running>,
 }
 
@@ -81,7 +83,7 @@ fn sink(plan: &Plan) -> String {
 
 impl ContinuousQueries {
     pub fn new(cluster: Cluster, state_dir: Option<PathBuf>) -> ContinuousQueries {
-        ContinuousQueries { cluster, state_dir, replicas: -1, running: Vec::new() }
+        ContinuousQueries { cluster, state_dir, replicas: -1, guarantee: None, running: Vec::new() }
     }
     pub fn count(&self) -> usize {
         self.running.len()
@@ -133,6 +135,7 @@ impl ContinuousQueries {
         let mut config =
             Config::new(format!("{PREFIX}{:016x}", plan_hash(&identity.json_for_naming())), "");
         config.client = self.cluster.properties(&[]);
+        config.client.extend(self.guarantee.clone().map(|v| ("processing.guarantee".into(), v)));
         config.state_dir.clone_from(&self.state_dir);
         // A short interval keeps an interactive session responsive.
         config.commit_interval_ms = 200;

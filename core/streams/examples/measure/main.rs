@@ -7,6 +7,7 @@
 //!   stateless (filter and map), count (by key), tumbling (10 s, by key), hop (10 s every 2 s),
 //!   session (500 ms gap), join (stream-table), words (re-keyed count), windowed-words (the same in
 //!   10 s windows).
+//! - `run ... GUARANTEE COMMIT_MS` sets `processing.guarantee` and `commit.interval.ms`.
 //! - `member WORKLOAD BOOTSTRAP TOPIC` is one of several processes, controlled through stdin.
 //! - `restore BOOTSTRAP TOPIC RECORDS` measures the restore of a count by key.
 //! - `app WORKLOAD BOOTSTRAP TOPIC` runs until it is killed.
@@ -33,7 +34,10 @@ fn main() {
             generate::generate(bootstrap, topic, records, partitions, keys)
         }
         ["run", workload, bootstrap, topic, records] => {
-            work::run(workload, bootstrap, topic, records)
+            work::run(workload, bootstrap, topic, records, "at_least_once", "1000")
+        }
+        ["run", workload, bootstrap, topic, records, guarantee, commit_ms] => {
+            work::run(workload, bootstrap, topic, records, guarantee, commit_ms)
         }
         ["restore", bootstrap, topic, records] => work::restore(bootstrap, topic, records),
         ["member", workload, bootstrap, topic] => work::member(workload, bootstrap, topic),

@@ -124,13 +124,26 @@ pub fn finish(app: &App, probe: &Probe, records: i64, begun: Instant) -> Result<
     Ok(half)
 }
 
-pub fn run(workload: &str, bootstrap: &str, topic: &str, records: &str) -> Result<()> {
+pub fn run(
+    workload: &str,
+    bootstrap: &str,
+    topic: &str,
+    records: &str,
+    guarantee: &str,
+    commit_ms: &str,
+) -> Result<()> {
     let records = number(records)?;
     let plan = plan(workload, topic)?;
     let application = format!("measure-{workload}-{}", std::process::id());
     let probe = Probe::new(&application, bootstrap, topic)?;
+    let config = Config::from_pairs([
+        ("application.id", application.as_str()),
+        ("bootstrap.servers", bootstrap),
+        ("processing.guarantee", guarantee),
+        ("commit.interval.ms", commit_ms),
+    ])?;
     let begun = Instant::now();
-    let app = App::start(&plan, Functions::default(), config(&application, bootstrap))?;
+    let app = App::start(&plan, Functions::default(), config)?;
     app.wait_running(WAIT)?;
     let half = finish(&app, &probe, records, begun)?;
     let all = begun.elapsed();

@@ -90,7 +90,7 @@ impl Coordinator {
                 self.commit_results.insert(id, Err(Code::ILLEGAL_GENERATION.into()));
             }
             (None, None) if transaction.started_ms.is_some_and(|ms| now_ms - ms > TIMEOUT_MS) => {
-                self.fence(id)
+                self.fence(id);
             }
             (None, None) => {}
         }
