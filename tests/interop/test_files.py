@@ -31,6 +31,21 @@ def write(address, topic, n, codec="none", at=T, size=300, idempotent=True):
     assert p.flush(60) == 0 and not failed, failed[:3]
 
 
+def transact(address: str, at: int) -> None:
+    """Fences the previous call's open transaction, then aborts, commits and leaves one open."""
+    import confluent_kafka as ck
+
+    settings = {"transactional.id": "moving", "transaction.timeout.ms": 900_000, "log_level": 2}
+    p = ck.Producer({"bootstrap.servers": address, **settings})
+    p.init_transactions(60)
+    for i, outcome in enumerate(["abort", "commit", "open"]):
+        p.begin_transaction()
+        p.produce("moving", outcome, partition=0, timestamp=at + i)
+        assert p.flush(60) == 0
+        if outcome != "open":
+            getattr(p, f"{outcome}_transaction")(60)
+
+
 def segments(directory):
     return sorted(directory.glob("*.log"))
 
@@ -203,7 +218,8 @@ def kafkas(kafka_node, jvm, tmp_path_factory):
             p.begin_transaction()
             for i in range(50):
                 p.produce("transactional", b"%d" % i, partition=0, timestamp=T + i)
-            p.commit_transaction(60)
+            assert p.flush(60) == 0
+            (p.abort_transaction if round_ == 1 else p.commit_transaction)(60)
         del p
         # Many small commands, so that the controller writes snapshots and drops what is before them.
         for i in range(12):
@@ -253,9 +269,7 @@ def test_a_data_directory_that_kafka_wrote_is_served(jvm, kafkas, tmp_path, how)
         for topic in TOPICS:
             assert everything(server.address, topic) == said[topic][0], topic
             assert by_time(server.address, topic, TIMES) == said[topic][1], topic
-            # Without a snapshot of theirs producers are read from the log, and the coordinator's epoch in its markers is not looked at yet.
-            if how == "clean" or topic != "transactional":
-                assert producers(jvm, server.address, topic) == said[topic][2], topic
+            assert producers(jvm, server.address, topic) == said[topic][2], topic
         # Whoever compacts when: what is there was there, and each key's last record stays.
         kept = everything(server.address, "compacted")
         assert all(r in said["compacted"] for r in kept) and {r[2]: r for r in kept} == {r[2]: r for r in said["compacted"]}
@@ -287,6 +301,8 @@ def test_kafka_opens_a_data_directory_that_we_wrote(jvm, tmp_path):
 
     import confluent_kafka as ck
 
+    # Later than the markers, so that a lookup by time finds only records.
+    ahead = int(time.time()) * 1000 + 1_800_000
     early = {"metadata.log.max.record.bytes.between.snapshots": "3000"}
     kafka = Kafka(tmp_path / "kafka", **{**early, "offsets.topic.num.partitions": "50"})
     shutil.rmtree(kafka.data)
@@ -297,7 +313,8 @@ def test_kafka_opens_a_data_directory_that_we_wrote(jvm, tmp_path):
         listed = admin.list_topics(timeout=30)
         configs = list(admin.describe_configs([ConfigResource(ResourceType.TOPIC, "ours-zstd")]).values())[0].result(30)
         topics = {n: len(t.partitions) for n, t in listed.topics.items() if not n.startswith("__")}
-        return listed.cluster_id, topics, configs["retention.bytes"].value, {t: everything(address, t) for t in ("ours-none", "ours-zstd")}, committed(address, "ours", "ours-none")
+        moving = everything(address, "moving"), by_time(address, "moving", [ahead + 1, ahead + 2]), producers(jvm, address, "moving")
+        return listed.cluster_id, topics, configs["retention.bytes"].value, {t: everything(address, t) for t in ("ours-none", "ours-zstd")}, committed(address, "ours", "ours-none"), moving
 
     def add(address, n):
         admin = AdminClient({"bootstrap.servers": address, "log_level": 2})
@@ -310,6 +327,8 @@ def test_kafka_opens_a_data_directory_that_we_wrote(jvm, tmp_path):
         admin.delete_topics([f"more-{n}-1"])[f"more-{n}-1"].result(60)
         for codec in ("none", "zstd"):
             write(address, f"ours-{codec}", 500, codec, at=T + n * 10_000)
+        transact(address, ahead)
+        assert [r[3] for r in everything(address, "moving")] == [b"commit"] * (n + 1)
 
     try:
         admin = AdminClient({"bootstrap.servers": server.address, "log_level": 2})
@@ -320,6 +339,8 @@ def test_kafka_opens_a_data_directory_that_we_wrote(jvm, tmp_path):
         c.close()
         ours = look(server.address)
         assert ours[2] == "888888888" and len(ours[3]["ours-none"]) == 500 and ours[4] == (321, "by us"), ours
+        # The open transaction starts at offset 4, which a lookup by time hides (KAFKA-5522).
+        assert ours[5][1] == ([2, -1], (0, 4)), ours[5]
         server.kill(signal.SIGTERM)
         snapshots = sorted(kafka.data.glob("__cluster_metadata-0/*.checkpoint"))
         out = dumped(jvm, snapshots, "--cluster-metadata-decoder")

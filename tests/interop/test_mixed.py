@@ -10,6 +10,7 @@ import signal
 import subprocess
 from pathlib import Path
 
+import confluent_kafka as ck
 import pytest
 from conftest import WELLHEAD, Server, need, until
 from jvm import Kafka, _run, free_port, java
@@ -98,8 +99,29 @@ class Journal:
         )
         self.rows += new
 
+    def transact(self) -> None:
+        """Aborts and commits on all partitions, with ids that have different coordinators."""
+        servers = ",".join(n.address for n in self.nodes.all)
+        for name in "abc":
+            p = ck.Producer({"bootstrap.servers": servers, "transactional.id": name})
+            p.init_transactions(SLOW)
+            p.list_topics(self.topic, SLOW)
+            new = [f"r{len(self.rows) + i}" for i in range(6)]
+            for rows, end in [(["aborted"] * 6, p.abort_transaction), (new, p.commit_transaction)]:
+                p.begin_transaction()
+                for partition, row in enumerate(rows):
+                    p.produce(self.topic, row, partition=partition)
+                assert p.flush(SLOW) == 0
+                end(SLOW)
+            self.rows += new
+        # Markers follow the commit's response.
+        until(lambda: len(self.read()) >= len(self.rows), 60)
+
+    def read(self) -> list[str]:
+        return self.nodes.run("consume", self.topic, "-o", "beginning", "-e").split()
+
     def check(self):
-        read = self.nodes.run("consume", self.topic, "-o", "beginning", "-e").split()
+        read = self.read()
         assert sorted(read) == sorted(self.rows), f"{len(read)} read, {len(self.rows)} acknowledged"
 
 
@@ -121,6 +143,7 @@ def test_a_broker_of_apache_kafka_among_ours(nodes, kafka):
     assert {leader for leader, _ in in_sync(nodes, everybody)} == set(everybody)
     journal = Journal(nodes, "t")
     journal.write()
+    journal.transact()
     journal.check()
 
     kafka.end(signal.SIGKILL)
@@ -203,6 +226,7 @@ def test_a_broker_of_ours_among_apache_kafkas(tmp_path, theirs):
         assert {leader for leader, _ in in_sync(nodes, [1, 2])} == {1, 2}
         journal = Journal(nodes, "t")
         journal.write()
+        journal.transact()
         journal.check()
 
         damage_a_leader(nodes, ours)
@@ -253,6 +277,7 @@ def test_a_broker_of_ours_among_apache_kafkas(tmp_path, theirs):
         journal.check()
         journal.write()
         nodes.run("topic", "create", "new", "--replication-factor", 2)
+        journal.transact()
         journal.check()
     finally:
         for s in filter(None, (ours, third)):
