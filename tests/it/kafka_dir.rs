@@ -8,7 +8,7 @@ use crate::embedded::WAIT;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use wellhead::admin::{ConfigResource, NewTopic, OffsetSpec, ResourceType};
-use wellhead::{Admin, Broker, Code, Consumer, Event, Producer, ProducerRecord, TopicPartition};
+use wellhead::{Admin, Broker, Consumer, Event, Producer, ProducerRecord, TopicPartition};
 
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 const FIRST_MS: i64 = 1_700_000_000_000;
@@ -166,15 +166,10 @@ fn a_kafka_directory_is_readable_and_writable() {
 }
 
 #[test]
-fn unsupported_data_is_reported_and_unchanged() {
+fn another_node_id_is_rejected_and_changes_nothing() {
     let dir = kafkas();
-    let refused = |properties: &[(&str, &str)]| {
-        let properties: Vec<(String, String)> =
-            properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-        let Err(e) = Broker::open(dir.path(), &properties) else { panic!("it opened") };
-        e
-    };
-    let e = refused(&[("node.id", "2")]);
+    let properties = [("node.id".to_owned(), "2".to_owned())];
+    let Err(e) = Broker::open(dir.path(), &properties) else { panic!("it opened") };
     assert!(e.message().contains("node.id=1"), "{e}");
     let broker = Broker::open(dir.path(), &[]).expect("it opens");
     assert_eq!(records(&broker, 0, 50)[..], kafkas_records()[..]);
