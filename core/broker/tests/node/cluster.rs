@@ -209,7 +209,8 @@ fn features_match_api_versions() {
         assert!(r.finalized_features_epoch >= 0);
         (supported, finalized)
     };
-    let want = vec![("metadata.version".to_owned(), 30, 30)];
+    let want =
+        vec![("metadata.version".to_owned(), 30, 30), ("transaction.version".to_owned(), 2, 2)];
     assert_eq!(response(&mut c), (want.clone(), want.clone()));
     let rows: &[(&str, i16, i8, Code)] = &[
         ("metadata.version", 30, 1, Code::NONE),

@@ -1,9 +1,15 @@
 //! Transactional writes, markers and offsets on the partition leader.
 
+#[path = "txn_coordinator.rs"]
+mod coordinator;
+
 use super::*;
 
 const GROUP: &str = "g";
 const UNSTABLE: (Code, i64) = (Code::UNSTABLE_OFFSET_COMMIT, -1);
+const LISTENER: (&str, &str) = ("listeners", "PLAINTEXT://127.0.0.1:0");
+const AUTHORIZER: (&str, &str) =
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
 const UNVERIFIED: (&str, &str) = ("transaction.partition.verification.enable", "false");
 
 /// Builds one producer's requests for the topic `t`.
@@ -112,6 +118,13 @@ fn start(properties: &[(&str, &str)]) -> (Node, Client) {
     let mut c = node.client();
     c.create("t", 2, &[("retention.ms", "-1")]);
     (node, c)
+}
+
+/// A request of a remote client, to which ACLs apply.
+fn remote<R: Request>(node: &Node, version: i16, request: &R) -> R::Response {
+    let mut socket = node.socket();
+    socket.send(&encode_request(request, version, 1, None).expect("a request"));
+    decode_response(&socket.receive().expect("a response"), version).expect("valid").1
 }
 
 fn until(mut done: impl FnMut() -> bool) {
@@ -280,12 +293,7 @@ fn only_transactions_that_no_coordinator_will_end_are_aborted_as_hanging() {
 #[test]
 fn transactional_writes_and_markers_need_their_acls() {
     use wellhead_auth::acl::{CLUSTER, Kind, Operation};
-    fn call<R: Request>(node: &Node, version: i16, request: &R) -> R::Response {
-        let mut socket = node.socket();
-        socket.send(&encode_request(request, version, 1, None).expect("a request"));
-        decode_response(&socket.receive().expect("a response"), version).expect("valid").1
-    }
-    let (node, mut c) = start(&[("listeners", "PLAINTEXT://127.0.0.1:0")]);
+    let (node, mut c) = start(&[LISTENER, AUTHORIZER]);
     let txn = Txn::init(&mut c, "a");
     let mut allow = |operation: Operation, kind: Kind, name: &str| {
         let acl = create_acls_request::AclCreation {
@@ -300,21 +308,21 @@ fn transactional_writes_and_markers_need_their_acls() {
         assert_eq!(c.call(3, &CreateAclsRequest { creations: vec![acl] }).results[0].error_code, 0);
     };
     let writes = || {
-        let offset = call(&node, 5, &txn.offset_request(1)).topics[0].partitions[0].error_code;
-        [produced(&call(&node, 12, &txn.produce_request(0, 0, "v"))).0, Code(offset)]
+        let offset = remote(&node, 5, &txn.offset_request(1)).topics[0].partitions[0].error_code;
+        [produced(&remote(&node, 12, &txn.produce_request(0, 0, "v"))).0, Code(offset)]
     };
     allow(Operation::Describe, Kind::TransactionalId, "a");
     assert_eq!(writes(), [Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED; 2]);
     allow(Operation::Write, Kind::TransactionalId, "a");
     assert_eq!(writes(), [Code::TOPIC_AUTHORIZATION_FAILED, Code::GROUP_AUTHORIZATION_FAILED]);
     let describe = DescribeTransactionsRequest { transactional_ids: vec!["a".into()] };
-    assert_eq!(call(&node, 0, &describe).transaction_states[0].transaction_state, "Empty");
+    assert_eq!(remote(&node, 0, &describe).transaction_states[0].transaction_state, "Empty");
     allow(Operation::Write, Kind::Topic, "t");
     allow(Operation::Read, Kind::Group, GROUP);
     assert_eq!(writes(), [Code::NONE, Code::TOPIC_AUTHORIZATION_FAILED]);
     allow(Operation::Read, Kind::Topic, "t");
     assert_eq!(writes(), [Code::NONE; 2]);
-    let abort = || marked(&call(&node, 1, &txn.marker(false, 0)));
+    let abort = || marked(&remote(&node, 1, &txn.marker(false, 0)));
     assert_eq!(abort(), Code::CLUSTER_AUTHORIZATION_FAILED);
     allow(Operation::Alter, Kind::Cluster, CLUSTER);
     assert_eq!(abort(), Code::NONE);

@@ -129,6 +129,20 @@ fn internal_topics_grow_into_other_racks() {
 }
 
 #[test]
+fn the_transaction_topic_grows_to_its_own_factor_if_it_has_one() {
+    for (transactions_factor, added) in [(None, 2), (Some(2), 1), (Some(1), 0)] {
+        let mut c = Cluster::of(4);
+        c.topic("__transaction_state", &[2], &[]);
+        c.step(ReconcilePolicy {
+            is_internal: crate::image::is_internal,
+            transactions_factor,
+            ..POLICY
+        });
+        assert_eq!(c.p("__transaction_state").adding.len(), added);
+    }
+}
+
+#[test]
 fn leadership_returns_promptly_and_backs_off_from_a_flapping_node() {
     let mut c = Cluster::of(2);
     c.topic("t", &[1, 2], &[]);

@@ -10,7 +10,9 @@ fn start_with(
     previous_epoch: i64,
     features: Vec<FeatureRange>,
 ) -> Result<i64, Code> {
-    c.die(id);
+    if c.image.node(id).is_some() {
+        c.die(id);
+    }
     let new = BrokerRegistration {
         cluster_id: "c".into(),
         id,
@@ -149,9 +151,50 @@ fn the_safest_defaults_apply_once_all_nodes_are_upgraded() {
         (c.image.feature_level(), c.image.rules(c.image.topic("t").unwrap()))
     };
     assert_eq!(declare(1, rules(2, true, true)), (0, rules(1, false, false)));
-    assert_eq!(declare(2, rules(1, true, false)), (1, rules(2, true, false)));
-    assert_eq!(declare(2, rules(1, false, true)), (1, rules(2, false, true)));
+    assert_eq!(declare(2, rules(1, true, false)), (2, rules(2, true, false)));
+    assert_eq!(declare(2, rules(1, false, true)), (2, rules(2, false, true)));
     assert_eq!(c.register(3, 3, -1), Err(Code::UNSUPPORTED_VERSION));
+}
+
+fn transaction_version(c: &Cluster) -> Option<i16> {
+    let level =
+        c.image.features().iter().find(|f| f.name == "transaction.version").map(|f| f.level);
+    assert_eq!(level.is_some(), c.image.transactions_enabled());
+    level
+}
+
+/// Release 2 accepts any `transaction.version`.
+fn release_2_levels() -> Vec<FeatureRange> {
+    let mut levels = levels();
+    levels.retain(|l| l.feature != "wellhead.version");
+    levels.iter_mut().filter(|l| l.feature == "transaction.version").for_each(|l| l.max = i16::MAX);
+    levels
+}
+
+#[test]
+fn transactions_are_enabled_once_all_nodes_support_them() {
+    let mut c = Cluster::of(0);
+    assert_eq!(transaction_version(&c), Some(2));
+    start(&mut c, 1);
+    start_with(&mut c, 2, -1, release_2_levels()).unwrap();
+    assert_eq!(transaction_version(&c), None);
+    start(&mut c, 2);
+    assert_eq!(transaction_version(&c), Some(2));
+
+    let mut kafka = release_2_levels();
+    kafka.push(FeatureRange::apache_kafka_marker());
+    start_with(&mut c, 3, -1, kafka).unwrap();
+    assert_eq!(transaction_version(&c), Some(0));
+}
+
+#[test]
+fn an_earlier_release_cannot_join_a_first_node_that_has_used_transactions() {
+    let mut c = Cluster::of(0);
+    start(&mut c, 1);
+    c.topic("__transaction_state", &[1], &[("wellhead.durability", "page-cache")]);
+    assert_eq!(c.image.feature_level(), 0);
+    assert_eq!(start_with(&mut c, 2, -1, release_2_levels()), Err(Code::UNSUPPORTED_VERSION));
+    assert!(!c.image.rules(c.image.topic("__transaction_state").unwrap()).page_cache);
 }
 
 #[test]
