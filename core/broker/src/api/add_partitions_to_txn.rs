@@ -12,7 +12,7 @@ use wellhead_net::ServiceReply;
 use wellhead_state::image::is_internal;
 use wellhead_state::txn::{ProducerEpoch, TopicPartition};
 use wellhead_wire::DecodeError;
-use wellhead_wire::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction as Transaction;
+use wellhead_wire::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
 use wellhead_wire::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
@@ -31,7 +31,7 @@ pub(super) fn handle(
     let (authorizer, version) = (context.authorizer(node), context.version());
     let mut response = AddPartitionsToTxnResponse::default();
     if version < BROKERS_FROM {
-        let transaction = Transaction {
+        let transaction = AddPartitionsToTxnTransaction {
             transactional_id: request.v3_and_below_transactional_id,
             producer_id: request.v3_and_below_producer_id,
             producer_epoch: request.v3_and_below_producer_epoch,
@@ -64,12 +64,17 @@ pub(super) fn handle(
 fn add(
     node: &Node,
     client: Option<&RequestAuthorizer>,
-    transaction: Transaction,
+    transaction: AddPartitionsToTxnTransaction,
     version: i16,
 ) -> impl Future<Output = AddPartitionsToTxnResult> + use<> {
     let partitions = validate(node, client, &transaction);
-    let Transaction { transactional_id, producer_id, producer_epoch, verify_only, topics } =
-        transaction;
+    let AddPartitionsToTxnTransaction {
+        transactional_id,
+        producer_id,
+        producer_epoch,
+        verify_only,
+        topics,
+    } = transaction;
     let (producer, v2) =
         (ProducerEpoch { id: producer_id, epoch: producer_epoch }, client.is_none());
     let added = partitions.map(|partitions| {
@@ -107,7 +112,7 @@ fn add(
 fn validate(
     node: &Node,
     client: Option<&RequestAuthorizer>,
-    transaction: &Transaction,
+    transaction: &AddPartitionsToTxnTransaction,
 ) -> Result<Vec<TopicPartition>, Vec<Code>> {
     let id = &transaction.transactional_id;
     let id_authorized = client.map_or(Ok(()), |c| c.transactional_id(Operation::Write, id));

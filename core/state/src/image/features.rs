@@ -12,8 +12,8 @@ use wellhead_base::{Code, Error};
 /// Our own feature and its newest level. The controller raises it once every node of ours supports
 /// it; older nodes cannot register after that. Apache Kafka's brokers are exempt.
 pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 2);
-/// The level of `wellhead.version` that has transactions. Finalizing `transaction.version` would not
-/// keep earlier releases out, because they accept all its levels.
+/// The level of `wellhead.version` that has transactions. Finalizing `transaction.version` would
+/// not keep earlier releases out, because they accept all its levels.
 const TRANSACTIONS_LEVEL: i16 = 2;
 /// Tells clients that they may use protocol v2 (KIP-890).
 const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);

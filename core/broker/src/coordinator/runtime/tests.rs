@@ -33,7 +33,7 @@ impl<S: StateMachine> Bench<S> {
     /// Assigns the partition to this node, 1, and to node 2.
     pub fn led_by(&self, leader: i32, epoch: i32) {
         let both = vec![1, 2];
-        let role = wellhead_state::image::PartitionRole {
+        let role = image::PartitionRole {
             leader,
             leader_epoch: epoch,
             partition_epoch: epoch,

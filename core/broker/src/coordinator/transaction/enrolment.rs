@@ -19,7 +19,7 @@ const REQUEST_VERSION: i16 = 5;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl TransactionCoordinator {
-    /// Asks the id's coordinator, on any node. Returns AddPartitionsToTxn's code for each partition.
+    /// Asks the id's coordinator, on any node. Returns AddPartitionsToTxn's code per partition.
     pub fn add_partitions(
         &self,
         id: &str,
