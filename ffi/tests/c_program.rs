@@ -1,6 +1,6 @@
 //! Builds and runs the C programs in ffi/tests/c against the committed header and the shared
 //! library: round trips (abi.c), invalid handles and arguments (table.c), concurrency (threads.c),
-//! streams (streams.c) and convenience functions (plain.c).
+//! streams (streams.c), transactions (transactions.c) and convenience functions (plain.c).
 //!
 //! They use AddressSanitizer if the C compiler has it. `make asan` also instruments the library and
 //! passes it in WELLHEAD_ASAN_LIB. Without a C compiler, the tests are reported as skipped.
@@ -199,6 +199,12 @@ fn streams_applications_and_callbacks() {
 #[test]
 fn convenience_functions_and_macros() {
     let Some(program) = Program::build("plain.c") else { return };
+    program.holds(&[]);
+}
+
+#[test]
+fn transactions() {
+    let Some(program) = Program::build("transactions.c") else { return };
     program.holds(&[]);
 }
 

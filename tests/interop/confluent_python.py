@@ -58,7 +58,6 @@ AT_TIMES = "at times: "
 
 # A pattern of test names, and why they do not pass.
 EXPECTED: Dict[str, str] = {
-    r"test_transaction": "transactions are not there yet",
     r"oauth_cb_failure": "a client whose `oauth_cb` fails is made all the same, and asks again",
     r"test_AIO(Consumer|Producer)": "they patch what is inside of the original's asyncio clients",
     r"test_Consumer.test_basic_api": "`seek` right after `assign` works here; there it is an error",

@@ -10,7 +10,6 @@ import time
 
 import pytest
 from conftest import REPO, WELLHEAD, need
-from jvm import Kafka
 
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 
@@ -56,14 +55,14 @@ def test_what_python_writes_another_client_reads_and_the_reverse(kafka, codec):
 
 
 def test_the_python_clients_own_tests_pass_there(kafka):
-    files = [f"tests/test_{n}.py" for n in ("admin", "admin_security", "clients", "group", "aio", "arrow")]
+    files = [f"tests/test_{n}.py" for n in ("admin", "admin_security", "clients", "group", "aio", "arrow", "transactions")]
     r = subprocess.run([sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *files], cwd=REPO / "python", env=at(kafka), capture_output=True, text=True, timeout=400)
     assert r.returncode == 0 and re.search(r"\d+ passed", r.stdout), r.stdout[-4000:]
 
 
 def test_the_go_client(kafka):
     go = need("go")
-    r = subprocess.run([go, "test", "-count=1", "-v", "-race", "-run", "^TestAgainstKafka$", "./kafka"], cwd=REPO / "go", env=at(kafka), capture_output=True, text=True, timeout=1800)
+    r = subprocess.run([go, "test", "-count=1", "-v", "-race", "-run", "^Test(AgainstKafka$|Transaction)", "./kafka"], cwd=REPO / "go", env=at(kafka), capture_output=True, text=True, timeout=1800)
     assert r.returncode == 0 and "--- PASS: TestAgainstKafka" in r.stdout, (r.stdout + r.stderr)[-4000:]
 
 
@@ -124,20 +123,11 @@ def test_streams_give_the_same_there(kafka):
     assert r.returncode == 0 and "1 passed" in r.stdout, r.stdout[-4000:]
 
 
-@pytest.fixture
-def own_kafka(jvm, tmp_path):
-    """test_files.py serves the shared Kafka's directory, which must have no aborted transaction."""
-    kafka = Kafka(tmp_path / "kafka")
-    kafka.start(jvm)
-    yield kafka
-    kafka.stop()
-
-
-def test_interleaved_aborted_transactions_are_not_read(own_kafka):
+def test_interleaved_aborted_transactions_are_not_read(kafka):
     """Kafka lists aborted transactions in the order of their markers: here the later one first."""
     from confluent_kafka import Producer
 
-    conf = {"bootstrap.servers": own_kafka.address}
+    conf = {"bootstrap.servers": kafka.address}
     first, second = (Producer({**conf, "transactional.id": name}) for name in ("first", "second"))
     for producer in (first, second):
         producer.init_transactions(120)
@@ -150,5 +140,5 @@ def test_interleaved_aborted_transactions_are_not_read(own_kafka):
         producer.begin_transaction()
         producer.produce("interleaved", "committed", partition=0)
         producer.commit_transaction(60)
-    records = read("wellhead", own_kafka.address, "interleaved", 2, "interleaved")
+    records = read("wellhead", kafka.address, "interleaved", 2, "interleaved")
     assert [value for _, value, _ in records] == [b"committed"] * 2

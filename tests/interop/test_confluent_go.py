@@ -27,11 +27,6 @@ MODULE = "github.com/confluentinc/confluent-kafka-go/v2"
 
 # Why a test does not pass: the reason, and the tests that have it.
 KNOWN = {
-    "transactions are not served": [
-        "TestTransactionalAPI",
-        "TestTransactionalProducer",
-        "TestTransactionalSendOffsets",
-    ],
     "it looks for lines of librdkafka's own debug log": ["TestConsumerLog"],
     "it skips itself where librdkafka is linked into the program": ["TestConfigPluginPaths"],
 }
