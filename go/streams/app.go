@@ -86,6 +86,7 @@ const contextCheckInterval = 200 * time.Millisecond
 // (by default the builder's name), commit.interval.ms, state.dir, snapshot.interval.ms,
 // repartition.purge.interval.ms, replication.factor and create.sources. Properties that the engine
 // controls, such as enable.auto.commit, are logged and ignored, so a shared ConfigMap works.
+// Output is at-least-once unless processing.guarantee is exactly_once_v2.
 func (b *Builder) Start(conf kafka.ConfigMap) (*App, error) {
 	plan, err := b.plan()
 	if err != nil {

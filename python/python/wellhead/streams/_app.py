@@ -58,7 +58,8 @@ class App:
     `config` and keywords: properties, with dots or underscores. They include `commit_interval_ms`
         (1000), `state_dir`, `snapshot_interval_ms`, `replication_factor`, `create_sources` (False),
         `schema_registry_url` (the embedded broker's) and client properties. Those that the engine
-        controls, such as `enable_auto_commit`, are ignored with a warning.
+        controls, such as `enable_auto_commit`, are ignored with a warning. Output is at-least-once
+        unless you set `processing_guarantee="exactly_once_v2"`.
 
     An invalid operator raises ValueError when it is added, and an invalid property in `start`.
     `with app:` starts and stops the application. Callbacks cannot call the app's methods, because
