@@ -8,3 +8,4 @@ mod groups;
 mod kafka_dir;
 mod shared_group;
 mod streams;
+mod transactions;

@@ -468,7 +468,8 @@ impl TransactionManager {
     /// Stops the producer after a definite rejection.
     fn fail_producer(&mut self, now_us: i64, e: &Error) {
         if self.fatal_error().is_none() {
-            let timeout_us = i64::from(self.cfg.timeout_ms) * 1000;
+            // The coordinator's clock has whole milliseconds.
+            let timeout_us = i64::from(self.cfg.timeout_ms - 1) * 1000;
             let expired = self.started_us.is_some_and(|at| now_us - at >= timeout_us);
             self.state = State::Fatal(errors::fatal(&self.cfg, e, expired));
         }
@@ -484,3 +485,8 @@ impl TransactionManager {
         }
     }
 }
+
+#[cfg(test)]
+mod model;
+#[cfg(test)]
+mod tests;

@@ -17,7 +17,7 @@ pub struct Session {
     pub catalog: Catalog,
     pub admin: Admin,
     pub producer: Producer,
-    _broker: Broker,
+    pub broker: Broker,
     _dir: tempfile::TempDir,
 }
 
@@ -42,7 +42,7 @@ impl Session {
             catalog: Catalog::new(),
             admin: Admin::new(client.iter().cloned()).expect("an admin"),
             producer: Producer::new(client.iter().cloned()).expect("a producer"),
-            _broker: broker,
+            broker,
             _dir: dir,
         }
     }

@@ -9,3 +9,4 @@ mod file_tables;
 mod nested;
 mod pushed_down;
 mod results;
+mod transactions;
