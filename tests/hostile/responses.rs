@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use wellhead_base::env::Rng;
 use wellhead_client::admin::{ConfigResource, NewTopic, OffsetSpec, ResourceType};
 use wellhead_client::{
-    Admin, Code, Consumer, Error, Event, Producer, ProducerRecord, TopicPartition,
+    Admin, Code, Consumer, Error, Event, GroupMetadata, Producer, ProducerRecord, TopicPartition,
 };
 
 /// Until a client works again; a busy machine is not a failure.
@@ -67,6 +67,22 @@ fn produce(proxy: &Proxy) -> Result<(), Error> {
         (Some(e), _) | (None, Some(e)) => Err(e),
         _ => Ok(()),
     }
+}
+
+/// Commits a record and an offset in both protocol versions, and inspects the result.
+fn transact(proxy: &Proxy) -> Result<(), Error> {
+    let (at, id, tp) = (proxy.address(), next("id"), TopicPartition::new("transactional", 0));
+    for version in ["1", "2"] {
+        let more = [("transactional.id", &*id), ("wellhead.transaction.version", version)];
+        Producer::new(pairs(&at, &more))?.transaction(PATIENCE, |p| {
+            p.send(&ProducerRecord::to(&tp.topic).partition(0))?;
+            p.send_offsets_to_transaction(&[tp.at(1)], &GroupMetadata::new("offsets"), PATIENCE)
+        })?;
+    }
+    let admin = Admin::new(pairs(&at, &[]))?;
+    let described = admin.describe_transactions(&[&id], CALL)?.remove(0).1?;
+    admin.list_transactions(&[], &[described.producer_id], None, CALL)?;
+    admin.describe_producers(&[tp], CALL)?.remove(0).1.map(drop)
 }
 
 /// A new group reads a record and commits.
@@ -225,9 +241,12 @@ fn lane(all: &Arc<Vec<Message>>, stop: &Arc<AtomicBool>) -> (Proxy, std::thread:
 fn cases(proxy: &Proxy, all: &[Message]) -> Vec<Case> {
     let mut out = Vec::new();
     let mut done = BTreeSet::<i16>::new();
-    for (what, run) in
-        [("produce", produce as ClientOperation), ("consume", consume), ("administer", administer)]
-    {
+    for (what, run) in [
+        ("produce", produce as ClientOperation),
+        ("consume", consume),
+        ("administer", administer),
+        ("transact", transact),
+    ] {
         let before = proxy.seen();
         run(proxy).unwrap_or_else(|e| panic!("{what} with an honest broker: {e}"));
         for (key, (version, body)) in proxy.seen() {
