@@ -146,7 +146,7 @@ impl Rig {
         for effect in effects {
             match effect {
                 Effect::Send { request, batches, .. } => {
-                    self.produces.push_back((request, batches))
+                    self.produces.push_back((request, batches));
                 }
                 Effect::Report { report, .. } => {
                     report.error.iter().for_each(|e| self.manager.on_record_failed(self.now_us, e));
