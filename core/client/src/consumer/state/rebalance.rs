@@ -240,7 +240,8 @@ impl ConsumerState {
         for p in partitions {
             if !self.assigned_since(p) {
                 let consumed = self.cursors.remove(p).is_some_and(|c| c.delivered > 0);
-                if consumed && self.delivered > self.fence.delivered {
+                let acknowledged = self.rebalance_events && !self.revoked.contains(p);
+                if consumed && !acknowledged && self.delivered > self.fence.delivered {
                     (self.fence.raised, self.fence.reported) = (true, false);
                 }
                 self.processing.remove(p);

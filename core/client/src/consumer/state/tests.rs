@@ -113,6 +113,28 @@ fn a_revoked_partition_stops_delivery_and_keeps_its_stored_offset() {
 }
 
 #[test]
+fn only_a_revocation_that_the_application_missed_fences_its_transaction() {
+    for (events, acknowledged) in [(false, false), (true, false), (true, true)] {
+        let mut s = ConsumerState { rebalance_events: events, ..Default::default() };
+        let cfg = cfg(&[]);
+        s.assign(&[tp().at(0)]);
+        s.fetched(&tp(), 0, answer(Code::NO_ERROR, 0, 3), &cfg, 0);
+        poll(&mut s, 3, &cfg);
+        s.begin_revocation(vec![tp()], false, 0, &cfg);
+        if acknowledged {
+            s.take_events();
+            s.unassign(&[tp()]);
+            s.acknowledge_rebalance();
+        }
+        assert_eq!(s.next_step(cfg.max_poll_interval_ms, &cfg), RevocationStep::Done);
+        s.clear_reported_fence();
+        assert_eq!([s.check_stale(false), s.check_stale(false)], [!acknowledged; 2]);
+        s.clear_reported_fence();
+        assert!(!s.check_stale(false));
+    }
+}
+
+#[test]
 fn a_paused_partition_delivers_nothing_and_resumes_at_its_position() {
     let (mut s, cfg) = (ConsumerState::default(), cfg(&[]));
     s.assign(&[tp().at(0)]);
