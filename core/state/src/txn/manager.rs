@@ -32,6 +32,8 @@ const RECORD_OVERHEAD_BYTES: usize = 32;
 /// `T` is the caller's handle for a pending request.
 pub struct TransactionManager<T> {
     pub effects: Effects<T>,
+    /// Whether another node can become the coordinator before this one learns of it.
+    pub in_cluster: bool,
     entries: BTreeMap<Arc<str>, Entry<T>>,
     timers: BTreeSet<(i64, Arc<str>)>,
     /// Records are numbered from 1. These are the last ones, up to `last_queued`.
@@ -94,6 +96,7 @@ impl<T> Default for TransactionManager<T> {
     fn default() -> Self {
         Self {
             effects: Effects { replies: Vec::new(), markers: Vec::new(), timed_out: Vec::new() },
+            in_cluster: false,
             entries: BTreeMap::new(),
             timers: BTreeSet::new(),
             queue: VecDeque::new(),
@@ -142,8 +145,13 @@ impl<T> TransactionManager<T> {
             return self.reply(id, token, Err(Code::COORDINATOR_NOT_AVAILABLE));
         }
         let Transition { next, reply } = match decide(self.get(id), &request, now.wall_ms) {
+            Ok(Transition { reply: Some(Reply::Enrolled(enrolled)), .. })
+                if enrolled.contains(&false) =>
+            {
+                return self.reject(id, token, Ok(Reply::Enrolled(enrolled)));
+            }
             Ok(transition) => transition,
-            Err(code) => return self.reply(id, token, Err(code)),
+            Err(code) => return self.reject(id, token, Err(code)),
         };
         if let Some(next) = next {
             self.update(now, id, next);
@@ -292,6 +300,20 @@ impl<T> TransactionManager<T> {
         self.schedule(id);
         if bugs::on(Bug::MarkerBeforeDecision) {
             self.send_markers(id);
+        }
+    }
+
+    /// A deposed coordinator has missed the producer's latest epochs and partitions, and its
+    /// rejection would be fatal to a healthy client. So a rejection waits for a rewrite of the id's
+    /// state, which only the real coordinator can commit.
+    fn reject(&mut self, id: &Arc<str>, token: T, rejection: Result<Reply, Code>) {
+        if !self.in_cluster {
+            self.reply(id, token, rejection);
+        } else if self.get(id).is_some_and(|metadata| metadata.state.is_prepared()) {
+            self.reply(id, token, Err(Code::CONCURRENT_TRANSACTIONS));
+        } else {
+            self.write(id);
+            self.deferred.insert(self.last_queued, vec![(token, rejection)]);
         }
     }
 

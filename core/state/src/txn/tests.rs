@@ -372,6 +372,26 @@ fn an_empty_abort_right_after_a_commit_bumps_the_epoch() {
     assert_eq!(Coordinator::idle(0).call(end(p(0), ABORT, V1)), INVALID_STATE);
 }
 
+#[test]
+fn a_deposed_coordinator_rejects_nobody() {
+    for (mut c, request, rejection) in [
+        (Coordinator::new(), add(p(0), 0), Err(Code::INVALID_PRODUCER_ID_MAPPING)),
+        (Coordinator::ongoing(0), add(p(5), 0), FENCED),
+        (Coordinator::ongoing(0), verify(p(0)), enrolled(&[true, false])),
+        (Coordinator::idle(0), end(p(0), COMMIT, V1), INVALID_STATE),
+    ] {
+        c.manager.in_cluster = true;
+        assert_eq!(c.call(request.clone()), rejection);
+        c.send(request);
+        c.fail_writes();
+        assert_eq!(c.replies(), [UNAVAILABLE]);
+    }
+    let mut c = Coordinator::ongoing(0);
+    c.manager.in_cluster = true;
+    c.call(end(p(0), COMMIT, V2)).unwrap();
+    assert_eq!(c.call(add(p(5), 0)), Err(Code::CONCURRENT_TRANSACTIONS));
+}
+
 /// KAFKA-9666.
 #[test]
 fn a_failed_write_is_repeated_without_using_up_epochs() {
@@ -436,6 +456,7 @@ proptest! {
     #[test]
     fn a_v2_transaction_has_one_outcome_on_all_its_partitions(
         epoch in prop_oneof![Just(0), Just(LAST - 2)],
+        in_cluster in any::<bool>(),
         steps in prop::collection::vec((0..16, 0..8usize), 0..200),
     ) {
         let (mut c, mut producers) = (Coordinator::idle(epoch), vec![p(epoch)]);
@@ -444,6 +465,7 @@ proptest! {
         for (step, n) in steps.into_iter().chain(settle) {
             let producer = producers[producers.len().saturating_sub(1 + n.saturating_sub(5))];
             let mut markers = Vec::new();
+            c.manager.in_cluster = in_cluster;
             match step {
                 0 => c.advance(TIMEOUT_MS),
                 1 | 2 => markers = c.write_markers(),

@@ -127,9 +127,13 @@ impl TransactionCoordinator {
         request: Request,
     ) -> impl Future<Output = CoordinatorResult<Reply>> + Send + 'static + use<> {
         let ((sender, receiver), key) = (oneshot::channel(), Arc::from(id));
+        let in_cluster = self.membership.is_member();
         let create = matches!(request, Request::Init { .. });
         let operation: Operation<TransactionMachine> = Box::new(move |shard| match shard {
-            Ok((machine, now)) => machine.transactions.handle(now, &key, sender, request),
+            Ok((machine, now)) => {
+                machine.transactions.in_cluster = in_cluster;
+                machine.transactions.handle(now, &key, sender, request);
+            }
             Err(code) => drop(sender.send(Err(code))),
         });
         if id.is_empty() {
