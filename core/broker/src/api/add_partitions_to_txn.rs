@@ -20,7 +20,6 @@ use wellhead_wire::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnRespo
 
 const PRODUCER_FENCED_FROM: i16 = 2;
 const BROKERS_FROM: i16 = 4;
-const TRANSACTION_ABORTABLE_FROM: i16 = 5;
 
 pub(super) fn handle(
     node: &Arc<Node>,
@@ -85,12 +84,8 @@ fn add(
             Ok(added) => added.await,
             Err(codes) => codes,
         };
-        let mut codes = codes.into_iter().map(|code| match code {
-            Code::TRANSACTION_ABORTABLE if version < TRANSACTION_ABORTABLE_FROM => {
-                Code::INVALID_TXN_STATE
-            }
-            code => fencing_code(code, version >= PRODUCER_FENCED_FROM),
-        });
+        let mut codes =
+            codes.into_iter().map(|code| fencing_code(code, version >= PRODUCER_FENCED_FROM));
         let result = |(partition_index, code): (i32, Code)| AddPartitionsToTxnPartitionResult {
             partition_index,
             partition_error_code: code.get(),

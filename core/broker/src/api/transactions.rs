@@ -5,6 +5,7 @@ use crate::node::Node;
 use std::collections::HashSet;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
+use wellhead_base::limits::CLIENT_REQUEST_ELEMENTS_MAX;
 use wellhead_net::ServiceReply;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::describe_transactions_response::TransactionState;
@@ -45,7 +46,12 @@ pub(super) fn describe(
     let is_node = node.is_cluster_peer(&context.peer);
     Ok(context.respond_later(async move {
         let (mut transaction_states, mut seen) = (Vec::new(), HashSet::new());
-        for id in request.transactional_ids.iter().filter(|id| seen.insert(*id)) {
+        let mut partitions = 0;
+        for id in &request.transactional_ids {
+            // Kafka answers every repetition, so a short request can get a huge response.
+            if !seen.insert(id) && partitions > CLIENT_REQUEST_ELEMENTS_MAX {
+                continue;
+            }
             let authorized =
                 if is_node { Ok(()) } else { authorizer.transactional_id(Operation::Describe, id) };
             let mut state = match authorized {
@@ -56,6 +62,7 @@ pub(super) fn describe(
                     ..TransactionState::default()
                 },
             };
+            partitions += state.topics.iter().map(|t| t.partitions.len()).sum::<usize>();
             state.topics.retain(|t| {
                 is_node || authorizer.permits(Operation::Describe, Kind::Topic, &t.topic)
             });

@@ -88,7 +88,7 @@ fn invalid_and_fenced_requests_get_the_errors_of_their_version() {
     );
     assert_eq!(add(&node, 3, txn, "__transaction_state", &[0]), [Code::TOPIC_AUTHORIZATION_FAILED]);
     txn.add_partition(&mut c);
-    assert_eq!(add(&node, 4, txn, "t", &[0, 1]), [Code::NONE, Code::INVALID_TXN_STATE]);
+    assert_eq!(add(&node, 4, txn, "t", &[0, 1]), [Code::NONE, Code::TRANSACTION_ABORTABLE]);
     assert_eq!(add(&node, 5, txn, "t", &[1, 0]), [Code::TRANSACTION_ABORTABLE, Code::NONE]);
 }
 
