@@ -525,6 +525,11 @@ impl Worker {
         match e {
             Event::Records(set) => self.feed(r, &set)?,
             Event::Assign(list) => {
+                // A restore that outlasts max.poll.interval.ms loses its partitions without a
+                // revocation. Their work must not be committed in the new generation.
+                if !r.assigned.is_empty() {
+                    self.release_tasks(r, true)?;
+                }
                 r.transaction.group = r.consumer.group_metadata();
                 self.assign(r, list.iter().map(TopicPartitionOffset::tp).collect())?;
             }

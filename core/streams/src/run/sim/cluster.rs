@@ -435,6 +435,11 @@ impl SimConsumer {
         at.asked = matches!(next, Next::Leave(_) | Next::Take(_));
         match next {
             Next::GoOn | Next::Wait => None,
+            // The member learns of its eviction only from its next assignment.
+            Next::Leave(true) if self.world.below(4) == 0 => {
+                (at.owns, at.asked) = (false, false);
+                None
+            }
             Next::Leave(lost) => Some(Event::Revoke {
                 partitions: at.positions.iter().map(|(tp, p)| tp.at(p.next)).collect(),
                 lost,
@@ -588,6 +593,9 @@ impl Consumer for SimConsumer {
     }
     fn commit(&self, offsets: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>> {
         self.world.inject_faults(self.id)?;
+        if !self.at.borrow().owns {
+            return Err(Code::UNKNOWN_MEMBER_ID.into());
+        }
         self.world.group.borrow_mut().commit(self.id, offsets)?;
         for o in offsets {
             (o.tp(), o.offset).hash(&mut *self.world.trace.borrow_mut());

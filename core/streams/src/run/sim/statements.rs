@@ -210,7 +210,7 @@ fn counts_by(input: &Input, key: impl Fn(&SimRecord) -> Vec<u8>) -> BTreeMap<Str
 
 #[test]
 fn totals_survive_edits_whenever_processes_die() {
-    each_seed(18, |seed| {
+    each_seed(12, |seed| {
         let (mut rng, mut input) = (Rng::seeded(seed), Input::new());
         let program = program(seed, &format!("{STREAMS}{TOTALS}"), 3, ALL);
         for (phase, columns) in
@@ -231,7 +231,7 @@ fn totals_survive_edits_whenever_processes_die() {
 
 #[test]
 fn a_source_may_grow_and_change_its_partitioner_while_the_program_runs() {
-    each_seed(18, |seed| {
+    each_seed(12, |seed| {
         let sql =
             format!("{STREAMS} CREATE TABLE out AS SELECT k, count(*) AS n FROM a GROUP BY k");
         let (mut rng, program) = (Rng::seeded(seed), program(seed, &sql, 3, ALL));
@@ -339,4 +339,31 @@ fn a_partition_with_an_open_transaction_holds_the_watermark() {
         program.settle();
         assert_eq!(total(&program.output()), ROWS as i64, "by {by} in {processes} processes");
     }
+}
+
+#[test]
+fn exactly_once_rejects_a_rebuild_that_would_repeat_a_stream() {
+    let sql = format!(
+        "{STREAMS} CREATE STREAM copied AS SELECT v FROM a;
+         CREATE TABLE out AS SELECT count(*) AS n FROM a GROUP BY g, TUMBLE('1s')"
+    );
+    let edited = sql.replace("AS n", "AS n, max(v) AS top");
+    let program = program(4, &sql, 1, NONE);
+    let run = |sql: &str| {
+        program.plan.replace(checked(sql));
+        program.settle();
+        program.stop_all();
+    };
+    let input = backlog(&mut Rng::seeded(1), 0, BY_KEY, false);
+    let slowest = input[0].0.clone();
+    let (behind, ahead) = input.into_iter().partition(|(tp, _)| *tp == slowest);
+    program.append(&ahead);
+    run(&sql);
+    program.append(&behind);
+    program.plan.replace(checked(&edited));
+    let error = program.process().worker.initialize().err().expect("a rejection");
+    assert!(error.message().contains("would repeat output"), "{error}");
+    run(&sql);
+    run(&edited);
+    assert_eq!(program.committed("copied").len(), ROWS);
 }

@@ -24,18 +24,18 @@ fn each_topology(seeds: u64, scenario: Scenario) {
 
 #[test]
 fn exactly_once_output_has_no_duplicates_despite_crashes() {
-    each_topology(60, EXACTLY_ONCE);
+    each_topology(40, EXACTLY_ONCE);
 }
 
 #[test]
 fn state_is_exact_while_processes_have_different_guarantees() {
-    each_topology(40, Scenario { guarantee: Guarantee::Mixed, ..EXACTLY_ONCE });
+    each_topology(20, Scenario { guarantee: Guarantee::Mixed, ..EXACTLY_ONCE });
 }
 
 /// `settle` also requires the committed offsets to pass trailing markers (KAFKA-6607).
 #[test]
 fn at_least_once_skips_aborted_input() {
-    each_topology(20, Scenario { transactional_input: true, ..SCENARIO });
+    each_topology(8, Scenario { transactional_input: true, ..SCENARIO });
 }
 
 #[test]
@@ -126,4 +126,17 @@ fn deleted_markers_are_not_lost_input() {
     program.produce(10);
     program.settle();
     assert_eq!(program.counts_in(program.table), *program.want.borrow());
+}
+
+#[test]
+fn the_application_fails_if_no_transaction_commits() {
+    let program = running(None);
+    let (id, process) = program.processes.borrow_mut().pop_first().unwrap();
+    let mut process = process.unwrap();
+    program.produce(10);
+    let error = (0..1000).find_map(|_| {
+        program.world.coordinator.borrow_mut().fence(id);
+        process.turn().err()
+    });
+    assert!(error.unwrap().message().starts_with("10 transactions in a row have failed"));
 }

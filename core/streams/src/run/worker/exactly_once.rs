@@ -46,7 +46,9 @@ impl Worker {
         // The coordinator does not fence a commit without a generation.
         match r.transaction.group.as_ref().filter(|group| group.generation_id >= 0) {
             Some(group) => r.writer.start_commit(&offsets, group)?,
-            None => r.writer.fail(Error::code(Code::UNKNOWN_MEMBER_ID))?,
+            None => r
+                .writer
+                .fail(Error::new(Code::UNKNOWN_MEMBER_ID, "the process has lost its partitions"))?,
         }
         if r.writer.failure().is_none() {
             r.transaction.in_flight =
