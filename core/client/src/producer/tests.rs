@@ -1,13 +1,15 @@
 //! The producer against a scripted broker over the in-process transport.
 
 use super::*;
-use crate::cluster::tests::{FakeBroker, answer};
+use crate::cluster::tests::{FakeBroker, answer, metadata};
 use bytes::Bytes;
 use std::collections::HashMap;
 use wellhead_record::{Batches, Codec};
+use wellhead_wire::messages::metadata_response::{MetadataResponseBroker, MetadataResponseTopic};
 use wellhead_wire::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use wellhead_wire::messages::{
-    InitProducerIdRequest, InitProducerIdResponse, ProduceRequest, ProduceResponse,
+    InitProducerIdRequest, InitProducerIdResponse, MetadataResponse, ProduceRequest,
+    ProduceResponse,
 };
 use wellhead_wire::{Reader, RequestHeader};
 
@@ -452,4 +454,45 @@ fn a_recreated_topic_with_fewer_partitions_may_grow_to_what_it_had() {
         }
     }
     p.purge(true, true);
+}
+
+/// Such a batch used to be retried until `message.timeout.ms`.
+#[test]
+fn a_batch_in_flight_when_its_topic_is_given_up_fails_too() {
+    let deleted = AtomicBool::new(false);
+    let handler = move |h: RequestHeader, body: Bytes| match h.api_key {
+        3 if deleted.load(Ordering::SeqCst) => {
+            let topic = MetadataResponseTopic {
+                name: Some("t".into()),
+                error_code: 3,
+                ..Default::default()
+            };
+            let broker = MetadataResponseBroker {
+                node_id: 1,
+                host: "outside".into(),
+                port: 9,
+                ..Default::default()
+            };
+            let (brokers, topics, cluster_id) = (vec![broker], vec![topic], Some("c".into()));
+            Some(answer(
+                &h,
+                &MetadataResponse { brokers, cluster_id, topics, ..Default::default() },
+            ))
+        }
+        3 => Some(metadata(&h, &body, 1)),
+        // The first Produce stays in flight until it times out. Later ones fail at once.
+        _ => deleted.swap(true, Ordering::SeqCst).then(|| answer(&h, &ProduceResponse::default())),
+    };
+    let broker = FakeBroker::of_several("deleted", Arc::new(handler));
+    let p = Producer::new([
+        ("bootstrap.servers", &*broker.address()),
+        ("enable.idempotence", "false"),
+        ("request.timeout.ms", "1"),
+        ("topic.metadata.refresh.interval.ms", "10"),
+        ("topic.metadata.propagation.max.ms", "0"),
+    ])
+    .unwrap();
+    p.send(&ProducerRecord::to("t")).unwrap();
+    let report = p.poll_reports(1, Duration::from_secs(20)).pop().expect("a report");
+    assert_eq!(report.error.unwrap().code, Code::UNKNOWN_TOPIC_OR_PART);
 }

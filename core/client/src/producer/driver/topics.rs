@@ -232,13 +232,13 @@ impl Driver {
                 Some(Error::new(code, format!("topic \"{name}\": {}", code.description())))
             }
         };
-        let (mut lost, mut given_up) = (Vec::new(), false);
+        let (mut lost, mut given_up) = (Vec::new(), None);
         let known = match &mut *tracked.topic.state.write() {
             TopicState::Unknown { waiting, since_us, dormant } => {
                 if let Some(e) = given_up_since(*since_us.get_or_insert(now)) {
                     (*since_us, *dormant) = (None, true);
-                    (given_up, tracked.known_missing) = (true, true);
                     lost.extend(waiting.drain(..).map(|w| (w, e.clone())));
+                    given_up = Some(e);
                 }
                 false
             }
@@ -246,21 +246,23 @@ impl Driver {
         };
         if known && let Some(e) = given_up_since(*tracked.gone_since_us.get_or_insert(now)) {
             tracked.gone_since_us = None;
-            (given_up, tracked.known_missing) = (true, true);
             tracked.topic.forget();
+            given_up = Some(e);
+        }
+        if let Some(e) = &given_up {
+            tracked.known_missing = true;
+            // Also for a topic that is already forgotten: batches may have been in flight then.
             let mut out = Vec::new();
             for acc in &tracked.accumulators {
-                self.sender.fail_partition(now, acc.index, &e, &mut out);
+                self.sender.fail_partition(now, acc.index, e, &mut out);
             }
             self.perform(now, out);
-        }
-        self.report_failed(name, lost, now);
-        if given_up {
             // The topic was marked dormant under its lock, so the next record restarts tracking.
             self.unknown.remove(name);
         } else {
             self.stale.insert(name.clone());
         }
+        self.report_failed(name, lost, now);
     }
 }
 
