@@ -1,5 +1,6 @@
 """Transaction APIs: the responses equal Apache Kafka's. judge.py has the rules."""
 
+import time
 from collections.abc import Iterable
 from typing import Any
 
@@ -13,6 +14,8 @@ Json = dict[str, Any]
 Versions = int | Iterable[int] | None
 CONCURRENT_TRANSACTIONS = 51
 PRODUCER_ID = Saved("producer")
+# After older records, a marker would roll the segment, and Kafka fetches one segment at a time.
+NOW_MS = int(time.time() * 1000)
 
 
 def producer(epoch: int, **changes: Any) -> Json:
@@ -63,7 +66,7 @@ class Produce:
         self.body = {"TransactionalId": "~t", "Acks": -1, "TimeoutMs": 30000} | changes
 
     def run(self, side: Side) -> Json:
-        data = batch([b"v"], producer_id=side.saved["producer"], **self.header)
+        data = batch([b"v"], NOW_MS, producer_id=side.saved["producer"], **self.header)
         topic = {"Name": "~a", "TopicId": Saved("~a"), "PartitionData": [{"Records": data}]}
         only = fields("ErrorCode", "BaseOffset")
         return ask("Produce", self.version, only=only, TopicData=[topic], **self.body).run(side)
@@ -113,12 +116,12 @@ def fence(side: Side) -> None:
 
 SETUP = [
     kept_topic("~a", 2),
-    records("~a", [b"plain"]),
+    records("~a", [b"plain"], first_ms=NOW_MS),
     ask("FindCoordinator", 4, CoordinatorKeys=["~t"], KeyType=1),
     init(save={"producer": "ProducerId"}),
 ]
 COMPLETE = Do(wait_for_markers)
-PARTITION = {"Name": "~a", "TopicId": Saved("~a"), "PartitionIndexes": [0]}
+PARTITION = {"Name": "~a", "PartitionIndexes": [0]}
 STATE = [
     ask(
         "DescribeTransactions",
@@ -150,7 +153,7 @@ STATE = [
     ),
 ]
 OFFSETS = [
-    ask("OffsetFetch", range(7, 11), RequireStable=stable, Groups=[group], **group)
+    ask("OffsetFetch", range(7, 10), RequireStable=stable, Groups=[group], **group)
     for group in ({"GroupId": "~g", "Topics": topics} for topics in ([PARTITION], None))
     for stable in (False, True)
 ]

@@ -147,10 +147,10 @@ def test_markers_and_aborted_records_are_not_consumer_lag(node: Server) -> None:
 def test_a_leader_aborts_a_hanging_transaction_once_all_coordinators_respond(
     tmp_path: Path,
 ) -> None:
-    cluster = Nodes(tmp_path, 3, ARGS)
+    state_log = ["num.partitions=3", "replication.factor=1", "min.isr=1"]
+    cluster = Nodes(tmp_path, 3, ARGS + [f"-ctransaction.state.log.{s}" for s in state_log])
     try:
         cluster.together()
-        cluster.run("topic", "create", "__transaction_state", "-p", 3, "--replication-factor", 1)
         cluster.run("topic", "create", "t", "-p", 1, "-c", "retention.ms=-1")
         ((leader_id, _),) = cluster.each_partition("t", lambda leader, _: leader > 0)
         leader, other = cluster.all[leader_id - 1], cluster.all[leader_id % 3]
