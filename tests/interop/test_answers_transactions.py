@@ -196,9 +196,12 @@ CASES = {
         end(5, False, 1),
         COMPLETE,
         end(5, False, 1),
-        end(5, True, 1),
         *STATE,
     ],
+    "a commit after an abort": (
+        [Produce(12), Do(end(5, False).run), COMPLETE, end(5, True)],
+        {"EndTxn v5.ErrorCode": "PRODUCER_FENCED, as the abort may be a timeout (KAFKA-20785)"},
+    ),
     "an empty transaction": [
         end(None, True),
         end(range(5), False),

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from confluent_kafka import KafkaException, Producer
 from conftest import WELLHEAD, Server, until
-from judge import batch, codes
+from judge import batch, codes, find
 from nodes import Nodes
 from protocol import Connection
 
@@ -126,11 +126,37 @@ def test_commands_end_at_the_last_stable_offset(node: Server) -> None:
     everything = run(node, "consume t -e -X isolation.level=read_uncommitted")
     assert everything.split() == ["committed", "aborted", "open", "plain"]
     run(node, f"doctor --data {node.data}")
+    assert query(node, "bench consume --topic t --records 3")["records"] == 1
     producer.commit_transaction(30)
     wait_until_stable(node)
     assert run(node, "consume t -c 1 -G g") == "open\n"
     assert run(node, "consume t -e -G g") == "plain\n"
     assert query(node, "group describe g")["offsets"][0]["lag"] == 0
+
+
+def test_a_resumed_load_sees_its_rows_behind_an_open_transaction(
+    node: Server, tmp_path: Path
+) -> None:
+    def values() -> list[str]:
+        return run(node, "consume t -e -X isolation.level=read_uncommitted").split()
+
+    file = tmp_path / "rows.csv"
+    file.write_text("n\n1\n")
+    run(node, f"load {file} --topic t")
+    hang(node)
+    # As if a load of the longer file had been killed after its first new row.
+    connection = Connection(node.address)
+    for group in (row["group"] for row in query(node, "group list")):
+        fetched = connection.ask("OffsetFetch", 7, {"GroupId": group, "Topics": None})
+        incomplete = find(fetched, "Metadata").replace(" all ", " rows ")
+        partition = {"CommittedOffset": 1, "CommittedMetadata": incomplete}
+        body = {"GroupId": group, "Topics": [{"Name": "t", "Partitions": [partition]}]}
+        assert codes(connection.ask("OffsetCommit", 8, body)) == {0}
+    connection.close()
+    file.write_text("n\n1\n2\n3\n")
+    run(node, "produce t", stdin='{"n":2}\n')
+    run(node, f"load {file} --topic t")
+    assert values() == ['{"n":1}', "hanging", '{"n":2}', '{"n":3}']
 
 
 def test_markers_and_aborted_records_are_not_consumer_lag(node: Server) -> None:

@@ -48,3 +48,27 @@ fn admit_client(node: &Node, context: &RequestContext) -> Result<(), Code> {
         Err(Code::UNSUPPORTED_VERSION)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use wellhead_net::{Endpoint, Peer};
+    use wellhead_wire::headers::encode_request;
+
+    #[test]
+    fn a_nodes_newer_connection_fences_its_older_ones() {
+        let dir = tempfile::tempdir().unwrap();
+        let broker = crate::Broker::open(dir.path(), &[]).unwrap();
+        let frame = encode_request(&WriteTxnMarkersRequest::default(), 1, 1, None).unwrap();
+        let is_closed = |(sender, connection)| {
+            let endpoint = || Endpoint::Embedded("test".into());
+            let peer = Arc::new(Peer::new(connection, endpoint(), endpoint(), 0));
+            peer.node.set(sender).unwrap();
+            let reply = crate::api::dispatch(broker.node(), &peer, frame[..].into());
+            matches!(reply, ServiceReply::Close(_))
+        };
+        let requests = [(2, 5), (2, 7), (3, 6), (2, 5), (2, 7)];
+        assert_eq!(requests.map(is_closed), [false, false, false, true, false]);
+        broker.close().unwrap();
+    }
+}

@@ -85,7 +85,7 @@ fn describe_key(key: &[u8]) -> String {
 mod tests {
     use super::*;
     use crate::coordinator::group::machine::GroupMachine;
-    use crate::coordinator::runtime::{RuntimeConfig, Shard, ShardEnv};
+    use crate::coordinator::runtime::{LogEntry, RuntimeConfig, Shard, ShardEnv, StateMachine};
     use crate::partition::Partition;
     use std::path::Path;
     use std::sync::Arc;
@@ -95,7 +95,8 @@ mod tests {
         AppendInfo, AppendOrigin, CommitMode, LogConfig, LogDir, LogDirOptions, PartitionLog,
         real_disk,
     };
-    use wellhead_record::{BatchBuilder, BuilderOptions, HEADER_LEN, NO_HEADERS};
+    use wellhead_record::{BatchBuilder, BatchRef, BuilderOptions, HEADER_LEN, NO_HEADERS};
+    use wellhead_state::group::Now;
 
     fn text(s: &str) -> Vec<u8> {
         [&(s.len() as i16).to_be_bytes()[..], s.as_bytes()].concat()
@@ -176,6 +177,29 @@ mod tests {
             [Some(57), Some(55), Some(59)],
             "the commit before stands"
         );
+    }
+
+    #[test]
+    fn a_lost_marker_does_not_let_the_next_one_commit_its_offsets() {
+        let (now, producer_id) = (Now { mono_ms: 0, wall_ms: 0 }, 7);
+        for (lost, expected) in [(false, Some(5)), (true, None)] {
+            let mut machine = GroupMachine::new(&Arc::default(), 0, 1);
+            let (bytes, mut scratch) = (commit("g", 5), Vec::new());
+            let batch = BatchRef::parse(&bytes).unwrap();
+            let record = batch.records(&mut scratch, 1024).unwrap().next().unwrap().unwrap();
+            machine.replay(now, LogEntry::Transactional { producer_id, record }).unwrap();
+            if lost {
+                machine
+                    .replay(now, LogEntry::Unreadable { offset: 1, records: 1, reason: "" })
+                    .unwrap();
+            }
+            assert_eq!(machine.groups.is_unstable("g", "t", 0), !lost);
+            machine.replay(now, LogEntry::Marker { producer_id, commit: true }).unwrap();
+            assert_eq!(
+                machine.groups.fetch("g", "t", TopicId::ZERO, 0).map(|c| c.offset),
+                expected
+            );
+        }
     }
 
     #[test]
