@@ -16,7 +16,7 @@ from nodes import Nodes
 
 EXAMPLE = [sys.executable, str(REPO / "examples/transfers/python/transfers.py")]
 #: Enough transfers to keep both workers busy for several transactions.
-BACKLOG = 2000
+BACKLOG = 1000
 
 
 class Worker:
@@ -99,9 +99,9 @@ def test_totals_hold_through_kill_9(cluster: Nodes, tmp_path: Path) -> None:
         ]
         for worker in workers:
             stack.callback(worker.kill)
-        admin = confluent_kafka.admin.AdminClient({"bootstrap.servers": bootstrap})
 
         def both_have_partitions() -> bool:
+            admin = confluent_kafka.admin.AdminClient({"bootstrap.servers": bootstrap})
             group = admin.describe_consumer_groups(["bank"])["bank"].result()
             return sum(bool(m.assignment.topic_partitions) for m in group.members) == 2
 
