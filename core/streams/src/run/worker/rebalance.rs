@@ -101,6 +101,10 @@ impl Worker {
         r.metrics.restored_snapshot = restored.from_snapshot;
         r.metrics.restored_changelog = restored.from_changelog;
         self.resume(r, &committed)?;
+        if r.needs_restart {
+            r.assigned.clear();
+            return Ok(());
+        }
         r.last_commit = committed;
         self.choose_repartition_mode(r)?;
         self.status.set(State::Running);
@@ -142,6 +146,16 @@ impl Worker {
                     self.report_rewind(tp, o.offset, extent.start)?;
                     r.positions.insert(tp.clone(), extent.start);
                     r.dirty = true;
+                }
+                // The group evicted this member during its restore, and the next owner has purged
+                // these rows. Skipping them would produce wrong output.
+                Some(o)
+                    if o.offset < extent.start
+                        && r.repartition_topics.contains(&*tp.topic)
+                        && r.consumer.committed(&[o.tp()])?.iter().any(|c| c.offset > o.offset) =>
+                {
+                    r.needs_restart = true;
+                    return Ok(());
                 }
                 Some(o) => {
                     let checkpoint = checkpoint(o);
