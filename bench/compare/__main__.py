@@ -13,9 +13,11 @@ import package
 import secure
 import sql
 import streams
+import transactions
 
 PARTS = {
-    part.__name__: part for part in (broker, secure, cluster, clients, package, streams, sql)
+    part.__name__: part
+    for part in (broker, secure, cluster, transactions, clients, package, streams, sql)
 }
 
 

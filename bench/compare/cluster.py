@@ -32,6 +32,7 @@ class Three:
         if side == KAFKA:
             voters = {i: free_port() for i in (1, 2, 3)}
             three = {"offsets.topic.replication.factor": "3", "transaction.state.log.replication.factor": "3"}
+            three["transaction.state.log.min.isr"] = "2"
             self.nodes = [Kafka(i, voters, **three) for i in voters]
         else:
             self.nodes = [Wellhead()]

@@ -137,6 +137,13 @@ def go_program(name):
     return to
 
 
+def librdkafka_library() -> Path:
+    """The prebuilt static librdkafka of confluent-kafka-go. Its header is in the same folder."""
+    run(["go", "mod", "download"], cwd=HERE / "go")
+    module = Path(run(["go", "list", "-m", "-f", "{{.Dir}}", "github.com/confluentinc/confluent-kafka-go/v2"], cwd=HERE / "go").strip())
+    return module / "kafka" / "librdkafka_vendor" / ("librdkafka_glibc_linux_arm64.a" if platform.machine() == "aarch64" else "librdkafka_glibc_linux_amd64.a")
+
+
 def librdkafka_performance():
     """librdkafka's own performance tool: its source is in the crate that rdkafka of the interop tests brings, the library in the Go module
     of confluent-kafka-go. None where a toolchain for it is missing."""
@@ -147,9 +154,7 @@ def librdkafka_performance():
         return to
     packages = json.loads(run(["cargo", "metadata", "--locked", "--format-version", "1", "--manifest-path", REPO / "tests" / "interop" / "rust" / "Cargo.toml"]))["packages"]
     source = Path(next(p["manifest_path"] for p in packages if p["name"] == "rdkafka-sys")).parent / "librdkafka"
-    run(["go", "mod", "download"], cwd=HERE / "go")
-    module = Path(run(["go", "list", "-m", "-f", "{{.Dir}}", "github.com/confluentinc/confluent-kafka-go/v2"], cwd=HERE / "go").strip())
-    library = module / "kafka" / "librdkafka_vendor" / ("librdkafka_glibc_linux_arm64.a" if platform.machine() == "aarch64" else "librdkafka_glibc_linux_amd64.a")
+    library = librdkafka_library()
     # What its configure would find out, as far as this program's headers ask.
     settings = BUILD / "rdkafka" / "config.h"
     (settings.parent / "include").mkdir(parents=True, exist_ok=True)
