@@ -287,7 +287,6 @@ def test_tools_for_what_is_not_served_say_so(tool, command):
 
 
 def test_tools_for_what_is_switched_off_answer_as_at_kafka(tool):
-    assert tool("TransactionsCommand", "list").out.split() == ["TransactionalId", "Coordinator", "ProducerId", "TransactionState"]
     assert tool("kafka.admin.ConfigCommand", "--describe", "--entity-type", "users").out.strip() == ""
     acls = tool("AclCommand", "--list", code=1)
     assert "SecurityDisabledException" in acls.out + acls.err, acls

@@ -96,6 +96,7 @@ type session struct {
 	client  client
 	members map[int]member
 	next    int
+	txn     transactor
 }
 
 func (s *session) run(r request) (any, error) {
@@ -103,6 +104,12 @@ func (s *session) run(r request) (any, error) {
 	switch r.Do {
 	case "write":
 		return nil, c.write(r.Topic, r.Codec, r.MaxBytes, r.Records)
+	case "init_transactions":
+		var err error
+		s.txn, err = c.(transactional).transactor(r.Name)
+		return nil, err
+	case "transaction":
+		return nil, s.txn(r)
 	case "join":
 		m, err := c.join(r.Group, r.Topic, r.Reset)
 		if err != nil {

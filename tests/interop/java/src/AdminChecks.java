@@ -68,7 +68,7 @@ class AdminChecks {
         all.put("users and quotas", AdminChecks::users);
     }
 
-    /** Without an authorizer, logins and transactions: each tool of an administrator asks for these at its start. */
+    /** Without an authorizer, users and transactional ids: each tool of an administrator asks for these at its start. */
     private static void switchedOff(Checks c) throws Exception {
         Checks.fails(SecurityDisabledException.class, () -> Checks.get(c.admin.describeAcls(AclBindingFilter.ANY).values()));
         Checks.fails(UnsupportedByAuthenticationException.class, () -> Checks.get(c.admin.createDelegationToken().delegationToken()));

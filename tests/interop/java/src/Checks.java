@@ -67,7 +67,11 @@ public class Checks {
         if (body == null) {
             throw new IllegalArgumentException("no check \"" + args[1] + "\"; there are " + ALL.keySet());
         }
-        Checks c = new Checks(args[0], args[1]);
+        run(args[0], args[1], body);
+    }
+
+    static void run(String bootstrap, String check, Body body) throws Exception {
+        Checks c = new Checks(bootstrap, check);
         try {
             body.run(c);
         } finally {

@@ -5,8 +5,6 @@ import java.util.Set;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
-import org.apache.kafka.clients.producer.KafkaProducer;
-import org.apache.kafka.common.errors.TransactionalIdAuthorizationException;
 import org.apache.kafka.common.errors.UnsupportedVersionException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
@@ -18,11 +16,6 @@ class RefusalChecks {
     static final String PREFIX = "not served: ";
 
     static void into(Map<String, Checks.Body> all) {
-        refuse(all, "transactions", TransactionalIdAuthorizationException.class, c -> {
-            KafkaProducer<byte[], byte[]> p = c.producer("transactional.id", c.name);
-            p.initTransactions();
-            return "a transactional producer";
-        });
         refuse(all, "groups of the consumer protocol", UnsupportedVersionException.class, c -> {
             // The properties that only classic groups have are left out.
             KafkaConsumer<byte[], byte[]> r = c.keep(new KafkaConsumer<>(Map.of("bootstrap.servers", c.bootstrap, "group.protocol", "consumer", "group.id", c.name),

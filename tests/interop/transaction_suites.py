@@ -1,0 +1,219 @@
+"""Other projects' transaction tests, with their own libraries, against Wellhead.
+
+Each suite runs against one node, and against three while leaders and coordinators move. They
+take too long for CI, so pytest collects this file only by name:
+
+    make interop ONLY=transaction_suites.py
+
+The sources come from package registries into build/suites, and are not kept in the repository.
+Each suite is given its cluster's address, and the default addresses in its copy are removed.
+docs/internals/interop.md lists the requirements and the other changes.
+"""
+
+import fcntl
+import hashlib
+import inspect
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import warnings
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from pathlib import Path
+
+import confluent_kafka
+import jvm
+import pytest
+from conftest import REPO, need, skip
+from leaders import Cluster
+
+HERE = Path(__file__).resolve().parent
+BUILD = REPO / "build" / "suites"
+# Seconds between leader moves, and the broker properties of each suite's own test cluster.
+CONDITIONS = {
+    "test_librdkafka": (1, ["num.partitions=4"]),
+    "test_franz_go": (3, []),
+    "test_confluent_kafka_go": (0.3, []),
+    "test_confluent_kafka_python": (0.3, []),
+    "test_kafka_streams": (3, [f"transaction.max.timeout.ms={2**31 - 1}"]),
+}
+
+
+def run(*command: object, cwd: Path, **env: object) -> str:
+    """Returns the output of a successful command. It is also in `cwd`, as output.log."""
+    log = cwd / "output.log"
+    environment = os.environ | {name: str(value) for name, value in env.items()}
+    with open(log, "w") as out:
+        args = list(map(str, command))
+        code = subprocess.call(args, cwd=cwd, env=environment, stdout=out, stderr=out, timeout=3000)
+    output = log.read_text(errors="replace")
+    if code:
+        pytest.fail(f"{command[0]} exited with {code}; see {log}\n{output[-3000:]}", pytrace=False)
+    return output
+
+
+def built(build: Callable[[Path], None]) -> Path:
+    """The folder that `build` fills. It is reused until the function changes."""
+    folder = BUILD / build.__name__
+    stamp = folder / hashlib.sha256(inspect.getsource(build).encode()).hexdigest()
+    BUILD.mkdir(parents=True, exist_ok=True)
+    with open(BUILD / f"{folder.name}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not stamp.exists():
+            shutil.rmtree(folder, ignore_errors=True)
+            folder.mkdir()
+            build(folder)
+            stamp.touch()
+    return folder
+
+
+def patch(file: Path, pattern: str, replacement: str) -> None:
+    text, count = re.subn(pattern, replacement, file.read_text())
+    assert count, f"{file} no longer has {pattern}"
+    file.write_text(text)
+
+
+@pytest.fixture(params=[1, 3], ids=["one_node", "three_nodes"])
+def cluster(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Cluster]:
+    interval_s, properties = CONDITIONS[request.node.originalname]
+    with closing(Cluster(tmp_path, request.param, *properties)) as started:
+        with started.moving_leaders(interval_s) as moves:
+            yield started
+    print(f" coordinator moves: {moves['__transaction_state']}")
+    if started.size > 1 and not moves["__transaction_state"]:
+        warnings.warn("the test ended before a transaction coordinator moved", stacklevel=1)
+
+
+def librdkafka(folder: Path) -> None:
+    """The tests in the crate rdkafka-sys, linked with the library of confluent-kafka's wheel."""
+    manifest = HERE / "rust" / "Cargo.toml"
+    query = ["metadata", "-q", "--locked", "--format-version=1", "--manifest-path", manifest]
+    packages = json.loads(run(need("cargo"), *query, cwd=folder))["packages"]
+    crate = next(Path(p["manifest_path"]).parent for p in packages if p["name"] == "rdkafka-sys")
+    shutil.copytree(crate / "librdkafka", folder, dirs_exist_ok=True)
+    run("./configure", "--no-download", "--disable-ssl", "--disable-curl", cwd=folder)
+    if "WITH_RAPIDJSON 1" not in (folder / "config.h").read_text():
+        skip("librdkafka's tests need RapidJSON (rapidjson-dev)")
+    tests = folder / "tests"
+    # Tests that are not compiled stay unresolved, and topics get a replica on each node.
+    patch(tests / "test.c", r"extern int main_##NAME", r"__attribute__((weak)) \g<0>")
+    patch(tests / "test.c", r"(NewTopic_new\(topicname, partition_cnt,) \w+", r"\1 -1")
+    patterns = "0061-* 0098-* 0103-* 0129-* 0137-* test.c testcpp.cpp rusage.c sockem*.c"
+    patterns += " ../src/tinycthread*.c ../src/rdlist.c ../src-cpp/*.cpp"
+    sources = [file for pattern in patterns.split() for file in tests.glob(pattern)]
+    wheel = Path(confluent_kafka.__file__).parents[1] / "confluent_kafka.libs"
+    libraries = [*wheel.glob("librdkafka*"), f"-Wl,-rpath,{wheel}", "-lstdc++", "-lm", "-lpthread"]
+    flags = ["-w", "-I../src", "-I../src-cpp", "-o", folder / "runner"]
+    run(need("gcc"), *flags, *sources, *libraries, cwd=tests)
+    producer = tests / "java" / "TransactionProducerCli.java"
+    run(need("javac"), "-proc:none", "-cp", f"{jvm.jars()}/*", "-d", folder, producer, cwd=folder)
+
+
+@pytest.mark.parametrize("number", ["0061", "0098", "0103", "0129", "0137"])
+def test_librdkafka(cluster: Cluster, tmp_path: Path, number: str) -> None:
+    folder, config = built(librdkafka), tmp_path / "test.conf"
+    config.write_text(f"bootstrap.servers={cluster.address}\ntest.timeout.multiplier=5\n")
+    # 0098 starts Java's producer by this script.
+    launcher = tmp_path / "java" / "run-class.sh"
+    launcher.parent.mkdir()
+    java = ["java", *jvm.FAST, *jvm.LOGGING, "-cp", f"{folder}:{jvm.jars()}/*"]
+    launcher.write_text(f'#!/bin/sh\nexec {shlex.join(java)} "$@"\n')
+    launcher.chmod(0o755)
+    env = {"RDKAFKA_TEST_CONF": config, "TESTS": number, "KAFKA_PATH": tmp_path, "CI": 1}
+    if number == "0137":
+        env["SUBTESTS"] = "control_msgs"  # Its other parts have no transactions.
+    output = run(folder / "runner", "-L", "-V", "4.3.1", cwd=tmp_path, **env)
+    assert re.search(rf"{number}_\w+ +\| +PASSED", output), output[-3000:]
+
+
+def copy_go_module(module: str, folder: Path) -> None:
+    source = json.loads(run(need("go"), "mod", "download", "-json", module, cwd=folder))["Dir"]
+    run("cp", "-r", "--no-preserve=mode", f"{source}/.", folder, cwd=folder)
+
+
+def run_go_test(folder: Path, test: str, cwd: Path, **env: object) -> None:
+    output = run(folder / "runner", "-test.v", "-test.run", f"^{test}$", cwd=cwd, **env)
+    assert f"--- PASS: {test} " in output, output[-3000:]
+    assert all("848" in skipped for skipped in re.findall(r"--- SKIP: (\S+)", output))
+
+
+def franz_go(folder: Path) -> None:
+    copy_go_module("github.com/twmb/franz-go@v1.22.3", folder)
+    helpers = folder / "pkg" / "kgo" / "helpers_test.go"
+    patch(helpers, r'seeds = "127.0.0.1:9092"', 'panic("KGO_SEEDS is not set")')
+    run("go", "test", "-c", "-vet=off", "-gcflags=-N -l", "-o", "runner", "./pkg/kgo", cwd=folder)
+
+
+def test_franz_go(cluster: Cluster, tmp_path: Path) -> None:
+    env = {"KGO_SEEDS": cluster.address, "KGO_TEST_RF": cluster.size}
+    run_go_test(built(franz_go), "TestTxnEtl", tmp_path, **env)
+
+
+def confluent_kafka_go(folder: Path) -> None:
+    copy_go_module("github.com/confluentinc/confluent-kafka-go/v2@v2.14.1", folder)
+    for file in (folder / "kafka").glob("*_test.go"):
+        if file.name not in ("txn_integration_test.go", "testhelpers_test.go"):
+            file.unlink()  # They import Docker's libraries.
+    patch(folder / "kafka" / "testhelpers_test.go", r'"localhost:909\d"', '""')
+    # With a negative timeout, Flush does not wait at all.
+    patch(folder / "kafka" / "txn_integration_test.go", r"Flush\(-1\)", "Flush(60000)")
+    run("go", "test", "-c", "-vet=off", "-o", "runner", "./kafka", cwd=folder, CGO_CFLAGS="-O0")
+
+
+@pytest.mark.parametrize("test", ["TestTransactionalProducer", "TestTransactionalSendOffsets"])
+def test_confluent_kafka_go(cluster: Cluster, tmp_path: Path, test: str) -> None:
+    (tmp_path / "testconf.json").write_text(json.dumps({"Brokers": cluster.address}))
+    run_go_test(built(confluent_kafka_go), test, tmp_path)
+
+
+def test_confluent_kafka_python(cluster: Cluster, tmp_path: Path) -> None:
+    checkout = os.environ.get("CONFLUENT_KAFKA_PYTHON", "")
+    if not checkout:
+        skip("CONFLUENT_KAFKA_PYTHON does not name a checkout; the PyPI packages have no tests")
+    shutil.copytree(Path(checkout) / "tests", tmp_path / "tests")
+    # These tests need neither the cluster launcher nor the schema registry's packages.
+    unused = r"from (trivup|\S+schema_registry).*"
+    patch(tmp_path / "tests/integration/cluster_fixture.py", unused, "")
+    command = [sys.executable, "-m", "pytest", "tests/integration/producer/test_transactions.py"]
+    output = run(*command, cwd=tmp_path, BROKERS=cluster.address)
+    assert re.search(r"= \d+ passed", output) and "skipped" not in output, output[-3000:]
+
+
+def kafka_streams(folder: Path) -> None:
+    modules = ["streams-integration-tests", "streams", "clients", "server-common"]
+    artifacts = [f"org.apache.kafka:kafka-{module}:4.3.1:jar:test" for module in modules]
+    artifacts += ["org.junit.platform:junit-platform-console-standalone:1.13.1"]
+    artifacts += ["org.hamcrest:hamcrest:3.0", "org.mockito:mockito-core:5.20.0"]
+    copy = ["-B", "-f", jvm.HERE / "pom.xml", "dependency:copy", f"-DoutputDirectory={folder}"]
+    for artifact in artifacts:
+        run(need("mvn"), *copy, f"-Dartifact={artifact}", cwd=folder)
+
+
+@pytest.mark.parametrize(
+    "test",
+    [
+        "EosIntegrationTest",
+        "EOSUncleanShutdownIntegrationTest",
+        "GlobalKTableEOSIntegrationTest",
+        "StandbyTaskEOSIntegrationTest",
+        "StandbyTaskEOSMultiRebalanceIntegrationTest",
+    ],
+)
+def test_kafka_streams(cluster: Cluster, tmp_path: Path, test: str) -> None:
+    classes = tmp_path / "classes"
+    services = classes / "META-INF" / "services"
+    services.mkdir(parents=True)
+    (services / "org.junit.jupiter.api.extension.Extension").write_text("ClassicGroupsOnly")
+    path = ["-cp", f"{classes}:{jvm.jars()}/*:{built(kafka_streams)}/*"]
+    sources = (jvm.HERE / "streams").glob("*.java")
+    run(need("javac"), "-proc:none", *path, "-d", classes, *sources, cwd=tmp_path)
+    java = ["java", "-Xmx1g", f"-Djava.io.tmpdir={tmp_path}", *jvm.FAST, *jvm.LOGGING, *path]
+    junit = ["org.junit.platform.console.ConsoleLauncher", "execute", "--fail-if-no-tests"]
+    junit += ["--config=junit.jupiter.extensions.autodetection.enabled=true", "--details=testfeed"]
+    junit += [f"--select-class=org.apache.kafka.streams.integration.{test}"]
+    output = run(*java, *junit, cwd=tmp_path, BROKERS=cluster.address)
+    assert re.search(r" [1-9]\d* tests successful", output), output[-3000:]
