@@ -59,31 +59,34 @@ pub(super) type OffsetChange = (Arc<str>, i32, Option<OffsetAndMetadata>);
 pub(super) struct OffsetStore {
     /// No inner map is empty.
     committed: BTreeMap<Arc<str>, BTreeMap<i32, OffsetAndMetadata>>,
-    /// In log order. No list is empty.
-    pending: BTreeMap<(Arc<str>, i32), Vec<PendingCommit>>,
+    /// No entry is empty.
+    pending: BTreeMap<(Arc<str>, i32), PendingCommits>,
 }
 
-#[derive(Debug)]
-struct PendingCommit {
-    producer_id: Option<i64>,
-    state: PendingState,
+/// The commits of one partition that have not taken effect.
+#[derive(Debug, Default)]
+struct PendingCommits {
+    plain_in_flight: u32,
+    transactional_in_flight: u32,
+    /// Each producer's durable offset, in log order. None once a later record is committed.
+    awaiting_marker: Vec<(i64, Option<OffsetAndMetadata>)>,
 }
 
-#[derive(Debug, PartialEq)]
-enum PendingState {
-    Appending,
-    AwaitingMarker(OffsetAndMetadata),
-    /// Also awaits its marker, but a later record is committed already.
-    Superseded,
-}
-
-impl PendingCommit {
-    fn is_appending(&self) -> bool {
-        self.state == PendingState::Appending
+impl PendingCommits {
+    fn in_flight(&mut self, producer_id: Option<i64>) -> &mut u32 {
+        if producer_id.is_some() {
+            &mut self.transactional_in_flight
+        } else {
+            &mut self.plain_in_flight
+        }
     }
 
-    fn awaits_marker_of(&self, producer_id: i64) -> bool {
-        self.producer_id == Some(producer_id) && !self.is_appending()
+    fn has_transactions(&self) -> bool {
+        self.transactional_in_flight > 0 || !self.awaiting_marker.is_empty()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.plain_in_flight == 0 && !self.has_transactions()
     }
 }
 
@@ -127,7 +130,7 @@ impl OffsetStore {
     /// Whether an open transaction has an offset for the partition.
     pub(super) fn is_unstable(&self, topic: &str, partition: i32) -> bool {
         let commits = self.pending.get(&(topic.into(), partition));
-        commits.is_some_and(|commits| commits.iter().any(|c| c.producer_id.is_some()))
+        commits.is_some_and(PendingCommits::has_transactions)
             && !bugs::on(Bug::PendingOffsetsServed)
     }
 
@@ -137,8 +140,7 @@ impl OffsetStore {
         partition: i32,
         producer_id: Option<i64>,
     ) {
-        let commit = PendingCommit { producer_id, state: PendingState::Appending };
-        self.pending.entry((topic, partition)).or_default().push(commit);
+        *self.pending.entry((topic, partition)).or_default().in_flight(producer_id) += 1;
     }
 
     /// Completes an append, and applies its changes if it is `durable`.
@@ -151,9 +153,9 @@ impl OffsetStore {
         for (topic, partition, value) in changes {
             if value.is_some() {
                 self.update_pending(&topic, partition, |commits| {
-                    let oldest = commits.iter().position(PendingCommit::is_appending);
-                    let completed = oldest.map(|i| commits.remove(i).producer_id);
-                    debug_assert_eq!(completed, Some(producer_id), "{topic}-{partition}");
+                    let count = commits.in_flight(producer_id);
+                    debug_assert!(*count > 0, "no commit of {topic}-{partition} is in flight");
+                    *count = count.saturating_sub(1);
                 });
             }
             if durable {
@@ -171,18 +173,16 @@ impl OffsetStore {
         match (value, producer_id) {
             (Some(value), Some(id)) if !bugs::on(Bug::PendingOffsetsServed) => {
                 self.update_pending(&topic, partition, |commits| {
-                    commits.retain(|c| !c.awaits_marker_of(id));
-                    let at = commits.partition_point(|c| !c.is_appending());
-                    let state = PendingState::AwaitingMarker(value);
-                    commits.insert(at, PendingCommit { producer_id, state });
+                    commits.awaiting_marker.retain(|(other, _)| *other != id);
+                    commits.awaiting_marker.push((id, Some(value)));
                 });
             }
             (Some(value), _) => {
-                self.update_pending(&topic, partition, |commits| supersede(commits));
+                self.update_pending(&topic, partition, |c| supersede(&mut c.awaiting_marker));
                 self.committed.entry(topic).or_default().insert(partition, value);
             }
             (None, _) => {
-                self.update_pending(&topic, partition, |c| c.retain(PendingCommit::is_appending));
+                self.update_pending(&topic, partition, |c| c.awaiting_marker.clear());
                 if let Some(partitions) = self.committed.get_mut(&topic) {
                     partitions.remove(&partition);
                     if partitions.is_empty() {
@@ -196,11 +196,12 @@ impl OffsetStore {
     /// Applies a durable marker.
     pub(super) fn end_transaction(&mut self, producer_id: i64, commit: bool) {
         self.pending.retain(|(topic, partition), commits| {
-            if let Some(i) = commits.iter().position(|c| c.awaits_marker_of(producer_id))
-                && let PendingState::AwaitingMarker(value) = commits.remove(i).state
+            let awaiting = &mut commits.awaiting_marker;
+            if let Some(i) = awaiting.iter().position(|(id, _)| *id == producer_id)
+                && let (_, Some(value)) = awaiting.remove(i)
                 && commit
             {
-                supersede(&mut commits[..i]);
+                supersede(&mut awaiting[..i]);
                 self.committed.entry(topic.clone()).or_default().insert(*partition, value);
             }
             !commits.is_empty()
@@ -211,7 +212,7 @@ impl OffsetStore {
         &mut self,
         topic: &Arc<str>,
         partition: i32,
-        update: impl FnOnce(&mut Vec<PendingCommit>),
+        update: impl FnOnce(&mut PendingCommits),
     ) {
         let key = (topic.clone(), partition);
         let mut commits = self.pending.remove(&key).unwrap_or_default();
@@ -222,8 +223,8 @@ impl OffsetStore {
     }
 }
 
-fn supersede(commits: &mut [PendingCommit]) {
-    for commit in commits.iter_mut().filter(|c| !c.is_appending()) {
-        commit.state = PendingState::Superseded;
+fn supersede(earlier: &mut [(i64, Option<OffsetAndMetadata>)]) {
+    for (_, value) in earlier {
+        *value = None;
     }
 }
