@@ -118,9 +118,8 @@ const BROKER_LAYERS: &[&str] = &[
     "partition::replica_state",
     "partition",
     "partition::replica",
-        "partition::fetch_session",
+    "partition::fetch_session",
     "partition::open_transactions",
-
     "metadata",
     "security",
     "config::warnings",
@@ -137,18 +136,16 @@ const BROKER_LAYERS: &[&str] = &[
     "cluster::commands",
     "coordinator",
     "coordinator::runtime",
-        "coordinator::group",
+    "coordinator::group",
     "coordinator::markers",
     "coordinator::transaction",
-
     "coordinator::schema_registry",
     "node",
     "authentication",
     "server",
     "server::admission",
-        "server::hanging_transactions",
+    "server::hanging_transactions",
     "server::background",
-
     "server::lifecycle",
     "server::admin",
     "server::registry",
@@ -265,9 +262,8 @@ const UNSAFE_BLOCKS: &[(&str, usize)] = &[
     ("ffi/src/c_strings.rs", 6),
     ("ffi/src/producer.rs", 7),
     ("ffi/src/stats.rs", 1),
-        ("ffi/src/streams.rs", 13),
+    ("ffi/src/streams.rs", 13),
     ("ffi/src/transaction.rs", 2),
-
     ("tests/fuzz/fuzz_targets/c_abi_sequence.rs", 2),
 ];
 

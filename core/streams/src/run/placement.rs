@@ -149,6 +149,8 @@ pub struct SourceSample<'a> {
     pub partitions: i32,
     pub recorded: Option<&'a Placement>,
     pub keys: Vec<SampledKey>,
+    /// How many offsets the application has processed, including those that have expired.
+    pub consumed: usize,
 }
 
 /// What existing state requires of a group.
@@ -187,6 +189,11 @@ pub fn decide(
     };
     let recorded =
         sources.iter().find_map(|s| Partitioner::parse(s.recorded?.partitioner.as_deref()?));
+    // The recorded partitioner placed the state. Only a sample of all processed records can show
+    // that another one would have done the same.
+    let sampled = sources.iter().flat_map(|s| &s.keys).filter(|k| k.consumed).count();
+    let exhaustive = sampled > 0 && sampled >= sources.iter().map(|s| s.consumed).sum();
+    let settled = needs.has_state && recorded.is_some() && !exhaustive;
     let cost = |p: &Partitioner| {
         // A repartitioned table needs a changelog, so it costs more than a stream.
         let weight = |s: &SourceSample<'_>| 1 + s.source.kind as usize * sources.len();
@@ -197,11 +204,10 @@ pub fn decide(
                 .any(|k| !k.consumed && partition_of(*p, &k.key, s.partitions) != k.partition)
         });
         let changes = Some(*p) != recorded;
-        let blind = !sources.iter().flat_map(|s| &s.keys).any(|k| k.consumed);
-        // Without samples of what was processed, the recorded partitioner is what placed the state.
+
         (
             misplaced(*p),
-            changes && needs.has_state && (blind || moved > 0),
+            changes && needs.has_state && moved > 0,
             moved,
             unexplained.count(),
             changes,
@@ -209,6 +215,7 @@ pub fn decide(
     };
     let best = needs
         .partitioner
+        .or(recorded.filter(|_| settled))
         .or(KNOWN_PARTITIONERS.into_iter().min_by_key(cost))
         .unwrap_or(KNOWN_PARTITIONERS[0]);
     let repartitioned: Vec<bool> = sources.iter().map(|s| must_repartition(best, s)).collect();
@@ -216,8 +223,7 @@ pub fn decide(
     let mut seen = HashMap::new();
     let mut keys = sources.iter().flat_map(|s| &s.keys);
     let unproven = needs.has_state && recorded.is_none() && keys.clone().count() < CHECKED_KEYS;
-    // New keys cannot be compared with processed ones that retention has deleted.
-    let settled = needs.has_state && recorded.is_some() && !keys.clone().any(|k| k.consumed);
+
     // A sample cannot prove that two topics agree. It is trusted only where they have run so.
     let custom = (repartitioned.contains(&true) || unproven && needs.partitions > 1)
         && !settled

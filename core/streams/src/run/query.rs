@@ -102,6 +102,7 @@ fn copartitioned(
                     partitions,
                     recorded: None,
                     keys,
+                    consumed: 0,
                 }];
                 let needs = PlacementConstraints {
                     partitions,

@@ -173,11 +173,13 @@ impl TargetState {
                     (observed.counts[topic], observed.recorded.sources.get(topic));
                 let wanted = in_doubt && partitions.max(needs.partitions) > 1;
                 let keys = if wanted { sample(&group, at)? } else { Vec::new() };
+                let inputs = observed.inputs().filter(|o| *o.topic == **topic);
                 evidence.push(SourceSample {
                     source: placement::source(program, at),
                     partitions,
                     recorded,
                     keys,
+                    consumed: inputs.map(|o| consumed(o).count()).sum(),
                 });
             }
             let decision = placement::decide(&group, &evidence, &needs);

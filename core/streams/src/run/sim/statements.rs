@@ -99,7 +99,7 @@ fn total(output: &BTreeSet<String>) -> i64 {
 
 /// `expected` computes the sum of the column `n` for input that is in order.
 fn compare(sql: &str, placed: [Option<Partitioner>; 2], expected: impl Fn(&Input) -> i64) {
-    each_seed(6, |seed| {
+    let run = |seed: u64| {
         let (mut rng, disorder) = (Rng::seeded(seed), seed % 2 == 1);
         let phases: Vec<Input> =
             (0..PHASES).map(|p| backlog(&mut rng, p, placed, disorder)).collect();
@@ -131,7 +131,10 @@ fn compare(sql: &str, placed: [Option<Partitioner>; 2], expected: impl Fn(&Input
             "{} of {all}",
             total(&alone)
         );
-    });
+    };
+    each_seed(6, run);
+    // An evicted member finds that its repartitioned rows were purged.
+    run(25);
 }
 
 fn rows_of<'a>(input: &'a Input, topic: &'a str) -> impl Iterator<Item = &'a SimRecord> {
@@ -231,7 +234,8 @@ fn totals_survive_edits_whenever_processes_die() {
 
 #[test]
 fn a_source_may_grow_and_change_its_partitioner_while_the_program_runs() {
-    each_seed(12, |seed| {
+    // In seed 23, the few processed keys that have not expired fit both partitioners.
+    each_seed(24, |seed| {
         let sql =
             format!("{STREAMS} CREATE TABLE out AS SELECT k, count(*) AS n FROM a GROUP BY k");
         let (mut rng, program) = (Rng::seeded(seed), program(seed, &sql, 3, ALL));
