@@ -3,7 +3,7 @@
 Each suite runs against one node, and against three while leaders and coordinators move. They
 take too long for CI, so pytest collects this file only by name:
 
-    make interop ONLY=transaction_suites.py
+    make interop ONLY=transaction_suites.py::test_franz_go
 
 The sources come from package registries into build/suites, and are not kept in the repository.
 Each suite is given its cluster's address, and the default addresses in its copy are removed.
@@ -102,6 +102,9 @@ def librdkafka(folder: Path) -> None:
     # Tests that are not compiled stay unresolved, and topics get a replica on each node.
     patch(tests / "test.c", r"extern int main_##NAME", r"__attribute__((weak)) \g<0>")
     patch(tests / "test.c", r"(NewTopic_new\(topicname, partition_cnt,) \w+", r"\1 -1")
+    # After a fetch from a former leader, the statistics have offsets of -1: take the next sample.
+    resample = "should_capture_stats = !(has_captured_stats = partition_0_hi_offset != -1);"
+    patch(tests / "0098-consumer-txn.cpp", r'\["ls_offset"\].GetInt\(\);', rf"\g<0> {resample}")
     patterns = "0061-* 0098-* 0103-* 0129-* 0137-* test.c testcpp.cpp rusage.c sockem*.c"
     patterns += " ../src/tinycthread*.c ../src/rdlist.c ../src-cpp/*.cpp"
     sources = [file for pattern in patterns.split() for file in tests.glob(pattern)]
