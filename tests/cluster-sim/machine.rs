@@ -5,6 +5,7 @@
 use crate::net::{Dialing, PORT, Wire, host};
 use crate::plan::Plan;
 use crate::seeds::lock;
+use crate::transactions::Host;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -272,6 +273,10 @@ impl Machine {
     /// The node of a process that runs, whether it is up or not.
     pub fn any_node(&self) -> Option<&Arc<Node>> {
         self.incarnation.as_ref().map(|l| &l.node)
+    }
+    pub fn host(&self, damaged: bool) -> Option<Host<'_>> {
+        let life = self.incarnation.as_ref().filter(|l| l.up)?;
+        Some(Host { node: &life.node, disk: &self.disk, listener: &life.name, damaged })
     }
     pub fn alive(&self) -> bool {
         self.incarnation.is_some()

@@ -16,6 +16,8 @@ mod reader;
 mod seeds;
 #[path = "../sim/trace.rs"]
 mod trace;
+#[path = "../sim/transactions/mod.rs"]
+mod transactions;
 mod world;
 
 use plan::Plan;
@@ -57,7 +59,8 @@ fn main() -> ExitCode {
         }
         "bugs" => {
             seeds::note_panics();
-            seeds::find_bugs(&quietly, bugs::NODES, a.bug.as_deref(), a.threads)
+            let all = [bugs::NODES, &transactions::injected_bugs(true)].concat();
+            seeds::find_bugs(&quietly, &all, a.bug.as_deref(), a.threads)
         }
         _ => {
             seeds::note_panics();

@@ -1,6 +1,7 @@
 //! The simulated network. Connections deliver in order, with delays, and stall during a partition.
 //! A process exit closes its connections; a power loss does not.
 
+use crate::plan::Plan;
 use crate::seeds::lock;
 use crate::trace::Trace;
 use bytes::Bytes;
@@ -20,6 +21,7 @@ pub fn host(slot: usize) -> String {
     format!("10.0.0.{}", slot + 1)
 }
 pub const PORT: u16 = 9092;
+const STALL_MS: u64 = 200;
 
 /// A connection attempt.
 pub struct Dialing {
@@ -66,7 +68,8 @@ struct DeliveryQueue {
 }
 
 impl DeliveryQueue {
-    fn send(&mut self, bytes: Bytes, now_ms: i64, delay_ms: u64, rng: &mut Rng) {
+    fn send(&mut self, bytes: Bytes, now_ms: i64, (delay_ms, stalls): (u64, u64), rng: &mut Rng) {
+        let delay_ms = if stalls > 0 && rng.below(1_000) < stalls { STALL_MS } else { delay_ms };
         self.last = self.last.max(now_ms + rng.below(delay_ms) as i64);
         self.queue.push_back((self.last, bytes));
     }
@@ -137,16 +140,16 @@ impl Net {
     }
 
     /// Carries what was sent and what has arrived.
-    pub fn carry(&mut self, now_ms: i64, delay_ms: u64, rng: &mut Rng, trace: &mut Trace) {
+    pub fn carry(&mut self, now_ms: i64, plan: &Plan, rng: &mut Rng, trace: &mut Trace) {
         let cut = &self.cut;
         self.pipes.retain_mut(|p| {
             let own = p.from == p.to;
-            let delay_ms = if own { 1 } else { delay_ms };
+            let latency = if own { (1, 0) } else { (plan.delay_ms, plan.stalls) };
             let asks_end = loop {
                 match p.asks.try_recv() {
                     Ok(bytes) => {
                         trace.line(|| format!("{now_ms} {}>{} asks {}", p.from, p.to, bytes.len()));
-                        p.there.send(bytes, now_ms, delay_ms, rng);
+                        p.there.send(bytes, now_ms, latency, rng);
                     }
                     Err(e) => break e == TryRecvError::Disconnected,
                 }
@@ -158,7 +161,7 @@ impl Net {
                             trace.line(|| {
                                 format!("{now_ms} {}>{} answers {}", p.to, p.from, bytes.len())
                             });
-                            p.back.send(bytes, now_ms, delay_ms, rng);
+                            p.back.send(bytes, now_ms, latency, rng);
                         }
                         // The file was on a disk that is off by now.
                         Err(_) => break true,

@@ -1,7 +1,11 @@
 //! The fault classes of one seed. Each seed enables only a few, to explore them in depth (swarm
 //! testing).
 
+use crate::transactions::Options;
 use wellhead_base::env::Rng;
+
+/// Every n-th seed adds the transactional workload.
+const TRANSACTION_STRIDE: u64 = 8;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -35,6 +39,8 @@ pub struct Plan {
     pub node_defaults: bool,
     // The network, and the machines' steps.
     pub delay_ms: u64,
+    /// Frames per thousand that stall their connection, so that other connections overtake it.
+    pub stalls: u64,
     pub step_ms: u64,
     pub sync_ms: u64,
     // Work.
@@ -45,6 +51,8 @@ pub struct Plan {
     pub segment_bytes: u64,
     /// The topics are of that class. Then a power cut is one of the `disk_faults`.
     pub page_cache: bool,
+    /// Its topics are of both classes, whatever `page_cache` says.
+    pub transactions: Option<Options>,
     pub properties: Vec<(String, String)>,
 }
 
@@ -72,6 +80,7 @@ impl Plan {
             one_way: rate(6, 1) > 0,
             node_defaults: rate(30, 1) > 0,
             delay_ms: 1 + rate(60, 12),
+            stalls: 0,
             step_ms: 2 + rate(80, 6),
             sync_ms: 1 + rate(60, 12),
             producers: 3,
@@ -79,6 +88,7 @@ impl Plan {
             batch_ms: 5 + rate(80, 60),
             segment_bytes: 2_000,
             page_cache: false,
+            transactions: None,
             properties: Vec::new(),
         };
         plan.nodes += usize::from(rng.below(5) == 0);
@@ -106,6 +116,12 @@ impl Plan {
             set("min.insync.replicas", 2);
             let class = if plan.page_cache { "page-cache" } else { "fsync" };
             plan.properties.push(("wellhead.durability".into(), class.into()));
+        }
+        if seed.is_multiple_of(TRANSACTION_STRIDE) {
+            plan.transactions = Some(Options::draw(&mut rng, &mut plan.properties));
+            plan.stalls = [0, 5, 20][rng.below(3) as usize];
+            // Leaves most of the run time to the transactions.
+            plan.batch_ms += 100;
         }
         plan
     }

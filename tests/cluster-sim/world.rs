@@ -15,6 +15,7 @@ use crate::producer::Producer;
 use crate::reader::Reader;
 use crate::seeds::{Marks, lock};
 use crate::trace::Trace;
+use crate::transactions::Workload;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use wellhead_base::env::Rng;
@@ -56,6 +57,7 @@ pub struct World {
     /// When a node was last isolated or paused.
     disturbed_at: i64,
     disk_faults: disk_faults::DiskFaults,
+    transactions: Option<Workload>,
 }
 
 pub type Step<T = ()> = Result<T, String>;
@@ -83,6 +85,7 @@ impl World {
             producer_ids: BTreeSet::new(),
             disturbed_at: 0,
             disk_faults: disk_faults::DiskFaults::new(seed as usize % plan.nodes),
+            transactions: None,
             plan,
         }
     }
@@ -101,6 +104,11 @@ impl World {
         }
         let (mut admin, mut offsets) = (Admin::default(), Offsets::new());
         self.begin(&mut admin)?;
+        let options = self.plan.transactions.clone();
+        self.transactions = options.map(|o| Workload::new(self.seed, self.plan.nodes, o));
+        self.run_until("the transactional topics", |w| {
+            w.transactions.iter().all(Workload::is_ready)
+        })?;
         let count = self.plan.producers;
         let mut producers: Vec<Producer> =
             (0..count).map(|n| Producer::new(n, n % self.parts.len())).collect();
@@ -172,6 +180,9 @@ impl World {
 
     fn start(&mut self, slot: usize) -> Step {
         self.apply_disk_fault(slot)?;
+        if let Some(workload) = &self.transactions {
+            workload.damage_indexes(&self.machines[slot].disk);
+        }
         self.lives += 1;
         self.net.reset(slot);
         self.looked[slot].fill(0);
@@ -246,11 +257,21 @@ impl World {
         }
         let dialings = std::mem::take(&mut *lock(&self.dialings));
         dialings.into_iter().for_each(|d| self.dialed(d));
-        self.net.carry(self.now_ms, self.plan.delay_ms, &mut self.rng, &mut self.trace);
+        self.net.carry(self.now_ms, &self.plan, &mut self.rng, &mut self.trace);
+        self.step_transactions()?;
         for slot in 0..count {
             self.look_after(slot)?;
             self.look(slot)?;
         }
+        Ok(())
+    }
+
+    fn step_transactions(&mut self) -> Step {
+        let Some(workload) = &mut self.transactions else { return Ok(()) };
+        let hosts = self.machines.iter().map(|m| m.host(self.disk_faults.has_hit(m.slot)));
+        let events = workload.step(self.now_ms, &hosts.collect::<Vec<_>>())?;
+        events.lines.into_iter().for_each(|line| self.trace.line(|| line));
+        events.marks.into_iter().for_each(|mark| self.mark(mark));
         Ok(())
     }
 
@@ -467,6 +488,8 @@ impl World {
     ) -> Step {
         self.trace.line(|| format!("{} quiet", self.now_ms));
         self.end_faults();
+        self.transactions.iter().for_each(Workload::drain);
+        self.plan.stalls = 0;
         let until = self.now_ms + QUIET_MS;
         let before: Vec<u64> = producers.iter().map(|p| p.acknowledged).collect();
         let mut quiet = false;
@@ -477,6 +500,7 @@ impl World {
             quiet = quiet || producers.iter().zip(&before).all(|(p, b)| p.acknowledged > *b);
             if quiet
                 && producers.iter().all(Producer::idle)
+                && self.transactions.iter().all(|workload| workload.pending().is_none())
                 && self.whole()
                 && readers.iter().zip(&self.parts).all(|(r, p)| r.position == p.seen())
             {
@@ -484,8 +508,12 @@ impl World {
                 *self.marks.entry("leader epochs").or_default() += epochs as u64;
                 let now = self.now_ms;
                 self.trace.line(|| format!("{now} whole"));
+                self.transactions.take().map_or(Ok(()), |workload| workload.check())?;
                 return self.parts.iter().try_for_each(|p| p.complete(&self.sent));
             }
+        }
+        if let Some(what) = self.transactions.as_ref().and_then(Workload::pending) {
+            return Err(format!("T-LIVE still waiting for {what}: {}", self.standing()));
         }
         let open: Vec<usize> =
             producers.iter().enumerate().filter(|(_, p)| !p.idle()).map(|(i, _)| i).collect();

@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn quorum_invariants_hold() {
         seeds::note_panics();
-        let (failed, met) = seeds::sweep(&quietly, 0, 20, 2, false);
+        let (failed, met) = seeds::sweep(&quietly, 0, 20, 1, 2, false);
         assert!(failed.is_empty(), "{failed:?}");
         assert!(met[ACKNOWLEDGED] > 1_000 && met[TERMS] > 20, "hardly anything was done: {met:?}");
     }

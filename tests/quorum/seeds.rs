@@ -60,6 +60,7 @@ pub fn sweep(
     one: &(dyn Fn(u64) -> Run + Sync),
     from: u64,
     seeds: u64,
+    stride: u64,
     threads: usize,
     first_only: bool,
 ) -> (Vec<(u64, String)>, Marks) {
@@ -73,8 +74,8 @@ pub fn sweep(
         for _ in 0..threads {
             scope.spawn(|| {
                 while !stop.load(Ordering::SeqCst) {
-                    let seed = next.fetch_add(1, Ordering::SeqCst);
-                    if seed >= from + seeds {
+                    let seed = next.fetch_add(stride, Ordering::SeqCst);
+                    if seed >= from + seeds * stride {
                         return;
                     }
                     let mut r = one(seed);
@@ -116,7 +117,7 @@ pub fn find_bugs(
     let mut missed = 0;
     for (name, bug) in all.iter().filter(|b| only.is_none_or(|o| o == b.0)) {
         bugs::switch_on(Some(*bug));
-        let (failed, _) = sweep(one, 0, BUG_SEEDS, threads, true);
+        let (failed, _) = sweep(one, 0, BUG_SEEDS, 1, threads, true);
         bugs::switch_on(None);
         match failed.first() {
             Some((seed, why)) => println!("{name}: found at seed {seed}: {why}"),
@@ -134,6 +135,8 @@ pub fn find_bugs(
 pub struct Args {
     pub seeds: u64,
     pub from: u64,
+    /// The distance between seeds.
+    pub stride: u64,
     pub threads: usize,
     /// `trace`, `bugs` or one of the program's own; empty for a sweep.
     pub mode: String,
@@ -143,7 +146,8 @@ pub struct Args {
 impl Args {
     /// `modes` are the program's own flags.
     pub fn read(modes: &[&str]) -> Result<Args, String> {
-        let mut a = Args { seeds: 100, from: 0, threads: 2, mode: String::new(), bug: None };
+        let mut a =
+            Args { seeds: 100, from: 0, stride: 1, threads: 2, mode: String::new(), bug: None };
         let mut words = std::env::args().skip(1);
         while let Some(word) = words.next() {
             let mut number = || {
@@ -155,6 +159,7 @@ impl Args {
             match word.as_str() {
                 "--seeds" => a.seeds = number()?,
                 "--from" => a.from = number()?,
+                "--stride" => a.stride = number()?,
                 "--threads" => a.threads = number()?.max(1) as usize,
                 "--bug" => {
                     (a.mode, a.bug) =
@@ -167,7 +172,8 @@ impl Args {
                     Some(mode) => a.mode = mode.into(),
                     None => {
                         return Err(format!(
-                            "{word}? --seeds N --from SEED --threads N --trace --bugs --bug NAME {}",
+                            "{word}? --seeds N --from SEED --stride N --threads N --trace --bugs \
+                             --bug NAME {}",
                             modes.join(" ")
                         ));
                     }
@@ -182,7 +188,7 @@ impl Args {
 /// the word for its last line.
 pub fn report(one: &(dyn Fn(u64) -> Run + Sync), a: &Args, who: &str, what: &str) -> bool {
     let began = std::time::Instant::now();
-    let (failed, met) = sweep(one, a.from, a.seeds, a.threads, false);
+    let (failed, met) = sweep(one, a.from, a.seeds, a.stride, a.threads, false);
     for (what, n) in &met {
         println!("  {n:>8} {what}");
     }

@@ -8,7 +8,8 @@ mod readers;
 use crate::admin::Admin;
 use crate::groups::GroupsClient;
 use crate::oracle::{Checked, Part, Sent, StateBeforeFetch};
-use crate::plan::Plan;
+use crate::plan::{Plan, TRANSACTION_STRIDE};
+use crate::scenarios;
 use crate::trace::Trace;
 use crate::world::{Step, Stop, World, broken};
 use std::collections::{BTreeMap, VecDeque};
@@ -105,7 +106,12 @@ impl Sim {
             step: 0,
         };
         sim.world.disk.set_verbose(keep_trace);
-        let result = match sim.course(steps) {
+        let mut result = sim.course(steps);
+        if result.is_ok() && plan.transactions.is_some() {
+            result = scenarios::run(seed / TRANSACTION_STRIDE, keep_trace);
+        }
+        sim.marks.add(&sim.world.transaction_marks);
+        let result = match result {
             Ok(()) => Ok(()),
             Err(Stop::Broken(why)) => Err(why),
             Err(Stop::Crash) => Err("the run ended in a crash that nobody took care of".to_owned()),
@@ -133,7 +139,13 @@ impl Sim {
             self.come_back()?;
         }
         self.recovering(|s| s.drain())?;
-        self.recovering(Self::audit)
+        self.recovering(Self::audit)?;
+        loop {
+            match self.world.finish_transactions() {
+                Err(Stop::Crash) => self.come_back()?,
+                result => return result,
+            }
+        }
     }
 
     /// Does `f`; a crash under it brings the node back.

@@ -8,7 +8,9 @@ mod groups;
 mod oracle;
 mod plan;
 mod regressions;
+mod scenarios;
 mod trace;
+mod transactions;
 mod world;
 
 use clients::{Marks, Sim};
@@ -31,6 +33,8 @@ const STEPS: u64 = 500;
 struct Args {
     seeds: u64,
     from: u64,
+    /// The distance between seeds.
+    stride: u64,
     threads: usize,
     steps: u64,
     trace: bool,
@@ -42,6 +46,7 @@ fn args() -> Result<Args, String> {
     let mut a = Args {
         seeds: 100,
         from: 0,
+        stride: 1,
         threads: 2,
         steps: STEPS,
         trace: false,
@@ -58,12 +63,14 @@ fn args() -> Result<Args, String> {
             "--from" => a.from = number()?,
             "--threads" => a.threads = number()?.max(1) as usize,
             "--steps" => a.steps = number()?,
+            "--stride" => a.stride = number()?,
             "--trace" => a.trace = true,
             "--bugs" => a.bugs = true,
             "--bug" => a.bug = Some(words.next().ok_or("--bug needs a name")?),
             _ => {
                 return Err(format!(
-                    "{w}? --seeds N --from SEED --threads N --steps N --trace --bugs --bug NAME"
+                    "{w}? --seeds N --from SEED --stride N --threads N --steps N --trace --bugs \
+                     --bug NAME"
                 ));
             }
         }
@@ -125,7 +132,7 @@ fn sweep(a: &Args, from: u64, seeds: u64, first_only: bool) -> (Vec<(u64, String
                     if n >= seeds || stop.load(Ordering::SeqCst) {
                         break;
                     }
-                    let seed = from + n;
+                    let seed = from + n * a.stride;
                     *slot.lock().expect("held shortly") = Some((seed, Instant::now()));
                     let (mut result, trace, hit, plan) = run(seed, a.steps, false);
                     if !first_only && result.is_ok() && seed.is_multiple_of(REPEAT) {
@@ -172,10 +179,9 @@ fn sweep(a: &Args, from: u64, seeds: u64, first_only: bool) -> (Vec<(u64, String
 
 fn find_bugs(a: &Args) -> ExitCode {
     let mut missed = 0;
-    for (name, bug) in bugs::ALL {
-        if a.bug.as_ref().is_some_and(|b| b != name) {
-            continue;
-        }
+    let mut all = [bugs::ALL, &transactions::injected_bugs(false)].concat();
+    all.retain(|bug| a.bug.as_ref().is_none_or(|name| name == bug.0));
+    for (name, bug) in &all {
         let began = Instant::now();
         bugs::switch_on(Some(*bug));
         let (failed, _) = sweep(a, a.from, BUG_SEEDS, true);
@@ -191,7 +197,7 @@ fn find_bugs(a: &Args) -> ExitCode {
             }
         }
     }
-    println!("bugs: {} found, {missed} missed", bugs::ALL.len() - missed);
+    println!("bugs: {} found, {missed} missed", all.len() - missed);
     if missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -208,7 +214,8 @@ fn main() -> ExitCode {
         return find_bugs(&a);
     }
     if let Some(name) = &a.bug {
-        let Some((_, bug)) = bugs::ALL.iter().find(|b| b.0 == name) else {
+        let Some((_, bug)) = bugs::ALL.iter().chain(bugs::TRANSACTIONS).find(|b| b.0 == name)
+        else {
             eprintln!("there is no bug of that name");
             return ExitCode::FAILURE;
         };
@@ -244,7 +251,7 @@ fn main() -> ExitCode {
     println!(
         "sim: seeds {} to {}, {:.0} s",
         a.from,
-        a.from + a.seeds.max(1) - 1,
+        a.from + (a.seeds.max(1) - 1) * a.stride,
         began.elapsed().as_secs_f64()
     );
     println!("sim: {passed} passed, {} failed", failed.len());

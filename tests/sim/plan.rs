@@ -1,9 +1,13 @@
 //! The fault classes, workloads and node properties of one seed. Each seed enables only a few
 //! classes, to explore them in depth (swarm testing).
 
+use crate::transactions::Options;
 use wellhead_base::env::Rng;
 
-#[derive(Debug, Clone)]
+/// Every n-th seed adds the transactional workload.
+pub const TRANSACTION_STRIDE: u64 = 4;
+
+#[derive(Debug, Clone, Default)]
 pub struct Plan {
     // Ways to stop the node.
     pub kills: bool,
@@ -35,6 +39,7 @@ pub struct Plan {
     pub groups: bool,
     pub checkpoints: bool,
     pub page_cache: bool,
+    pub transactions: Option<Options>,
     // Sizes.
     pub producers: usize,
     pub connections: usize,
@@ -58,7 +63,6 @@ impl Plan {
             cuts,
             clean_ends: p(50),
             crash_in_recovery: p(40),
-            end_rate: 0,
             short_reads: p(30),
             eio_reads: p(10),
             eio_writes: p(15),
@@ -75,14 +79,7 @@ impl Plan {
             groups: p(60),
             checkpoints: p(70),
             page_cache: p(40),
-            log_rot: false,
-            producers: 0,
-            connections: 0,
-            segment_bytes: 0,
-            index_interval: 0,
-            value_bytes: 0,
-            keys: 0,
-            properties: Vec::new(),
+            ..Plan::default()
         };
         plan.end_rate = [8, 20, 40, 80][rng.below(4) as usize];
         plan.producers = 2 + rng.below(4) as usize;
@@ -111,7 +108,22 @@ impl Plan {
         set("num.recovery.threads.per.data.dir", 1);
         // Drawn last, so that existing seeds keep their behaviour.
         plan.log_rot = rng.below(100) < 20;
+        if seed.is_multiple_of(TRANSACTION_STRIDE) {
+            plan.transactions = Some(Options::draw(&mut rng, &mut plan.properties));
+            // The checker reads the logs through the same disk.
+            plan.eio_reads = false;
+        }
         plan
+    }
+    pub fn without_faults() -> Plan {
+        let properties = [
+            ("offsets.topic.num.partitions", "1"),
+            ("transaction.state.log.num.partitions", "1"),
+            ("num.recovery.threads.per.data.dir", "1"),
+            ("wellhead.journal.bytes", "1048576"),
+        ];
+        let properties = properties.map(|(name, value)| (name.into(), value.into())).into();
+        Plan { connections: 4, properties, ..Plan::default() }
     }
     /// One word for each class that is on.
     pub fn describe(&self) -> String {
@@ -137,6 +149,7 @@ impl Plan {
             ("groups", self.groups),
             ("checkpoints", self.checkpoints),
             ("page-cache", self.page_cache),
+            ("transactions", self.transactions.is_some()),
         ];
         classes.iter().filter(|c| c.1).map(|c| c.0).collect::<Vec<_>>().join(" ")
     }

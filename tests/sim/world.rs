@@ -3,13 +3,15 @@
 //! The seed determines everything. There is one thread, the clock advances only when the simulation
 //! sleeps, and this module runs the commit thread's work itself.
 
+use crate::clients::Marks;
 use crate::oracle::Checked;
 use crate::plan::Plan;
 use crate::trace::Trace;
+use crate::transactions::{Host, Workload};
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Runtime;
@@ -22,7 +24,7 @@ use wellhead_broker::node::NodeService;
 use wellhead_broker::{Blocking, Env, Node};
 use wellhead_log::CommitMode;
 use wellhead_log::sim::{Chaos, SimDisk};
-use wellhead_net::{Endpoint, Peer, Service, ServiceReply};
+use wellhead_net::{Endpoint, Peer, Server, ServerOptions, Service, ServiceReply, in_process};
 use wellhead_record::Batches;
 use wellhead_wire::Request;
 use wellhead_wire::headers::{decode_response, encode_request};
@@ -90,6 +92,8 @@ struct Incarnation {
     tasks: Vec<JoinHandle<()>>,
     connections: Vec<Connection>,
     clock: Arc<SimClock>,
+    /// The server of the transactional clients, and its listener's name.
+    server: Option<(Server, String)>,
     // Last, so that it goes after everything that lives on it.
     runtime: Runtime,
 }
@@ -113,6 +117,10 @@ pub struct World {
     /// The commit thread is stuck in a slow disk until then.
     slow_until: i64,
     pub starts: u64,
+    /// The number of group commits, including empty ones.
+    pub commits: u64,
+    transactions: Option<Workload>,
+    pub transaction_marks: Marks,
 }
 
 impl World {
@@ -120,6 +128,8 @@ impl World {
         Self {
             disk: SimDisk::new(),
             rng: Rng::seeded(seed),
+            transactions: plan.transactions.clone().map(|options| Workload::new(seed, 1, options)),
+            transaction_marks: Marks::default(),
             plan,
             trace,
             incarnation: None,
@@ -132,6 +142,7 @@ impl World {
             rotten: false,
             slow_until: 0,
             starts: 0,
+            commits: 0,
         }
     }
 
@@ -190,14 +201,16 @@ impl World {
             Ok(_) => return Err(Stop::Crash),
         };
         let tasks = node.start();
+        let server = self.transactions.is_some().then(|| serve(&node, &runtime));
         drop(context);
         self.incarnation =
-            Some(Incarnation { node, tasks, connections: Vec::new(), clock, runtime });
+            Some(Incarnation { node, tasks, connections: Vec::new(), clock, server, runtime });
         for n in 0..self.plan.connections {
             self.connect(n);
         }
         self.tainted = false;
         self.slow_until = 0;
+        self.step_transactions()?;
         self.check_on()
     }
 
@@ -242,11 +255,11 @@ impl World {
     fn die(&mut self) {
         self.now_ms = self.now_ms();
         self.requests_during_commit.lock().expect("one thread").clear();
-        if let Some(Incarnation { node, tasks, connections, clock, runtime }) =
+        if let Some(Incarnation { node, tasks, connections, clock, server, runtime }) =
             self.incarnation.take()
         {
             let context = runtime.enter();
-            drop((connections, tasks));
+            drop((connections, tasks, server));
             drop(context);
             runtime.shutdown_background();
             drop((node, clock));
@@ -260,6 +273,7 @@ impl World {
         let mut cut = false;
         for attempt in 0..STARTS_MAX {
             self.die();
+            self.step_transactions()?;
             let mut power =
                 if self.plan.kills && self.plan.cuts { self.chance(50) } else { self.plan.cuts };
             if self.disk.chaos_errors() > 0
@@ -287,6 +301,9 @@ impl World {
             if self.plan.rot && self.chance(40) {
                 self.rot();
             }
+            if let Some(workload) = &self.transactions {
+                workload.damage_indexes(&self.disk);
+            }
             if self.plan.short_reads {
                 let seed = self.rng.next_u64();
                 self.disk.set_chaos(Chaos { short_reads: 200_000, ..Chaos::default() }, seed);
@@ -309,7 +326,8 @@ impl World {
         let life = self.incarnation.take().expect("the node is up");
         self.trace.line(|| "-- clean close".to_owned());
         let node = life.node.clone();
-        node.begin_stop();
+        // Outside its runtime, the node's clock would be the real one.
+        life.runtime.block_on(async { node.begin_stop() });
         let mut closing = life.runtime.spawn(async move { node.close(&life.tasks).await });
         let closed = life.runtime.block_on(async {
             loop {
@@ -325,9 +343,10 @@ impl World {
             let _context = life.runtime.enter();
             life.clock.mono_ms()
         };
-        drop(life.connections);
+        drop((life.connections, life.server));
         life.runtime.shutdown_background();
         drop(life.node);
+        self.step_transactions()?;
         self.requests_during_commit.lock().expect("one thread").clear();
         self.inbox.lock().expect("one thread").clear();
         if self.disk.is_off() {
@@ -462,8 +481,10 @@ impl World {
         if self.disk.is_off() {
             return Err(Stop::Crash);
         }
+        self.step_transactions()?;
         if self.now_ms() >= self.slow_until {
             self.commit();
+            self.step_transactions()?;
         }
         // What came for the disk's sake and found none.
         let late: Vec<_> =
@@ -476,10 +497,46 @@ impl World {
             }
         }
         life.runtime.block_on(async { tokio::time::sleep(Duration::from_millis(1)).await });
+        self.step_transactions()?;
         self.check_on()
     }
 
+    fn step_transactions(&mut self) -> Step {
+        let Some(mut workload) = self.transactions.take() else { return Ok(()) };
+        let _context = self.incarnation.as_ref().map(|life| life.runtime.enter());
+        let host = self.incarnation.as_ref().and_then(|life| {
+            let listener = &life.server.as_ref()?.1;
+            Some(Host { node: &life.node, disk: &self.disk, listener, damaged: false })
+        });
+        let events = workload.step(self.now_ms(), &[host])?;
+        events.lines.into_iter().for_each(|line| self.trace.line(|| line));
+        events.marks.into_iter().for_each(|mark| self.transaction_marks.hit(mark));
+        self.transactions = Some(workload);
+        Ok(())
+    }
+
+    /// Lets time pass until the transactional workload has nothing `pending`.
+    pub fn wait_for_transactions(&mut self, pending: fn(&Workload) -> Option<String>) -> Step {
+        let deadline = self.now_ms() + STUCK_MS;
+        while let Some(what) = self.transactions.as_ref().and_then(pending) {
+            if self.now_ms() > deadline {
+                return broken(format!("T-LIVE still waiting for {what}"));
+            }
+            self.tick(5)?;
+        }
+        self.check_on()
+    }
+
+    /// Ends the transactional workload, if there is one, and checks its history.
+    pub fn finish_transactions(&mut self) -> Step {
+        let Some(workload) = &self.transactions else { return Ok(()) };
+        workload.drain();
+        self.wait_for_transactions(Workload::pending)?;
+        Ok(self.transactions.take().map_or(Ok(()), |workload| workload.check())?)
+    }
+
     fn commit(&mut self) {
+        self.commits += 1;
         let life = self.incarnation();
         let _context = life.runtime.enter();
         if self.plan.meanwhile {
@@ -563,6 +620,16 @@ pub fn decode<R: Request>(bytes: &Bytes, version: i16) -> Checked<R::Response> {
     decode_response::<R::Response>(bytes, version)
         .map(|r| r.1)
         .map_err(|e| format!("a response cannot be read: {e}"))
+}
+
+/// Starts an in-process server under a name that no other seed uses.
+fn serve(node: &Arc<Node>, runtime: &Runtime) -> (Server, String) {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    let name = format!("sim-{}", NEXT.fetch_add(1, Ordering::Relaxed));
+    let service = Arc::new(NodeService(node.clone()));
+    let server = Server::new(service, ServerOptions::default(), runtime.handle().clone());
+    server.listen_in_process(in_process::listen(&name).expect("the name is unused"));
+    (server, name)
 }
 
 /// A request reaches the node.

@@ -12,7 +12,11 @@ const EARLY: &str = "early";
 const JOIN_CHANGES: u64 = 70;
 
 impl World {
-    fn run_until(&mut self, what: &str, mut done: impl FnMut(&mut Self) -> bool) -> Step {
+    pub(super) fn run_until(
+        &mut self,
+        what: &str,
+        mut done: impl FnMut(&mut Self) -> bool,
+    ) -> Step {
         let deadline = self.now_ms + BEGIN_MS;
         while !done(self) {
             if self.now_ms > deadline {
