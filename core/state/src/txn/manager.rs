@@ -148,10 +148,19 @@ impl<T> TransactionManager<T> {
             Ok(Transition { reply: Some(Reply::Enrolled(enrolled)), .. })
                 if enrolled.contains(&false) =>
             {
-                return self.reject(id, token, Ok(Reply::Enrolled(enrolled)));
+                return self.reply_if_leader(id, token, Ok(Reply::Enrolled(enrolled)));
+            }
+            // Under v1, a deposed coordinator would take the next transaction for a retry.
+            Ok(Transition { next: None, reply: Some(reply) })
+                if matches!(
+                    request,
+                    Request::End { v2: false, .. } | Request::Add { v2: false, .. }
+                ) =>
+            {
+                return self.reply_if_leader(id, token, Ok(reply));
             }
             Ok(transition) => transition,
-            Err(code) => return self.reject(id, token, Err(code)),
+            Err(code) => return self.reply_if_leader(id, token, Err(code)),
         };
         if let Some(next) = next {
             self.update(now, id, next);
@@ -303,17 +312,17 @@ impl<T> TransactionManager<T> {
         }
     }
 
-    /// A deposed coordinator has missed the producer's latest epochs and partitions, and its
-    /// rejection would be fatal to a healthy client. So a rejection waits for a rewrite of the id's
-    /// state, which only the real coordinator can commit.
-    fn reject(&mut self, id: &Arc<str>, token: T, rejection: Result<Reply, Code>) {
+    /// A deposed coordinator has missed the producer's latest epochs and partitions, so it could
+    /// fence a healthy client or acknowledge the wrong commit. This reply waits for a rewrite of
+    /// the id's state, which only the real coordinator can commit.
+    fn reply_if_leader(&mut self, id: &Arc<str>, token: T, reply: Result<Reply, Code>) {
         if !self.in_cluster {
-            self.reply(id, token, rejection);
+            self.reply(id, token, reply);
         } else if self.get(id).is_some_and(|metadata| metadata.state.is_prepared()) {
             self.reply(id, token, Err(Code::CONCURRENT_TRANSACTIONS));
         } else {
             self.write(id);
-            self.deferred.insert(self.last_queued, vec![(token, rejection)]);
+            self.deferred.insert(self.last_queued, vec![(token, reply)]);
         }
     }
 

@@ -392,6 +392,26 @@ fn a_deposed_coordinator_rejects_nobody() {
     assert_eq!(c.call(add(p(5), 0)), Err(Code::CONCURRENT_TRANSACTIONS));
 }
 
+/// Under v1, the producer's next transaction at the new coordinator has the same epoch.
+#[test]
+fn a_deposed_coordinator_does_not_acknowledge_a_later_v1_transaction() {
+    let mut c = Coordinator::ongoing(0);
+    c.manager.in_cluster = true;
+    c.send(add(p(0), 0));
+    c.fail_writes();
+    assert_eq!(c.replies(), [UNAVAILABLE]);
+
+    let (mut c, commit) = (Coordinator::ongoing(0), || end(p(0), COMMIT, V1));
+    c.manager.in_cluster = true;
+    assert_eq!(c.call(commit()), granted(p(0)));
+    assert_eq!(c.call(commit()), Err(Code::CONCURRENT_TRANSACTIONS));
+    c.write_markers();
+    assert_eq!(c.call(commit()), granted(p(0)));
+    c.send(commit());
+    c.fail_writes();
+    assert_eq!(c.replies(), [UNAVAILABLE]);
+}
+
 /// KAFKA-9666.
 #[test]
 fn a_failed_write_is_repeated_without_using_up_epochs() {
