@@ -40,6 +40,8 @@ struct DamagedReplica {
     /// A repair replaces the partition, which closes the case.
     partition: Weak<Partition>,
     repair: Repair,
+    /// The whole log must be fetched again.
+    whole: bool,
 }
 
 #[derive(Default)]
@@ -123,9 +125,13 @@ impl Repairs {
             if p.log.defect().is_some() && !bugs::on(Bug::DamageNotReported) {
                 let (key, partition) = ((topic, index), Arc::downgrade(&p));
                 let earlier = known.remove(&key);
-                let repair = Repair::new(now_ms, earlier.as_ref().map(|case| case.repair));
+                let whole = p.log.defect().is_some_and(|d| d.distrust_from == Some(0));
+                // A partial repair that reveals missed deletions has not failed.
+                let failed = earlier.as_ref().filter(|case| case.whole || !whole);
+                let repair = Repair::new(now_ms, failed.map(|case| case.repair));
                 let same = earlier.filter(|case| case.partition.ptr_eq(&partition));
-                self.damaged.insert(key, same.unwrap_or(DamagedReplica { partition, repair }));
+                let case = same.unwrap_or(DamagedReplica { partition, repair, whole });
+                self.damaged.insert(key, case);
             }
         }
         local.repairs.damaged.store(self.damaged.len() as u64, Ordering::Relaxed);
