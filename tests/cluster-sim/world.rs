@@ -23,6 +23,7 @@ use wellhead_log::ReadUpTo;
 use wellhead_net::Address;
 use wellhead_record::Batches;
 use wellhead_state::image::{METADATA_TOPIC, MetadataImage, Record};
+use wellhead_state::replica::ReplicaFetch;
 
 /// The quorum's own log.
 const QUORUM_TOPIC: &str = "__cluster_quorum";
@@ -445,7 +446,20 @@ impl World {
                     ));
                 }
             }
-            let now = (held.log.ends().map_or(0, |e| e.appended), standing.is_leader());
+            let ends = held.log.ends();
+            // A real follower's fetch rarely arrives at such a moment.
+            let fetch = ReplicaFetch {
+                from: 0,
+                broker_epoch: 0,
+                leader_epoch: 0,
+                offset: 0,
+                last_epoch: 0,
+                log_start: 0,
+            };
+            if ends.is_err() && held.on_follower_fetch(self.now_ms, &fetch).is_ok() {
+                return Err(format!("{}: an unusable log responds to a follower", part.name()));
+            }
+            let now = (ends.map_or(0, |e| e.appended), standing.is_leader());
             let before = std::mem::replace(&mut self.ends[slot][i], now);
             if now.0 < before.0 || now.1 != before.1 {
                 let (at, name, epoch) = (self.now_ms, part.name(), standing.leader_epoch());

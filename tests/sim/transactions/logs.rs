@@ -71,7 +71,7 @@ impl Logs {
         }
     }
 
-    /// Whether the node has known the partition's leader since `tick`. If not, it may have responded
+    /// Whether the node has known the latest leader since `tick`. If not, it may have responded
     /// from stale state.
     pub fn is_current(&self, partition: TopicPartition, slot: usize, tick: Tick) -> bool {
         self.partitions[&partition].replicas.get(&slot).is_some_and(|r| r.current_since <= tick)
