@@ -25,9 +25,9 @@ if [ -n "$server" ]; then
 fi
 mapfile -t files < <(find /var/log -maxdepth 2 -type f -name '*.log' -readable -size +0 2>/dev/null | head -20)
 [ ${#files[@]} -gt 0 ] || { echo "this machine has no readable log files"; exit 0; }
-said=$("$bin/logs" follow --bootstrap "$bootstrap" --topic machine-logs --once "${files[@]}")
-echo "$said"
-lines=${said%% *}
+summary=$("$bin/logs" follow --bootstrap "$bootstrap" --topic machine-logs --once "${files[@]}")
+echo "$summary"
+lines=${summary%% *}
 "$bin/logs" tail --bootstrap "$bootstrap" --topic machine-logs --count "$lines" >"$tmp/tailed"
 tail -5 "$tmp/tailed" | cut -c1-160
 [ "$(wc -l <"$tmp/tailed")" -eq "$lines" ] || { echo "tailed $(wc -l <"$tmp/tailed") lines, not $lines"; exit 1; }

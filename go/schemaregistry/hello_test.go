@@ -32,8 +32,8 @@ func TestTheHelloProgram(t *testing.T) {
 	if err := os.WriteFile(program, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	said, err := exec.Command("go", "run", program).CombinedOutput()
-	if err != nil || !strings.HasSuffix(string(said), "order 7: pen\n") {
-		t.Fatalf("%v: %s", err, said)
+	output, err := exec.Command("go", "run", program).CombinedOutput()
+	if err != nil || !strings.HasSuffix(string(output), "order 7: pen\n") {
+		t.Fatalf("%v: %s", err, output)
 	}
 }

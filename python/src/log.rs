@@ -103,32 +103,32 @@ impl Drop for ClientLog {
 
 /// Queues a line that belongs to no open client, and starts the forwarding thread.
 fn queue_shared(line: LogLine) {
-    let heard = router();
-    heard.shared.push(line);
-    if !heard.forwarder_running.swap(true, Ordering::SeqCst) {
+    let log_router = router();
+    log_router.shared.push(line);
+    if !log_router.forwarder_running.swap(true, Ordering::SeqCst) {
         let thread = std::thread::Builder::new().name("wellhead-log".into()).stack_size(512 * 1024);
         if thread.spawn(forward_shared).is_err() {
             // The next line retries, and the exit hook flushes the remainder.
-            heard.forwarder_running.store(false, Ordering::SeqCst);
+            log_router.forwarder_running.store(false, Ordering::SeqCst);
         }
     }
 }
 
 fn forward_shared() {
-    let heard = router();
+    let log_router = router();
     loop {
         {
-            let _forwarding = lock(&heard.forwarding);
+            let _forwarding = lock(&log_router.forwarding);
             if exit::is_finalizing() {
                 return;
             }
             // Ignore exceptions from log handlers: there is no caller to raise them to.
-            let _ = Python::try_attach(|py| emit(py, None, &heard.shared.take()));
+            let _ = Python::try_attach(|py| emit(py, None, &log_router.shared.take()));
         }
-        heard.forwarder_running.store(false, Ordering::SeqCst);
+        log_router.forwarder_running.store(false, Ordering::SeqCst);
         // A line queued in the meantime saw this thread running and did not start another.
-        if !heard.shared.non_empty.load(Ordering::Acquire)
-            || heard.forwarder_running.swap(true, Ordering::SeqCst)
+        if !log_router.shared.non_empty.load(Ordering::Acquire)
+            || log_router.forwarder_running.swap(true, Ordering::SeqCst)
         {
             return;
         }
@@ -139,14 +139,14 @@ fn forward_shared() {
 /// from calling Python.
 #[pyfunction]
 pub fn _ending(py: Python<'_>) -> PyResult<()> {
-    let heard = router();
+    let log_router = router();
     exit::begin_finalizing();
-    py.detach(|| drop(lock(&heard.forwarding)));
-    let clients: Vec<_> = lock(&heard.clients).values().cloned().collect();
+    py.detach(|| drop(lock(&log_router.forwarding)));
+    let clients: Vec<_> = lock(&log_router.clients).values().cloned().collect();
     for queue in clients {
         emit(py, None, &queue.take())?;
     }
-    emit(py, None, &heard.shared.take())
+    emit(py, None, &log_router.shared.take())
 }
 
 struct LogSubscriber;

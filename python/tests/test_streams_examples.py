@@ -25,7 +25,7 @@ def example(name, *args):
 
 
 def test_word_count():
-    assert "as counted by hand" in example("wordcount.py")
+    assert "distinct: verified" in example("wordcount.py")
 
 
 def test_log_rates(tmp_path):
@@ -34,15 +34,15 @@ def test_log_rates(tmp_path):
     (tmp_path / "a.log").write_text("\n".join(lines))
     (tmp_path / "b.log").write_text("no time\n" + "\n".join(f"2026-02-03T04:{m:02}:01 failed" for m in range(10)))
     out = example("logs.py", tmp_path / "a.log", tmp_path / "b.log")
-    assert "310 lines in 20 minutes, 1 alerts: as counted by hand" in out
+    assert "310 lines in 20 minutes, 1 alerts: verified" in out
 
 
 def test_account():
-    assert "three times the balances of a plain loop" in example("account.py", "--events", 5_000)
+    assert "all three results match the expected balances" in example("account.py", "--events", 5_000)
 
 
 def test_metrics():
-    assert "as a plain loop has them" in example("metrics.py", "--seconds", 2)
+    assert "windows: verified" in example("metrics.py", "--seconds", 2)
 
 
 @needs_data

@@ -171,7 +171,7 @@ impl Machine {
             Rng::seeded(rng.next_u64()),
             plan.sync_ms,
         ));
-        let (starting, told, home) = (node.clone(), shared.clone(), name.clone());
+        let (starting, progress, home) = (node.clone(), shared.clone(), name.clone());
         let spot = AdvertisedEndpoint {
             listener: "PLAINTEXT".into(),
             host: Some(host(self.slot)),
@@ -180,7 +180,7 @@ impl Machine {
         };
         runtime.spawn(async move {
             let listening = starting.listens(&home, vec![spot]).await;
-            *lock(&told.started) =
+            *lock(&progress.started) =
                 Some(listening.map(|()| starting.start()).map_err(|e| e.to_string()));
         });
         drop(context);

@@ -175,7 +175,7 @@ impl Net {
             let (there, back) = (!cut.contains(&(p.from, p.to)), !cut.contains(&(p.to, p.from)));
             let served =
                 !there || p.there.arrive(now_ms, |bytes| p.server.requests.try_send(bytes));
-            let told = !back
+            let delivered = !back
                 || p.back.arrive(now_ms, |bytes| {
                     p.tells.try_send(Frame::from(bytes)).map_err(|e| match e {
                         // A frame of one piece comes back as it was.
@@ -188,7 +188,7 @@ impl Net {
             // The end of a connection travels behind what was sent on it.
             let left = asks_end && there && p.there.queue.is_empty();
             let closed = answers_end && back && p.back.queue.is_empty();
-            served && told && !left && !closed
+            served && delivered && !left && !closed
         });
     }
 

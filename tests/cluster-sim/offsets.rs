@@ -50,7 +50,7 @@ impl Offsets {
     pub fn turn(&mut self, world: &mut World) -> Result<(), String> {
         let topic = world.parts[0].topic.clone();
         if self.pending != PendingRequest::Nothing {
-            return self.hear(world);
+            return self.handle_responses(world);
         }
         if world.rng.below(4) > 0 {
             return Ok(());
@@ -104,7 +104,7 @@ impl Offsets {
         Ok(())
     }
 
-    fn hear(&mut self, world: &mut World) -> Result<(), String> {
+    fn handle_responses(&mut self, world: &mut World) -> Result<(), String> {
         let Some(line) = &mut self.line else { return Ok(()) };
         let bytes = match line.answer()? {
             Received::Nothing => return Ok(()),

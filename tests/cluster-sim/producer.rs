@@ -70,7 +70,7 @@ impl Producer {
     /// `quiet`: it makes up nothing new.
     pub fn turn(&mut self, world: &mut World, quiet: bool) -> Result<(), String> {
         let now = world.now_ms;
-        self.hear(world)?;
+        self.handle_responses(world)?;
         if self.line.is_some()
             && (self.flying > 0 || self.asks_id)
             && now > self.since + PATIENCE_MS
@@ -161,7 +161,7 @@ impl Producer {
         Ok(())
     }
 
-    fn hear(&mut self, world: &mut World) -> Result<(), String> {
+    fn handle_responses(&mut self, world: &mut World) -> Result<(), String> {
         while let Some(line) = &mut self.line {
             match line.answer()? {
                 Received::Nothing => return Ok(()),

@@ -16,7 +16,7 @@ const SOME: usize = 3_000;
 const RETURN: Duration = Duration::from_secs(2);
 
 /// The metadata that this particular node returns to a Kafka client.
-fn told_by(node: &Broker) -> MetadataResponse {
+fn metadata_from(node: &Broker) -> MetadataResponse {
     let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
     until("an answer", || workload::ask(&node.address(), &all, 12))
 }
@@ -34,15 +34,18 @@ fn a_restarted_node_serves_current_metadata() {
         let names: Vec<Option<String>> = if i == 1 {
             // As Java's admin client asks.
             let all = DescribeTopicPartitionsRequest::default();
-            let told = until("an answer", || workload::ask(&nodes.life(i).address(), &all, 0));
-            told.topics.into_iter().map(|t| t.name).collect()
+            let response = until("an answer", || workload::ask(&nodes.life(i).address(), &all, 0));
+            response.topics.into_iter().map(|t| t.name).collect()
         } else {
-            told_by(nodes.life(i)).topics.into_iter().map(|t| t.name).collect()
+            metadata_from(nodes.life(i)).topics.into_iter().map(|t| t.name).collect()
         };
         let knows = names.contains(&Some(name));
-        assert!(knows || began.elapsed() >= RETURN, "old news without need: {names:?}");
-        let told = told_by(nodes.life(i));
-        assert!(told.brokers.iter().any(|b| b.node_id == told.controller_id), "{told:?}");
+        assert!(knows || began.elapsed() >= RETURN, "needlessly stale metadata: {names:?}");
+        let response = metadata_from(nodes.life(i));
+        assert!(
+            response.brokers.iter().any(|b| b.node_id == response.controller_id),
+            "{response:?}"
+        );
         workload::in_sync(&admin, "t", NODES);
     }
 }
@@ -158,16 +161,16 @@ fn a_change_rejected_without_a_quorum_is_not_applied_later() {
     until("it knows that nobody follows", || {
         alone.metadata(None, STUCK).ok().filter(|m| m.controller_id < 0)
     });
-    let named = told_by(nodes.life(left)).controller_id;
-    assert!(named >= 0, "Kafka's clients are told where to ask all the same");
-    assert!(alone.voters(ASKED).is_err(), "who votes is said by a leader, and there is none");
+    let named = metadata_from(nodes.life(left)).controller_id;
+    assert!(named >= 0, "Kafka's clients still get a controller id");
+    assert!(alone.voters(ASKED).is_err(), "listing voters needs a leader");
     // If the deadline interrupts the last attempt, the call reports an unknown outcome.
     let refused = |n: u32| {
         let name = format!("late-{n}");
         let late =
             NewTopic { name: name.clone(), partitions: 1, replication: 1, ..NewTopic::default() };
         let within = ASKED + Duration::from_millis(330) * n;
-        let why = alone.create_topics(&[late], within, false).expect_err("nobody decides");
+        let why = alone.create_topics(&[late], within, false).expect_err("there is no controller");
         eprintln!("{name}: {why}");
         why.message().contains("takes no changes").then_some(name)
     };
@@ -178,10 +181,7 @@ fn a_change_rejected_without_a_quorum_is_not_applied_later() {
     // Had it been kept, it would stand before this one.
     workload::create(&admin, "after");
     let known = admin.metadata(None, STUCK).expect("an answer");
-    assert!(
-        known.topics.iter().all(|t| *t.name != *late),
-        "a topic that its maker was told not to have"
-    );
+    assert!(known.topics.iter().all(|t| *t.name != *late), "a topic whose creation was rejected");
 }
 
 #[test]

@@ -114,7 +114,7 @@ impl Cluster {
             let begin = || ways.iter().for_each(|(from, to)| net.cut(*from, *to));
             let end = || {
                 if !ways.contains(&(CLIENTS, id)) {
-                    isolation::misleads_nobody(&self.nodes.life(id - 1).address(), id as i32);
+                    isolation::await_self_fencing(&self.nodes.life(id - 1).address(), id as i32);
                 }
                 net.heal_all();
             };

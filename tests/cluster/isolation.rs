@@ -10,7 +10,7 @@ use wellhead_wire::messages::{
 };
 
 /// Waits until the node `id` at `address` keeps no client of the topic `t` or of a group.
-pub fn misleads_nobody(address: &str, id: i32) {
+pub fn await_self_fencing(address: &str, id: i32) {
     let all = MetadataRequest { topics: None, ..Default::default() };
     let response = until("it sends changes to another node", || {
         let response = ask(address, &all, 12)?;

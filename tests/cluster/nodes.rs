@@ -199,8 +199,8 @@ impl Process {
             command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("a process");
         let mut lines = BufReader::new(child.stdout.take().expect("its output")).lines();
         // "wellhead 0.1.0 listens on 127.0.0.1:41234, data in ..."
-        let said = lines.next().and_then(Result::ok).unwrap_or_default();
-        let address = said
+        let reply = lines.next().and_then(Result::ok).unwrap_or_default();
+        let address = reply
             .split(" listens on ")
             .nth(1)
             .and_then(|rest| rest.split(',').next())
@@ -213,7 +213,7 @@ impl Process {
         std::thread::spawn(move || lines.for_each(drop));
         let mut process = Process { child, address: String::new(), registry };
         process.address =
-            address.unwrap_or_else(|| panic!("it says where it listens, and not {said:?}"));
+            address.unwrap_or_else(|| panic!("it says where it listens, and not {reply:?}"));
         process
     }
     /// kill -9

@@ -70,16 +70,17 @@ fn an_id_stays_with_its_schema_while_the_registrys_leaders_die_and_hang() {
     let mut nodes: Nodes<Process> = Nodes::start();
     let (_, admin) = workload::together(&nodes);
     let urls = |nodes: &Nodes<Process>| [0, 1, 2].map(|i| nodes.life(i).registry.clone());
-    let (at, told) = (Arc::new(Mutex::new(urls(&nodes))), Arc::new(Mutex::new(Vec::new())));
+    let (at, registered_ids) =
+        (Arc::new(Mutex::new(urls(&nodes))), Arc::new(Mutex::new(Vec::new())));
     let enough = Arc::new(AtomicBool::new(false));
     // One client at each node, whatever becomes of it.
     let clients = [0, 1, 2].map(|i| {
-        let (at, told, enough) = (at.clone(), told.clone(), enough.clone());
+        let (at, registered_ids, enough) = (at.clone(), registered_ids.clone(), enough.clone());
         std::thread::spawn(move || {
             for n in (0..).take_while(|_| !enough.load(Ordering::Relaxed)) {
                 let (url, name) = (at.lock()[i].clone(), format!("s{i}_{n}"));
                 if let Ok(id) = schemas::register(&url, &name) {
-                    told.lock().push((name, id));
+                    registered_ids.lock().push((name, id));
                 }
                 // Every schema is asked for in the end: thousands would take long.
                 std::thread::sleep(std::time::Duration::from_millis(10));
@@ -87,8 +88,10 @@ fn an_id_stays_with_its_schema_while_the_registrys_leaders_die_and_hang() {
         })
     });
     let goes_on = || {
-        let more = told.lock().len() + 10;
-        until("more schemas are registered", || (told.lock().len() >= more).then_some(()));
+        let more = registered_ids.lock().len() + 10;
+        until("more schemas are registered", || {
+            (registered_ids.lock().len() >= more).then_some(())
+        });
     };
     for hangs in [false, true, false] {
         goes_on();
@@ -108,7 +111,7 @@ fn an_id_stays_with_its_schema_while_the_registrys_leaders_die_and_hang() {
     enough.store(true, Ordering::Relaxed);
     clients.into_iter().for_each(|c| c.join().expect("no panic"));
     let urls = urls(&nodes);
-    for (n, (name, id)) in told.lock().iter().enumerate() {
+    for (n, (name, id)) in registered_ids.lock().iter().enumerate() {
         schemas::knows(&urls[n % NODES], name, *id);
     }
 }

@@ -68,7 +68,7 @@ fn read(consumer: &Consumer, count: usize) -> Vec<u64> {
                 Event::Records(r) => out.extend(r.iter().map(|r| {
                     u64::from_be_bytes(r.value.expect("a value").try_into().expect("a number"))
                 })),
-                Event::Error(e) => eprintln!("the reader is told: {e}"),
+                Event::Error(e) => eprintln!("consumer error: {e}"),
                 _ => {}
             }
         }

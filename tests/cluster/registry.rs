@@ -10,7 +10,7 @@ fn url(node: &Broker) -> String {
     node.registry_url().expect("a registry")
 }
 fn registered(url: &str, name: &str) -> i32 {
-    until(name, || register(url, name).inspect_err(|said| eprintln!("{name}: {said}")).ok())
+    until(name, || register(url, name).inspect_err(|reply| eprintln!("{name}: {reply}")).ok())
 }
 
 #[test]
@@ -36,12 +36,12 @@ fn an_acknowledged_schema_is_visible_on_every_node() {
         };
         (registered(at, "shared"), (0..12).map(one).collect::<Vec<_>>())
     };
-    let said: Vec<_> = std::thread::scope(|s| {
+    let reply: Vec<_> = std::thread::scope(|s| {
         let clients: Vec<_> = urls.iter().enumerate().map(|u| s.spawn(move || client(u))).collect();
         clients.into_iter().map(|c| c.join().expect("no panic")).collect()
     });
-    assert!(said.iter().all(|(shared, _)| *shared == said[0].0), "{said:?}");
-    let ids: BTreeSet<i32> = said.iter().flat_map(|s| s.1.iter().copied().chain([s.0])).collect();
+    assert!(reply.iter().all(|(shared, _)| *shared == reply[0].0), "{reply:?}");
+    let ids: BTreeSet<i32> = reply.iter().flat_map(|s| s.1.iter().copied().chain([s.0])).collect();
     assert_eq!(ids, (1..=49).collect());
     assert_eq!(in_sync(&admin, 3).replicas.len(), 3);
     // Refusals are passed back as they are.
@@ -82,8 +82,8 @@ fn a_node_that_is_left_alone_still_knows_the_schema_of_an_id() {
     });
     nodes.take(other).stop();
     nodes.take(leader).stop();
-    let said = ask(&url(nodes.life(left)), "GET", &format!("/schemas/ids/{id}/schema"), "");
-    assert!(said.as_ref().is_some_and(|s| s.0 == 200 && s.1.contains("kept")), "{said:?}");
+    let reply = ask(&url(nodes.life(left)), "GET", &format!("/schemas/ids/{id}/schema"), "");
+    assert!(reply.as_ref().is_some_and(|s| s.0 == 200 && s.1.contains("kept")), "{reply:?}");
 }
 
 /// The leader declines it with the small budget, and the node that has the client asks again.

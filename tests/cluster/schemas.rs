@@ -19,16 +19,16 @@ fn schema(name: &str) -> String {
 /// Registers the named schema under a subject of that name. Returns its id or the error.
 pub fn register(url: &str, name: &str) -> Result<i32, String> {
     let body = format!("{{\"schema\":{:?}}}", schema(name));
-    let said = ask(url, "POST", &format!("/subjects/{name}/versions"), &body);
+    let reply = ask(url, "POST", &format!("/subjects/{name}/versions"), &body);
     let id = |text: &str| text.strip_prefix("{\"id\":")?.split(',').next()?.parse().ok();
-    said.as_ref().and_then(|(_, text)| id(text)).ok_or_else(|| format!("{said:?}"))
+    reply.as_ref().and_then(|(_, text)| id(text)).ok_or_else(|| format!("{reply:?}"))
 }
 
 /// This node knows the schema by its id, and as its subject's only version.
 pub fn knows(url: &str, name: &str, id: i32) {
     let get = |path: String| {
         // A time without a leader is no answer, and a busy machine may make it long.
-        until(&path, || ask(url, "GET", &path, "").filter(|said| said.0 != 500))
+        until(&path, || ask(url, "GET", &path, "").filter(|reply| reply.0 != 500))
     };
     assert_eq!(get(format!("/schemas/ids/{id}/schema")), (200, schema(name)), "at {url}");
     assert_eq!(get(format!("/subjects/{name}/versions")), (200, "[1]".into()), "at {url}");

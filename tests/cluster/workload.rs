@@ -152,10 +152,10 @@ impl Writer {
             ("socket.timeout.ms", PATIENCE_MS),
         ];
         let producer = Producer::new(properties).expect("a producer");
-        let (noting, told, topic) = (acknowledged.clone(), ends.clone(), topic.to_owned());
+        let (noting, stop_flag, topic) = (acknowledged.clone(), ends.clone(), topic.to_owned());
         let thread = std::thread::spawn(move || {
             let mut next = 0u64;
-            while !told.load(Ordering::Relaxed) {
+            while !stop_flag.load(Ordering::Relaxed) {
                 if producer.outstanding() < UNDER_WAY_MAX {
                     for _ in 0..20 {
                         let value = next.to_be_bytes();
@@ -244,7 +244,7 @@ pub fn check(bootstrap: &str, topic: &str, acknowledged: &RecordsByOffset) {
             match event {
                 Event::Records(records) => log.extend(numbers(&records)),
                 Event::PartitionEof { partition, .. } => drop(ended.insert(partition)),
-                Event::Error(e) => eprintln!("the reader is told: {e}"),
+                Event::Error(e) => eprintln!("consumer error: {e}"),
                 _ => {}
             }
         }
@@ -282,9 +282,9 @@ impl Group {
             ];
             let consumer = Consumer::new(properties).expect("a member");
             consumer.subscribe(&[topic]).expect("subscribing");
-            let (read, told) = (read.clone(), ends.clone());
+            let (read, stop_flag) = (read.clone(), ends.clone());
             std::thread::spawn(move || {
-                while !told.load(Ordering::Relaxed) {
+                while !stop_flag.load(Ordering::Relaxed) {
                     for event in consumer.poll(1_000, Duration::from_millis(50)).expect("events") {
                         if let Event::Records(records) = event {
                             read.lock().extend(numbers(&records));

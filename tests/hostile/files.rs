@@ -224,7 +224,7 @@ fn a_tampered_file_yields_correct_data_or_a_clear_error() {
         })
         .collect();
     assert!(files.len() > 20, "{files:?}");
-    let (mut whole, mut told, mut worst) = (0, 0, (0, String::new()));
+    let (mut whole, mut reported, mut worst) = (0, 0, (0, String::new()));
     for (n, file) in files.iter().enumerate() {
         for (m, what) in DAMAGES.iter().enumerate() {
             let dir = root.path().join(format!("copy-{n}-{m}"));
@@ -242,7 +242,7 @@ fn a_tampered_file_yields_correct_data_or_a_clear_error() {
             MEMORY.reset_peak_usage();
             match open(&dir) {
                 Err(e) => {
-                    told += 1;
+                    reported += 1;
                     // The error names the location.
                     let parent = name
                         .parent()
@@ -271,7 +271,7 @@ fn a_tampered_file_yields_correct_data_or_a_clear_error() {
                         }
                     }
                     whole += usize::from(good);
-                    told += usize::from(!good);
+                    reported += usize::from(!good);
                     // Shutdown may report an error, but must complete.
                     let _ = broker.close();
                 }
@@ -287,10 +287,10 @@ fn a_tampered_file_yields_correct_data_or_a_clear_error() {
         }
     }
     println!(
-        "{} files: {whole} times all records came, {told} times something was said; the most memory {worst:?}",
+        "{} files: {whole} times all records came, {reported} times damage was reported; the most memory {worst:?}",
         files.len()
     );
-    assert!(whole > 50 && told > 20, "{whole} {told}");
+    assert!(whole > 50 && reported > 20, "{whole} {reported}");
 }
 
 #[test]

@@ -282,10 +282,10 @@ fn cases(proxy: &Proxy, all: &[Message]) -> Vec<Case> {
     out
 }
 
-fn told(proxy: &Proxy, case: &Case) -> (bool, Option<Error>) {
+fn run_case(proxy: &Proxy, case: &Case) -> (bool, Option<Error>) {
     proxy.lie(case.key, case.wrong.clone(), 2);
     let first = (case.run)(proxy);
-    let (told, what) = proxy.honest();
+    let (mutated, what) = proxy.honest();
     if let Err(e) = &first {
         assert!(!e.message().is_empty() && e.code != Code::NO_ERROR, "{what}: {e:?}");
         let until = Instant::now() + PATIENCE;
@@ -298,7 +298,7 @@ fn told(proxy: &Proxy, case: &Case) -> (bool, Option<Error>) {
             );
         }
     }
-    (told > 0, first.err())
+    (mutated > 0, first.err())
 }
 
 /// `WELLHEAD_HOSTILE=n` takes every n-th case (1: all of them), from one that the seed says.
@@ -329,8 +329,8 @@ fn clients_report_corrupt_responses_and_recover() {
             s.spawn(|| {
                 while let Some(case) = cases.get(at.fetch_add(1, Ordering::SeqCst)) {
                     let began = Instant::now();
-                    let (told, error) = told(proxy, case);
-                    applied.fetch_add(usize::from(told), Ordering::SeqCst);
+                    let (mutated, error) = run_case(proxy, case);
+                    applied.fetch_add(usize::from(mutated), Ordering::SeqCst);
                     failed.fetch_add(usize::from(error.is_some()), Ordering::SeqCst);
                     if began.elapsed() > Duration::from_secs(3) {
                         println!(
@@ -354,13 +354,13 @@ fn clients_report_corrupt_responses_and_recover() {
     }
     let (applied, failed) = (applied.into_inner(), failed.into_inner());
     println!(
-        "{} of {count} lies, {applied} told, {failed} gave an error, {peak} bytes at most",
+        "{} of {count} mutations, {applied} applied, {failed} gave an error, {peak} bytes at most",
         cases.len()
     );
     assert_eq!(alone.panics(), 0);
     assert!(
         applied * 10 > cases.len() * 7 && failed > 0,
-        "{applied} of {} lies were told, {failed} gave an error",
+        "{applied} of {} mutations were applied, {failed} gave an error",
         cases.len()
     );
     assert!(peak < MEMORY_MAX, "{peak} bytes");

@@ -332,9 +332,9 @@ fn every_mutated_request_gets_a_response_or_a_disconnect() {
     println!("{count:?}, the most memory {worst:?}");
     assert!(count[&Outcome::Answered] > 1_000 && count[&Outcome::Closed] > 1_000, "{count:?}");
     drop(node);
-    let said = logged.text();
-    let closed = said.lines().filter(|l| l.contains("connection closed")).count();
-    let left_out: usize = said
+    let log_text = logged.text();
+    let closed = log_text.lines().filter(|l| l.contains("connection closed")).count();
+    let left_out: usize = log_text
         .lines()
         .filter_map(|l| l.split("left_out=").nth(1)?.split(' ').next()?.parse::<usize>().ok())
         .sum();
@@ -344,10 +344,11 @@ fn every_mutated_request_gets_a_response_or_a_disconnect() {
         count[&Outcome::Closed]
     );
     assert!(
-        said.lines()
+        log_text
+            .lines()
             .filter(|l| l.contains("connection closed"))
             .all(|l| l.contains("peer=127.0.0.1:") || l.contains("peer=embedded:")),
-        "{said}"
+        "{log_text}"
     );
 }
 

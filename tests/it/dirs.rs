@@ -165,10 +165,10 @@ fn a_missing_directory_takes_its_own_partitions_out_of_service_and_no_others() {
             fs::remove_dir_all(&b).expect("removed");
             fs::write(&b, "no directory").expect("written");
         }
-        let said = Broker::inspect(&a, &of(&both)).expect("it would open").join("\n");
+        let findings = Broker::inspect(&a, &of(&both)).expect("it would open").join("\n");
         assert!(
-            said.contains("more partition(s) are out of service until the directory is back"),
-            "{said}"
+            findings.contains("more partition(s) are out of service until the directory is back"),
+            "{findings}"
         );
         let broker = open(&both);
         here(&broker);
@@ -345,10 +345,12 @@ fn a_directory_without_its_properties_is_served_under_a_new_id() {
     broker.close().expect("a clean stop");
     assert!(Broker::inspect(dir.path(), &[]).expect("it would open").is_empty());
     fs::remove_file(dir.path().join("meta.properties")).expect("lost");
-    let said = Broker::inspect(dir.path(), &[]).expect("it would open");
+    let findings = Broker::inspect(dir.path(), &[]).expect("it would open");
     assert!(
-        said.len() == 1 && said[0].contains("meta.properties") && said[0].contains("cluster.id"),
-        "{said:?}"
+        findings.len() == 1
+            && findings[0].contains("meta.properties")
+            && findings[0].contains("cluster.id"),
+        "{findings:?}"
     );
     let broker = open(&[dir.path()]);
     assert_eq!(read(&broker, "t", 0), ["kept"]);

@@ -10,7 +10,7 @@ use wellhead_quorum::QuorumTiming;
 #[derive(Debug, Clone, Copy)]
 enum End {
     /// Killed; its peers detect refused connections.
-    Told,
+    Notified,
     /// Killed; its peers do not probe its port.
     Killed,
     /// Powered off, and so unresponsive.
@@ -21,7 +21,7 @@ enum End {
 
 fn one(seed: u64, times: QuorumTiming, voters: usize, how: End) -> Step<i64> {
     let mut plan = Plan::calm(times, voters);
-    plan.refuses = matches!(how, End::Killed | End::Told);
+    plan.refuses = matches!(how, End::Killed | End::Notified);
     let mut world = World::new(seed, plan, Trace::new(false));
     for slot in 0..voters {
         world.start(slot, slot == 0)?;
@@ -48,7 +48,7 @@ fn one(seed: u64, times: QuorumTiming, voters: usize, how: End) -> Step<i64> {
     }
     world.end(leader, matches!(how, End::Silent));
     world.machines[leader].down_until = i64::MAX;
-    if matches!(how, End::Told) {
+    if matches!(how, End::Notified) {
         world.gone(leader);
     }
     let acknowledged = lock(&world.history).acknowledged;
@@ -84,7 +84,7 @@ pub fn measure(from: u64, seeds: u64) -> bool {
     let mut fine = true;
     for times in [QuorumTiming::default(), slow, kafka] {
         for (voters, how) in [
-            (3, End::Told),
+            (3, End::Notified),
             (3, End::Killed),
             (3, End::Silent),
             (5, End::Silent),

@@ -264,7 +264,7 @@ impl World {
         let value = self.values;
         let records = 1 + self.rng.below(3);
         if let Some(life) = &self.machines[to].incarnation {
-            let (quorum, said, now, decides) =
+            let (quorum, task_events, now, decides) =
                 (life.quorum.clone(), self.task_events.clone(), self.now_ms, self.plan.decides);
             let (image, turn) = (life.image.clone(), life.turn.clone());
             let new = move |at| {
@@ -283,7 +283,7 @@ impl World {
                 } else {
                     quorum.propose(new(None)).await
                 };
-                lock(&said).push(TaskEvent::Proposed(value, done));
+                lock(&task_events).push(TaskEvent::Proposed(value, done));
             });
         }
         value
@@ -345,7 +345,7 @@ impl World {
         let members: Vec<Member> = self.machines.iter().map(|m| m.member.clone()).collect();
         let voters: Vec<Member> = self.want.iter().map(|w| members[*w].clone()).collect();
         let Some(life) = &self.machines[leader].incarnation else { return };
-        let (quorum, said) = (life.quorum.clone(), self.task_events.clone());
+        let (quorum, task_events) = (life.quorum.clone(), self.task_events.clone());
         let all = async move {
             for member in members {
                 quorum.add(member).await?;
@@ -357,7 +357,7 @@ impl World {
             if let Ok(done) =
                 tokio::time::timeout(Duration::from_millis(CHANGE_MS as u64), all).await
             {
-                lock(&said).push(TaskEvent::Changed(done));
+                lock(&task_events).push(TaskEvent::Changed(done));
             }
         });
         self.changing_since = Some(self.now_ms);
@@ -497,7 +497,7 @@ impl World {
         let Some(life) = self.leader().and_then(|l| self.machines[l].incarnation.as_ref()) else {
             return;
         };
-        let (quorum, said, member) =
+        let (quorum, task_events, member) =
             (life.quorum.clone(), self.task_events.clone(), self.machines[slot].member.clone());
         life.runtime.spawn(async move {
             if let Ok(done) = tokio::time::timeout(
@@ -506,7 +506,7 @@ impl World {
             )
             .await
             {
-                lock(&said).push(TaskEvent::Changed(done));
+                lock(&task_events).push(TaskEvent::Changed(done));
             }
         });
         self.want.retain(|w| *w != slot);

@@ -38,14 +38,14 @@ fn unauthenticated_requests_close_the_connection() {
     runtime().expect("a runtime").block_on(async {
         for row in TABLE.iter().filter(|r| !BEFORE_LOGIN.contains(&r.key)) {
             let (host, port) = (at.ip().to_string(), at.port());
-            let stranger =
+            let anonymous =
                 Connection::connect(&Address::Tcp { host, port }, &ConnectOptions::default())
                     .await
                     .expect("connecting");
             let mut w = Writer::new();
-            encode_request_header(&mut w, row.key as i16, row.key.api().max, 1, Some("stranger"))
+            encode_request_header(&mut w, row.key as i16, row.key.api().max, 1, Some("anonymous"))
                 .expect("a header");
-            let message = stranger.call(vec![w.into_bytes()]).await;
+            let message = anonymous.call(vec![w.into_bytes()]).await;
             assert!(matches!(message, Err(NetError::Closed)), "{:?}: {message:?}", row.key);
         }
     });

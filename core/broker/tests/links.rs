@@ -81,11 +81,11 @@ fn requests_share_one_connection_per_lane_and_reconnect() {
         broker.close().unwrap();
         let began = Instant::now();
         while !matches!(topics(&links, &to, SOON).await, Err(LinkError::Refused(_))) {
-            assert!(began.elapsed() < SOON, "a port that refuses is told");
+            assert!(began.elapsed() < SOON, "a refused connection is reported");
         }
         drop(broker);
         let broker = open(dir.path(), &at.to_string());
-        assert_eq!(topics(&links, &to, SOON).await, Ok(0), "the next ask connects anew");
+        assert_eq!(topics(&links, &to, SOON).await, Ok(0), "the next request reconnects");
         drop(links);
         broker.close().unwrap();
     });
@@ -213,7 +213,7 @@ fn inter_broker_apis_require_node_authentication() {
             let response = client.call(vec![w.into_bytes()]).await;
             assert!(
                 response.is_err(),
-                "API {key} version {version} answers a stranger: {response:?}"
+                "API {key} version {version} serves an unauthenticated client: {response:?}"
             );
         }
         // A replica's fetch is a client's API with a field that only nodes may set.

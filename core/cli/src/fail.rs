@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn a_failure_is_one_sentence_and_a_hint() {
         assert_eq!(Failure::new("It broke.").to_string(), "It broke.");
-        assert_eq!(Failure::new("It broke").hint("Mend it.").to_string(), "It broke. Mend it.");
+        assert_eq!(Failure::new("It broke").hint("Fix it.").to_string(), "It broke. Fix it.");
         assert_eq!(Failure::from(io::Error::from(io::ErrorKind::BrokenPipe)).report(), 0);
         assert!(Failure::each(Vec::new()).is_ok());
         assert_eq!(

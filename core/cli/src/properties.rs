@@ -373,7 +373,7 @@ mod tests {
 
     #[test]
     fn errors_name_the_line_and_cause() {
-        for (text, said) in [
+        for (text, expected_lines) in [
             (
                 "num.partitions=3\nnum.partitons=4\n",
                 "F, line 2: No such configuration property: \"num.partitons\" (did you mean \
@@ -404,7 +404,7 @@ mod tests {
             ),
             ("log.dirs=/a\0", "F: it is not a text file; save it as UTF-8."),
         ] {
-            assert_eq!(diagnostics(text.as_bytes()), said);
+            assert_eq!(diagnostics(text.as_bytes()), expected_lines);
         }
         assert_eq!(
             diagnostics(b"num.partitions=3\nbroker.id=1\nnum.partitions=4\nnode.id=1"),

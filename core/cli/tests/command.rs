@@ -10,10 +10,10 @@ use std::process::{Child, Command, Output, Stdio};
 fn serve(data: &Path) -> Server {
     let s = Server::start(&mut serving(data, &[]));
     assert!(
-        s.said.contains("durability fsync")
-            && s.said.contains(data.file_name().unwrap().to_str().unwrap()),
+        s.ready_line.contains("durability fsync")
+            && s.ready_line.contains(data.file_name().unwrap().to_str().unwrap()),
         "{}",
-        s.said
+        s.ready_line
     );
     s
 }

@@ -11,7 +11,7 @@ use std::process::{Child, Command, Output, Stdio};
 fn world() -> (tempfile::TempDir, Server) {
     let dir = tempfile::tempdir().expect("a directory");
     let s = Server::start(&mut serving(&dir.path().join("data"), &[]));
-    assert!(s.said.contains("listens on"), "{}", s.said);
+    assert!(s.ready_line.contains("listens on"), "{}", s.ready_line);
     (dir, s)
 }
 
@@ -40,18 +40,18 @@ impl Server {
     }
     fn lines(&self, topic: &str) -> Vec<String> {
         let o = self.run(&["consume", topic, "-e"]);
-        assert_eq!(o.status.code(), Some(0), "{}", said(&o));
+        assert_eq!(o.status.code(), Some(0), "{}", stderr_text(&o));
         String::from_utf8_lossy(&o.stdout).lines().map(str::to_owned).collect()
     }
 }
-fn said(o: &Output) -> String {
+fn stderr_text(o: &Output) -> String {
     String::from_utf8_lossy(&o.stderr).into_owned()
 }
 /// One sentence that holds each of these, and nothing of a panic.
 fn sentence(o: &Output, parts: &[&str]) {
-    let said = said(o);
-    assert!(said.lines().count() == 1 && !said.contains("panicked"), "{said}");
-    assert!(parts.iter().all(|p| said.contains(p)), "{parts:?}: {said}");
+    let stderr_text = stderr_text(o);
+    assert!(stderr_text.lines().count() == 1 && !stderr_text.contains("panicked"), "{stderr_text}");
+    assert!(parts.iter().all(|p| stderr_text.contains(p)), "{parts:?}: {stderr_text}");
 }
 fn signal(child: &Child, name: &str) {
     let status = Command::new("kill").args([name, &child.id().to_string()]).status();
@@ -81,7 +81,7 @@ const PRINTING: &[&[&str]] = &[
 
 fn with_a_record(s: &Server) {
     let o = s.produce("t", &[], b"a\n");
-    assert_eq!(o.status.code(), Some(0), "{}", said(&o));
+    assert_eq!(o.status.code(), Some(0), "{}", stderr_text(&o));
     assert_eq!(s.run(&["consume", "t", "-G", "g", "-c", "1"]).status.code(), Some(0));
 }
 
@@ -92,7 +92,7 @@ fn unwritable_output_is_reported() {
     for args in PRINTING {
         let full = File::options().write(true).open("/dev/full").expect("Linux has it");
         let o = s.command(args).stdout(full).output().expect("it runs");
-        assert_eq!(o.status.code(), Some(1), "{args:?}: {}", said(&o));
+        assert_eq!(o.status.code(), Some(1), "{args:?}: {}", stderr_text(&o));
         sentence(&o, &["No space left on device"]);
     }
 }
@@ -105,7 +105,7 @@ fn a_closed_pipe_ends_every_command_quietly() {
         let (reader, writer) = std::io::pipe().expect("a pipe");
         drop(reader);
         let o = s.command(args).stdout(writer).output().expect("it runs");
-        assert_eq!((o.status.code(), said(&o).as_str()), (Some(0), ""), "{args:?}");
+        assert_eq!((o.status.code(), stderr_text(&o).as_str()), (Some(0), ""), "{args:?}");
     }
 }
 
@@ -152,7 +152,7 @@ fn consumer_exit_code_after_a_signal_shows_completion() {
             signal(&child, name);
             let o = child.wait_with_output().expect("it ends");
             assert_eq!(
-                (o.status.code(), o.status.signal(), said(&o).as_str()),
+                (o.status.code(), o.status.signal(), stderr_text(&o).as_str()),
                 (Some(code), None, ""),
                 "{args:?} {name}"
             );
@@ -176,7 +176,7 @@ fn producer_flushes_on_a_signal() {
         assert_eq!(seen.stdout, b"1\n2\n3\n");
         signal(&child, name);
         let o = child.wait_with_output().expect("it ends although its input has not");
-        assert_eq!(o.status.code(), Some(128 + number), "{name}: {}", said(&o));
+        assert_eq!(o.status.code(), Some(128 + number), "{name}: {}", stderr_text(&o));
         sentence(&o, &["4 records"]);
         drop(input);
         assert_eq!(s.lines(&topic), ["1", "2", "3", "4"], "{name}");
@@ -237,9 +237,13 @@ fn broker_loss_ends_bounded_commands() {
     sentence(&o, &["2 of 3 records", "not delivered", &s.address]);
     for child in reads {
         let o = child.wait_with_output().expect("it ends");
-        assert!(matches!(o.status.code(), Some(0 | 1)), "{}", said(&o));
+        assert!(matches!(o.status.code(), Some(0 | 1)), "{}", stderr_text(&o));
         // It may have had the second record before the end.
-        assert!(o.status.code() == Some(0) || said(&o).contains(&s.address), "{}", said(&o));
+        assert!(
+            o.status.code() == Some(0) || stderr_text(&o).contains(&s.address),
+            "{}",
+            stderr_text(&o)
+        );
     }
 }
 
@@ -294,11 +298,11 @@ fn invalid_input_does_not_affect_other_lines() {
                 (o.status.code(), there.as_slice()),
                 (Some(0), input),
                 "{what}: {}",
-                said(&o)
+                stderr_text(&o)
             );
             continue;
         }
-        assert_eq!(o.status.code(), Some(1), "{what}: {}", said(&o));
+        assert_eq!(o.status.code(), Some(1), "{what}: {}", stderr_text(&o));
         sentence(&o, &parts);
         let lines: &[u8] = match what {
             "a partition that is not there" => b"",
@@ -367,8 +371,13 @@ fn each_missing_name_is_reported() {
         let args: Vec<&str> =
             [what, "delete"].into_iter().chain(gone.iter().map(String::as_str)).collect();
         let o = s.run(&args);
-        assert_eq!((o.status.code(), said(&o).lines().count()), (Some(1), 20), "{}", said(&o));
-        assert!(gone.iter().all(|g| said(&o).contains(&format!("\"{g}\""))));
+        assert_eq!(
+            (o.status.code(), stderr_text(&o).lines().count()),
+            (Some(1), 20),
+            "{}",
+            stderr_text(&o)
+        );
+        assert!(gone.iter().all(|g| stderr_text(&o).contains(&format!("\"{g}\""))));
     }
 }
 
@@ -381,6 +390,10 @@ fn non_utf8_arguments_are_usage_errors() {
     {
         let o =
             Command::new(BIN).args(args).arg(bad).stdin(Stdio::null()).output().expect("it runs");
-        assert!(o.status.code() == Some(2) && said(&o).contains("UTF-8"), "{args:?}: {}", said(&o));
+        assert!(
+            o.status.code() == Some(2) && stderr_text(&o).contains("UTF-8"),
+            "{args:?}: {}",
+            stderr_text(&o)
+        );
     }
 }

@@ -24,7 +24,7 @@ impl Desk {
             "num.partitions=2",
         ];
         let server = Server::start(&mut serving(&dir.path().join("data"), &args));
-        assert!(server.said.contains("durability page-cache"), "{}", server.said);
+        assert!(server.ready_line.contains("durability page-cache"), "{}", server.ready_line);
         Desk { server, dir }
     }
     fn file(&self, name: &str, bytes: &[u8]) -> String {

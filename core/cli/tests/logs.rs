@@ -16,7 +16,11 @@ fn logged(dir: &Path, args: &[&str]) -> Server {
     let server = Server::start(
         serving(&dir.join("data"), args).env("WELLHEAD_LOG", "trace").stderr(Stdio::from(log)),
     );
-    assert!(server.said.contains("listens on") && !server.said.contains(SECRET), "{}", server.said);
+    assert!(
+        server.ready_line.contains("listens on") && !server.ready_line.contains(SECRET),
+        "{}",
+        server.ready_line
+    );
     server
 }
 fn log(dir: &Path) -> String {
@@ -50,7 +54,7 @@ fn json_logs_have_structured_fields() {
     let closed = lines
         .iter()
         .find(|l| l["fields"]["peer"] == me.as_str())
-        .unwrap_or_else(|| panic!("nobody tells of {me}:\n{text}"));
+        .unwrap_or_else(|| panic!("no log line mentions {me}:\n{text}"));
     assert_eq!(closed["level"], "WARN", "{closed}");
     assert!(
         closed["fields"]["message"].as_str().is_some_and(|m| m.contains("connection closed")),

@@ -22,7 +22,7 @@ fn succeeds(server: &Server, args: &[&str], input: &str) -> String {
 }
 
 fn stop(mut server: Server) {
-    assert!(server.said.contains(wellhead::VERSION_AND_COMMIT), "{}", server.said);
+    assert!(server.ready_line.contains(wellhead::VERSION_AND_COMMIT), "{}", server.ready_line);
     let pid = rustix::process::Pid::from_child(&server.process);
     rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
     server.process.wait().unwrap();

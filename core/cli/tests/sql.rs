@@ -14,7 +14,7 @@ fn serve(data: &Path) -> Server {
         data,
         &["-c", "wellhead.durability=page-cache", "-c", "group.initial.rebalance.delay.ms=0"],
     ));
-    assert!(s.said.contains("durability page-cache"), "{}", s.said);
+    assert!(s.ready_line.contains("durability page-cache"), "{}", s.ready_line);
     s
 }
 

@@ -299,8 +299,8 @@ mod tests {
             let name = "disk::tests::a_folder_is_synced_when_every_descriptor_is_taken";
             let mut again = std::process::Command::new(std::env::current_exe().unwrap());
             let out = again.args(["--exact", name]).env(ALONE, "1").output().unwrap();
-            let said = String::from_utf8_lossy(&out.stdout);
-            assert!(out.status.success() && said.contains(" 1 passed"), "{said}");
+            let printed = String::from_utf8_lossy(&out.stdout);
+            assert!(out.status.success() && printed.contains(" 1 passed"), "{printed}");
             return;
         }
         let dir = tempfile::tempdir().unwrap();

@@ -635,7 +635,7 @@ mod tests {
     fn idle_producers_expire() {
         let mut p = ProducerStateManager::default();
         p.update(&batch(9, 0, 0, 1, 0));
-        // Its records are of the time 7, and it is heard of now.
+        // Its records have the timestamp 7, but it is active now.
         p.expire(1_000, 94);
         let snapshot = p.to_snapshot(1_050, 94, &TxnIndexChecksums::new());
         let mut loaded = ProducerStateManager::from_snapshot(&snapshot).unwrap().0;

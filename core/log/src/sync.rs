@@ -297,7 +297,7 @@ impl Syncer {
         let at = segments
             .iter()
             .position(|s| Arc::ptr_eq(s, &group[0]))
-            .expect("nobody else takes segments out while cleaning");
+            .expect("only the cleaner removes segments while it runs");
         debug_assert!(at + group.len() < segments.len(), "the active segment is never compacted");
         debug_assert_eq!(segment.base, group[0].base, "compaction keeps the base offset");
         let mut list = Vec::clone(segments);

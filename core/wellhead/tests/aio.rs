@@ -34,7 +34,7 @@ fn run<T>(work: impl Future<Output = T>) -> T {
 }
 
 /// Polls once and drops the rest, as a time-out or a `select!` does.
-async fn glance<T>(work: impl Future<Output = T>) -> Option<T> {
+async fn poll_once<T>(work: impl Future<Output = T>) -> Option<T> {
     let mut work = pin!(work);
     poll_fn(|cx| match work.as_mut().poll(cx) {
         Poll::Ready(done) => Poll::Ready(Some(done)),
@@ -88,7 +88,7 @@ fn async_produce_consume_and_commit() {
         let mut offsets = Vec::new();
         while offsets.len() < 30 {
             // Given up again and again: nothing is lost by that.
-            let received = match glance(c.recv()).await {
+            let received = match poll_once(c.recv()).await {
                 Some(received) => received.unwrap(),
                 None => c.recv().await.unwrap(),
             };
@@ -197,7 +197,7 @@ fn rebalances_are_reported_and_answered_by_futures() {
             };
             let reported: Arc<Mutex<Vec<&str>>> = Arc::default();
             let c = consumer();
-            let hears = reported.clone();
+            let recorder = reported.clone();
             c.on_rebalance(move |c, event| {
                 let what = match event {
                     Event::Assign(_) => "comes",
@@ -207,7 +207,7 @@ fn rebalances_are_reported_and_answered_by_futures() {
                     }
                     other => panic!("{other:?}"),
                 };
-                hears.lock().unwrap().push(what);
+                recorder.lock().unwrap().push(what);
             });
             c.subscribe(&[strategy]).unwrap();
             assert_eq!(c.recv().await.unwrap().offset(), 0);
@@ -295,7 +295,7 @@ fn a_pending_call_does_not_block_the_calling_thread() {
     let admin = AsyncAdmin::new([("bootstrap.servers", at)]).unwrap();
     run(async {
         let mut call = pin!(admin.describe_cluster(LONG));
-        assert!(glance(&mut call).await.is_none());
+        assert!(poll_once(&mut call).await.is_none());
         admin.close();
         assert!(matches!(call.await.unwrap_err().code, Code::DESTROY | Code::STATE));
     });
@@ -319,7 +319,7 @@ fn a_streams_application_can_be_awaited() {
     run(async {
         app.wait_running(LONG).await.unwrap();
         let mut ended = pin!(app.wait_ended(Duration::MAX));
-        assert!(glance(&mut ended).await.is_none());
+        assert!(poll_once(&mut ended).await.is_none());
         let p = AsyncProducer::new([("bootstrap.servers", at.as_str())]).unwrap();
         for value in ["a", "b", "a"] {
             p.send(&ProducerRecord::text("t", "k", value)).await.unwrap();

@@ -96,14 +96,14 @@ def main():
         middle = events[len(events) // 2]["at"]
         answers = {
             "the program": (run("bank", bootstrap), expected(events)),
-            "the one that began anew": (run("bank-again", bootstrap), expected(events)),
-            "the one that looks back": (run("bank-then", bootstrap, middle), expected(e for e in events if e["at"] < middle)),
+            "a full replay": (run("bank-again", bootstrap), expected(events)),
+            "a replay of the first half": (run("bank-then", bootstrap, middle), expected(e for e in events if e["at"] < middle)),
         }
     for who, (got, want) in answers.items():
         if got != want:
             sys.exit(f"account: {who} has other balances: {sorted(set(got.items()) ^ set(want.items()))[:5]}")
         print(f"{who}: {len(got)} accounts with {sum(got.values()) / 100:,.2f}")
-    print(f"seed {a.seed}: {len(events)} events, three times the balances of a plain loop")
+    print(f"seed {a.seed}: {len(events)} events, all three results match the expected balances")
 
 
 if __name__ == "__main__":

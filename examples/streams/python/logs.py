@@ -97,7 +97,7 @@ def main():
     for (name, minute), (n, errors) in sorted(want.items(), key=lambda kv: -kv[1][1])[:5]:
         at = dt.datetime.fromtimestamp(minute / 1000, dt.timezone.utc)
         print(f"{at:%Y-%m-%d %H:%M}  {errors:5} of {n:5} lines  {name}")
-    print(f"{len(lines)} lines in {len(want)} minutes, {len(bad)} alerts: as counted by hand")
+    print(f"{len(lines)} lines in {len(want)} minutes, {len(bad)} alerts: verified")
 
 
 def table(servers, topic):

@@ -117,7 +117,7 @@ def main():
     for metric, changes in collapsed(told).items():
         print(f"{metric}: {' '.join(changes)}")
     cpu = [m for (metric, _), (_, m, _) in want.items() if metric == "cpu"]
-    print(f"cpu from {min(cpu):.2f} to {max(cpu):.2f} processors; {len(samples)} samples, {len(want)} windows, as a plain loop has them")
+    print(f"cpu from {min(cpu):.2f} to {max(cpu):.2f} processors; {len(samples)} samples, {len(want)} windows: verified")
 
 
 def same(got, want):

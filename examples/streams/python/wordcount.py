@@ -55,7 +55,7 @@ def main():
             sys.exit(f"wordcount: the counts differ: {sorted(set(got.items()) ^ set(want.items()))[:10]}")
         for word, n in want.most_common(5):
             print(f"{n:6} {word}")
-        print(f"{sum(want.values())} words, {len(want)} different: as counted by hand")
+        print(f"{sum(want.values())} words, {len(want)} distinct: verified")
 
 
 if __name__ == "__main__":

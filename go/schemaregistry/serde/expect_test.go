@@ -17,11 +17,11 @@ func (f *failures) Fatalf(format string, args ...any) {
 }
 
 func TestTheHelpersOfTestsFailWhereTheyShould(t *testing.T) {
-	var said failures
-	fail := serde.InitFailFunc(&said)
+	var reported failures
+	fail := serde.InitFailFunc(&reported)
 	fail("the same", nil, serde.Expect([]int{1}, []int{1}))
 	fail("another", nil, serde.Expect([]int{1}, []int{2}))
-	if len(said) != 1 || said[0] != "another failed: expected: [2], actual: [1]" {
-		t.Fatal(said)
+	if len(reported) != 1 || reported[0] != "another failed: expected: [2], actual: [1]" {
+		t.Fatal(reported)
 	}
 }

@@ -120,7 +120,7 @@ func TestRules(t *testing.T) {
 		rules     []schemaregistry.Rule
 		want      any
 		err       string
-		said      []string
+		calls     []string
 	}{
 		{"one", "a", []schemaregistry.Rule{rule(same)}, "A!", "", nil},
 		{"two", "a", []schemaregistry.Rule{rule(same), rule(same)}, "A!!", "", nil},
@@ -158,7 +158,7 @@ func TestRules(t *testing.T) {
 			t.Fatalf("%s: %v", test.name, err)
 		}
 		equal(t, got, test.want)
-		equal(t, recorded, test.said)
+		equal(t, recorded, test.calls)
 		var condition RuleConditionErr
 		equal(t, errors.As(err, &condition), test.err == "a text is needed")
 	}

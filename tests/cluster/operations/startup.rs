@@ -216,11 +216,11 @@ fn members_stop_a_wiped_first_node_but_not_an_established_foreign_one() {
     assert_refused(first, "expects a member of its cluster");
     assert_refused(first, "cluster.conflict:");
 
-    let stranger = other.node(1);
-    stranger.stop();
-    stranger.address.clone_from(&first.address);
-    stranger.start();
-    wait_log(stranger, "expects a member of its cluster");
+    let foreign_node = other.node(1);
+    foreign_node.stop();
+    foreign_node.address.clone_from(&first.address);
+    foreign_node.start();
+    wait_log(foreign_node, "expects a member of its cluster");
     assert_eq!(other.read("orders"), (0..10).collect::<Vec<_>>());
     assert!(other.node(1).runs());
 }

@@ -88,7 +88,7 @@ impl Sim {
                 return Ok(None);
             }
             code if self.parts[part].rotten => {
-                self.told(part, code);
+                self.handle_error(part, code);
                 return Ok(None);
             }
             _ if tainted
@@ -122,7 +122,7 @@ impl Sim {
     }
 
     /// A damaged partition says that it cannot be read.
-    fn told(&mut self, part: usize, code: Code) {
+    fn handle_error(&mut self, part: usize, code: Code) {
         let name = self.parts[part].name();
         self.world.trace.line(|| format!("{name} is damaged and says {code:?}"));
         self.marks.hit("damaged logs that say so");
@@ -236,7 +236,7 @@ impl Sim {
                 Ok(None)
             }
             code if self.parts[part].rotten => {
-                self.told(part, code);
+                self.handle_error(part, code);
                 Ok(None)
             }
             _ if self.world.tainted || self.world.disk.chaos_errors() > 0 => Ok(None),

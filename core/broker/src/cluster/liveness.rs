@@ -212,7 +212,7 @@ mod tests {
         assert_eq!(
             State::default().unsettled_until(&image(7, false), me, 1_000),
             None,
-            "nobody is missed"
+            "no broker is overdue"
         );
         assert_eq!(missed().unsettled_until(&image(7, false), me, end - 1), Some(end));
         assert_eq!(missed().unsettled_until(&image(7, false), me, end), None, "whatever comes");
@@ -253,7 +253,11 @@ mod tests {
         let after = |images: &[MetadataImage], ms: i64| {
             let mut state = State::default();
             images.iter().for_each(|image| state.update(image, 1_000, 5));
-            assert_eq!(state.fenced(1_000 + ms, 6), [].into(), "who comes later hears the truth");
+            assert_eq!(
+                state.fenced(1_000 + ms, 6),
+                [].into(),
+                "a later caller sees the current state"
+            );
             state.fenced(1_000 + ms, 5)
         };
         let (now_active, gone, stopping) =

@@ -47,7 +47,7 @@ pub struct RecoveryReport {
     pub metadata_offset: i64,
     pub metadata_timestamp_ms: i64,
     pub removed_nodes: Vec<i32>,
-    /// Every partition, as `TOPIC-NUMBER`.
+    /// Every partition, as `TOPIC-PARTITION`.
     pub partitions: Vec<(String, Outcome)>,
     /// Folders that the metadata does not assign to this node. The next start sets them aside.
     pub unknown_folders: Vec<String>,

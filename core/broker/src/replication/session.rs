@@ -257,7 +257,7 @@ mod tests {
         let mut a = opened();
         let (first, _) = a.request(500);
         a.set(A, fetch(11));
-        assert_eq!(a.requested(A, first), None, "not said yet");
+        assert_eq!(a.requested(A, first), None, "not sent yet");
         let (second, _) = a.request(500);
         assert_eq!((a.requested(A, first), a.requested(A, second)), (None, Some(fetch(11))));
         assert_eq!(

@@ -17,7 +17,7 @@ pub struct Server {
     pub process: Child,
     pub address: String,
     /// The line that it prints when it serves.
-    pub said: String,
+    pub ready_line: String,
 }
 impl Server {
     pub fn start(command: &mut Command) -> Self {
@@ -31,7 +31,7 @@ impl Server {
             .split_whitespace()
             .find(|w| w.starts_with("127.0.0.1:"))
             .unwrap_or_else(|| panic!("{output}"));
-        Self { process, address: address.trim_end_matches(',').to_owned(), said: output }
+        Self { process, address: address.trim_end_matches(',').to_owned(), ready_line: output }
     }
 }
 impl Drop for Server {

@@ -268,7 +268,7 @@ fn summarize<N: Display, T>(rows: &[(N, Result<T>)]) -> Vec<String> {
     };
     rows.iter().map(row).collect()
 }
-fn told_offsets(rows: &[TopicPartitionOffset]) -> Vec<(i32, i64, Code)> {
+fn returned_offsets(rows: &[TopicPartitionOffset]) -> Vec<(i32, i64, Code)> {
     rows.iter()
         .map(|o| (o.partition, o.offset, o.error.as_ref().map_or(Code::NO_ERROR, |e| e.code)))
         .collect()
@@ -466,7 +466,7 @@ fn records_are_deleted_at_their_leaders_and_a_moved_leader_is_followed() {
     let rows = s.admin.delete_records(&before, LONG).unwrap();
     let unknown = Code::UNKNOWN_TOPIC_OR_PART;
     assert_eq!(
-        told_offsets(&rows),
+        returned_offsets(&rows),
         [
             (2, 42, Code::NO_ERROR),
             (0, OFFSET_INVALID, unknown),

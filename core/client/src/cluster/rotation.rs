@@ -75,7 +75,7 @@ mod tests {
     fn an_unresponsive_broker_is_deprioritized_temporarily() {
         let mut turns = BrokerRotation::default();
         assert!("abc".chars().all(|name| turns.mark_unresponsive(&at(name), 0)));
-        assert!(!turns.mark_unresponsive(&at('a'), 0), "no news");
+        assert!(!turns.mark_unresponsive(&at('a'), 0), "no change");
         turns.mark_responsive(&at('c'));
         assert_eq!(
             [DEPRIORITIZE_MS - 1; 3].map(|now| next(&mut turns, now)),

@@ -251,8 +251,8 @@ mod tests {
         assert_eq!(text(&r), "0/0 t0@0");
     }
 
-    /// A consumer that sought to the end of a known partition never heard that it is there: the
-    /// broker says nothing of it.
+    /// A consumer that sought to the end of a known partition must get an EOF event, although the
+    /// broker omits the partition.
     #[test]
     fn partitions_omitted_from_a_response_are_unchanged() {
         let mut s = FetchSession::default();

@@ -108,7 +108,7 @@ fn an_unreachable_address_is_reported_once() {
     while reported.len() < 3 && Instant::now() < until {
         reported.extend(c.poll(10, Duration::from_millis(10)).unwrap());
     }
-    // Many more attempts, and no more news.
+    // Many more attempts, and no further event.
     for _ in 0..10 {
         reported.extend(c.poll(10, Duration::from_millis(10)).unwrap());
     }
@@ -146,7 +146,7 @@ fn closing_ends_the_requests_of_other_threads() {
     });
 }
 
-/// A consumer that is nobody's, with what a fetch brought: `batches` of two records of half of what
+/// An unconnected consumer, with what a fetch brought: `batches` of two records of half of what
 /// one call may open.
 fn with_large_batches(name: &str, batches: i64) -> (FakeBroker, Consumer) {
     let broker = FakeBroker::start(name, 1, Arc::new(|_, _| None));

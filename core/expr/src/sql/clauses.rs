@@ -241,7 +241,8 @@ impl Engine {
     pub fn table(self, table: &TableFactor) -> Checked {
         use TableFactor as T;
         let named = "select from a stream or table";
-        let ordinality = |said: bool| never(said, "WITH ORDINALITY", "use row_number() OVER ()");
+        let ordinality =
+            |present: bool| never(present, "WITH ORDINALITY", "use row_number() OVER ()");
         let alias = match table {
             T::Table {
                 name,

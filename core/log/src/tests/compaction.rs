@@ -248,7 +248,7 @@ fn a_damaged_batch_is_passed_by_and_kept() {
             let there = std::fs::read(f.file(n)).unwrap();
             there.windows(bytes.len()).any(|w| w == bytes)
         });
-    assert!(kept, "whoever can make something of it finds it as it was");
+    assert!(kept, "the unreadable data is kept unchanged");
     assert_eq!(p.offsets().unwrap().log_start, 0);
     assert!(
         p.append(&mut batch_of(BuilderOptions::default(), NOW, &[(Some("b"), Some("x"))]), info())

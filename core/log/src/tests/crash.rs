@@ -241,7 +241,7 @@ fn a_log_that_ends_below_its_recovery_point_serves_what_is_there() {
         assert_eq!(
             dir.findings().len(),
             usize::from(round == 0),
-            "it is said once: {:?}",
+            "it is reported once: {:?}",
             dir.findings()
         );
         assert_eq!(

@@ -112,7 +112,7 @@ struct Kind {
     done: fn(&SimDisk),
     left: Left,
     /// The minimum that must be reported.
-    told: &'static str,
+    reported: &'static str,
     /// There is a way past it, which costs no more records than this.
     past: Option<usize>,
 }
@@ -120,10 +120,10 @@ const fn kind(
     name: &'static str,
     done: fn(&SimDisk),
     left: Left,
-    told: &'static str,
+    reported: &'static str,
     past: Option<usize>,
 ) -> Kind {
-    Kind { name, done, left, told, past }
+    Kind { name, done, left, reported, past }
 }
 
 fn restore_copy(sim: &SimDisk) {
@@ -357,15 +357,15 @@ fn check(kind: &Kind, clean: bool) {
     let digest = sim.digest();
     let found = inspect(Path::new(DIR), sim.disk(), true);
     assert_eq!(sim.digest(), digest, "{story}: looking changes nothing");
-    let told: Vec<&str> = found.iter().map(|f| &*f.what).collect();
+    let reported: Vec<&str> = found.iter().map(|f| &*f.what).collect();
     // After an unclean stop retention may have been there.
-    let quiet = kind.told.is_empty() || (kind.left == Left::FromSecondSegment && !clean);
-    assert!(quiet || told.iter().any(|t| t.contains(kind.told)), "{story}: {told:?}");
+    let quiet = kind.reported.is_empty() || (kind.left == Left::FromSecondSegment && !clean);
+    assert!(quiet || reported.iter().any(|t| t.contains(kind.reported)), "{story}: {reported:?}");
     assert!(
         found.iter().all(|f| f.partition.as_ref().is_some_and(|p| p.0 == "t")),
-        "{story}: {told:?}"
+        "{story}: {reported:?}"
     );
-    assert_eq!(found.is_empty(), quiet, "{story}: {told:?}");
+    assert_eq!(found.is_empty(), quiet, "{story}: {reported:?}");
     assert_eq!(found.iter().any(|f| f.passable), kind.past.is_some(), "{story}: {found:?}");
 
     let f = fixture(&sim);
@@ -419,7 +419,7 @@ fn check(kind: &Kind, clean: bool) {
         .unwrap_or_else(|e| panic!("{story}: {e}"));
     let passed = skip_corrupt(Path::new(DIR), sim.disk(), clock(), "t", 0)
         .unwrap_or_else(|e| panic!("{story}: {e}"));
-    assert_eq!(cost, passed, "{story}: what it costs was told before");
+    assert_eq!(cost, passed, "{story}: the loss was predicted");
     let lost: i64 = passed.iter().map(|p| p.next - p.first).sum();
     assert!(lost > 0 && lost <= lost_max as i64, "{story}: {passed:?}");
     assert!(
@@ -606,7 +606,7 @@ fn a_full_disk_fails_fast_and_recovers() {
     assert!(dir.full().is_some() && dir.offline().is_none());
     sim.set_chaos(sim::Chaos::default(), 1);
     f.clock.advance(2_000);
-    assert_eq!(dir.full(), None, "nobody has to write for it to be over");
+    assert_eq!(dir.full(), None, "the condition clears without a write");
     assert_eq!(p.append(&mut batch(&["c"]), info()).unwrap().base_offset, 1);
     dir.commit_now().unwrap();
     assert_eq!(values(&p), ["a", "c"]);

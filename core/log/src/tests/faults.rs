@@ -113,7 +113,7 @@ fn a_failed_sync_takes_the_directory_offline_and_acknowledges_nothing() {
         assert_eq!(values(&p), ["a"]);
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
         while woken.load(Ordering::SeqCst) < 2 {
-            assert!(std::time::Instant::now() < deadline, "every partition's waiters are told");
+            assert!(std::time::Instant::now() < deadline, "every partition's waiters are woken");
             std::thread::yield_now();
         }
         assert!(dir.close().is_err());

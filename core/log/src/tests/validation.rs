@@ -81,7 +81,7 @@ fn a_future_timestamp_blocks_retention_with_a_warning() {
     p.flush().unwrap();
     assert_eq!(p.retain(NOW + 5_000).unwrap().segments_deleted, 1);
     assert_eq!(p.log_start_offset(), 1);
-    assert!(!p.future_timestamp_warnings().is_first(1), "it was told already");
+    assert!(!p.future_timestamp_warnings().is_first(1), "it was already reported");
     // The way out that it names.
     p.set_config(LogConfig { retention_bytes: 200, ..(*p.config()).clone() });
     assert!(p.retain(NOW + 5_000).unwrap().segments_deleted > 0);

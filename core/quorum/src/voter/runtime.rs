@@ -190,7 +190,7 @@ mod tests {
                     tokio::spawn(async move {
                         receiver.changed().await.unwrap();
                         order.lock().push(n);
-                        // The end of the channel is heard of, too.
+                        // A closed channel counts as an event too.
                         assert!(receiver.changed().await.is_err());
                     })
                 })

@@ -196,9 +196,9 @@ mod tests {
             assert!(decode(whole[..at].to_vec().into()).is_err(), "the first {at} bytes");
         }
         let dir = tempfile::tempdir().unwrap();
-        let keeper = StateFile::open(real_disk(), dir.path()).unwrap();
-        assert_eq!(keeper.get(), PersistentState::default());
-        keeper.change(|k| *k = kept(3)).unwrap();
+        let state_file = StateFile::open(real_disk(), dir.path()).unwrap();
+        assert_eq!(state_file.get(), PersistentState::default());
+        state_file.change(|k| *k = kept(3)).unwrap();
         assert_eq!(StateFile::open(real_disk(), dir.path()).unwrap().get(), kept(3));
         replace(&*real_disk(), dir.path(), FILE, b"nonsense").unwrap();
         let e = StateFile::open(real_disk(), dir.path()).err().unwrap().to_string();

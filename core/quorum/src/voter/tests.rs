@@ -285,8 +285,8 @@ impl ReplicatedState for Values {
     }
 }
 
-struct Nobody;
-impl Peers for Nobody {
+struct NoPeers;
+impl Peers for NoPeers {
     fn send(
         &self,
         _: &Member,
@@ -306,7 +306,7 @@ fn options(path: &Path, me: Member) -> (QuorumOptions, Arc<Values>) {
     let image = Arc::new(Values::default());
     let (disk, peers, times) = (
         real_disk(),
-        Arc::new(Nobody),
+        Arc::new(NoPeers),
         QuorumTiming { snapshot_entries: 5, ..QuorumTiming::default() },
     );
     (
@@ -546,9 +546,9 @@ fn no_peer_message_crashes_a_voter() {
             for body in asks {
                 let from = Some(body.vote().leader_id.voted_for).filter(|n| *n != me).unwrap_or(7);
                 let request = Request { from, to: me, body };
-                let said = format!("{request:?}");
+                let description = format!("{request:?}");
                 quorum.receive(request.encode()).await;
-                assert_eq!(quorum.status().failed, None, "after {said}");
+                assert_eq!(quorum.status().failed, None, "after {description}");
             }
             quorum.close().await;
             drop(quorum);

@@ -550,8 +550,8 @@ fn kafkas_own_metadata_makes_an_image() {
             "partition 0 of topic t3 has its replicas on the nodes [1, 2]",
         ),
     ] {
-        let said = replay(&kafkas(log.iter().cloned().chain(more))).unwrap_err();
-        assert!(said.contains(why), "{said}");
+        let error_text = replay(&kafkas(log.iter().cloned().chain(more))).unwrap_err();
+        assert!(error_text.contains(why), "{error_text}");
     }
 }
 

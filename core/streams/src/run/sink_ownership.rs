@@ -148,12 +148,12 @@ mod tests {
         assert_eq!(
             ownership(&offset_with_metadata(mark.as_deref()), &[topic("c")], 1),
             Ownership::Outdated,
-            "somebody made it anew"
+            "the topic was recreated"
         );
         assert_eq!(
             ownership(&offset_with_metadata(mark.as_deref()), &[], 1),
             Ownership::Outdated,
-            "somebody deleted it"
+            "the topic was deleted"
         );
         assert_eq!(
             ownership(&offset_with_metadata(None), &[topic("a")], 1),

@@ -97,7 +97,7 @@ impl Cluster {
             ..PartitionRole::default()
         };
         let cluster = Cluster { clock, brokers, role };
-        cluster.tell();
+        cluster.publish_roles();
         cluster
     }
     fn broker(&self, id: i32) -> &Broker {
@@ -110,7 +110,7 @@ impl Cluster {
         self.clock.mono_ms()
     }
     /// Every live broker reads the metadata log.
-    fn tell(&self) {
+    fn publish_roles(&self) {
         for b in self.brokers.iter().filter(|b| b.open.is_some()) {
             b.p().assign(self.now(), b.id, self.role.clone());
         }
@@ -118,7 +118,7 @@ impl Cluster {
     fn change(&mut self, f: impl FnOnce(&mut PartitionRole)) {
         f(&mut self.role);
         self.role.partition_epoch += 1;
-        self.tell();
+        self.publish_roles();
     }
     fn elect(&mut self, leader: i32) {
         self.change(|r| (r.leader, r.leader_epoch) = (leader, r.leader_epoch + 1));
@@ -207,7 +207,7 @@ fn a_record_is_acknowledged_when_the_isr_has_synced_it() {
     assert_eq!(acknowledged(), None, "the leader has not heard of it");
     assert!(c.fetch(2, 1_000));
     assert_eq!((acknowledged(), c.broker(2).p().log.high_watermark()), (Some(Ok(())), 1));
-    assert_eq!(c.broker(3).p().log.high_watermark(), 0, "it knows what it was told");
+    assert_eq!(c.broker(3).p().log.high_watermark(), 0, "it has the leader's last reported value");
     // The ISR shrinks under a waiting request.
     let mut c = c;
     let b = c.leader().produce("b").unwrap();
@@ -297,7 +297,7 @@ fn a_leader_alone_after_a_restart_serves_what_was_visible() {
         "more may have been visible"
     );
     c.brokers[1].start();
-    c.tell();
+    c.publish_roles();
     c.settle();
     assert_eq!(c.leader().p().latest_offset(), Ok(2));
 }
@@ -344,7 +344,7 @@ fn a_new_replica_accepts_a_batch_that_spans_the_log_start() {
     c.settle();
     assert_eq!(c.leader().p().log.delete_records(2).unwrap(), 2);
     c.brokers[2].start();
-    c.tell();
+    c.publish_roles();
     // The leader sends its log start offset with records, and not again until there are new ones.
     let newcomer = c.broker(3);
     while newcomer.p().log.log_end_offset() < 4 {
@@ -448,7 +448,7 @@ fn acknowledged_records_survive_every_election() {
                 }
                 38 if !up(&c, any) => {
                     c.brokers[any as usize - 1].start();
-                    c.tell();
+                    c.publish_roles();
                 }
                 39 => {
                     let next = c.role.isr[rng.below(c.role.isr.len() as u64) as usize];

@@ -186,13 +186,16 @@ fn a_groups_offsets_are_listed_once_they_are_stable() {
     });
     let rows =
         s.admin.list_group_offsets("g", Some(&[tp("t", 2), tp("t", 0)]), true, LONG).unwrap();
-    assert_eq!(told_offsets(&rows), [(2, OFFSET_INVALID, Code::NO_ERROR), (0, 9, Code::NO_ERROR)]);
+    assert_eq!(
+        returned_offsets(&rows),
+        [(2, OFFSET_INVALID, Code::NO_ERROR), (0, 9, Code::NO_ERROR)]
+    );
     assert_eq!(
         (rows[1].metadata.as_deref(), rows[1].leader_epoch, rows[0].metadata.as_deref()),
         (Some("note"), 4, None)
     );
     let rows = s.admin.list_group_offsets("g", None, false, LONG).unwrap();
-    assert_eq!(told_offsets(&rows), [(0, 9, Code::NO_ERROR)]);
+    assert_eq!(returned_offsets(&rows), [(0, 9, Code::NO_ERROR)]);
     let stable: Vec<_> =
         s.asked().iter().map(|(_, r)| (r.require_stable, r.groups[0].topics.is_some())).collect();
     assert_eq!(stable, [(true, true), (true, true), (false, false)]);
@@ -222,7 +225,10 @@ fn a_groups_offsets_are_committed_and_deleted_per_partition() {
     first.metadata = text("note");
     first.leader_epoch = 3;
     let rows = s.admin.alter_group_offsets("g", &[first, tp("t", 1).at(6)], LONG).unwrap();
-    assert_eq!(told_offsets(&rows), [(0, 5, Code::NO_ERROR), (1, 6, Code::UNKNOWN_TOPIC_OR_PART)]);
+    assert_eq!(
+        returned_offsets(&rows),
+        [(0, 5, Code::NO_ERROR), (1, 6, Code::UNKNOWN_TOPIC_OR_PART)]
+    );
     let requested = s.asked();
     assert_eq!(
         requested.iter().map(|a| (a.0, a.1.topics[0].partitions.len())).collect::<Vec<_>>(),
@@ -269,7 +275,7 @@ fn a_groups_offsets_are_committed_and_deleted_per_partition() {
     });
     let rows = s.admin.delete_group_offsets("g", &[tp("t", 1), tp("t", 0)], LONG).unwrap();
     assert_eq!(
-        told_offsets(&rows),
+        returned_offsets(&rows),
         [(1, OFFSET_INVALID, Code::GROUP_SUBSCRIBED_TO_TOPIC), (0, OFFSET_INVALID, Code::NO_ERROR)]
     );
     assert_eq!(

@@ -229,7 +229,7 @@ impl Member {
                         &mut out,
                     );
                 }
-                Some(other) => return Err(format!("{:?} is news", event_of(other))),
+                Some(other) => return Err(format!("{:?} is unexpected", event_of(other))),
             }
         }
         for e in out {
@@ -300,7 +300,7 @@ impl Member {
                 }
             }
             Event::Committed { .. } => return Ok(()),
-            other => return Err(format!("{other:?} is news")),
+            other => return Err(format!("{other:?} is unexpected")),
         }
         let left = self.s.acknowledge_rebalance();
         self.send(left, false);
@@ -317,7 +317,7 @@ impl Member {
                 broker.is_done(tp, *first, *end);
             }
         }
-        if broker.hears(self.id).is_none() {
+        if broker.heartbeat(self.id).is_none() {
             return Ok(());
         }
         while self.s.has_pending_commits(self.s.begun()) {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, TopicId};
 
-/// A member that was not heard for so long is given up.
+/// The session timeout.
 const SESSION_MS: i64 = 1_000;
 
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ pub struct Broker {
     pub generation: i32,
     /// Every member has its share.
     pub settled: bool,
-    seats: BTreeMap<usize, GroupMember>,
+    group_members: BTreeMap<usize, GroupMember>,
     pub committed: BTreeMap<TopicPartition, i64>,
     /// For each record whether a program is done with it.
     log: BTreeMap<TopicPartition, Vec<bool>>,
@@ -53,7 +53,7 @@ impl Broker {
             cooperative,
             generation: 0,
             settled: false,
-            seats: BTreeMap::new(),
+            group_members: BTreeMap::new(),
             committed: BTreeMap::new(),
             log: partitions().into_iter().map(|tp| (tp, vec![false; 5])).collect(),
             cache,
@@ -66,7 +66,7 @@ impl Broker {
         }
     }
 
-    /// Time goes on, records are written, and members that are not heard of lose their seats.
+    /// Time goes on, records are written, and members without heartbeats expire.
     pub fn passes(&mut self, dice: &mut Dice, calm: bool) {
         self.now_ms += 10;
         if !calm && dice.one_in(8) {
@@ -74,7 +74,7 @@ impl Broker {
             self.log.values_mut().nth(tp).expect("three").extend([false, false]);
         }
         let dead: Vec<usize> = self
-            .seats
+            .group_members
             .iter()
             .filter(|(_, s)| self.now_ms - s.heard_ms > SESSION_MS)
             .map(|(id, _)| *id)
@@ -101,16 +101,16 @@ impl Broker {
         self.log.get_mut(tp).expect("a partition")[first as usize..end as usize].fill(true);
     }
 
-    pub fn hears(&mut self, id: usize) -> Option<&GroupMember> {
+    pub fn heartbeat(&mut self, id: usize) -> Option<&GroupMember> {
         let now = self.now_ms;
-        self.seats.get_mut(&id).map(|s| {
+        self.group_members.get_mut(&id).map(|s| {
             s.heard_ms = now;
             &*s
         })
     }
     pub fn join(&mut self, id: usize, topics: Vec<&'static str>, owns: BTreeSet<TopicPartition>) {
         self.unsettle();
-        self.seats.insert(
+        self.group_members.insert(
             id,
             GroupMember {
                 topics,
@@ -123,20 +123,20 @@ impl Broker {
         self.settle();
     }
     pub fn leave(&mut self, id: usize) {
-        if self.seats.remove(&id).is_some() {
+        if self.group_members.remove(&id).is_some() {
             self.unsettle();
             self.settle();
         }
     }
     fn unsettle(&mut self) {
         if std::mem::take(&mut self.settled) {
-            for s in self.seats.values_mut() {
+            for s in self.group_members.values_mut() {
                 s.joined = false;
             }
         }
     }
     fn settle(&mut self) {
-        if self.seats.is_empty() || !self.seats.values().all(|s| s.joined) {
+        if self.group_members.is_empty() || !self.group_members.values().all(|s| s.joined) {
             return;
         }
         self.generation += 1;
@@ -144,7 +144,7 @@ impl Broker {
         let mut shares: BTreeMap<usize, BTreeSet<TopicPartition>> = BTreeMap::new();
         for (i, tp) in partitions().into_iter().enumerate() {
             let wanted: Vec<usize> = self
-                .seats
+                .group_members
                 .iter()
                 .filter(|(_, s)| s.topics.contains(&&*tp.topic))
                 .map(|(id, _)| *id)
@@ -155,13 +155,13 @@ impl Broker {
             let to = wanted[i % wanted.len()];
             // The owner must revoke it before another gets it.
             if !self.cooperative
-                || self.seats.iter().all(|(id, s)| *id == to || !s.owns.contains(&tp))
+                || self.group_members.iter().all(|(id, s)| *id == to || !s.owns.contains(&tp))
             {
                 shares.entry(to).or_default().insert(tp);
             }
         }
-        for (id, seat) in &mut self.seats {
-            seat.gets = shares.remove(id).unwrap_or_default();
+        for (id, membership) in &mut self.group_members {
+            membership.gets = shares.remove(id).unwrap_or_default();
         }
     }
 
@@ -173,13 +173,13 @@ impl Broker {
         generation: i32,
         offsets: &[TopicPartitionOffset],
     ) -> Result<bool, String> {
-        if generation != self.generation || !self.seats.contains_key(&id) {
+        if generation != self.generation || !self.group_members.contains_key(&id) {
             return Ok(false);
         }
         for o in offsets {
             let (tp, end) = (o.tp(), o.offset);
             if self.settled
-                && self.seats.iter().any(|(other, s)| *other != id && s.gets.contains(&tp))
+                && self.group_members.iter().any(|(other, s)| *other != id && s.gets.contains(&tp))
             {
                 return Err(format!("{id} commits {end} of {tp}, which another member reads"));
             }

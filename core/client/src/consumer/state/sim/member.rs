@@ -187,7 +187,7 @@ impl Member {
             self.send(stored, false);
         }
         self.fetch(broker, dice);
-        self.keep_seat(broker)
+        self.maintain_membership(broker)
     }
 
     /// Whether commits are in flight.
@@ -277,10 +277,10 @@ impl Member {
         }
     }
 
-    fn keep_seat(&mut self, broker: &mut Broker) -> Outcome {
+    fn maintain_membership(&mut self, broker: &mut Broker) -> Outcome {
         let now = broker.now_ms;
-        let seat = broker.hears(self.id).map(|s| s.joined);
-        let seated = seat.is_some();
+        let membership = broker.heartbeat(self.id).map(|s| s.joined);
+        let is_member = membership.is_some();
         let overdue = self.s.overdue(now, self.cfg.max_poll_interval_ms);
         if matches!(self.phase, Phase::Out) {
             // What is subscribed to from here on takes another round.
@@ -288,11 +288,11 @@ impl Member {
         }
         match std::mem::replace(&mut self.phase, Phase::Out) {
             Phase::Out if self.topics.is_empty() || overdue => {
-                if seated {
+                if is_member {
                     self.takes_all(false, After::Stop, broker);
                 }
             }
-            Phase::Out if !seated && !self.s.cursors.is_empty() => {
+            Phase::Out if !is_member && !self.s.cursors.is_empty() => {
                 self.takes_all(true, After::Join, broker);
             }
             Phase::Out if broker.cooperative => {
@@ -300,7 +300,7 @@ impl Member {
             }
             Phase::Out => self.takes_all(false, After::Join, broker),
             Phase::Leaving(after) => {
-                if !seated {
+                if !is_member {
                     self.s.lost_meanwhile();
                     self.due.clear();
                 }
@@ -323,12 +323,12 @@ impl Member {
                 broker.join(self.id, self.topics.clone(), owns);
                 self.phase = Phase::Joined;
             }
-            Phase::Joined if !seated => self.takes_all(true, After::Join, broker),
-            Phase::Joined if seat == Some(false) => {}
+            Phase::Joined if !is_member => self.takes_all(true, After::Join, broker),
+            Phase::Joined if membership == Some(false) => {}
             Phase::Joined if !broker.settled => self.phase = Phase::Joined,
             Phase::Joined => {
                 self.generation = broker.generation;
-                let gets = broker.hears(self.id).expect("seated").gets.clone();
+                let gets = broker.heartbeat(self.id).expect("a member").gets.clone();
                 let has: BTreeSet<TopicPartition> = self.s.assignment().into_iter().collect();
                 let gone: BTreeSet<_> =
                     has.union(&self.claims).filter(|tp| !gets.contains(tp)).cloned().collect();
@@ -351,7 +351,7 @@ impl Member {
                     false => Phase::Stable,
                 }
             }
-            Phase::Stable if !seated => self.takes_all(true, After::Stop, broker),
+            Phase::Stable if !is_member => self.takes_all(true, After::Stop, broker),
             Phase::Stable if overdue => {
                 broker.leave(self.id);
                 self.takes_all(true, After::Stop, broker);
