@@ -290,7 +290,7 @@ bench: build venv-test ## criterion benchmarks, the in-process path, and one nod
 	for what in produce consume latency; do $(BIN)/wellhead bench $$what --embedded; done
 	$(PY) bench/node.py $(BIN)/wellhead
 
-# ONLY=broker|secure|cluster|clients|package|streams|sql, FIGURES=name,...
+# ONLY=broker|secure|cluster|transactions|clients|package|streams|sql, FIGURES=name,...
 compare: export WELLHEAD_BIN := $(BIN)/wellhead
 compare: lib venv-test wheel ## measures beside the rivals and writes docs/benchmarks.md [ONLY=...]
 	cargo build --locked --quiet --release $(PACKAGES) -p wellhead-streams --example measure
