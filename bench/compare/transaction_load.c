@@ -46,7 +46,15 @@ static int64_t now_ns(void) {
     return t.tv_sec * 1000000000LL + t.tv_nsec;
 }
 
+/* Without a delivery callback, librdkafka's flush sleeps 10 ms at a time, which limits any broker
+ * to under 100 transactions per second. A failed transactional record fails its commit. */
+static void delivered(rd_kafka_t *producer, const rd_kafka_message_t *message, void *opaque) {
+    if (message->err && !transactional) fail(rd_kafka_err2str(message->err));
+}
+
 static void begin(void) {
+    rd_kafka_poll(client, 0);
+
     if (transactional) check(rd_kafka_begin_transaction(client));
 }
 
@@ -150,6 +158,7 @@ int main(int argc, char **argv) {
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     set(conf, "bootstrap.servers", argv[2]);
     set(conf, "log_level", "2");
+        if (writes) rd_kafka_conf_set_dr_msg_cb(conf, delivered);
     if (writes) set(conf, "enable.idempotence", "true");
     else set(conf, "isolation.level", "read_committed");
     for (int i = 8; i + 1 < argc; i += 2) {

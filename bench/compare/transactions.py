@@ -190,7 +190,9 @@ def transaction_rate(f: Figures) -> None:
         "Otherwise the producer writes as fast as it can for 10 ms, and then commits. Three nodes "
         "have three replicas. Kafka is warmed up. It rejects a transaction that starts before the "
         "previous one's markers are written, so much of its time is the client's retry backoff; "
-        f"Wellhead holds the request instead. {conditions(f)}"
+                "Wellhead holds the request instead. The producer has a delivery callback, as Python's "
+        "always does. Without one, librdkafka sleeps 10 ms in each commit, and both brokers are "
+        f"equally fast back to back on one node. {conditions(f)}"
     )
     section("transaction_rate", "Transactions", [text, "", *compare(f, list(targets))])
     for nodes, (load, target) in itertools.product(NODES, targets.items()):
