@@ -142,6 +142,19 @@ pub fn places(m: &Message, version: i16, body: &[u8]) -> Vec<Mark> {
     out
 }
 
+/// Whether a corruption names another valid host or port. The client would then connect to a socket
+/// that the test does not own. Ports that are out of range are still tested.
+fn redirects(m: &Message, version: i16, body: &[u8], corrupt: &[u8]) -> bool {
+    let marks = walk::marks(m, version, body).map(|m| m.0).unwrap_or_default();
+    corrupt.len() == body.len()
+        && marks.iter().any(|mark| {
+            let field = &corrupt[mark.at..][..mark.len];
+            let host = mark.kind == Kind::Text && mark.path.ends_with("Host");
+            let port = mark.path.ends_with("Port") && field.starts_with(&[0, 0]) && field != [0; 4];
+            (host || port) && *field != body[mark.at..][..mark.len]
+        })
+}
+
 async fn frame(from: &mut (impl AsyncReadExt + Unpin)) -> std::io::Result<Vec<u8>> {
     let len = from.read_i32().await?;
     let mut out = vec![0; len as usize];
@@ -210,11 +223,11 @@ fn changed(
         s.seen.insert(key, (version, answer[head..].to_vec()));
         return None;
     };
+    let m = definitions.iter().find(|m| m.kind == "response" && m.api_key == key)?;
+    let body = &answer[head..];
     let with_length = |b: Vec<u8>| [&(b.len() as i32).to_be_bytes()[..], &b].concat();
     let (what, bytes) = match plan.wrong {
         ResponseFault::Place(place, lie) => {
-            let m = definitions.iter().find(|m| m.kind == "response" && m.api_key == key)?;
-            let body = &answer[head..];
             let lie =
                 walk::lies(body, places(m, version, body).get(place)?).into_iter().nth(lie)?;
             (lie.what, with_length([&answer[..head], &lie.bytes].concat()))
@@ -240,6 +253,9 @@ fn changed(
         }
         ResponseFault::Hangup => ("the connection ends".into(), Vec::new()),
     };
+    if bytes.get(4 + head..).is_some_and(|corrupt| redirects(m, version, body, corrupt)) {
+        return None;
+    }
     s.injected += 1;
     s.what = format!("API {key} v{version}: {what}");
     Some(bytes)
