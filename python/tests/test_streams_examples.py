@@ -57,7 +57,7 @@ def test_etl():
 
 @needs_bin
 def test_word_count_in_rust():
-    assert "as a plain count has them" in example("wordcount", ROOT / "README.md", ROOT / "LICENSE")
+    assert "matches the reference count" in example("wordcount", ROOT / "README.md", ROOT / "LICENSE")
 
 
 @needs_bin

@@ -141,7 +141,7 @@ impl Task {
             globals,
             out: Vec::new(),
             counters: &mut counters,
-            dropped: &mut dropped,
+            told: &mut dropped,
             at,
         };
         op.process(port, rows, &mut cx)?;

@@ -236,7 +236,7 @@ impl Task {
             globals: env.globals,
             out: Vec::new(),
             counters: &mut self.counters,
-            dropped: &mut self.dropped_records,
+            told: &mut self.dropped_records,
             at: (&env.shared.plan, node),
         };
         act(&mut **op, &mut cx)?;

@@ -65,7 +65,7 @@ pub struct Cx<'a> {
     /// Emitted chunks with their output port: 0 for rows, 1 for the side output.
     pub out: Vec<(usize, Chunk)>,
     pub counters: &'a mut Counters,
-    pub dropped: &'a mut DroppedRecords,
+    pub told: &'a mut DroppedRecords,
     /// The plan and the operator's node.
     pub at: (&'a Checked, usize),
 }
@@ -86,9 +86,7 @@ impl Cx<'_> {
         if rows.count > 0 {
             self.counters.skipped += rows.count as u64;
             let name = self.name();
-            record_dropped(self.dropped, DropReason::Skipped, (chunk, rows), &name, || {
-                why.to_owned()
-            });
+            record_dropped(self.told, DropReason::Skipped, (chunk, rows), &name, || why.to_owned());
         }
     }
     /// Counts late rows. `emit_late` forwards them.
@@ -125,7 +123,7 @@ impl Cx<'_> {
         };
         let name = self.name();
         let all = SkippedRows { first: 0, count: rows.len() };
-        record_dropped(self.dropped, fate, (rows, all), &name, why);
+        record_dropped(self.told, fate, (rows, all), &name, why);
     }
     pub fn emit(&mut self, chunk: Chunk) {
         if !chunk.is_empty() {
