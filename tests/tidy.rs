@@ -66,7 +66,12 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("core/streams", &["base", "record", "client", "net", "expr", "formats"]),
     ("core/files", &["base", "expr", "formats"]),
     ("core/query", &["base", "client", "streams", "files"]),
-    ("core/wellhead", &["base", "broker", "client", "streams", "net", "files", "query"]),
+    ("core/sinks", &["base", "client", "net", "expr", "formats"]),
+    ("core/pipelines", &["base", "broker", "client", "net", "sinks", "streams"]),
+    (
+        "core/wellhead",
+        &["base", "broker", "client", "streams", "net", "files", "query", "pipelines"],
+    ),
     ("core/cli", &["base", "wellhead", "files", "query"]),
     ("ffi", &["base", "wellhead"]),
     ("python", &["base", "wellhead", "files", "query", "cli"]),

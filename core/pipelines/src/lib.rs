@@ -1,0 +1,1 @@
+//! Continuous queries and sinks that the cluster stores and runs.

@@ -1,0 +1,1 @@
+//! Exactly-once sinks: Parquet files and PostgreSQL tables.
