@@ -2,10 +2,15 @@
 //!
 //! This module sets the policy: limits, redirects, proxies and credentials in URLs.
 
+#[cfg(feature = "tls")]
+mod client;
 #[cfg(test)]
 mod tests;
 #[cfg(feature = "tls")]
 mod transport;
+
+#[cfg(feature = "tls")]
+pub use client::HttpClient;
 
 use crate::tls;
 use percent_encoding::{

@@ -153,4 +153,10 @@ impl Client {
         };
         Ok(Client { config: Arc::new(config), name: None })
     }
+
+    /// A connector for protocols that negotiate TLS themselves, such as PostgreSQL's.
+    #[doc(hidden)]
+    pub fn connector(&self) -> tokio_rustls::TlsConnector {
+        self.config.clone().into()
+    }
 }
