@@ -390,6 +390,9 @@ Invalid values and unknown names are rejected. The exceptions are values with wh
 ran: a gzip level or a retention of 0 applies with a warning, and an invalid value of a property
 that 0.1.0 ignored is ignored with a warning.
 
+`wellhead.connection.NAME.KEY` defines a named connection for [sinks](../guides/sinks.md). These
+properties are static, and are never described or logged.
+
 ## Broker
 ",
     );

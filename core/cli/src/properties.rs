@@ -152,7 +152,7 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
     }
     match known {
         Ok(PropertyLookup::Row(p) | PropertyLookup::Invalid(p)) => Ok(p.name.to_owned()),
-        Ok(PropertyLookup::Foreign | PropertyLookup::Listener) => Ok(name.clone()),
+        Ok(_) => Ok(name.clone()),
         Err(e) => Err(e.message().to_owned()),
     }
 }

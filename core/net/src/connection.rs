@@ -8,6 +8,8 @@
 //! - The read buffer grows with the received data. A declared length is trusted only up to twice
 //!   the largest complete frame so far.
 
+pub mod gateway;
+
 #[cfg(feature = "tls")]
 use crate::guarded::Guarded;
 use crate::{Address, Frame, NetError, in_process, tls};
@@ -182,6 +184,10 @@ impl Connection {
     ) -> Result<Connection, NetError> {
         match address {
             Address::Embedded(name) => {
+                if let Some(connecting) = gateway::connect(name) {
+                    let connected = tokio::time::timeout(options.setup_timeout, connecting).await;
+                    return connected.map_err(|_| NetError::Timeout)?;
+                }
                 Ok(Self::in_process(in_process::connect(name)?, &format!("embedded:{name}")))
             }
             Address::Tls { .. } if options.tls.is_none() => Err(NetError::Tls(format!(

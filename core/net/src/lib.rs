@@ -26,6 +26,7 @@ pub use frame::{Frame, Part};
 pub use runtime::aside;
 pub use runtime::{check_not_forked, pid_check, runtime, spawn_blocking};
 pub use server::{
-    ClientSoftware, ConnectionQuotas, Endpoint, Peer, Server, ServerOptions, Service, ServiceReply,
+    ClientSoftware, ConnectionQuotas, Endpoint, Impersonation, Peer, Server, ServerOptions,
+    Service, ServiceReply,
 };
 pub use wake::WakeFd;

@@ -18,7 +18,7 @@ mod transport;
 
 pub use connection_quotas::ConnectionQuotas;
 pub use limits::ServerOptions;
-pub use service::{ClientSoftware, Endpoint, Peer, Service, ServiceReply};
+pub use service::{ClientSoftware, Endpoint, Impersonation, Peer, Service, ServiceReply};
 
 use connection_quotas::AcceptRateLimiter;
 use parking_lot::Mutex;

@@ -6,6 +6,10 @@ use crate::api_key::{APIS, Api, ApiKey};
 /// takes a broker without it for one that cannot compress (KAFKA-18659).
 pub const PRODUCE_ADVERTISED_MIN: i16 = 0;
 
+/// Wellhead's API for stored queries ("WQ"), outside Kafka's range. Its only version is 0. The
+/// request body is opaque. The response has an error code, then the opaque result or the message.
+pub const EXTENSION_API_KEY: i16 = 0x5751;
+
 impl ApiKey {
     pub fn get(self) -> i16 {
         self as i16

@@ -5,12 +5,14 @@
 //! and ignored, so that an existing server.properties works.
 
 mod network;
+mod pipelines;
 mod records;
 
 pub use super::unused::TABLE as UNUSED;
 use super::{Kind, Property, Side, joined, rows, tolerated};
 use crate::error::{Error, Result};
 
+const CONNECTION_PREFIX: &str = "wellhead.connection.";
 const MAX: i64 = i64::MAX;
 const INT_MAX: i64 = i32::MAX as i64;
 /// Used where Kafka has no lower bound. Such values are clamped to the lowest meaningful one.
@@ -20,7 +22,7 @@ const fn row(name: &'static str, kind: Kind, default: &'static str, doc: &'stati
     Property::new(Side::Broker, name, kind, default, doc)
 }
 
-const PARTS: &[&[Property]] = &[network::ROWS, records::ROWS];
+const PARTS: &[&[Property]] = &[network::ROWS, records::ROWS, pipelines::ROWS];
 pub const TABLE: &[Property] = &joined::<{ rows(PARTS) }>(PARTS);
 
 /// Properties of older Kafka versions and of Kafka distributions. A trailing dot marks a prefix.
@@ -58,6 +60,8 @@ pub fn find(name: &str) -> Option<&'static Property> {
 pub enum PropertyLookup {
     /// A per-listener override: see [`parse_listener_property`].
     Listener,
+    /// A setting of a named connection: see [`parse_connection_property`].
+    Connection,
     /// A row of `TABLE` or `UNUSED`.
     Row(&'static Property),
     /// A property of an older Kafka or of a plugin. It is ignored without validation.
@@ -83,6 +87,13 @@ pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
         }
         return Ok(PropertyLookup::Listener);
     }
+    if name.starts_with(CONNECTION_PREFIX) {
+        return parse_connection_property(name).map(|_| PropertyLookup::Connection).ok_or_else(|| {
+ Error::invalid_arg(format!(
+                "Invalid configuration property \"{name}\": expected {CONNECTION_PREFIX}NAME.KEY, \
+                 with lower-case letters, digits, _ and - in NAME"
+ ))});
+    }
     let unused = super::find(UNUSED, name);
     if security_relevant(name)
         && !value.is_empty()
@@ -100,6 +111,13 @@ pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
         return Ok(PropertyLookup::Foreign);
     }
     Err(super::unknown(&[TABLE, UNUSED], name))
+}
+
+/// Splits `wellhead.connection.NAME.KEY`. Every such property is a secret.
+pub fn parse_connection_property(property: &str) -> Option<(&str, &str)> {
+    let (name, key) = property.strip_prefix(CONNECTION_PREFIX)?.split_once('.')?;
+    let valid = name.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-'));
+    (valid && !name.is_empty() && !key.is_empty()).then_some((name, key))
 }
 
 /// Parameters of classes that another property names.
@@ -177,6 +195,7 @@ mod tests {
             Ok(PropertyLookup::Foreign) => "foreign".into(),
             Ok(PropertyLookup::Invalid(_)) => "invalid".into(),
             Ok(PropertyLookup::Listener) => "listener".into(),
+            Ok(PropertyLookup::Connection) => "connection".into(),
             Err(e) => e.message().to_owned(),
         };
         assert_eq!(message("broker.id", "3"), "node.id");
@@ -190,6 +209,7 @@ mod tests {
         for (name, value, part) in [
             ("num.partitions", "0", "from 1 to"),
             ("num.io.threads", "0", "invalid"),
+            ("wellhead.connection.lake", "file:///lake", "NAME.KEY"),
             ("replica.selector.class", "com.example.Mine", "invalid"),
             ("num.io.thread", "8", "num.io.threads"),
             ("ssl.engine.factory.class", "x.Y", "not supported"),

@@ -62,6 +62,8 @@ pub struct Config {
     pub admin: Option<Listener>,
     /// `registry.listeners`.
     pub registry: Vec<Listener>,
+    /// The `wellhead.connection.*` properties. They hold secrets, and are never described.
+    pub connections: Vec<(String, String)>,
     /// The current connection limits.
     admission: RwLock<Arc<ConnectionQuotas>>,
     pub throttles: ReplicationThrottles,
@@ -82,6 +84,7 @@ impl Config {
     ) -> Result<Config> {
         let (mut kept, mut ineffective) = (Vec::new(), std::collections::BTreeSet::new());
         let (mut overrides, mut invalid) = (security::ListenerOverrides::default(), Vec::new());
+        let mut connections = Vec::new();
         for (name, value) in pairs {
             let (name, value) = (name.as_ref().trim(), value.as_ref().trim());
             let known = broker::look_up(name, value)?;
@@ -103,6 +106,10 @@ impl Config {
                     overrides.add(name, value);
                     continue;
                 }
+                PropertyLookup::Connection => {
+                    connections.push((name.to_owned(), value.to_owned()));
+                    continue;
+                }
                 PropertyLookup::Foreign => {
                     ineffective.insert(name.to_owned());
                     continue;
@@ -111,7 +118,7 @@ impl Config {
             kept.push((name.to_owned(), value.to_owned()));
         }
         let properties = Properties::read(&[broker::TABLE, broker::UNUSED], kept)?;
-        let config = Self::of(properties, &overrides)?;
+        let config = Config { connections, ..Self::of(properties, &overrides)? };
         let authenticates = config.listeners.iter().any(|l| l.protocol.sasl);
         for (name, error) in invalid {
             // Release 0.1.0 had no SASL, and a default must not replace a limit on sessions.
@@ -218,6 +225,7 @@ impl Config {
             metadata_log_dir: given("metadata.log.dir").map(PathBuf::from),
             admin: admin.pop(),
             registry,
+            connections: Vec::new(),
             admission: RwLock::new(Arc::new(admission)),
             throttles: ReplicationThrottles::default(),
             properties,

@@ -32,7 +32,7 @@ pub fn properties() -> Result<Vec<(String, String)>> {
         let value = value.to_str().ok_or_else(|| refusal(&variable, "the value is not UTF-8"))?;
         let name = match broker::look_up(&name, value.trim()) {
             Ok(PropertyLookup::Row(p) | PropertyLookup::Invalid(p)) => p.name.to_owned(),
-            Ok(PropertyLookup::Foreign | PropertyLookup::Listener) => name,
+            Ok(_) => name,
             Err(e) if broker::find(&name).is_some() || name.starts_with("listener.name.") => {
                 return Err(refusal(&variable, e.message()));
             }

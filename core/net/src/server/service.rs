@@ -115,6 +115,23 @@ pub struct Peer {
     pub joining_directory: OnceLock<TopicId>,
     /// The challenge sent on this connection for inter-node authentication.
     pub nonce: OnceLock<[u8; 32]>,
+    /// How the user first authenticated: a SASL mechanism, or `SSL`.
+    pub mechanism: OnceLock<&'static str>,
+    /// Set when a node narrows its connection to a user's rights, which cannot be undone.
+    pub impersonation: OnceLock<Arc<Impersonation>>,
+}
+
+/// The terms on which a node's connection acts for a user.
+#[derive(Debug)]
+pub struct Impersonation {
+    /// The address that ACLs are matched against.
+    pub host: std::net::IpAddr,
+    /// Topics, groups and transactional ids with this prefix need no ACL, unless it is empty.
+    pub resource_prefix: String,
+    /// The connection is valid only while the user has a password.
+    pub needs_password: bool,
+    /// The gateway through which the client reaches all nodes.
+    pub gateway: u64,
 }
 
 /// Client libraries that get special handling.
@@ -148,6 +165,8 @@ impl Peer {
             node: OnceLock::new(),
             joining_directory: OnceLock::new(),
             nonce: OnceLock::new(),
+            mechanism: OnceLock::new(),
+            impersonation: OnceLock::new(),
         }
     }
     pub fn principal(&self) -> Principal {
