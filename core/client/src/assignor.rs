@@ -46,6 +46,22 @@ pub struct Member {
     pub generation: i32,
 }
 
+/// Replaces the configured strategy's algorithm, and exchanges user data with the other members.
+/// The strategy's name and rebalance protocol stay, so members without it can share the group.
+#[doc(hidden)]
+pub trait CustomAssignor: Send + Sync {
+    /// The user data of this member's next JoinGroup.
+    fn subscription_data(&self) -> Bytes;
+    /// Runs on the leader. Takes and returns one entry per member, each with its user data.
+    fn assign(
+        &self,
+        members: &[(Member, Bytes)],
+        counts: &BTreeMap<String, i32>,
+    ) -> Vec<(Vec<Partition>, Bytes)>;
+    /// Receives the user data of an assignment, before the application sees its partitions.
+    fn on_assignment(&self, user_data: Bytes);
+}
+
 impl Assignor {
     /// The strategy of a `partition.assignment.strategy` word.
     pub fn parse(name: &str) -> Option<Self> {
@@ -286,6 +302,15 @@ const ASSIGNMENT_VERSION_MAX: i16 = 3;
 
 /// Encodes a member's JoinGroup metadata.
 pub fn encode_subscription(topics: &[String], owned: &[Partition], generation: i32) -> Bytes {
+    encode_subscription_with(topics, owned, generation, None)
+}
+
+pub(crate) fn encode_subscription_with(
+    topics: &[String],
+    owned: &[Partition],
+    generation: i32,
+    user_data: Option<Bytes>,
+) -> Bytes {
     let mut topics = topics.to_vec();
     topics.sort();
     let owned_partitions = by_topic(owned)
@@ -296,6 +321,7 @@ pub fn encode_subscription(topics: &[String], owned: &[Partition], generation: i
         topics,
         owned_partitions,
         generation_id: generation,
+        user_data,
         ..ConsumerProtocolSubscription::default()
     };
     let mut w = Writer::new();
@@ -312,6 +338,15 @@ pub fn decode_subscription(
     instance_id: Option<String>,
     bytes: &Bytes,
 ) -> Result<Member, DecodeError> {
+    decode_subscription_with(id, instance_id, bytes).map(|(member, _)| member)
+}
+
+/// Also returns the user data.
+pub(crate) fn decode_subscription_with(
+    id: String,
+    instance_id: Option<String>,
+    bytes: &Bytes,
+) -> Result<(Member, Bytes), DecodeError> {
     let mut r = Reader::new(bytes);
     let version = r.i16()?.clamp(0, SUBSCRIPTION_VERSION_MAX);
     let s = ConsumerProtocolSubscription::decode(&mut r, version)?;
@@ -322,18 +357,23 @@ pub fn decode_subscription(
         (g, _) => g,
     };
     let owned = pairs(s.owned_partitions.into_iter().map(|t| (t.topic, t.partitions)))?;
-    Ok(Member { id, instance_id, topics: s.topics, owned, generation })
+    let user_data = s.user_data.unwrap_or_default();
+    Ok((Member { id, instance_id, topics: s.topics, owned, generation }, user_data))
 }
 
 /// Encodes one member's SyncGroup assignment.
 pub fn encode_assignment(partitions: &[Partition]) -> Bytes {
+    encode_assignment_with(partitions, None)
+}
+
+pub(crate) fn encode_assignment_with(partitions: &[Partition], user_data: Option<Bytes>) -> Bytes {
     let assigned_partitions = by_topic(partitions)
         .into_iter()
         .map(|(topic, partitions)| AssignedTopic { topic, partitions })
         .collect();
     let mut w = Writer::new();
     w.i16(ASSIGNMENT_VERSION);
-    ConsumerProtocolAssignment { assigned_partitions, user_data: None }
+    ConsumerProtocolAssignment { assigned_partitions, user_data }
         .encode(&mut w, ASSIGNMENT_VERSION)
         .expect("topic names came from the metadata");
     w.into_bytes()
@@ -341,13 +381,21 @@ pub fn encode_assignment(partitions: &[Partition]) -> Bytes {
 
 /// Decodes a SyncGroup assignment. It has no bytes if the leader omitted the member.
 pub fn decode_assignment(bytes: &Bytes) -> Result<Vec<Partition>, DecodeError> {
+    decode_assignment_with(bytes).map(|(partitions, _)| partitions)
+}
+
+/// Also returns the user data.
+pub(crate) fn decode_assignment_with(
+    bytes: &Bytes,
+) -> Result<(Vec<Partition>, Bytes), DecodeError> {
     if bytes.is_empty() {
-        return Ok(Vec::new());
+        return Ok(Default::default());
     }
     let mut r = Reader::new(bytes);
     let version = r.i16()?.clamp(0, ASSIGNMENT_VERSION_MAX);
     let a = ConsumerProtocolAssignment::decode(&mut r, version)?;
-    pairs(a.assigned_partitions.into_iter().map(|t| (t.topic, t.partitions)))
+    let partitions = pairs(a.assigned_partitions.into_iter().map(|t| (t.topic, t.partitions)))?;
+    Ok((partitions, a.user_data.unwrap_or_default()))
 }
 
 /// Flattens topics to partitions. Names are untrusted and copied per partition, so their length is

@@ -210,6 +210,18 @@ impl Consumer {
         self.inner().request_metadata();
         Ok(())
     }
+    /// Installs an assignor. Call it once, before subscribing.
+    #[doc(hidden)]
+    pub fn set_custom_assignor(&self, assignor: Arc<dyn crate::assignor::CustomAssignor>) {
+        self.inner().custom_assignor.get_or_init(|| assignor);
+    }
+    /// Rejoins the group with the same subscription (KIP-568).
+    #[doc(hidden)]
+    pub fn enforce_rebalance(&self) -> Result<()> {
+        self.lock_member()?.subscription.version += 1;
+        self.inner().notify_tasks();
+        Ok(())
+    }
     /// Leaves the group and revokes its assignment.
     pub fn unsubscribe(&self) -> Result<()> {
         self.lock_open()?.subscribe(&[])?;

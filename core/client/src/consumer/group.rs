@@ -13,6 +13,7 @@ use crate::assignor::{self, Assignor, Partition};
 use crate::cluster::{CoordinatorType, RequestClass, Target};
 use crate::offset_requests;
 use crate::types::TopicPartition;
+use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -210,7 +211,9 @@ impl GroupDriver {
             }
             () => Vec::new(),
         };
-        let metadata = assignor::encode_subscription(&self.topics, &owned, member.generation);
+        let user_data = inner.custom_assignor.get().map(|custom| custom.subscription_data());
+        let metadata =
+            assignor::encode_subscription_with(&self.topics, &owned, member.generation, user_data);
         let protocols = cfg.assignors.iter().map(|a| JoinGroupRequestProtocol {
             name: a.name().into(),
             metadata: metadata.clone(),
@@ -254,7 +257,7 @@ impl GroupDriver {
         let mut assignments = Vec::new();
         if member.leader {
             let members: Vec<_> = r.members.into_iter().map(|m| self.member(m)).collect();
-            if !members.iter().any(|m| m.id == member.member_id) {
+            if !members.iter().any(|(m, _)| m.id == member.member_id) {
                 // Otherwise this member would never get an assignment.
                 return Err(Error::new(
                     Code::BAD_MSG,
@@ -264,7 +267,7 @@ impl GroupDriver {
             self.count_partitions(&members).await?;
             // A restarted static leader skips the assignment, but still watches partition counts.
             if !r.skip_assignment {
-                assignments = self.compute_assignments(strategy, &members);
+                assignments = self.compute_assignments(strategy, members);
             }
         }
         let request = SyncGroupRequest {
@@ -290,34 +293,38 @@ impl GroupDriver {
             return Ok(next);
         }
         cluster.cfg.identity.rebalanced();
-        let mine = assignor::decode_assignment(&r.assignment)
+        let (mine, user_data) = assignor::decode_assignment_with(&r.assignment)
             .map_err(|e| Error::new(Code::BAD_MSG, format!("cannot decode the assignment: {e}")))?;
+        if let Some(custom) = inner.custom_assignor.get() {
+            custom.on_assignment(user_data);
+        }
         Ok(self.apply_assignment(strategy, mine).await)
     }
 
     /// Decodes a member's subscription. If it is malformed, the member gets no partitions; failing
     /// instead would block the whole group.
-    fn member(&self, m: JoinGroupResponseMember) -> assignor::Member {
-        assignor::decode_subscription(m.member_id.clone(), m.group_instance_id.clone(), &m.metadata)
-            .unwrap_or_else(|e| {
-                tracing::warn!(
-                    group = %self.group,
-                    member = %m.member_id,
-                    "cannot decode a member's subscription, so it gets no partitions: {e}"
-                );
-                assignor::Member {
-                    id: m.member_id,
-                    instance_id: m.group_instance_id,
-                    generation: -1,
-                    ..assignor::Member::default()
-                }
-            })
+    fn member(&self, m: JoinGroupResponseMember) -> (assignor::Member, Bytes) {
+        let (id, instance_id) = (m.member_id.clone(), m.group_instance_id.clone());
+        assignor::decode_subscription_with(id, instance_id, &m.metadata).unwrap_or_else(|e| {
+            tracing::warn!(
+                group = %self.group,
+                member = %m.member_id,
+                "cannot decode a member's subscription, so it gets no partitions: {e}"
+            );
+            let member = assignor::Member {
+                id: m.member_id,
+                instance_id: m.group_instance_id,
+                generation: -1,
+                ..assignor::Member::default()
+            };
+            (member, Bytes::new())
+        })
     }
 
     /// Fetches the partition counts of all members' topics.
-    async fn count_partitions(&mut self, members: &[assignor::Member]) -> Result<()> {
+    async fn count_partitions(&mut self, members: &[(assignor::Member, Bytes)]) -> Result<()> {
         let topics: BTreeSet<&str> =
-            members.iter().flat_map(|m| m.topics.iter().map(String::as_str)).collect();
+            members.iter().flat_map(|(m, _)| m.topics.iter().map(String::as_str)).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
         self.inner
             .cluster
@@ -334,9 +341,19 @@ impl GroupDriver {
     fn compute_assignments(
         &self,
         strategy: Assignor,
-        members: &[assignor::Member],
+        members: Vec<(assignor::Member, Bytes)>,
     ) -> Vec<SyncGroupRequestAssignment> {
-        let shared = strategy.assign(members, &self.counts);
+        if let Some(custom) = self.inner.custom_assignor.get() {
+            let assigned = custom.assign(&members, &self.counts).into_iter().zip(members);
+            return assigned
+                .map(|((partitions, user_data), (member, _))| SyncGroupRequestAssignment {
+                    member_id: member.id,
+                    assignment: assignor::encode_assignment_with(&partitions, Some(user_data)),
+                })
+                .collect();
+        }
+        let members: Vec<_> = members.into_iter().map(|(member, _)| member).collect();
+        let shared = strategy.assign(&members, &self.counts);
         tracing::debug!(
             group = %self.group,
             strategy = strategy.name(),

@@ -4,12 +4,13 @@ use super::Event;
 use super::commit_queue::{self, CommitResult, PendingCommit};
 use super::membership::Membership;
 use super::state::ConsumerState;
+use crate::assignor::CustomAssignor;
 use crate::cluster::Cluster;
 use crate::config::ConsumerConfig;
 use crate::offset_requests::{self, Committer};
 use crate::types::TopicPartitionOffset;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use wellhead_base::lock::{Condvar, Mutex, MutexGuard};
@@ -37,6 +38,9 @@ pub(crate) struct Inner {
     /// Held while LeaveGroup is in flight.
     pub leaving: tokio::sync::Mutex<()>,
     pub cooperative: AtomicBool,
+    pub custom_assignor: OnceLock<Arc<dyn CustomAssignor>>,
+    /// The current or next `poll` returns without waiting. Set under the lock of `state`.
+    pub woken: AtomicBool,
     commit_queue: Mutex<commit_queue::CommitQueue>,
     committing: tokio::sync::Mutex<()>,
     pub tasks: Mutex<Vec<tokio::task::JoinHandle<()>>>,
@@ -65,6 +69,8 @@ impl Inner {
             member: Mutex::default(),
             leaving: tokio::sync::Mutex::default(),
             cooperative: AtomicBool::new(false),
+            custom_assignor: OnceLock::new(),
+            woken: AtomicBool::new(false),
             commit_queue: Mutex::default(),
             committing: tokio::sync::Mutex::new(()),
             tasks: Mutex::default(),

@@ -5,6 +5,7 @@ use super::inner::{Inner, lock};
 use super::queue::{CompletedFetch, QueueItem};
 use super::state::{ConsumerState, Done, Readiness, Ready, event_of};
 use super::{BorrowedBatch, Consumer, Event};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use wellhead_base::Result;
 use wellhead_base::limits::FETCH_DECOMPRESSED_BYTES;
@@ -25,9 +26,25 @@ impl Consumer {
         let found = self.wait_for(timeout, |s| {
             let mut out = s.take_events();
             self.gather(s, max, Done::Given, true, &mut out);
-            (!out.is_empty()).then_some(out)
+            (!out.is_empty() || self.inner().woken.swap(false, Ordering::Relaxed)).then_some(out)
         });
         Ok(found?.unwrap_or_default())
+    }
+
+    /// A function that ends the wait of the current or next [`Self::poll`], like Java's `wakeup`.
+    #[doc(hidden)]
+    pub fn waker(&self) -> Box<dyn Fn() + Send + Sync> {
+        let inner = std::sync::Arc::downgrade(self.inner());
+        Box::new(move || {
+            let Some(inner) = inner.upgrade().filter(|i| i.cluster.check_not_forked().is_ok())
+            else {
+                return;
+            };
+            let state = lock(&inner);
+            inner.woken.store(true, Ordering::Relaxed);
+            drop(state);
+            inner.arrived.notify_all();
+        })
     }
 
     /// Like [`Self::poll`], for reading one record at a time without locking. Returns either one

@@ -137,6 +137,11 @@ impl Engine {
         Ok(())
     }
 
+    /// Whether `step` may have work without any input.
+    pub fn has_wall_clock_timers(&self) -> bool {
+        self.shared.has_timers.contains(&true)
+    }
+
     fn fire_timers(&mut self, now_ms: i64) -> Result<()> {
         self.upstream_first(
             |engine, s| if engine.shared.has_timers[s] { engine.tasks_in(s) } else { Vec::new() },

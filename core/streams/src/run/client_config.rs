@@ -4,7 +4,7 @@
 //! Services often share one configuration among all clients, so setting them is a warning
 //! (`ClientConfig::ignored`), not an error. All other properties are validated before startup.
 
-use super::{dead_members, transactional_id};
+use super::{dead_members, settings, transactional_id};
 use wellhead_base::props::{client::TABLE, find, nearest};
 use wellhead_base::{Error, Result};
 
@@ -74,9 +74,10 @@ pub fn check_property_name(name: &str) -> Result<()> {
         return Ok(());
     }
     let names = TABLE.iter().flat_map(|p| std::iter::once(p.name).chain(p.aliases.iter().copied()));
-    let suggestion = nearest(STREAMS_PROPERTIES.iter().copied().chain(names), name)
-        .map(|n| format!(" (did you mean \"{n}\"?)"))
-        .unwrap_or_default();
+    let suggestion =
+        nearest(STREAMS_PROPERTIES.iter().chain(settings::NAMES).copied().chain(names), name)
+            .map(|n| format!(" (did you mean \"{n}\"?)"))
+            .unwrap_or_default();
     Err(Error::invalid_arg(format!("No such configuration property: \"{name}\"{suggestion}")))
 }
 
@@ -86,6 +87,8 @@ pub struct ClientConfig {
     properties: Pairs,
     /// With exactly-once processing: what follows the application id in the transactional id.
     pub transactional_suffix: Option<String>,
+    /// The configured `transactional.id`, which replaces the generated one.
+    pub fixed_transactional_id: Option<String>,
 }
 
 impl ClientConfig {
@@ -95,16 +98,16 @@ impl ClientConfig {
             let p = find(TABLE, k).expect("it is known");
             Ok((p.name.to_owned(), p.check(v)?))
         };
-        Ok(ClientConfig {
-            properties: properties
-                .iter()
-                .filter(|(k, _)| k != GUARANTEE)
-                .map(one)
-                .collect::<Result<_>>()?,
-            transactional_suffix: is_exactly_once(properties)?
-                .then(transactional_id::new_suffix)
-                .transpose()?,
-        })
+        let transactional_suffix =
+            is_exactly_once(properties)?.then(transactional_id::new_suffix).transpose()?;
+        let mut properties: Pairs = properties
+            .iter()
+            .filter(|(k, _)| k != GUARANTEE && !settings::NAMES.contains(&k.as_str()))
+            .map(one)
+            .collect::<Result<_>>()?;
+        let id = properties.extract_if(.., |(k, _)| k == "transactional.id").last();
+        let fixed_transactional_id = id.map(|(_, id)| id).filter(|id| !id.is_empty());
+        Ok(ClientConfig { properties, transactional_suffix, fixed_transactional_id })
     }
     /// Makes sure that a transaction does not time out before its commit is due.
     pub fn fit_transaction_timeout(&mut self, commit_interval_ms: i64) -> Result<()> {
@@ -131,10 +134,13 @@ impl ClientConfig {
                 "bootstrap.servers is missing: set it to the address of a broker",
             ));
         }
-        if self.get("transactional.id").is_some_and(|v| !v.is_empty()) {
+        if self.fixed_transactional_id.is_some()
+            && (self.transactional_suffix.is_none() || self.instance_id().is_none())
+        {
             return Err(Error::invalid_arg(
                 "a streams application generates its own transactional.id: remove that property, \
-                 and set processing.guarantee=exactly_once_v2",
+                 and set processing.guarantee=exactly_once_v2. A fixed id needs that guarantee \
+                 and group.instance.id",
             ));
         }
         if let Some((_, properties)) = self.transactional_producer(application, "consistent_random")
@@ -143,6 +149,9 @@ impl ClientConfig {
         }
         wellhead_client::check_properties(self.member(application))?;
         wellhead_client::check_properties(self.producer("consistent_random"))
+    }
+    pub fn instance_id(&self) -> Option<&str> {
+        self.get("group.instance.id").filter(|id| !id.is_empty())
     }
     /// The admin client's properties.
     pub fn admin(&self) -> &[(String, String)] {
@@ -200,6 +209,7 @@ impl ClientConfig {
         partitioner: &str,
     ) -> Option<(String, Pairs)> {
         let id = format!("{application}{}", self.transactional_suffix.as_ref()?);
+        let id = self.fixed_transactional_id.clone().unwrap_or(id);
         let mut properties = self.producer(partitioner);
         properties.push(("transactional.id".to_owned(), id.clone()));
         Some((id, properties))

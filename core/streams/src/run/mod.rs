@@ -19,6 +19,7 @@ mod port;
 mod query;
 mod ranges;
 mod restore;
+mod settings;
 mod shutdown;
 #[cfg(test)]
 mod shutdown_tests;
@@ -45,6 +46,7 @@ use crate::ops::{self, Counters, Functions};
 use crate::plan::{Checked, NodeOp, Plan, SourceKind};
 use client_config::ClientConfig;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
+use settings::Settings;
 use shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -154,6 +156,7 @@ impl Config {
                 }
                 "poll.records" => c.poll_records = number()?.max(1) as usize,
                 client_config::GUARANTEE => c.client.push((k.to_owned(), v.to_owned())),
+                _ if settings::NAMES.contains(&k) => c.client.push((k.to_owned(), v.to_owned())),
                 _ if k.starts_with("topic.") => c.topics.push(topics::setting(k, v)?),
                 _ => {
                     client_config::check_property_name(k)?;
@@ -161,6 +164,7 @@ impl Config {
                 }
             }
         }
+        Settings::parse(&c.client)?;
         // As in Kafka Streams: consumers see the output of a transaction only after its commit.
         let transactional_ms = client_config::is_exactly_once(&c.client)?.then_some(100);
         c.commit_interval_ms =
@@ -269,6 +273,8 @@ pub(crate) struct SharedStatus {
     shutdown: ShutdownSignal,
     /// The final report, available after the worker has stopped.
     dropped_records: Mutex<DroppedRecords>,
+    /// Interrupts the worker's poll.
+    waker: Mutex<Option<port::Waker>>,
 }
 impl SharedStatus {
     fn new(shutdown: ShutdownSignal) -> Arc<SharedStatus> {
@@ -277,7 +283,13 @@ impl SharedStatus {
             changed: Condvar::new(),
             shutdown,
             dropped_records: Mutex::new(DroppedRecords::default()),
+            waker: Mutex::new(None),
         })
+    }
+    fn wake_worker(&self) {
+        if let Some(wake) = &*self.waker.lock() {
+            wake();
+        }
     }
     /// Waits until `done` returns a result for the current state.
     fn wait<T>(
@@ -333,6 +345,7 @@ impl App {
     /// Validates the plan and the configuration, and starts the worker thread. Use `wait_running`
     /// to wait for the cluster.
     pub fn start(plan: &Plan, functions: Functions, config: Config) -> Result<App> {
+        let settings = Settings::parse(&config.client)?;
         let mut clients = ClientConfig::new(&config.client)?;
         clients.fit_transaction_timeout(config.commit_interval_ms)?;
         clients.check(&config.application)?;
@@ -358,9 +371,12 @@ impl App {
                 let _exit_guard = exit_guard;
                 let run = || {
                     let cluster = port::KafkaCluster::new(clients, port::TIMEOUT, shutdown)?;
+                    // After the first client, so that the shared I/O threads do not inherit it.
+                    set_thread_nice(settings.thread_nice);
                     let _id_file = config
                         .state_dir
                         .as_ref()
+                        .filter(|_| !settings.fixed_identity)
                         .and_then(|dir| cluster.adopt_state_dir(dir, &config.application));
                     Worker::new(
                         Box::new(cluster),
@@ -466,6 +482,7 @@ impl App {
         self.requests
             .send_timeout(make(to), timeout)
             .map_err(|e| if e.is_timeout() { timed_out() } else { ended() })?;
+        self.status.wake_worker();
         self.terminated
             .recv_timeout(&from, timeout)
             .map_err(|e| if e == RecvTimeoutError::Timeout { timed_out() } else { ended() })
@@ -517,6 +534,7 @@ impl App {
     pub fn stop(&self, timeout: Duration) -> Result<()> {
         self.check_not_in_callback()?;
         self.shutdown.trigger();
+        self.status.wake_worker();
         let end = self.wait_ended(timeout);
         if !matches!(self.state(), State::Starting | State::Restoring | State::Running)
             && let Some(t) = self.thread.lock().take()
@@ -524,6 +542,23 @@ impl App {
             let _ = t.join();
         }
         end
+    }
+}
+
+impl Drop for App {
+    fn drop(&mut self) {
+        self.shutdown.trigger();
+        self.status.wake_worker();
+    }
+}
+
+/// Only Linux has a nice value per thread. Elsewhere the call would affect the whole process.
+fn set_thread_nice(nice: i32) {
+    if cfg!(target_os = "linux")
+        && nice > 0
+        && let Err(e) = rustix::process::setpriority_process(None, nice)
+    {
+        tracing::info!("cannot apply thread.nice={nice}: {e}");
     }
 }
 

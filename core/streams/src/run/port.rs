@@ -12,7 +12,9 @@ use std::path::Path;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client as client;
-use wellhead_client::admin::{ConfigResource, NewTopic, OffsetSpec, ResourceType};
+use wellhead_client::admin::{
+    ConfigResource, MemberDescription, NewTopic, OffsetSpec, ResourceType,
+};
 use wellhead_client::{
     Admin, DeliveryReport, Event, GroupMetadata, ProducerRecord, TopicPartition,
     TopicPartitionOffset,
@@ -37,6 +39,9 @@ pub struct TopicInfo {
     pub partitions: i32,
 }
 
+/// Ends the wait of a poll, from any thread.
+pub type Waker = Box<dyn Fn() + Send + Sync>;
+
 pub type TransactionalProducer = (Box<dyn Producer>, Box<dyn Transactions>);
 
 pub trait Cluster {
@@ -53,6 +58,11 @@ pub trait Cluster {
         application: &str,
         partitioner: &str,
     ) -> Result<TransactionalProducer>;
+    /// Aborts the open transaction of the configured `transactional.id`, if there is one.
+    fn fence_predecessor(&self);
+    /// Removes the member that has this process's `group.instance.id`. Returns whether there was
+    /// one. Call it only while this process is not in the group.
+    fn remove_predecessor(&self, group: &str) -> Result<bool>;
     fn topics(&self) -> Result<Vec<TopicInfo>>;
     /// Returns each topic's result, in request order.
     fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<(String, Result<()>)>>;
@@ -88,6 +98,8 @@ pub trait Cluster {
 /// The methods of `wellhead_client::Consumer` that the worker uses.
 pub trait Consumer {
     fn subscribe(&self, topics: &[&str]) -> Result<()>;
+    fn enforce_rebalance(&self) -> Result<()>;
+    fn waker(&self) -> Waker;
     fn assign(&self, places: &[TopicPartitionOffset]) -> Result<()>;
     fn unassign(&self) -> Result<()>;
     fn incremental_unassign(&self, partitions: &[TopicPartition]) -> Result<()>;
@@ -161,10 +173,7 @@ impl KafkaCluster {
     /// Removes dead local members from the group. If that fails, their sessions time out as usual.
     fn remove_dead_members(&self, application: &str) -> Result<()> {
         let remove = || {
-            let group = application.to_owned();
-            let found = self
-                .admin_request(move |admin, timeout| admin.describe_groups(&[&group], timeout))?;
-            let members = found.into_iter().filter_map(|(_, g)| g.ok()).flat_map(|g| g.members);
+            let members = self.describe_members(application)?.into_iter();
             let dead: Vec<_> = members.filter(|m| dead_members::is_dead(&m.client_id)).collect();
             if dead.is_empty() {
                 return Ok(());
@@ -174,11 +183,7 @@ impl KafkaCluster {
                     .filter_map(|m| transactional_id::parse(application, &m.client_id))
                     .collect(),
             );
-            let group = application.to_owned();
-            self.admin_request(move |admin, timeout| {
-                let ids: Vec<&str> = dead.iter().map(|m| m.member_id.as_str()).collect();
-                admin.remove_members(&group, &ids, timeout).map(drop)
-            })
+            self.remove_members(application, dead).map(drop)
         };
         match remove() {
             Err(e) if !self.shutdown.is_requested() => {
@@ -187,6 +192,25 @@ impl KafkaCluster {
             }
             outcome => outcome,
         }
+    }
+    fn describe_members(&self, group: &str) -> Result<Vec<MemberDescription>> {
+        let group = group.to_owned();
+        match self
+            .admin_request(move |admin, timeout| admin.describe_groups(&[&group], timeout))?
+            .pop()
+        {
+            Some((_, Ok(group))) => Ok(group.members),
+            Some((_, Err(e))) if e.code != Code::GROUP_ID_NOT_FOUND => Err(e),
+            _ => Ok(Vec::new()),
+        }
+    }
+    /// Returns whether any member was removed.
+    fn remove_members(&self, group: &str, members: Vec<MemberDescription>) -> Result<bool> {
+        let group = group.to_owned();
+        self.admin_request(move |admin, timeout| {
+            let ids: Vec<&str> = members.iter().map(|m| m.member_id.as_str()).collect();
+            Ok(admin.remove_members(&group, &ids, timeout)?.iter().any(|(_, done)| done.is_ok()))
+        })
     }
     fn interruptible(&self, consumer: client::Consumer) -> Box<dyn Consumer> {
         Box::new(InterruptibleConsumer {
@@ -208,7 +232,10 @@ impl KafkaCluster {
 
 impl Cluster for KafkaCluster {
     fn group_consumer(&self, application: &str) -> Result<Box<dyn Consumer>> {
-        self.remove_dead_members(application)?;
+        // A fixed identity replaces its predecessor without a rebalance.
+        if self.clients.fixed_transactional_id.is_none() {
+            self.remove_dead_members(application)?;
+        }
         let consumer = client::Consumer::new(self.clients.member(application))?;
         consumer.set_rebalance_events(true);
         let legacy_group = self.clients.other_group(application).map(|group| LegacyGroup {
@@ -321,15 +348,16 @@ impl Cluster for KafkaCluster {
     }
     fn members(&self, group: &str) -> Result<Vec<String>> {
         self.remove_dead_members(group)?;
-        let group = group.to_owned();
-        match self
-            .admin_request(move |admin, timeout| admin.describe_groups(&[&group], timeout))?
-            .pop()
-        {
-            Some((_, Ok(group))) => Ok(group.members.into_iter().map(|m| m.client_id).collect()),
-            Some((_, Err(e))) if e.code != Code::GROUP_ID_NOT_FOUND => Err(e),
-            _ => Ok(Vec::new()),
-        }
+        Ok(self.describe_members(group)?.into_iter().map(|m| m.client_id).collect())
+    }
+    fn fence_predecessor(&self) {
+        self.fence(self.clients.fixed_transactional_id.iter().cloned().collect());
+    }
+    fn remove_predecessor(&self, group: &str) -> Result<bool> {
+        let Some(id) = self.clients.instance_id() else { return Ok(false) };
+        let mut members = self.describe_members(group)?;
+        members.retain(|m| m.group_instance_id.as_deref() == Some(id));
+        Ok(!members.is_empty() && self.remove_members(group, members)?)
     }
     fn commit_idle(&self, group: &str, offsets: &[TopicPartitionOffset]) -> Result<()> {
         let (group, offsets) = (group.to_owned(), offsets.to_vec());
@@ -426,6 +454,12 @@ impl LegacyGroup {
 impl Consumer for InterruptibleConsumer {
     fn subscribe(&self, topics: &[&str]) -> Result<()> {
         self.consumer.subscribe(topics)
+    }
+    fn enforce_rebalance(&self) -> Result<()> {
+        self.consumer.enforce_rebalance()
+    }
+    fn waker(&self) -> Waker {
+        self.consumer.waker()
     }
     fn assign(&self, offsets: &[TopicPartitionOffset]) -> Result<()> {
         self.consumer.assign(offsets)

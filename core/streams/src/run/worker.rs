@@ -12,8 +12,9 @@ use super::manifest::{CommittedOffsets, MisplacedRecord};
 use super::placement::{PlacementMonitor, without_self_joins};
 use super::port::{Cluster, Consumer, is_fatal};
 use super::ranges::{Connection, partitions_of};
+use super::settings::Settings;
 use super::shutdown::stopped;
-use super::transactions::is_group_error;
+use super::transactions::{is_group_error, is_permanent};
 use super::writer::RecordWriter;
 use super::{
     Config, DroppedRecords, ExistingOutput, Metrics, SharedStatus, State, WorkerRequest,
@@ -33,8 +34,10 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, OFFSET_BEGINNING, TopicPartition, TopicPartitionOffset};
 
-/// Bounds the delay of timers and requests while no records arrive.
+/// Bounds the delay of timers while no records arrive. Requests interrupt the poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(20);
+/// The poll timeout of a worker that has no timers and no pending work.
+const IDLE_POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long startup waits for the members of an earlier generation to leave, and how often it
 /// polls.
 const MEMBERS_WAIT_MS: i64 = 120_000;
@@ -48,6 +51,7 @@ pub struct Worker {
     functions: Functions,
     config: Config,
     options: EngineOptions,
+    settings: Settings,
     inbox: Receiver<WorkerRequest>,
     status: Arc<SharedStatus>,
     clock: Arc<dyn Clock>,
@@ -124,6 +128,9 @@ pub struct WorkerState {
     idle_ms: i64,
     probed_ms: i64,
     probe_failed: bool,
+    /// The next assignment may be that of a predecessor with other topics or fewer partitions,
+    /// because replacing a static member causes no rebalance.
+    inherits_assignment: bool,
     warned_of_partial_table: bool,
     /// The group assigned no partitions to this member.
     is_idle_member: bool,
@@ -187,6 +194,7 @@ impl Worker {
         Worker {
             cluster,
             declared_plan,
+            settings: Settings::parse(&config.client).expect("`App::start` has validated them"),
             plan,
             functions,
             config,
@@ -265,7 +273,11 @@ impl Worker {
                     return Ok(Some((deployment, engine)));
                 }
                 StartOutcome::Retry => self.waiting_since = None,
-                StartOutcome::Wait(members) => break members,
+                StartOutcome::Wait(members) => {
+                    if !self.cluster.remove_predecessor(&self.config.application)? {
+                        break members;
+                    }
+                }
             }
         };
         let text = format!(
@@ -298,6 +310,8 @@ impl Worker {
 
     /// Prepares topics, state, clients and global tables. None: call it again later.
     pub fn initialize(&mut self) -> Result<Option<WorkerState>> {
+        // First, because an open transaction would block the reads below.
+        self.cluster.fence_predecessor();
         if self.config.former != ExistingOutput::Joined {
             // A statement that cannot run replaces nothing.
             topics::sources(&*self.cluster, &self.plan, &self.config)?;
@@ -376,6 +390,7 @@ impl Worker {
             idle_ms: now,
             probed_ms: now,
             probe_failed: false,
+            inherits_assignment: self.settings.fixed_identity,
             warned_of_partial_table: false,
             is_idle_member: false,
             standby: None,
@@ -387,6 +402,7 @@ impl Worker {
             running.all_partitions.iter().map(|t| t.topic.to_string()).collect();
         let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
         running.consumer.subscribe(&topics)?;
+        *self.status.waker.lock() = Some(running.consumer.waker());
         Ok(Some(running))
     }
 
@@ -426,7 +442,7 @@ impl Worker {
                     Event::PartitionEof { topic, partition, .. } => {
                         left.remove(&TopicPartition::new(topic, partition));
                     }
-                    Event::Error(e) if is_fatal(&e) => return Err(e),
+                    Event::Error(e) if self.fails_on(&e) => return Err(e),
                     Event::Error(e) => {
                         tracing::warn!("while loading global tables: {}", e.message());
                     }
@@ -453,7 +469,7 @@ impl Worker {
     /// One iteration: polls, processes, commits if due, and serves requests. Returns true after the
     /// final commit.
     pub fn run_once(&mut self, r: &mut WorkerState) -> Result<bool> {
-        let wait = if r.eager { Duration::ZERO } else { POLL_TIMEOUT };
+        let wait = if r.eager { Duration::ZERO } else { self.poll_timeout(r) };
         let events = r.consumer.poll(self.config.poll_records, wait)?;
         r.eager = !events.is_empty();
         let mut rebalanced = false;
@@ -473,10 +489,12 @@ impl Worker {
         if let Some(g) = &r.globals {
             let events = g.poll(self.config.poll_records, Duration::ZERO)?;
             for e in events {
-                if let Event::Records(set) = e {
-                    with_input_batch(&set, set.len(), |i| {
+                match e {
+                    Event::Records(set) => with_input_batch(&set, set.len(), |i| {
                         r.engine.feed(&set.topic, set.partition, i, self.clock.wall_ms())
-                    })?;
+                    })?,
+                    Event::Error(e) if self.fails_on(&e) => return Err(e),
+                    _ => {}
                 }
             }
         }
@@ -513,12 +531,43 @@ impl Worker {
         }
         if self.status.shutdown.is_requested() || r.needs_restart {
             self.commit_and_snapshot(r)?;
+            if r.needs_restart && r.writer.failure().is_some() {
+                self.check_may_recover(r)?;
+            }
             if let Some(e) = r.writer.failure().filter(|e| !r.needs_restart && !is_group_error(e)) {
                 return Err(e.clone());
             }
             return Ok(true);
         }
         Ok(false)
+    }
+
+    fn poll_timeout(&self, r: &WorkerState) -> Duration {
+        let has_work = r.dirty
+            || r.taking_over
+            || r.probe_failed
+            || r.draining.is_some()
+            || r.globals.is_some()
+            || r.writer.in_transaction()
+            || !r.catch_up_waiters.is_empty()
+            || !r.engine.is_idle()
+            || r.engine.needs_probe()
+            || r.engine.has_pending_markers()
+            || r.engine.has_wall_clock_timers()
+            || self.clock.mono_ms() - r.fed_ms < IDLE_POLL_TIMEOUT.as_millis() as i64;
+        if has_work {
+            POLL_TIMEOUT
+        } else if r.engine.peer_interval_ms().is_some() {
+            Duration::from_millis(inputs::IDLE_INTERVAL_MS as u64)
+        } else {
+            IDLE_POLL_TIMEOUT
+        }
+    }
+
+    /// Whether a consumer error fails the application. With a fixed identity, a supervisor restarts
+    /// it and reports the error, so it does not wait for a missing ACL.
+    fn fails_on(&self, e: &Error) -> bool {
+        is_fatal(e) || self.settings.fixed_identity && is_permanent(e)
     }
 
     fn handle_event(&mut self, r: &mut WorkerState, e: Event) -> Result<()> {
@@ -531,10 +580,15 @@ impl Worker {
                     self.release_tasks(r, true)?;
                 }
                 r.transaction.group = r.consumer.group_metadata();
-                self.assign(r, list.iter().map(TopicPartitionOffset::tp).collect())?;
+                let partitions = list.iter().map(TopicPartitionOffset::tp).collect();
+                if std::mem::take(&mut r.inherits_assignment) && partitions != r.all_partitions {
+                    r.consumer.assign(&[])?;
+                    return r.consumer.enforce_rebalance();
+                }
+                self.assign(r, partitions)?;
             }
             Event::Revoke { lost, .. } => self.revoke(r, lost)?,
-            Event::Error(e) if is_fatal(&e) => return Err(e),
+            Event::Error(e) if self.fails_on(&e) => return Err(e),
             Event::Error(e) => tracing::warn!("{}: {}", self.config.application, e.message()),
             Event::PartitionEof { topic, partition, offset } => {
                 self.reach_end(r, &TopicPartition::new(topic, partition), offset)?;

@@ -5,7 +5,7 @@ use super::Id;
 use super::coordinator::{Coordinator, Transaction};
 use super::group::{Group, Next};
 use super::log::{Log, SimRecord};
-use crate::run::port::{Cluster, Consumer, Producer, TopicInfo, TransactionalProducer};
+use crate::run::port::{Cluster, Consumer, Producer, TopicInfo, TransactionalProducer, Waker};
 use crate::run::transactions::Transactions;
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
@@ -295,6 +295,10 @@ impl Cluster for SimCluster {
         self.world.await_stable_offsets(partitions);
         Ok(())
     }
+    fn fence_predecessor(&self) {}
+    fn remove_predecessor(&self, _: &str) -> Result<bool> {
+        Ok(false)
+    }
     fn topics(&self) -> Result<Vec<TopicInfo>> {
         self.world.inject_faults(self.id)?;
         Ok(counts(&self.world)
@@ -517,6 +521,14 @@ impl Consumer for SimConsumer {
         self.at.borrow_mut().topics = topics.iter().map(|t| (*t).to_owned()).collect();
         Ok(())
     }
+    fn enforce_rebalance(&self) -> Result<()> {
+        self.world.inject_faults(self.id)?;
+        self.world.group.borrow_mut().rebalance();
+        Ok(())
+    }
+    fn waker(&self) -> Waker {
+        Box::new(|| {})
+    }
     fn assign(&self, places: &[TopicPartitionOffset]) -> Result<()> {
         self.world.inject_faults(self.id)?;
         let topics = self.world.topics.borrow();
@@ -563,7 +575,9 @@ impl Consumer for SimConsumer {
             out.extend(self.records(&mut at, records_max));
         }
         if out.is_empty() {
-            self.world.clock.advance(wait.as_millis() as i64);
+            // All processes share this clock, and their records would end an idle member's wait.
+            let wait_ms = wait.as_millis() as i64;
+            self.world.clock.advance(if group { wait_ms.min(20) } else { wait_ms });
         }
         Ok(out)
     }

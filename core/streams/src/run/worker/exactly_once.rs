@@ -85,6 +85,7 @@ impl Worker {
     /// Restores the assigned tasks if their transaction has failed.
     pub(super) fn recover(&mut self, r: &mut WorkerState) -> Result<()> {
         let Some(e) = r.writer.failure().filter(|_| !r.needs_restart) else { return Ok(()) };
+        self.check_may_recover(r)?;
         if is_group_error(e) {
             r.needs_restart = self.clock.mono_ms() - r.committed_ms >= REVOCATION_WAIT_MS;
             return Ok(());
@@ -100,6 +101,23 @@ impl Worker {
         let assigned = r.assigned.clone();
         self.release_tasks(r, true)?;
         self.assign(r, assigned)
+    }
+
+    /// Fails if the process has a fixed identity. Call it after a failed transaction or an
+    /// eviction: a successor may be the cause, and a new producer or a rejoin would fence it.
+    pub(super) fn check_may_recover(&self, r: &WorkerState) -> Result<()> {
+        if !self.settings.fixed_identity {
+            return Ok(());
+        }
+        let fenced = [Code::FENCED, Code::PRODUCER_FENCED, Code::INVALID_PRODUCER_EPOCH];
+        Err(match r.writer.failure().filter(|e| !is_group_error(e) && !fenced.contains(&e.code)) {
+            Some(e) => Error::new(e.code, format!("a transaction failed: {}", e.message())),
+            None => Error::new(
+                Code::FENCED_INSTANCE_ID,
+                "this instance was fenced: another one has its transactional.id, or its session \
+                 or transaction timed out. Start it again unless it was replaced",
+            ),
+        })
     }
 
     /// Ends an open or failed transaction by initializing a new producer with the same id. The

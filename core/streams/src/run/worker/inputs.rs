@@ -13,7 +13,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Event, RecordSet, TopicPartition};
 
 /// How often idle partitions are advanced, in milliseconds.
-const IDLE_INTERVAL_MS: i64 = 100;
+pub(super) const IDLE_INTERVAL_MS: i64 = 100;
 /// How often end offsets are listed without a request, while rows wait.
 const PROBE_INTERVAL_MS: i64 = 1_000;
 /// An application that stops sooner needs no consumer for the plan topic.

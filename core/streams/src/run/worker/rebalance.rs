@@ -26,6 +26,9 @@ impl Worker {
             self.process(r)?;
             self.commit_and_snapshot(r)?;
         }
+        if lost || r.writer.failure().is_some() {
+            self.check_may_recover(r)?;
+        }
         self.abandon_transaction(r)?;
         // Memory matches the committed state, unless the commit failed.
         r.commit_at_revoke = Some(std::mem::take(&mut r.last_commit)).filter(|_| !lost && !r.dirty);
