@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `api` | request handlers, one per Kafka API |
 //! | `server` | startup, shutdown, background tasks, HTTP endpoints |
+//! | `extension` | the interface for stored queries |
 //! | `authentication` | SASL, mTLS and HTTP credentials |
 //! | `node` | the state that handlers share |
 //! | `coordinator` | the coordinator runtime, consumer groups, transactions, the schema registry |
@@ -28,6 +29,7 @@ mod authentication;
 pub mod cluster;
 pub mod config;
 mod coordinator;
+pub mod extension;
 mod inter_broker;
 mod local;
 mod metadata;
@@ -44,7 +46,7 @@ mod task;
 pub use authentication::owner::Access as OwnerAccess;
 pub use cluster::certificate::Certificate;
 pub use node::Node;
-pub use server::broker::Broker;
+pub use server::broker::{Broker, ExtendedBroker};
 pub use server::lifecycle::Env;
 pub use storage::identity::DATA_FORMAT;
 pub use task::blocking::Blocking;

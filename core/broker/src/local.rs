@@ -118,6 +118,10 @@ impl LocalNode {
     pub(crate) fn embedded_name(&self) -> &str {
         self.embedded_name.get().map_or("", |h| h)
     }
+    /// The value for a client's `schema.registry.url`.
+    pub(crate) fn registry_url(&self) -> Option<String> {
+        Some(self.config.registry.first()?.http_url(*self.registry_address.get()?))
+    }
     pub(crate) fn endpoints(&self) -> Vec<AdvertisedEndpoint> {
         self.endpoints.lock().clone()
     }
@@ -282,10 +286,12 @@ impl LocalNode {
         }
     }
 
-    /// Once transactions are in use, marks the directories so that earlier releases refuse them.
-    /// After a failure, the next metadata change tries again.
+    /// Once transactions or stored queries are in use, marks the directories so that earlier
+    /// releases refuse them. After a failure, the next metadata change tries again.
     pub(crate) fn upgrade_data_format(&self) {
-        let in_use = |image: &MetadataImage| image.transactions_in_use() && self.is_current(image);
+        let in_use = |image: &MetadataImage| {
+            (image.transactions_in_use() || image.catalog().is_some()) && self.is_current(image)
+        };
         if self.dirs.format().transactions || !in_use(&self.metadata.image()) {
             return;
         }

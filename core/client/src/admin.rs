@@ -8,6 +8,7 @@
 
 mod call;
 mod configs;
+mod extension;
 mod groups;
 mod members;
 mod quotas;

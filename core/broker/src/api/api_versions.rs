@@ -7,12 +7,12 @@ use crate::node::Node;
 use std::sync::Arc;
 use wellhead_base::Code;
 use wellhead_net::{ClientSoftware, Frame, ServiceReply};
-use wellhead_wire::DecodeError;
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
 };
 use wellhead_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use wellhead_wire::{DecodeError, EXTENSION_API_KEY};
 
 pub(super) fn handle(
     node: &Arc<Node>,
@@ -38,6 +38,14 @@ pub(super) fn handle(
         }
         if let Some(software) = software(&request) {
             let _ = context.peer.software.set(software);
+        }
+        // Other clients may index an array by API key.
+        if software(&request) == Some(ClientSoftware::Wellhead) && node.extension.get().is_some() {
+            response.api_keys.push(ApiVersion {
+                api_key: EXTENSION_API_KEY,
+                min_version: 0,
+                max_version: 0,
+            });
         }
         let features = node.metadata.image().features();
         response.finalized_features_epoch = node.metadata.offset();

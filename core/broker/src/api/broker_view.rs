@@ -3,6 +3,7 @@
 
 use crate::node::Node;
 use wellhead_base::Code;
+use wellhead_net::connection::gateway::Gateway;
 use wellhead_net::{Address, ClientSoftware, Endpoint, Peer};
 use wellhead_state::image::{self, MetadataImage, Partition};
 
@@ -35,10 +36,12 @@ pub(super) struct BrokerView {
 impl BrokerView {
     pub fn for_client(node: &Node, image: &MetadataImage, peer: &Peer) -> BrokerView {
         let me = node.node_id();
+        let by_gateway =
+            |id| Some((Gateway::address(peer.impersonation.get()?.gateway, id).to_string(), 0));
         // A member without metadata lists no brokers, so clients retry.
         let has_metadata = !node.member() || image.topics().len() > 0;
         if image.is_standalone() && has_metadata {
-            let (host, port) = node.endpoint(peer);
+            let (host, port) = by_gateway(me).unwrap_or_else(|| node.endpoint(peer));
             let myself = BrokerInfo {
                 id: me,
                 host,
@@ -67,6 +70,7 @@ impl BrokerView {
             .unwrap_or_default();
         for broker in image.nodes() {
             let address = match &peer.local {
+                _ if peer.impersonation.get().is_some() => by_gateway(broker.id),
                 Endpoint::Embedded(name) if broker.id == me => {
                     Some((Address::Embedded(name.to_string()).to_string(), 0))
                 }

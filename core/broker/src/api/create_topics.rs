@@ -11,7 +11,9 @@ use wellhead_auth::acl::{self, CLUSTER, Operation};
 use wellhead_base::props::topic;
 use wellhead_base::{Code, TopicId};
 use wellhead_net::ServiceReply;
-use wellhead_state::image::{CreateTopics, NewTopic, Topic, TopicCreated};
+use wellhead_state::image::{
+    CATALOG_TOPIC, CreateTopics, NewTopic, Topic, TopicCreated, catalog_protected,
+};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::create_topics_response::{
     CreatableTopicConfigs, CreatableTopicResult,
@@ -30,6 +32,9 @@ pub(super) fn handle(
         .topics
         .into_iter()
         .partition(|t| everything || authorizer.topic(Operation::Create, &t.name).is_ok());
+    let (protected, requested): (Vec<_>, Vec<_>) = requested
+        .into_iter()
+        .partition(|t| t.name == CATALOG_TOPIC && context.peer.node.get().is_none());
     let topics: Vec<NewTopic> = requested
         .into_iter()
         .map(|t| NewTopic {
@@ -58,6 +63,10 @@ pub(super) fn handle(
         };
         let mut results: Vec<CreatableTopicResult> =
             refused.into_iter().map(|t| refusal(t.name)).collect();
+        results.extend(protected.into_iter().map(|t| {
+            let (error_code, error_message) = code_and_message(&Err(catalog_protected()));
+            CreatableTopicResult { error_code, error_message, ..refusal(t.name) }
+        }));
         match node.create_topics(CreateTopics { topics, validate_only }).await {
             Ok(created) => results.extend(created.into_iter().map(|t| {
                 let (error_code, error_message) =

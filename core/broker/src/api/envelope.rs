@@ -6,12 +6,13 @@
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::security::authorizer::is_operator;
+use crate::security::sasl_state::address;
 use bytes::{Bytes, BytesMut};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use wellhead_auth::Principal;
 use wellhead_base::Code;
-use wellhead_net::{Endpoint, Frame, Peer, ServiceReply};
+use wellhead_net::{Endpoint, Frame, Impersonation, Peer, ServiceReply};
 use wellhead_wire::headers::{decode_response_header, encode_response_header};
 use wellhead_wire::messages::{DefaultPrincipalData, EnvelopeRequest};
 use wellhead_wire::{ApiKey, DecodeError, EncodeError, Reader, Writer};
@@ -35,21 +36,21 @@ pub(super) enum ForwardResult {
 
 /// Wraps a client's frame.
 pub(super) fn request(client: &Peer, frame: Bytes) -> EnvelopeRequest {
-    let address = match &client.remote {
-        Endpoint::Tcp(SocketAddr::V4(a)) => a.ip().octets().to_vec(),
-        Endpoint::Tcp(SocketAddr::V6(a)) => a.ip().octets().to_vec(),
-        // Apache Kafka requires an address.
-        Endpoint::Embedded(_) => Ipv4Addr::LOCALHOST.octets().to_vec(),
+    // Apache Kafka requires an address.
+    let address = match address(client).unwrap_or(Ipv4Addr::LOCALHOST.into()) {
+        IpAddr::V4(ip) => ip.octets().to_vec(),
+        IpAddr::V6(ip) => ip.octets().to_vec(),
     };
     EnvelopeRequest {
         request_data: frame,
-        request_principal: encode_principal(&client.principal()),
+        request_principal: encode_principal(client),
         client_host_address: address.into(),
     }
 }
 
-/// In the format of Kafka's `DefaultKafkaPrincipalBuilder`.
-fn encode_principal(principal: &Principal) -> Option<Bytes> {
+/// In the format of Kafka's `DefaultKafkaPrincipalBuilder`, followed by a stored query's prefix.
+fn encode_principal(client: &Peer) -> Option<Bytes> {
+    let principal = client.principal();
     let data = DefaultPrincipalData {
         r#type: principal.kind().into(),
         name: principal.name().into(),
@@ -57,17 +58,22 @@ fn encode_principal(principal: &Principal) -> Option<Bytes> {
     };
     let mut w = Writer::with_capacity(32);
     w.i16(0);
-    data.encode(&mut w, 0).ok().map(|()| w.into_bytes())
+    data.encode(&mut w, 0).ok()?;
+    if let Some(impersonation) = client.impersonation.get() {
+        w.raw(impersonation.resource_prefix.as_bytes());
+    }
+    Some(w.into_bytes())
 }
 
-/// Only an authenticated member may forward a request as the operator.
-fn decode_principal(encoded: Option<&Bytes>, from_member: bool) -> Option<Principal> {
+/// Only an authenticated member may forward a request as the operator, or with a resource prefix.
+fn decode_principal(encoded: Option<&Bytes>, from_member: bool) -> Option<(Principal, String)> {
     let mut r = Reader::new(encoded?);
     let version = r.i16().ok()?;
     let data = DefaultPrincipalData::decode(&mut r, version).ok()?;
     let mut principal = Principal::of(&data.r#type, &data.name);
     principal.token_authenticated = data.token_authenticated;
-    Some(principal).filter(|p| from_member || !is_operator(p))
+    let prefix = String::from_utf8(encoded?[r.position()..].to_vec()).ok()?;
+    (from_member || !is_operator(&principal) && prefix.is_empty()).then_some((principal, prefix))
 }
 
 pub(super) fn handle(
@@ -88,10 +94,15 @@ pub(super) fn handle(
     let remote = ip.map_or_else(|| at.remote.clone(), |ip| Endpoint::Tcp(SocketAddr::new(ip, 0)));
     // The request runs with the client's identity, not the forwarding node's.
     let client = Peer::new(at.id, remote, at.local.clone(), at.listener);
-    if let Some(principal) =
+    if let Some((principal, resource_prefix)) =
         decode_principal(request.request_principal.as_ref(), at.node.get().is_some())
     {
         client.set_principal(principal);
+        if let Some(host) = ip.filter(|_| !resource_prefix.is_empty()) {
+            // The forwarding node has checked the user, and no such response lists brokers.
+            let terms = Impersonation { host, resource_prefix, needs_password: false, gateway: 0 };
+            client.impersonation.get_or_init(|| Arc::new(terms));
+        }
     }
     let client = Arc::new(client);
     let answered = super::handle_forwarded(node, &client, BytesMut::from(request.request_data));

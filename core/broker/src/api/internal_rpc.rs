@@ -1,14 +1,17 @@
 //! Inter-node RPCs that Kafka has no API for; see `RpcKind`. They share one API key outside Kafka's
 //! range, which is never advertised. The header's version field selects the RPC.
 
+use super::extension;
 use super::request::RequestContext;
+use crate::extension::impersonation;
 use crate::inter_broker::links::RpcKind;
 use crate::node::Node;
-use bytes::{Bytes, BytesMut};
+use crate::node::extension::Caller;
+use bytes::Bytes;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_net::{Frame, Part, ServiceReply};
+use wellhead_net::ServiceReply;
 
 /// Closes the connection if the peer is not authenticated as a node.
 pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) -> ServiceReply {
@@ -60,6 +63,17 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
             crate::server::admin::lag::handle_request(node.clone(), message),
         );
     }
+    if context.version() == RpcKind::Extension as i16 {
+        let Some(from) = peer.node.get() else { return unauthenticated() };
+        let result = extension::run(node.clone(), Caller::Node(*from), message, None);
+        return run_detached(node, &context, result);
+    }
+    if context.version() == RpcKind::Impersonate as i16 {
+        return match impersonation::begin(peer, &message) {
+            Ok(()) => context.respond_raw(Bytes::new()),
+            Err(reason) => ServiceReply::Close(reason.into()),
+        };
+    }
     if context.version() == RpcKind::Schemas as i16 {
         if peer.node.get().is_none() {
             return unauthenticated();
@@ -82,14 +96,10 @@ fn run_detached(
     work: impl Future<Output = Bytes> + Send + 'static,
 ) -> ServiceReply {
     let task = node.runtime.spawn(work);
-    let id = context.header.correlation_id;
+    let context = context.clone();
     ServiceReply::Later(Box::pin(async move {
         match task.await {
-            Ok(response) => {
-                let mut head = BytesMut::with_capacity(4);
-                head.extend_from_slice(&id.to_be_bytes());
-                ServiceReply::Now(Frame(vec![Part::Bytes(head.freeze()), Part::Bytes(response)]))
-            }
+            Ok(response) => context.respond_raw(response),
             Err(e) => ServiceReply::Close(format!("an inter-node request failed: {e}").into()),
         }
     }))

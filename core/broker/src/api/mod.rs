@@ -37,6 +37,7 @@ mod describe_topic_partitions;
 mod elect_leaders;
 mod end_txn;
 mod envelope;
+mod extension;
 mod fetch;
 mod fetch_snapshot;
 mod find_coordinator;
@@ -77,6 +78,7 @@ mod write_txn_markers;
 pub use crate::security::authorizer::RequiredPermission;
 pub use request::{Handler, RequestBody, RequestContext};
 
+use crate::extension::impersonation;
 use crate::inter_broker::links;
 use crate::node::{Node, StaleMetadata};
 use crate::security::authorizer::RequestAuthorizer;
@@ -86,7 +88,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_net::{Peer, ServiceReply};
-use wellhead_wire::{Api, ApiKey, Reader, RequestHeader};
+use wellhead_wire::{Api, ApiKey, EXTENSION_API_KEY, Reader, RequestHeader};
 
 /// Which peers may call an API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -304,8 +306,21 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
         Err(why) => return why,
     };
     let (key, version) = (context.header.api_key, context.version());
+    if peer.impersonation.get().is_some()
+        && matches!(
+            ApiKey::from_i16(key),
+            None | Some(
+                ApiKey::SaslHandshake | ApiKey::SaslAuthenticate | ApiKey::CreateDelegationToken
+            )
+        )
+    {
+        return ServiceReply::Close(format!("a stored query may not use API {key}").into());
+    }
     let Some(api) = Api::find(key) else {
         return match key {
+            EXTENSION_API_KEY => {
+                extension::handle(node.clone(), context, frame.freeze().slice(start..))
+            }
             links::INTERNAL_API_KEY => {
                 internal_rpc::handle(node, context, frame.freeze().slice(start..))
             }
@@ -363,6 +378,11 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     }
     if must_catch_up(node, peer, row) {
         return once_caught_up(node.clone(), peer.clone(), frame);
+    }
+    if !is_handshake && impersonation::is_revoked(node, peer) {
+        let reason =
+            format!("{:?}, who owns a stored query, was deleted", peer.principal().as_str());
+        return ServiceReply::Close(reason.into());
     }
     if !is_handshake
         && let Some(quota) = context.quota(node, QuotaType::Request)

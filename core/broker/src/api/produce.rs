@@ -19,7 +19,7 @@ use wellhead_base::{Code, TopicId};
 use wellhead_log::{AppendError, AppendOrigin, AppendResult, RecordError};
 use wellhead_net::{Frame, ServiceReply};
 use wellhead_record::{BatchError, BatchRef, Codec};
-use wellhead_state::image::is_internal;
+use wellhead_state::image::{CATALOG_TOPIC, is_internal};
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::messages::ProduceResponse;
 use wellhead_wire::messages::produce_response::{
@@ -29,7 +29,7 @@ use wellhead_wire::messages::produce_response::{
 use wellhead_wire::views::{ProduceRequestView, ProduceResponseWriter, ProducedPartition};
 use wellhead_wire::{DecodeError, EncodeError, Reader};
 
-/// The client id of Kafka's own admin client, which may write to internal topics.
+/// The client id of Kafka's own admin client, which may write to Kafka's internal topics.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 /// From this version on batches may be compressed with zstd.
 const ZSTD_VERSION: i16 = 7;
@@ -414,7 +414,9 @@ fn writable_partition(
     if by_id && let Err(code) = authorizer.topic(Operation::Write, found.log.topic()) {
         return rejected(code, code.description());
     }
-    if is_internal(found.log.topic()) && context.client_id() != ADMIN_CLIENT_ID {
+    if is_internal(found.log.topic())
+        && (context.client_id() != ADMIN_CLIENT_ID || found.log.topic() == CATALOG_TOPIC)
+    {
         return rejected(
             Code::INVALID_TOPIC_EXCEPTION,
             format!("Cannot append to internal topic {}", found.log.topic()),

@@ -61,6 +61,11 @@ impl RequestContext {
             }
         }
     }
+    /// For the APIs outside Kafka's range.
+    pub(super) fn respond_raw(&self, body: Bytes) -> ServiceReply {
+        let header = Bytes::copy_from_slice(&self.header.correlation_id.to_be_bytes());
+        ServiceReply::Now(Frame(vec![header.into(), body.into()]))
+    }
     /// The future is polled only after the connection's earlier responses have been sent.
     pub fn respond_later<M: Message + 'static>(
         self,

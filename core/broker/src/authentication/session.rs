@@ -76,5 +76,6 @@ fn bind(node: &Node, peer: &Peer, identity: Identity, lifetime_ms: Option<i64>) 
     peer.set_session_expiry(
         lifetime_ms.map_or(i64::MAX, |ms| node.clock.mono_ms().saturating_add(ms)),
     );
+    peer.mechanism.get_or_init(|| identity.mechanism);
     peer.set_principal(identity.principal);
 }

@@ -12,6 +12,16 @@ use wellhead_state::image::{
     self, CreateTopics, CreatedTopic, Decision, MetadataImage, NewTopic, Record,
 };
 
+/// These override the brokers' defaults, which clients can change.
+const CATALOG_CONFIGS: [(&str, &str); 6] = [
+    ("cleanup.policy", "compact"),
+    ("compression.type", "producer"),
+    ("max.message.bytes", "8388608"),
+    ("segment.bytes", "16777216"),
+    ("unclean.leader.election.enable", "false"),
+    ("wellhead.durability", "fsync"),
+];
+
 /// Commits a command and applies it to open logs and files. Dropping the future does not cancel it.
 pub(crate) async fn run<R: Send + 'static>(
     membership: &Arc<Membership>,
@@ -132,6 +142,12 @@ fn new_topic(local: &LocalNode, name: String) -> NewTopic {
     let config = |k: &str, v: String| (k.to_owned(), Some(v));
     let compact = || config("cleanup.policy", "compact".into());
     let factor = || internal_topics::offsets_factor(&local.config, &local.metadata.image());
+    // Replicas are added as nodes join (`cluster::internal_topics`).
+    let available_factor = || {
+        let image = local.metadata.image();
+        let staying = image.nodes().len() - image.decommissioning_nodes().len();
+        factor().min(i16::try_from(staying).unwrap_or(i16::MAX)).max(1)
+    };
     let (num_partitions, replication_factor, configs) = match &*name {
         image::OFFSETS_TOPIC => (
             local.config.int("offsets.topic.num.partitions") as i32,
@@ -154,13 +170,10 @@ fn new_topic(local: &LocalNode, name: String) -> NewTopic {
             let factor = internal_topics::transactions_factor(&local.config).unwrap_or_else(factor);
             (local.config.int("transaction.state.log.num.partitions") as i32, factor, configs)
         }
-        wellhead_registry::TOPIC => {
-            // Replicas are added as nodes join (`cluster::internal_topics`).
-            let staying =
-                |image: &MetadataImage| image.nodes().len() - image.decommissioning_nodes().len();
-            let nodes = staying(&local.metadata.image());
-            let nodes = i16::try_from(nodes).unwrap_or(i16::MAX);
-            (1, factor().min(nodes).max(1), vec![compact()])
+        wellhead_registry::TOPIC => (1, available_factor(), vec![compact()]),
+        image::CATALOG_TOPIC => {
+            let configs = CATALOG_CONFIGS.map(|(name, value)| config(name, value.into()));
+            (1, available_factor(), configs.to_vec())
         }
         _ => (-1, -1, Vec::new()),
     };

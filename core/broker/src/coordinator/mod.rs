@@ -1,5 +1,6 @@
 //! Coordinators: state machines that are stored in an internal topic. `runtime` hosts them.
 
+pub(crate) mod catalog;
 pub mod group;
 pub(crate) mod markers;
 pub mod runtime;

@@ -17,7 +17,7 @@ use crate::network::dial::{Dialer, TcpDialer};
 use crate::security::kafka_nodes::KafkaNodes;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io::ErrorKind;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, Weak};
@@ -59,6 +59,10 @@ pub(crate) enum RpcKind {
     ReplicaReport = 3,
     /// A group coordinator's request for the lag of committed offsets.
     ConsumerLag = 8,
+    /// A call between the extensions of two nodes.
+    Extension = 9,
+    /// Narrows the connection to a user's rights.
+    Impersonate = 10,
 }
 
 /// A node's id and its addresses in order of preference.
@@ -125,6 +129,10 @@ pub enum Lane {
     Enrolment { verify_only: bool },
     /// One fetcher of replicas.
     Replicas(u8),
+    /// A connection that has at most one request in flight.
+    Exclusive(u64),
+    /// Records from HTTP ingest, by a hash of their topic.
+    Ingest(u8),
 }
 
 /// This node's connections to other nodes.
@@ -138,6 +146,25 @@ pub struct ConnectionPool {
     /// For `inter.broker.listener.name`, and the listeners that other nodes registered.
     local: Weak<LocalNode>,
     slots: Mutex<HashMap<(i32, Lane), Slot>>,
+    /// The exclusive lanes that are in use.
+    leased: Mutex<BTreeSet<(i32, Lane)>>,
+}
+
+/// The use of an exclusive lane.
+struct Lease<'a> {
+    pool: &'a ConnectionPool,
+    key: (i32, Lane),
+    has_response: bool,
+}
+
+impl Drop for Lease<'_> {
+    fn drop(&mut self) {
+        // A late response would delay the lane's next request.
+        if !self.has_response {
+            self.pool.slots.lock().remove(&self.key);
+        }
+        self.pool.leased.lock().remove(&self.key);
+    }
 }
 
 type ConnectResult = Result<Arc<Link>, LinkError>;
@@ -211,6 +238,7 @@ impl ConnectionPool {
             under_kafka: false,
             local: Weak::new(),
             slots: Mutex::default(),
+            leased: Mutex::default(),
         }
     }
 
@@ -301,6 +329,29 @@ impl ConnectionPool {
         let response =
             self.call(to, lane, |id| Ok(internal_frame(kind, id, &message)), time_limit).await?;
         Ok(response.slice(4.min(response.len())..))
+    }
+
+    /// For requests that may take long. The caller bounds their concurrency.
+    pub(crate) async fn send_exclusive(
+        &self,
+        kind: RpcKind,
+        to: &NodeAddress,
+        message: Bytes,
+        time_limit: Duration,
+    ) -> Result<Bytes, LinkError> {
+        let mut keys = (0..u64::MAX).map(|n| (to.node, Lane::Exclusive(n)));
+        let key = keys.find(|key| self.leased.lock().insert(*key)).expect("a lane is free");
+        let lease = &mut Lease { pool: self, key, has_response: false };
+        let response = self.send_internal(kind, to, key.1, message, time_limit).await;
+        lease.has_response = response.is_ok();
+        response
+    }
+
+    /// Opens a connection outside the pool that proves the secret, but claims no node id.
+    pub(crate) async fn connect_as_guest(&self, to: NodeAddress) -> Result<Connection, LinkError> {
+        let (guest, expected) = (self.as_guest().credentials(), ExpectedPeer::Node(to.node));
+        let addresses = inter_broker_addresses(&self.local, to);
+        Ok(connect(&*self.dial, &guest, &addresses, expected).await?.connection)
     }
 
     async fn call(
@@ -448,7 +499,7 @@ fn unreadable(from: &NodeAddress, what: &str, e: &DecodeError) -> LinkError {
     LinkError::Authentication(format!("node {} sent a malformed {what} response: {e}", from.node))
 }
 
-fn internal_frame(kind: RpcKind, correlation_id: i32, message: &[u8]) -> Bytes {
+pub(crate) fn internal_frame(kind: RpcKind, correlation_id: i32, message: &[u8]) -> Bytes {
     let mut w = Writer::with_capacity(32 + message.len());
     encode_request_header(&mut w, INTERNAL_API_KEY, kind as i16, correlation_id, Some(CLIENT_ID))
         .expect("the name is short");

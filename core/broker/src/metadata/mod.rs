@@ -46,6 +46,8 @@ const SNAPSHOT_BATCH_RECORDS: usize = 10_000;
 pub struct MetadataStore {
     image: Arc<RwLock<MetadataImage>>,
     pub(crate) revocation: Revocation,
+    /// Notified when the image changes.
+    pub(crate) changed: tokio::sync::Notify,
     partition: Partition,
     clock: Arc<dyn Clock>,
     disk: Arc<dyn Disk>,
@@ -213,6 +215,7 @@ impl MetadataStore {
             has_quotas: AtomicBool::new(!replayed.image.quotas().is_empty()),
             image: Arc::new(RwLock::new(replayed.image)),
             revocation: Revocation::default(),
+            changed: tokio::sync::Notify::new(),
             partition: Partition::new(log, epoch),
             clock,
             disk,
@@ -251,6 +254,17 @@ impl MetadataStore {
         self.image.read_recursive()
     }
 
+    /// Checks `condition` now and after each change of the image.
+    pub(crate) async fn wait_until(&self, condition: impl Fn() -> bool) {
+        loop {
+            let changed = self.changed.notified();
+            if condition() {
+                return;
+            }
+            changed.await;
+        }
+    }
+
     /// For readers that outlive a borrow. They must lock it as [`Self::image`] does.
     pub(crate) fn shared_image(&self) -> Arc<RwLock<MetadataImage>> {
         self.image.clone()
@@ -286,6 +300,7 @@ impl MetadataStore {
         self.revocation.snapshot_installed(&current, &image);
         *current = image;
         drop(current);
+        self.changed.notify_waiters();
         self.set_applied(offset);
     }
     /// A member's last applied offset, or -1.
@@ -314,6 +329,7 @@ impl MetadataStore {
         self.revocation.records_applied(&image, &records);
         self.update_flags(&image);
         drop(image);
+        self.changed.notify_waiters();
         Ok(AppliedRecords { records, removed })
     }
 

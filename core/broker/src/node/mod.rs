@@ -3,6 +3,7 @@
 
 mod catch_up;
 mod conflict;
+pub(crate) mod extension;
 mod peers;
 
 pub use crate::local::{LocalNode, NodeParts};
@@ -10,6 +11,7 @@ pub(crate) use catch_up::StaleMetadata;
 
 use crate::cluster::commands;
 use crate::cluster::{Cluster, Membership};
+use crate::coordinator::catalog::Catalog;
 use crate::coordinator::group::GroupCoordinator;
 use crate::coordinator::schema_registry::SchemaRegistry;
 use crate::coordinator::transaction::TransactionCoordinator;
@@ -48,6 +50,8 @@ pub struct Node {
     pub coordinator: GroupCoordinator,
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) schemas: Arc<SchemaRegistry>,
+    pub(crate) catalog: Catalog,
+    pub(crate) extension: OnceLock<extension::ExtensionHandle>,
     pub sasl_exchanges: SaslExchanges,
     pub quotas: Quotas,
     pub(crate) append_order: AppendOrder,
@@ -95,6 +99,8 @@ impl Node {
             coordinator: GroupCoordinator::new(&membership),
             transactions: TransactionCoordinator::new(&membership),
             schemas: SchemaRegistry::new(&membership),
+            catalog: Catalog::new(&membership),
+            extension: OnceLock::new(),
             sasl_exchanges,
             quotas: Quotas::default(),
             append_order: AppendOrder::default(),

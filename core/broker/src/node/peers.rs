@@ -18,12 +18,13 @@ impl Node {
     pub(crate) fn is_broker(&self, peer: &Peer, id: i32) -> bool {
         match peer.node.get() {
             Some(proven) => *proven == id,
-            None => self.config.kafka.matches_peer(peer, id),
+            None => peer.impersonation.get().is_none() && self.config.kafka.matches_peer(peer, id),
         }
     }
     /// Whether the peer may use inter-broker APIs.
     pub(crate) fn is_cluster_peer(&self, peer: &Peer) -> bool {
-        peer.node.get().is_some() || self.config.kafka.ids_at(peer).next().is_some()
+        peer.node.get().is_some()
+            || peer.impersonation.get().is_none() && self.config.kafka.ids_at(peer).next().is_some()
     }
 }
 

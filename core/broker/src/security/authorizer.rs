@@ -22,6 +22,9 @@ use wellhead_state::image::MetadataImage;
 /// An operation on a kind of resource.
 pub type RequiredPermission = (Operation, Kind);
 
+/// For checks outside `api::TABLE`.
+pub(crate) const ANY_PERMISSION: &[RequiredPermission] = &[(Operation::All, Kind::Cluster)];
+
 /// A principal type that no user can authenticate as.
 const OPERATOR: &str = "Operator";
 
@@ -81,7 +84,14 @@ impl Authorizer {
         needs: &'static [RequiredPermission],
     ) -> RequestAuthorizer {
         if self.enforces(metadata) {
-            return self.for_principal(metadata, peer.principal(), address(peer), needs);
+            let mut authorizer =
+                self.for_principal(metadata, peer.principal(), address(peer), needs);
+            if let Some(terms) = peer.impersonation.get().filter(|i| !i.resource_prefix.is_empty())
+                && let Some(subject) = authorizer.0.as_mut().and_then(Arc::get_mut)
+            {
+                subject.owned_prefix = Some(terms.resource_prefix.clone());
+            }
+            return authorizer;
         }
         RequestAuthorizer(None)
     }
@@ -99,6 +109,7 @@ impl Authorizer {
             Arc::new(AclSubject {
                 principal,
                 host: host::text(from),
+                owned_prefix: None,
                 image: metadata.shared_image(),
                 audit: self.audit.clone(),
                 always: self.always,
@@ -159,6 +170,8 @@ pub struct RequestAuthorizer(Option<Arc<AclSubject>>);
 struct AclSubject {
     principal: Principal,
     host: String,
+    /// A stored query needs no ACL for its own topics, groups and transactional ids.
+    owned_prefix: Option<String>,
     /// Not a snapshot: holding one would make every ACL change copy all ACLs.
     image: Arc<RwLock<MetadataImage>>,
     audit: Arc<AuditLog>,
@@ -169,11 +182,15 @@ struct AclSubject {
 }
 
 impl RequestAuthorizer {
+    pub(crate) fn is_unrestricted(&self) -> bool {
+        self.0.is_none()
+    }
+
     /// Checks without logging: for filtering a list, or for one of several sufficient permissions.
     pub fn permits(&self, operation: Operation, kind: Kind, name: &str) -> bool {
         let Some(client) = &self.0 else { return true };
         debug_assert!(
-            client.permissions.contains(&(operation, kind)),
+            client.permissions.contains(&(operation, kind)) || client.permissions == ANY_PERMISSION,
             "api::TABLE does not say that {} on {} is needed",
             operation.name(),
             kind.name()
@@ -211,7 +228,7 @@ impl RequestAuthorizer {
 
     /// Whether the operation is allowed on at least one topic. Logs nothing.
     pub fn permits_any_topic(&self, operation: Operation) -> bool {
-        let Some(c) = &self.0 else { return true };
+        let Some(c) = self.0.as_ref().filter(|c| c.owned_prefix.is_none()) else { return true };
         c.check(|acls| {
             acls.authorize_by_resource_type(
                 &c.principal,
@@ -239,6 +256,11 @@ impl AclSubject {
     }
 
     fn permits(&self, operation: Operation, kind: Kind, name: &str) -> bool {
+        if matches!(kind, Kind::Topic | Kind::Group | Kind::TransactionalId)
+            && self.owned_prefix.as_ref().is_some_and(|prefix| name.starts_with(prefix))
+        {
+            return true;
+        }
         self.check(|acls| {
             acls.authorize(&self.principal, &self.host, operation, kind, name, self.allow_if_no_acl)
         })

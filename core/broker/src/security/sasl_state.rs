@@ -89,8 +89,11 @@ impl SaslExchanges {
     }
 }
 
-/// None for an in-process client.
+/// None for an in-process client. A stored query has the address of its creator.
 pub(crate) fn address(peer: &Peer) -> Option<IpAddr> {
+    if let Some(impersonation) = peer.impersonation.get() {
+        return Some(impersonation.host);
+    }
     match &peer.remote {
         Endpoint::Tcp(at) => Some(at.ip()),
         Endpoint::Embedded(_) => None,

@@ -38,6 +38,9 @@ impl BrokerApiVersions {
             transaction_version: feature.map_or(0, |f| f.max_version_level),
         }
     }
+    pub fn supports(&self, key: i16) -> bool {
+        self.apis.iter().any(|api| api.0 == key)
+    }
     /// The newest version that both sides serve, at most `max`.
     pub fn newest<R: Request>(&self, max: i16) -> Result<i16> {
         self.newest_of(R::API_KEY, max)

@@ -1,6 +1,7 @@
 //! Dynamic configs of topics and brokers: AlterConfigs replaces them all, IncrementalAlterConfigs
 //! changes some.
 
+use super::catalog::check_config_change;
 use super::names::name_error;
 use super::{DataLoss, Decision, MetadataImage, Record, api_error};
 use std::collections::{BTreeMap, BTreeSet};
@@ -312,8 +313,9 @@ impl MetadataImage {
                 Err(api_error(Code::INVALID_REQUEST, "Each resource must appear at most once."))
             } else {
                 decide(self, resource, configs).and_then(|next| {
-                    if matches!(resource, Resource::Topic(_)) {
+                    if let Resource::Topic(name) = resource {
                         check_together(&next)?;
+                        self.topic(name).map_or(Ok(()), |t| check_config_change(t, &next))?;
                     }
                     Ok(next)
                 })

@@ -11,10 +11,12 @@ use wellhead_base::{Code, Error};
 
 /// Our own feature and its newest level. The controller raises it once every node of ours supports
 /// it; older nodes cannot register after that. Apache Kafka's brokers are exempt.
-pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 2);
+pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 3);
 /// The level of `wellhead.version` that has transactions. Finalizing `transaction.version` would
 /// not keep earlier releases out, because they accept all its levels.
 const TRANSACTIONS_LEVEL: i16 = 2;
+/// The level of `wellhead.version` whose nodes protect the catalog.
+const CATALOG_LEVEL: i16 = 3;
 /// Tells clients that they may use protocol v2 (KIP-890).
 const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);
 
@@ -58,6 +60,10 @@ fn supports_transactions(levels: &[FeatureRange]) -> bool {
         l.feature == APACHE_KAFKA_MARKER
             || l.feature == TRANSACTION_VERSION.0 && (1..i16::MAX).contains(&l.max)
     })
+}
+
+pub(super) fn protects_catalog(levels: &[FeatureRange]) -> bool {
+    levels.iter().any(|l| l.feature == WELLHEAD_VERSION.0 && l.max >= CATALOG_LEVEL)
 }
 
 /// A feature that is known here.
@@ -113,6 +119,9 @@ impl MetadataImage {
         let known = |name: &str, level: i16| {
             levels.iter().any(|l| l.feature == name && (l.min..=l.max).contains(&level))
         };
+        if self.catalog().is_some() && !protects_catalog(levels) && !known(APACHE_KAFKA_MARKER, 1) {
+            return Some((WELLHEAD_VERSION.0, CATALOG_LEVEL));
+        }
         self.features
             .iter()
             .filter(|(name, _)| *name != WELLHEAD_VERSION.0 || !known(APACHE_KAFKA_MARKER, 1))

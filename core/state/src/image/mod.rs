@@ -11,6 +11,7 @@
 mod access;
 mod assignment;
 mod brokers;
+mod catalog;
 mod codec;
 mod configs;
 mod controller_state;
@@ -39,6 +40,7 @@ use wellhead_base::{Code, Error, TopicId};
 
 pub use access::{AlterUser, NewPassword, OWNER};
 pub use brokers::{Broker, Endpoint, FeatureRange};
+pub use catalog::{CATALOG_TOPIC, catalog_protected};
 pub use codec::{CodecError, MetadataEntry, decode, encode_records};
 pub use configs::{AlterConfig, AlterOp, AlterResource, NewConfigs, Resource, ResourceResult};
 pub use defaults::{REPLICATION_SETTINGS, declared_defaults};
@@ -68,9 +70,9 @@ pub const PRODUCER_ID_BLOCK: i64 = 1000;
 /// The protocol's strings hold 32,767 bytes; a message for a person needs far less.
 const MESSAGE_LEN_MAX: usize = 4_000;
 
-/// Whether Kafka calls this topic internal in its responses.
+/// Whether responses call this topic internal.
 pub fn is_internal(topic: &str) -> bool {
-    topic == OFFSETS_TOPIC || topic == TRANSACTIONS_TOPIC
+    topic == OFFSETS_TOPIC || topic == TRANSACTIONS_TOPIC || topic == CATALOG_TOPIC
 }
 
 /// A command's result: append `records` as one batch, and once they are durable replay them and

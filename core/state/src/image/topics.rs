@@ -1,5 +1,6 @@
 //! CreateTopics, DeleteTopics and CreatePartitions, with Kafka's validation order and messages.
 
+use super::catalog::{CATALOG_TOPIC, CATALOG_TOPIC_ID, check_not_catalog};
 use super::configs::check_topic_configs;
 use super::names::{has_collision_chars, name_error, unify};
 use super::{Decision, METADATA_TOPIC, MetadataImage, Partition, Record, Resource, api_error};
@@ -149,6 +150,9 @@ impl MetadataImage {
                 format!("Creation of internal topic {METADATA_TOPIC} is prohibited."),
             ));
         }
+        if name == CATALOG_TOPIC {
+            self.check_catalog_supported()?;
+        }
         if self.topic(name).is_some() {
             return Err(api_error(
                 Code::TOPIC_ALREADY_EXISTS,
@@ -184,7 +188,7 @@ impl MetadataImage {
             taken.insert(unify(name), name.to_owned());
         }
 
-        let id = self.new_topic_id(rng);
+        let id = if name == CATALOG_TOPIC { CATALOG_TOPIC_ID } else { self.new_topic_id(rng) };
         let created = TopicCreated {
             id,
             num_partitions: placement.len() as i32,
@@ -389,7 +393,7 @@ impl MetadataImage {
                 ))));
                 continue;
             }
-            match look_up(t) {
+            match look_up(t).and_then(check_not_catalog) {
                 Err(e) => response.extend((0..times).map(|_| out(Err(e.clone())))),
                 Ok(topic) => match found.get(&topic.id) {
                     None => {
@@ -442,7 +446,7 @@ impl MetadataImage {
     }
 
     fn grow(&self, grow: &GrowTopic, left: &mut i32) -> Result<Vec<Record>, Error> {
-        let topic = self.topic(&grow.name).ok_or_else(unknown_topic)?;
+        let topic = self.topic(&grow.name).ok_or_else(unknown_topic).and_then(check_not_catalog)?;
         let have = topic.partitions.len() as i32;
         if grow.count == have {
             return Err(api_error(

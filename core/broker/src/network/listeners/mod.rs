@@ -76,6 +76,11 @@ impl Listener {
         entry.open(SecurityProtocol { tls, ..usual }, None)
     }
 
+    /// The URL of an HTTP listener for clients on this machine.
+    pub(crate) fn http_url(&self, bound: SocketAddr) -> String {
+        format!("{}://{}", if self.protocol.tls { "https" } else { "http" }, reachable(bound))
+    }
+
     /// Every host that [`Self::endpoint`] can return, all of which a certificate has to cover.
     pub fn advertised_hosts(&self) -> Vec<String> {
         let mut hosts: Vec<String> =
@@ -346,6 +351,19 @@ impl AdvertisedEndpoint {
     }
     pub(crate) fn tls(&self) -> bool {
         matches!(self.protocol, 1 | 3)
+    }
+}
+
+/// An address that a client on this machine can connect to.
+pub(crate) fn reachable(a: SocketAddr) -> SocketAddr {
+    match a {
+        SocketAddr::V4(v4) if v4.ip().is_unspecified() => {
+            SocketAddr::from(([127, 0, 0, 1], a.port()))
+        }
+        SocketAddr::V6(v6) if v6.ip().is_unspecified() => {
+            SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, a.port()))
+        }
+        _ => a,
     }
 }
 

@@ -33,6 +33,10 @@ impl LeaderHint {
         id: TopicId,
         partition: i32,
     ) -> Option<LeaderHint> {
+        // A gateway's client must not connect to a listener.
+        if peer.impersonation.get().is_some() {
+            return None;
+        }
         let topic = if id.is_zero() { image.topic(name) } else { image.topic_by_id(id) }?;
         let state = topic.partitions.get(usize::try_from(partition).ok()?)?;
         let broker = image.node(state.leader)?;

@@ -41,7 +41,7 @@ impl EncodeLabelValue for EscapedLabel<'_> {
 
 /// One metric with all its label sets.
 struct MetricFamily<'a> {
-    name: &'static str,
+    name: &'a str,
     help: &'static str,
     unit: Option<Unit>,
     rows: Vec<(Labels<'a>, Value)>,
@@ -116,6 +116,7 @@ impl Collector for MetricsSnapshot {
         self.cluster(&mut encoder)?;
         self.topics(&mut encoder)?;
         self.groups(&mut encoder)?;
+        self.extension(&mut encoder)?;
         self.process(&mut encoder)
     }
 }
@@ -207,6 +208,19 @@ impl MetricsSnapshot {
                 free,
             )
             .write(encoder)?;
+        }
+        Ok(())
+    }
+
+    fn extension(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        for metric in &self.extension {
+            let kind = if metric.counter { Value::CounterF } else { Value::GaugeF };
+            let rows = metric.samples.iter().map(|(labels, value)| {
+                (labels.iter().map(|(name, text)| (*name, &**text)).collect(), kind(*value))
+            });
+            let name = &format!("wellhead_{}", metric.name);
+            MetricFamily { name, help: metric.help, unit: None, rows: rows.collect() }
+                .write(encoder)?;
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 use super::cluster::{self, Gauge};
 use super::lag::{self, CommittedOffset, Lag};
 use crate::node::Node;
+use crate::node::extension::Metric;
 use crate::partition::Partition;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ pub struct MetricsSnapshot {
     /// Total and available bytes of the data directory with the least free space, if known.
     pub disk: Option<(u64, u64)>,
     pub cluster: Vec<Gauge>,
+    pub extension: Vec<Metric>,
     pub replicas_repaired: u64,
     pub scrubbed_bytes: u64,
     /// Of this node's transaction coordinator.
@@ -106,6 +108,7 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Met
             .failed_authentications
             .load(std::sync::atomic::Ordering::Relaxed),
         requests: node.meters.read(),
+        extension: node.extension.get().map(|e| e.hooks.metrics()).unwrap_or_default(),
         commits: node.dirs.commits(),
         online: node.dirs.offline().is_none(),
         recovering: node.recovering(),

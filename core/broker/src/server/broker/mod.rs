@@ -8,11 +8,12 @@ use crate::cluster::certificate::{self, Ca, Certificate};
 use crate::cluster::join::{self, block_on};
 use crate::cluster::rotation;
 use crate::config::Config;
+use crate::extension::{self, Extension};
 use crate::inter_broker::address_file;
 use crate::inter_broker::handshake::NodeCredentials;
 use crate::network::dial::TcpDialer;
-use crate::network::listeners::AdvertisedEndpoint;
 use crate::network::listeners::bind::{listen, listen_error};
+use crate::network::listeners::{AdvertisedEndpoint, reachable};
 use crate::node::{Node, NodeService};
 use crate::server::admin;
 use crate::server::lifecycle::Env;
@@ -20,6 +21,7 @@ use crate::server::registry;
 use crate::task::blocking::Blocking;
 use parking_lot::Mutex;
 use std::collections::HashSet;
+use std::marker::PhantomData;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -40,17 +42,21 @@ const CLOSE_GRACE: Duration = Duration::from_secs(5);
 /// The same after a disk failure, when most of them cannot finish.
 const FAILED_GRACE: Duration = Duration::from_millis(500);
 
-/// A running broker. Dropping it closes it.
-pub struct Broker {
+/// A broker without an extension.
+pub type Broker = ExtendedBroker<()>;
+
+/// A running broker that hosts the extension `E`. Dropping it closes it.
+pub struct ExtendedBroker<E: Extension> {
     node: Arc<Node>,
     name: String,
     listening: Vec<SocketAddr>,
     admin: Option<SocketAddr>,
-    registry: Option<SocketAddr>,
+
     running: Arc<Mutex<Option<Running>>>,
     /// Set once the broker has shut down after a fatal error.
     failed: watch::Receiver<Option<Error>>,
     born: ForkGeneration,
+    extension: PhantomData<fn() -> E>,
 }
 
 /// The servers and background tasks.
@@ -58,10 +64,15 @@ struct Running {
     server: Server,
     controller_server: Option<Server>,
     tasks: Vec<JoinHandle<()>>,
+    /// Reports metadata changes to the extension, if there is one.
+    notifier: Option<JoinHandle<()>>,
 }
 
 impl Running {
     async fn shut_down(self, node: &Arc<Node>, grace: Duration) -> Result<(), LogError> {
+        if let Some(notifier) = self.notifier {
+            extension::stop(node, notifier).await;
+        }
         node.hand_over().await;
         node.begin_stop();
         if let Some(server) = &self.controller_server {
@@ -93,11 +104,11 @@ async fn shut_down_on_failure(
     sender.send_replace(failure.borrow().clone());
 }
 
-impl Broker {
+impl<E: Extension> ExtendedBroker<E> {
     /// Starts a broker on `dir`, which is created if needed, with Kafka's broker properties. It
     /// serves `embedded:<dir>` in this process and the addresses in `listeners`. Blocks until it is
     /// ready, which takes milliseconds after a clean shutdown.
-    pub fn open(dir: &Path, properties: &[(String, String)]) -> Result<Broker> {
+    pub fn open(dir: &Path, properties: &[(String, String)]) -> Result<Self> {
         let config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
         Self::open_with(dir, config)
     }
@@ -106,11 +117,11 @@ impl Broker {
     pub fn start<K: AsRef<str>, V: AsRef<str>>(
         dir: impl AsRef<Path>,
         properties: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<Broker> {
+    ) -> Result<Self> {
         Self::open_with(dir.as_ref(), Config::read(properties)?)
     }
 
-    fn open_with(dir: &Path, mut config: Config) -> Result<Broker> {
+    fn open_with(dir: &Path, mut config: Config) -> Result<Self> {
         check_ports_free(&config)?;
         let runtime = runtime()?;
         join::prepare(dir, &mut config, &runtime)?;
@@ -136,6 +147,7 @@ impl Broker {
             node.config.authorizer.audit.start(&node.clock)?;
             certificate::refresh(&node, dir)?;
             warn_about_security(&node);
+            extension::install::<E>(&node)?;
             let name = canonical(dir);
             server.listen_in_process(in_process::listen(&name)?);
             let (mut listening, mut endpoints) = (Vec::new(), Vec::new());
@@ -189,9 +201,13 @@ impl Broker {
         tasks.extend(answering);
         let (registries, answering): (Vec<_>, Vec<_>) = registries.into_iter().unzip();
         tasks.extend(answering);
-        let registry = registries.first().map(|at| *node.registry_address.get_or_init(|| *at));
+        if let Some(at) = registries.first() {
+            node.registry_address.get_or_init(|| *at);
+        }
+        let notifier = extension::notify_of_changes(&node);
         owner::publish(dir, &node);
-        let running = Arc::new(Mutex::new(Some(Running { server, controller_server, tasks })));
+        let running =
+            Arc::new(Mutex::new(Some(Running { server, controller_server, tasks, notifier })));
         // The task holds only weak references, so it ends with the node.
         let (sender, failed) = watch::channel(None);
         runtime.spawn(shut_down_on_failure(
@@ -199,15 +215,15 @@ impl Broker {
             Arc::downgrade(&running),
             sender,
         ));
-        let broker = Broker {
+        let broker = Self {
             node,
             name,
             listening,
             admin,
-            registry,
             running,
             failed,
             born: ForkGeneration::current(),
+            extension: PhantomData,
         };
         if broker.node.config.joining_cluster_id.is_some() {
             broker.join(&runtime);
@@ -337,8 +353,7 @@ impl Broker {
     }
     /// The value for a client's `schema.registry.url`, if `registry.listeners` is set.
     pub fn registry_url(&self) -> Option<String> {
-        let scheme = if self.node.config.registry.first()?.protocol.tls { "https" } else { "http" };
-        self.registry.map(|a| format!("{scheme}://{}", reachable(a)))
+        self.node.registry_url()
     }
     /// The cluster's id, as clients see it.
     pub fn cluster_id(&self) -> String {
@@ -385,7 +400,7 @@ impl Broker {
     }
 }
 
-impl Drop for Broker {
+impl<E: Extension> Drop for ExtendedBroker<E> {
     fn drop(&mut self) {
         if let Err(e) = self.close() {
             tracing::error!("{e}");
@@ -393,7 +408,7 @@ impl Drop for Broker {
     }
 }
 
-impl std::fmt::Debug for Broker {
+impl<E: Extension> std::fmt::Debug for ExtendedBroker<E> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Broker")
             .field("dir", &self.name)
@@ -513,19 +528,6 @@ fn check_ports_free(config: &Config) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// An address that a client on this machine can connect to.
-fn reachable(a: SocketAddr) -> SocketAddr {
-    match a {
-        SocketAddr::V4(v4) if v4.ip().is_unspecified() => {
-            SocketAddr::from(([127, 0, 0, 1], a.port()))
-        }
-        SocketAddr::V6(v6) if v6.ip().is_unspecified() => {
-            SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, a.port()))
-        }
-        _ => a,
-    }
 }
 
 #[cfg(test)]

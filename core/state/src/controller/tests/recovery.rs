@@ -151,8 +151,8 @@ fn the_safest_defaults_apply_once_all_nodes_are_upgraded() {
         (c.image.feature_level(), c.image.rules(c.image.topic("t").unwrap()))
     };
     assert_eq!(declare(1, rules(2, true, true)), (0, rules(1, false, false)));
-    assert_eq!(declare(2, rules(1, true, false)), (2, rules(2, true, false)));
-    assert_eq!(declare(2, rules(1, false, true)), (2, rules(2, false, true)));
+    assert_eq!(declare(2, rules(1, true, false)), (3, rules(2, true, false)));
+    assert_eq!(declare(2, rules(1, false, true)), (3, rules(2, false, true)));
     assert_eq!(c.register(3, 3, -1), Err(Code::UNSUPPORTED_VERSION));
 }
 
@@ -259,4 +259,28 @@ fn a_repair_begins_only_when_no_election_counts_on_the_replica() {
     assert!(damaged_leader_resigns(&in_sync, 2, true));
     assert!(!damaged_leader_resigns(&removed, 2, true));
     assert!(damaged_leader_resigns(&removed, 2, false));
+}
+
+#[test]
+fn the_catalog_and_nodes_that_would_not_protect_it_exclude_each_other() {
+    use crate::image::CATALOG_TOPIC;
+    let mut c = Cluster::of(0);
+    start(&mut c, 1);
+    start_with(&mut c, 2, -1, release_2_levels()).unwrap();
+    assert!(c.image.check_catalog_supported().unwrap_err().message().contains("node 2"));
+    // An earlier release lets a client create the topic.
+    let id = wellhead_base::TopicId::from_random([7; 16]);
+    c.image.replay(&Record::Topic { name: CATALOG_TOPIC.into(), id }).unwrap();
+    start(&mut c, 2);
+    assert!(c.image.catalog().is_none());
+    assert!(c.image.check_catalog_supported().unwrap_err().message().contains("delete it"));
+    let deletion = c.image.delete_topics(&[crate::image::DeleteTopic { name: None, id }]);
+    c.image.replay(&deletion.records[0]).unwrap();
+    c.image.check_catalog_supported().unwrap();
+
+    let mut c = Cluster::of(0);
+    start(&mut c, 1);
+    c.topic(CATALOG_TOPIC, &[1], &[]);
+    assert_eq!((c.image.catalog().is_some(), c.image.feature_level()), (true, 0));
+    assert_eq!(start_with(&mut c, 2, -1, release_2_levels()), Err(Code::UNSUPPORTED_VERSION));
 }

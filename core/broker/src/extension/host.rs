@@ -1,0 +1,220 @@
+//! The node's services for its extension.
+
+use super::impersonation::{self, ClientAccess};
+use crate::cluster::join::block_on;
+use crate::inter_broker::links::{LinkError, RpcKind};
+use crate::node::extension::{Caller, CredentialKind, Identity, decode_result, no_extension};
+use crate::node::{Node, StaleMetadata};
+use crate::security::authorizer::{ANY_PERMISSION, RequestAuthorizer};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use wellhead_auth::acl::{Kind, Operation};
+use wellhead_base::{Code, Error, Result};
+
+const DIRECTORY: &str = "stored-queries";
+
+/// A weak handle to the node. Its methods may block, so async tasks must not call them.
+#[derive(Clone)]
+pub struct Host {
+    node: Weak<Node>,
+    node_id: i32,
+    directory: PathBuf,
+    connections: Arc<[(String, String)]>,
+}
+
+impl Host {
+    pub(super) fn new(node: &Arc<Node>) -> Host {
+        Host {
+            node: Arc::downgrade(node),
+            node_id: node.node_id(),
+            directory: node.dirs.metadata().0.path().join(DIRECTORY),
+            connections: node.config.connections.as_slice().into(),
+        }
+    }
+
+    pub fn node_id(&self) -> i32 {
+        self.node_id
+    }
+
+    /// The nodes that are neither fenced nor shutting down.
+    pub fn live_nodes(&self) -> Vec<i32> {
+        let Ok(node) = self.node() else { return Vec::new() };
+        if !node.member() {
+            return vec![self.node_id];
+        }
+        node.metadata.image().nodes().filter(|b| b.active()).map(|b| b.id).collect()
+    }
+
+    /// A folder for the extension's files, which it creates itself.
+    pub fn directory(&self) -> PathBuf {
+        self.directory.clone()
+    }
+
+    /// The node's own schema registry, once it listens.
+    pub fn registry_url(&self) -> Option<String> {
+        self.node().ok()?.registry_url()
+    }
+
+    /// The value or default of a property in the broker's table.
+    pub fn property(&self, name: &str) -> String {
+        self.node().map(|node| node.config.text(name)).unwrap_or_default()
+    }
+
+    /// The `wellhead.connection.*` properties, which hold secrets.
+    pub fn connections(&self) -> &[(String, String)] {
+        &self.connections
+    }
+
+    /// Checks the ACLs, and logs a denial.
+    pub fn authorize(
+        &self,
+        identity: &Identity,
+        operation: Operation,
+        kind: Kind,
+        name: &str,
+    ) -> Result<()> {
+        if self.authorizer(identity)?.authorize(operation, kind, name) {
+            return Ok(());
+        }
+        let code = match kind {
+            Kind::Topic => Code::TOPIC_AUTHORIZATION_FAILED,
+            Kind::Group => Code::GROUP_AUTHORIZATION_FAILED,
+            Kind::TransactionalId => Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+            _ => Code::CLUSTER_AUTHORIZATION_FAILED,
+        };
+        let (user, operation, kind) = (identity.principal(), operation.name(), kind.name());
+        Err(Error::new(
+            code,
+            format!("{user} needs an ACL that allows {operation} on {kind} {name}"),
+        ))
+    }
+
+    /// Checks the ACLs without logging.
+    pub fn permits(
+        &self,
+        identity: &Identity,
+        operation: Operation,
+        kind: Kind,
+        name: &str,
+    ) -> bool {
+        self.authorizer(identity).is_ok_and(|a| a.permits(operation, kind, name))
+    }
+
+    /// Whether no ACL restricts the client. That holds for everybody while none is enforced.
+    pub fn is_super_user(&self, identity: &Identity) -> bool {
+        self.authorizer(identity).is_ok_and(|a| a.is_unrestricted())
+    }
+
+    /// Fails with SASL_AUTHENTICATION_FAILED if a query may not run as this client.
+    pub fn check_owner(&self, identity: &Identity) -> Result<()> {
+        let principal = identity.to_principal();
+        let reason = match identity.credential {
+            CredentialKind::DelegationToken => {
+                "authenticated with a delegation token, which a \
+                stored query would outlive: use the user's own credentials"
+            }
+            CredentialKind::Password
+                if !impersonation::has_password(&*self.node()?, &principal) =>
+            {
+                "was deleted: create the user again, or replace the query as another user"
+            }
+            _ => return Ok(()),
+        };
+        Err(Error::new(Code::SASL_AUTHENTICATION_FAILED, format!("{principal} {reason}")))
+    }
+
+    /// Lets clients in this process act as `identity`, with additional full access to the topics,
+    /// groups and transactional ids that start with a non-empty `prefix`.
+    pub fn client_access(&self, identity: &Identity, prefix: &str) -> Result<ClientAccess> {
+        Ok(ClientAccess::new(&self.node()?, identity, prefix))
+    }
+
+    /// Calls the extension on a node. BROKER_NOT_AVAILABLE means that the request was not
+    /// delivered, and NETWORK_EXCEPTION that its outcome is unknown.
+    pub fn call(&self, to: i32, body: &[u8], timeout: Duration) -> Result<Vec<u8>> {
+        let node = self.node()?;
+        if to == self.node_id {
+            let extension = node.extension.get().ok_or_else(no_extension)?;
+            return extension.hooks.handle(&Caller::Node(to), body);
+        }
+        node.catalog.check_supported()?;
+        block_on(
+            &node.runtime,
+            call_remote(node.clone(), to, Bytes::copy_from_slice(body), timeout),
+        )
+    }
+
+    pub fn catalog_exists(&self) -> bool {
+        self.node().is_ok_and(|node| node.metadata.image().catalog().is_some())
+    }
+
+    /// Creates the catalog topic if it is missing. Fails with UNSUPPORTED_VERSION while any node
+    /// would not protect it.
+    pub fn create_catalog(&self) -> Result<()> {
+        self.node()?.catalog.create()
+    }
+
+    /// The catalog's leader and leader epoch.
+    pub fn catalog_leader(&self) -> Option<(i32, i32)> {
+        let node = self.node().ok()?;
+        let image = node.metadata.image();
+        let partition = image.catalog()?.partitions.first()?;
+        (partition.leader >= 0).then_some((partition.leader, partition.leader_epoch))
+    }
+
+    /// The leader epoch and all entries, once the whole log is committed. Fails with
+    /// NOT_COORDINATOR unless this node is the leader.
+    pub fn load_catalog(&self, timeout: Duration) -> Result<(i32, BTreeMap<String, Vec<u8>>)> {
+        self.node()?.catalog.load(timeout)
+    }
+
+    /// Commits changes atomically in the epoch of a load; None deletes a key. After
+    /// REQUEST_TIMED_OUT they may still commit, so the caller must load again.
+    pub fn write_catalog(
+        &self,
+        epoch: i32,
+        changes: &[(String, Option<Vec<u8>>)],
+        timeout: Duration,
+    ) -> Result<()> {
+        let records =
+            changes.iter().cloned().map(|(key, value)| (key.into(), value.map(Into::into)));
+        self.node()?.catalog.write(epoch, records.collect(), timeout)
+    }
+
+    fn node(&self) -> Result<Arc<Node>> {
+        let closed = || Error::new(Code::BROKER_NOT_AVAILABLE, "the broker is closed");
+        self.node.upgrade().ok_or_else(closed)
+    }
+
+    fn authorizer(&self, identity: &Identity) -> Result<RequestAuthorizer> {
+        let (node, principal) = (self.node()?, identity.to_principal());
+        let authorizer = &node.config.authorizer;
+        if !node.can_decide_access() && !authorizer.is_exempt(&principal) {
+            return Err(Error::new(Code::BROKER_NOT_AVAILABLE, StaleMetadata::MESSAGE));
+        }
+        Ok(authorizer.for_principal(&node.metadata, principal, Some(identity.host), ANY_PERMISSION))
+    }
+}
+
+async fn call_remote(node: Arc<Node>, to: i32, body: Bytes, timeout: Duration) -> Result<Vec<u8>> {
+    let is_up = || node.metadata.image().node(to).is_some_and(|b| !b.fenced);
+    let route = node.cluster().and_then(|c| Some((c, c.address_of(to)?)));
+    let Some((cluster, address)) = route.filter(|_| is_up()) else {
+        return Err(Error::new(Code::BROKER_NOT_AVAILABLE, format!("node {to} is down")));
+    };
+    // A frozen node does not close its connections.
+    let fenced = node.metadata.wait_until(|| !is_up());
+    let response = tokio::select! {
+        biased;
+        sent = cluster.links.send_exclusive(RpcKind::Extension, &address, body, timeout) => sent,
+        () = fenced => Err(LinkError::Lost(format!("node {to} was fenced before it responded"))),
+    };
+    match response {
+        Ok(response) => decode_result(&response),
+        Err(LinkError::Lost(reason)) => Err(Error::new(Code::NETWORK_EXCEPTION, reason)),
+        Err(e) => Err(Error::new(Code::BROKER_NOT_AVAILABLE, e.to_string())),
+    }
+}

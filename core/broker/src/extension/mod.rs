@@ -1,0 +1,99 @@
+//! The interface through which the broker hosts stored queries without depending on the stream
+//! engine. The broker calls an [`Extension`], which calls back through its [`Host`].
+
+mod host;
+pub(crate) mod impersonation;
+
+pub use crate::node::extension::{Caller, Identity, Metric};
+pub use host::Host;
+pub use impersonation::ClientAccess;
+pub use wellhead_auth::acl::{CLUSTER, Kind, Operation};
+pub use wellhead_state::image::CATALOG_TOPIC;
+
+use crate::node::Node;
+use crate::node::extension::{ExtensionHandle, Hooks, no_extension};
+use std::any::TypeId;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
+use wellhead_base::Result;
+
+/// Further requests of clients wait.
+const CLIENT_REQUESTS_MAX: usize = 32;
+
+/// A service that runs on every node. `()` stands for none.
+pub trait Extension: Sized + Send + Sync + 'static {
+    /// Called before the node listens. An error fails the node's start.
+    fn start(host: Host) -> Result<Self>;
+    /// Handles a request on the blocking pool. The extension authorizes it.
+    fn handle(&self, caller: &Caller, body: &[u8]) -> Result<Vec<u8>>;
+    /// Called at startup and after metadata changes, if the catalog exists. Must not block.
+    fn metadata_changed(&self) {}
+    /// Called at shutdown while the node still serves all requests. May block.
+    fn stop(&self) {}
+    /// Must not block.
+    fn metrics(&self) -> Vec<Metric> {
+        Vec::new()
+    }
+}
+
+impl Extension for () {
+    fn start(_: Host) -> Result<()> {
+        Ok(())
+    }
+    fn handle(&self, _: &Caller, _: &[u8]) -> Result<Vec<u8>> {
+        Err(no_extension())
+    }
+}
+
+impl<E: Extension> Hooks for E {
+    fn handle(&self, caller: &Caller, body: &[u8]) -> Result<Vec<u8>> {
+        Extension::handle(self, caller, body)
+    }
+    fn metadata_changed(&self) {
+        Extension::metadata_changed(self);
+    }
+    fn stop(&self) {
+        Extension::stop(self);
+    }
+    fn metrics(&self) -> Vec<Metric> {
+        Extension::metrics(self)
+    }
+}
+
+pub(crate) fn install<E: Extension>(node: &Arc<Node>) -> Result<()> {
+    if TypeId::of::<E>() != TypeId::of::<()>() {
+        let hooks = Box::new(E::start(Host::new(node))?);
+        let client_requests = Arc::new(Semaphore::new(CLIENT_REQUESTS_MAX));
+        node.extension.get_or_init(|| ExtensionHandle { hooks, client_requests });
+    }
+    Ok(())
+}
+
+/// Starts the task that calls [`Extension::metadata_changed`]. A restarted member is silent while
+/// it replays old metadata.
+pub(crate) fn notify_of_changes(node: &Arc<Node>) -> Option<JoinHandle<()>> {
+    node.extension.get()?;
+    let (runtime, node) = (&node.runtime, node.clone());
+    Some(runtime.spawn(async move {
+        while let Some(extension) = node.extension.get() {
+            let changed = node.metadata.changed.notified();
+            let exists = node.metadata.image().catalog().is_some();
+            if exists && node.is_current(&node.metadata.image()) {
+                extension.hooks.metadata_changed();
+            }
+            changed.await;
+        }
+    }))
+}
+
+/// Ends the notifications, and then stops the extension.
+pub(crate) async fn stop(node: &Arc<Node>, notifier: JoinHandle<()>) {
+    notifier.abort();
+    let _ = notifier.await;
+    let owned = node.clone();
+    let stopped = node.spawn_blocking(move || owned.extension.get().map(|e| e.hooks.stop()));
+    if let Err(e) = stopped.await {
+        tracing::error!("the stored queries did not stop cleanly: {e}");
+    }
+}

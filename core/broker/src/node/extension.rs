@@ -1,0 +1,118 @@
+//! What request handlers know of the node's extension. `crate::extension` is its public side.
+
+use crate::security::authorizer::operator;
+use crate::security::sasl_state::address;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use wellhead_auth::Principal;
+use wellhead_base::{Code, Error, Result};
+use wellhead_net::Peer;
+
+/// An installed extension.
+pub(crate) struct ExtensionHandle {
+    pub hooks: Box<dyn Hooks>,
+    /// Bounds the threads that clients' requests occupy.
+    pub client_requests: Arc<Semaphore>,
+}
+
+/// The dyn-compatible part of `Extension`.
+pub(crate) trait Hooks: Send + Sync {
+    fn handle(&self, caller: &Caller, body: &[u8]) -> Result<Vec<u8>>;
+    fn metadata_changed(&self);
+    fn stop(&self);
+    fn metrics(&self) -> Vec<Metric>;
+}
+
+/// The sender of a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Caller {
+    Client(Identity),
+    /// The extension on this node of the cluster.
+    Node(i32),
+}
+
+/// An authenticated client. The catalog stores its serialized form.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    principal: String,
+    /// The address that ACLs are matched against.
+    pub(crate) host: IpAddr,
+    pub(crate) credential: CredentialKind,
+}
+
+/// What the client authenticated with, as far as the brokers can revoke it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum CredentialKind {
+    Password,
+    DelegationToken,
+    Other,
+}
+
+impl Identity {
+    /// The nodes' own identity, which has all rights.
+    pub fn node() -> Identity {
+        let (principal, host) = (operator().to_string(), Ipv4Addr::LOCALHOST.into());
+        Identity { principal, host, credential: CredentialKind::Other }
+    }
+
+    /// For example `User:ann`.
+    pub fn principal(&self) -> &str {
+        &self.principal
+    }
+
+    pub(crate) fn of(peer: &Peer) -> Identity {
+        let principal = peer.principal();
+        let credential = match peer.mechanism.get() {
+            _ if principal == operator() => CredentialKind::Other,
+            _ if principal.token_authenticated => CredentialKind::DelegationToken,
+            Some(m) if *m == "PLAIN" || m.starts_with("SCRAM") => CredentialKind::Password,
+            _ => CredentialKind::Other,
+        };
+        let host = address(peer).unwrap_or(Ipv4Addr::LOCALHOST.into());
+        Identity { principal: principal.to_string(), host, credential }
+    }
+
+    pub(crate) fn to_principal(&self) -> Principal {
+        Principal::parse(&self.principal).unwrap_or_else(Principal::anonymous)
+    }
+}
+
+/// A metric family for `/metrics`.
+#[derive(Debug, Clone)]
+pub struct Metric {
+    /// Without `wellhead_` and `_total`.
+    pub name: &'static str,
+    pub help: &'static str,
+    /// Otherwise it is a gauge.
+    pub counter: bool,
+    /// Labels and value.
+    pub samples: Vec<(Vec<(&'static str, String)>, f64)>,
+}
+
+pub(crate) fn no_extension() -> Error {
+    let reason = "this node was built without stored queries (the feature `pipelines`)";
+    Error::new(Code::UNSUPPORTED_VERSION, reason)
+}
+
+/// The error code, followed by the response or the error message.
+pub(crate) fn encode_result(result: &Result<Vec<u8>>) -> Bytes {
+    let (code, payload) = match result {
+        Ok(response) => (Code::NONE, &response[..]),
+        Err(e) => (e.code, e.message().as_bytes()),
+    };
+    [&code.get().to_be_bytes(), payload].concat().into()
+}
+
+pub(crate) fn decode_result(bytes: &[u8]) -> Result<Vec<u8>> {
+    match bytes.split_first_chunk().map(|(code, rest)| (Code(i16::from_be_bytes(*code)), rest)) {
+        Some((Code::NONE, response)) => Ok(response.to_vec()),
+        Some((code, message)) => {
+            Err(Error::new(code, String::from_utf8_lossy(message).into_owned()))
+        }
+        None => Err(Error::new(Code::BAD_MSG, "another node sent a truncated response")),
+    }
+}

@@ -1,0 +1,46 @@
+//! The transport of statements to a cluster that stores queries.
+
+use super::Admin;
+use super::call::{AdminCall, outcome};
+use crate::cluster::{RequestClass, Target};
+use std::time::Duration;
+use wellhead_base::{Code, Error, Result};
+use wellhead_wire::headers::encode_request_header;
+use wellhead_wire::{EXTENSION_API_KEY, Reader, Writer};
+
+impl Admin {
+    /// Sends `body` to the extension of any node. It is never sent twice, so the outcome is unknown
+    /// after `TRANSPORT` or `TIMED_OUT`. Not a stable interface: use `pipelines::Client`.
+    #[doc(hidden)]
+    pub fn extension_request(&self, body: &[u8], timeout: Duration) -> Result<Vec<u8>> {
+        self.run("sending a statement", timeout, |call| send(call, body.to_vec()))
+    }
+}
+
+async fn send(mut call: AdminCall, body: Vec<u8>) -> Result<Vec<u8>> {
+    let connect = |call: AdminCall| async move {
+        call.ensure_brokers().await?;
+        call.bounded(call.cluster.connection(Target::Any, RequestClass::Control)).await
+    };
+    let (connection, cluster) = (call.retry(connect).await?, &call.cluster);
+    if !connection.versions.supports(EXTENSION_API_KEY) {
+        let reason = format!(
+            "the broker at {} does not store queries: that needs Wellhead 0.3 or later on all \
+             nodes, built with the feature `pipelines`. Upgrade it, or run the query in the client",
+            connection.address
+        );
+        return Err(Error::new(Code::UNSUPPORTED_FEATURE, reason));
+    }
+    let (mut frame, id) = (Writer::with_capacity(64 + body.len()), cluster.correlation_id());
+    encode_request_header(&mut frame, EXTENSION_API_KEY, 0, id, Some(&cluster.cfg.client_id))
+        .map_err(|e| Error::invalid_arg(e.to_string()))?;
+    frame.raw(&body);
+    let sent = connection.call(vec![frame.into_bytes()]);
+    let response = connection.await_response(call.remaining(), sent).await?;
+    let mut reader = Reader::new(&response);
+    let code = reader.i32().and_then(|_correlation_id| reader.i16());
+    let code = code.map_err(|e| connection.decode_failed("a statement", &e))?;
+    let payload = &response[reader.position()..];
+    outcome(code, (code != 0).then(|| String::from_utf8_lossy(payload).into_owned()))?;
+    Ok(payload.to_vec())
+}
