@@ -23,6 +23,10 @@
 //! # Ok::<(), wellhead_streams::Error>(())
 //! ```
 
+mod relational;
+
+pub use relational::{OverWindow, Ranking, Sort, asc, desc};
+
 use crate::expr::Expr;
 use crate::format::{Format, Registered};
 use crate::plan::{
@@ -353,6 +357,13 @@ pub struct Column {
     param: Option<f64>,
     reduce: Option<Result<Expr>>,
 }
+impl Column {
+    fn to_agg(&self, builder: &Builder) -> Agg {
+        let of = |e: &Option<Result<Expr>>| e.clone().and_then(|e| builder.record_error(e));
+        let (arg, reduce) = (of(&self.arg), of(&self.reduce));
+        Agg { function: self.function.to_owned(), arg, param: self.param, reduce }
+    }
+}
 fn column(name: &str, function: &'static str, arg: Option<Result<Expr>>) -> Column {
     Column { name: name.to_owned(), function, arg, param: None, reduce: None }
 }
@@ -639,7 +650,7 @@ impl Stream {
     pub fn to(&self, sink: impl Into<To>) {
         self.0.sink(sink.into());
     }
-    /// The late rows of this stream-stream join, padded with nulls.
+    /// The late rows of this OVER window, or of this windowed join padded with nulls.
     pub fn late(&self) -> Stream {
         Stream(self.0.then(NodeOp::Late))
     }
@@ -787,15 +798,9 @@ impl Grouped {
     }
     /// Computes a table with one row per group and window.
     pub fn agg(mut self, columns: &[Column]) -> Table {
-        let b = &self.from.builder;
-        for c in columns {
-            let of = |e: &Option<Result<Expr>>| e.as_ref().and_then(|r| b.record_error(r.clone()));
-            let (arg, reduce) = (of(&c.arg), of(&c.reduce));
-            self.spec.columns.push((
-                c.name.clone(),
-                Agg { function: c.function.to_owned(), arg, param: c.param, reduce },
-            ));
-        }
+        self.spec
+            .columns
+            .extend(columns.iter().map(|c| (c.name.clone(), c.to_agg(&self.from.builder))));
         Table(self.from.then(NodeOp::Aggregate(self.spec.clone())))
     }
 }

@@ -55,7 +55,7 @@ impl Task {
                 self.tables.get(&at).unwrap_or(&TableStore::default()),
                 keys,
             )?)),
-            NodeKind::Plan(NodeOp::Aggregate(_)) => {
+            NodeKind::Plan(NodeOp::Aggregate(_) | NodeOp::Rank(_) | NodeOp::UnboundedJoin(_)) => {
                 self.operators.get(&at).map_or(Ok(None), |o| o.find(keys))
             }
             // A SelectKey that keeps the partitioning has the same key values as its input.

@@ -2,6 +2,7 @@
 
 use super::future_timestamps::FutureBound;
 use crate::chunk::{Chunk, Op, Origin};
+use crate::expr::Bound;
 use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder};
 use crate::headers::{self, Headers};
 use crate::plan::{self, CheckedNode};
@@ -102,6 +103,7 @@ pub(crate) struct SourceReader {
     dead_schema: Arc<Schema>,
     key: Option<SourceDecoder>,
     value: SourceDecoder,
+    time: Option<Bound>,
 }
 
 impl SourceReader {
@@ -116,6 +118,7 @@ impl SourceReader {
         Ok(SourceReader {
             key,
             value: SourceDecoder::value(source, &source.fields, &check)?,
+            time: source.time_expr(schema).map(|e| Bound::new(&e, schema)).transpose()?,
             source: source.clone(),
             schema: schema.clone(),
             dead_schema,
@@ -151,8 +154,13 @@ impl SourceReader {
         let deleted = self.value.deleted();
         let is_delete = |i: usize| input.values[i].is_none() || deleted.binary_search(&i).is_ok();
         let mut times: Vec<i64> = input.times.to_vec();
-        if let Some(name) = &self.source.time {
-            let c = &columns[self.schema.find(name)?];
+        if let Some((name, time)) = self.source.time.as_ref().zip(self.time.as_ref()) {
+            let c = match self.schema.index(name) {
+                Some(column) => columns[column].clone(),
+                None => {
+                    time.eval(&Chunk::new(self.schema.clone(), columns.clone(), times.clone()))?
+                }
+            };
             let values: &[i64] = match c.data_type() {
                 arrow_schema::DataType::Int64 => c.as_primitive::<Int64Type>().values(),
                 _ => c.as_primitive::<TimestampMillisecondType>().values(),

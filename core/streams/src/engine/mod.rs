@@ -15,6 +15,7 @@ mod inbox;
 mod interactive_query;
 mod io;
 mod keying;
+mod processing_time;
 mod progress;
 mod repartition;
 mod schedule;
@@ -221,9 +222,14 @@ impl Engine {
         }
         let (timing, nodes) = (Timing::new(&plan, &partitions), plan.nodes.len());
         let has_timers = |s: &plan::Subtopology| {
-            s.nodes
-                .iter()
-                .any(|n| matches!(plan.nodes[*n].kind, NodeKind::Plan(NodeOp::Process { .. })))
+            s.nodes.iter().any(|n| {
+                matches!(
+                    plan.nodes[*n].kind,
+                    NodeKind::Plan(
+                        NodeOp::Process { .. } | NodeOp::ProcessingTime { column: None }
+                    )
+                )
+            })
         };
         let timers = plan.subtopologies.iter().map(has_timers).collect();
         let closed_results_max = partitions
@@ -546,6 +552,9 @@ impl Engine {
             nodes.find(|(n, _)| n.store.as_ref().is_some_and(|s| s.name == store))?;
         match &node.kind {
             NodeKind::Plan(NodeOp::Aggregate(a)) => Some((a.grace_ms, timed.input_lag)),
+            NodeKind::Plan(NodeOp::Rank(r)) => Some((r.grace_ms, timed.input_lag)),
+            NodeKind::Plan(NodeOp::Over(o)) => Some((o.grace_ms, timed.input_lag)),
+            NodeKind::Plan(NodeOp::UnboundedJoin(j)) => Some((j.grace_ms, timed.input_lag)),
             NodeKind::Plan(NodeOp::Join(j)) => Some((j.grace_ms?, timed.input_lag)),
             _ => None,
         }

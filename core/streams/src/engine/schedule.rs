@@ -6,6 +6,7 @@
 //! processed at once.
 
 use super::inbox::{DequeueMode, NEVER, ProcessingBound, QueueId, UNBOUNDED};
+use super::processing_time::REMOTE_TICK_MS;
 use super::task::{Task, TaskContext};
 use super::timing::Component;
 use super::{Engine, RepartitionMode, TaskId};
@@ -143,9 +144,14 @@ impl Engine {
     }
 
     fn fire_timers(&mut self, now_ms: i64) -> Result<()> {
+        let tick_ms =
+            if self.repartition_mode == RepartitionMode::Topics { REMOTE_TICK_MS } else { 1 };
         self.upstream_first(
             |engine, s| if engine.shared.has_timers[s] { engine.tasks_in(s) } else { Vec::new() },
-            |task, env| task.for_each_operator(env, |op, cx| op.wall(now_ms, cx)),
+            |task, env| {
+                task.follow_wall_clock(env, now_ms - now_ms % tick_ms)?;
+                task.for_each_operator(env, |op, cx| op.wall(now_ms, cx))
+            },
         )
     }
 

@@ -108,7 +108,7 @@ impl Task {
                 NodeKind::Plan(NodeOp::Source(s)) => {
                     t.readers.insert(at, SourceReader::new(s, &n.schema)?);
                 }
-                NodeKind::Move { .. } => {}
+                NodeKind::Move { .. } | NodeKind::Plan(NodeOp::ProcessingTime { .. }) => {}
                 NodeKind::Plan(NodeOp::Sink(s)) => {
                     t.sinks.insert(at, SinkWriter::new(s, n)?);
                 }
@@ -211,6 +211,9 @@ impl Task {
                 NodeKind::Move { .. } => {
                     let watermark = self.watermark(shared.timing.nodes[node].domain);
                     self.outbox.push((*reader, chunk.clone(), watermark));
+                }
+                NodeKind::Plan(NodeOp::ProcessingTime { .. }) => {
+                    self.stamp(env, *reader, chunk.clone())?;
                 }
                 NodeKind::Plan(NodeOp::Sink(_)) => {
                     let sink = self.sinks.get_mut(reader).expect("the task has its sinks");

@@ -5,7 +5,8 @@
 //! repartitions connect. Both are identified by their lowest node. The table side of a lookup has
 //! its own clock, and so has the output of an operator that may reorder or restamp rows.
 
-use crate::plan::{Checked, Emit, How, Kind, NodeKind, NodeOp, Window};
+use crate::plan::properties::{Lifetime, WindowBound, lifetime, ranks_by_arrival};
+use crate::plan::{Checked, Emit, How, Kind, NodeKind, NodeOp, Over, Rank, UnboundedJoin, Window};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Disjoint sets, each identified by its lowest member.
@@ -142,14 +143,29 @@ fn time_inputs(plan: &Checked, at: usize) -> impl Iterator<Item = usize> {
     plan.nodes[at].inputs.iter().take(if lookup { 1 } else { usize::MAX }).map(|e| e.node)
 }
 
+/// The windows with which the state of a ranking or an unbounded join ends.
+fn state_windows(plan: &Checked, at: usize) -> Option<WindowBound> {
+    if let Lifetime::Window { bound, .. } = lifetime(&plan.nodes, at)? { Some(bound) } else { None }
+}
+
+/// Whether an aggregate emits all of a window's results before the watermark passes its close.
+/// One that emits changes does so if a later operator drops its state of the window then.
+fn closes_windows(plan: &Checked, at: usize) -> bool {
+    let Some(NodeOp::Aggregate(a)) = op(plan, at) else { return false };
+    let mut readers = (at..plan.nodes.len()).filter_map(|reader| state_windows(plan, reader));
+    a.emit == Emit::Final || readers.any(|windows| windows.producers.contains(&at))
+}
+
 /// None for an operator without event time; otherwise whether it emits when time passes.
 fn waits(plan: &Checked, at: usize) -> Option<bool> {
     match (op(plan, at)?, stream_join(plan, at)) {
-        (NodeOp::Aggregate(a), _) => a.window.map(|_| a.emit == Emit::Final),
+        (NodeOp::Aggregate(a), _) => a.window.map(|_| closes_windows(plan, at)),
+        (NodeOp::Rank(rank), _) if rank.emit_final => Some(true),
+        (NodeOp::Over(over), _) if !over.order.is_empty() => Some(true),
         (NodeOp::Join(j), Some(Kind::Stream)) => Some(j.how != How::Inner),
         (NodeOp::Join(j), Some(Kind::Table)) => j.grace_ms.map(|_| true),
         (NodeOp::Process { .. }, _) => Some(true),
-        _ => None,
+        _ => (lifetime(&plan.nodes, at)? != Lifetime::Unbounded).then_some(false),
     }
 }
 
@@ -165,7 +181,10 @@ fn needs_order(plan: &Checked, at: usize) -> bool {
                 !functions.clone().any(|f| matches!(f, "collect" | "string_agg"))
                     && functions.any(|f| !COMMUTATIVE.contains(&f))
             }
-            NodeKind::Plan(NodeOp::ToTable) => true,
+            NodeKind::Plan(NodeOp::ToTable | NodeOp::Over(_)) => true,
+            NodeKind::Plan(NodeOp::Rank(rank)) => ranks_by_arrival(&plan.nodes, at, rank),
+            // After a crash, the unmatched rows that were emitted must be deleted again.
+            NodeKind::Plan(NodeOp::UnboundedJoin(join)) => join.how != How::Inner,
             NodeKind::Materialize => is_repartition(plan, n.inputs[0].node),
             _ => false,
         }
@@ -173,7 +192,8 @@ fn needs_order(plan: &Checked, at: usize) -> bool {
 
 fn restamps(plan: &Checked, at: usize) -> bool {
     match op(plan, at) {
-        Some(NodeOp::Aggregate(a)) => a.emit == Emit::Changes,
+        Some(NodeOp::Aggregate(a)) => a.emit == Emit::Changes && !closes_windows(plan, at),
+        Some(NodeOp::ProcessingTime { column }) => column.is_none(),
         Some(NodeOp::Map { .. } | NodeOp::Process { .. } | NodeOp::DeadLetters | NodeOp::Late) => {
             true
         }
@@ -184,24 +204,38 @@ fn restamps(plan: &Checked, at: usize) -> bool {
 /// The size and the advance of a node's fixed windows, else one millisecond.
 fn grid(plan: &Checked, at: usize) -> (i64, i64) {
     match op(plan, at) {
-        Some(NodeOp::Aggregate(a)) => match a.window {
-            Some(Window::Tumbling { size_ms }) => (size_ms, size_ms),
-            Some(Window::Hopping { size_ms, advance_ms }) => (size_ms, advance_ms),
-            _ => (1, 1),
-        },
-        _ => (1, 1),
+        Some(NodeOp::Aggregate(a)) => a.window.and_then(Window::grid),
+        _ => state_windows(plan, at).map(|windows| (windows.size_ms, windows.advance_ms)),
     }
+    .unwrap_or((1, 1))
+}
+
+/// How long after a window's end a node may still emit rows of that window.
+fn window_lag(plan: &Checked, nodes: &[NodeTiming], at: usize) -> i64 {
+    let grace_ms = match op(plan, at) {
+        Some(NodeOp::Aggregate(a)) => a.grace_ms,
+        Some(NodeOp::Rank(rank)) => rank.grace_ms,
+        Some(NodeOp::UnboundedJoin(join)) => join.grace_ms,
+        _ => 0,
+    };
+    grace_ms.saturating_add(input_lag(plan, nodes, at))
 }
 
 /// How far the rows that reach `reader` may be behind the watermark.
 fn input_lag(plan: &Checked, nodes: &[NodeTiming], reader: usize) -> i64 {
+    if let Some(windows) = state_windows(plan, reader) {
+        return windows.producers.iter().map(|at| window_lag(plan, nodes, *at)).fold(0, i64::max);
+    }
     let (size, advance) = grid(plan, reader);
     let mut lags: Vec<i64> = Vec::new();
     let of_inputs =
         |lags: &[i64], at| time_inputs(plan, at).map(|input| lags[input]).max().unwrap_or(0);
     for (at, node) in nodes.iter().enumerate().take(reader) {
         let own = match op(plan, at) {
-            Some(NodeOp::Aggregate(a)) if a.emit == Emit::Final => match a.window {
+            // Its rows have the last millisecond of their window.
+            Some(NodeOp::Rank(rank)) if rank.emit_final => Some(rank.grace_ms),
+            Some(NodeOp::Over(over)) if !over.order.is_empty() => Some(over.grace_ms),
+            Some(NodeOp::Aggregate(a)) if closes_windows(plan, at) => match a.window {
                 // Each inner window lies within the reader's, and closes no later.
                 Some(Window::Tumbling { size_ms })
                     if size % size_ms == 0 && advance % size_ms == 0 =>
@@ -372,6 +406,11 @@ impl Timing {
         let adjusted = &mut self.plan.nodes[at];
         let grace = match &mut adjusted.kind {
             NodeKind::Plan(NodeOp::Aggregate(a)) => Some(&mut a.grace_ms),
+            NodeKind::Plan(
+                NodeOp::Rank(Rank { grace_ms, .. })
+                | NodeOp::Over(Over { grace_ms, .. })
+                | NodeOp::UnboundedJoin(UnboundedJoin { grace_ms, .. }),
+            ) => Some(grace_ms),
             NodeKind::Plan(NodeOp::Join(j)) if waits(plan, at).is_some() => {
                 Some(j.grace_ms.get_or_insert(0))
             }
@@ -386,7 +425,15 @@ impl Timing {
         }
         let above: Vec<usize> = self.nodes[at].ancestors.range(..at).copied().collect();
         let (size, advance) = grid(plan, at);
-        let lateness = Lateness { size, advance, grace: grace.unwrap_or(0) };
+        // An operator that buffers no rows consults the watermark only for its TTL.
+        let tolerance = match (op(&self.plan, at), lifetime(&plan.nodes, at)) {
+            (Some(NodeOp::Over(over)), _) if over.delay_ms() > 0 => 0,
+            (_, Some(Lifetime::Ttl { ttl_ms })) => ttl_ms,
+            (_, Some(Lifetime::Unbounded)) => i64::MAX,
+            _ => 0,
+        };
+        let lateness =
+            Lateness { size, advance, grace: grace.unwrap_or(0).saturating_add(tolerance) };
         let Some(waits) = waits(plan, at) else {
             // A row that is out of order must meet the same table in every run.
             for node in above.into_iter().filter(|n| is_repartition(plan, *n)) {
@@ -439,7 +486,8 @@ impl Timing {
     /// Marks the nodes whose rows reach `at` through more than one of its inputs.
     fn mark_forks(&mut self, plan: &Checked, at: usize) {
         let mut seen = BTreeSet::new();
-        for input in time_inputs(plan, at).filter(|_| plan.nodes[at].shape == Kind::Stream) {
+        let timed = plan.nodes[at].shape == Kind::Stream || waits(plan, at).is_some();
+        for input in time_inputs(plan, at).filter(|_| timed) {
             for node in self.nodes[input].ancestors.clone() {
                 let local = plan.nodes[node].subtopology == plan.nodes[at].subtopology;
                 self.nodes[node].forks |= !seen.insert(node) && local;

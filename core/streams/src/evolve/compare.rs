@@ -113,6 +113,9 @@ fn plan_migration(old: &StoreLayout, new: &StoreLayout) -> Result<Migration, Str
     if old.time != new.time {
         return Err("its event time comes from another column".to_owned());
     }
+    if old.fixed != new.fixed {
+        return Err("its window functions, its TTL or the columns of an input table changed".into());
+    }
     let columns = |old: &[Column], new: &[Column]| -> Result<Vec<usize>, String> {
         new.iter().map(|column| find_column(old, column)).collect()
     };

@@ -3,6 +3,7 @@
 use super::lineage::{Column, Lineage, logical_inputs, trace};
 use crate::agg::Argument;
 use crate::agg::migrate::StateFormat;
+use crate::plan::properties::{Lifetime, is_append_only, lifetime};
 use crate::plan::{Agg, Checked, Kind, NodeKind, NodeOp, Window};
 use crate::types::{Schema, Type};
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,9 @@ pub struct StoreLayout {
     pub(super) right_values: Vec<Column>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) aggregates: Vec<AggregateLayout>,
+    /// What the entries depend on that no migration can convert.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) fixed: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -54,6 +58,11 @@ pub(super) enum StoreKind {
     ForeignKeyLeft,
     ForeignKeyRight,
     Processor,
+    /// A ranking, an OVER window or an unbounded join.
+    Relational {
+        /// It has timers for a TTL or for windows.
+        expires: bool,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -128,11 +137,19 @@ impl StoreLayout {
                     _ => StoreKind::Aggregate { window: spec.window },
                 }
             }
+            NodeKind::Plan(NodeOp::Rank(_) | NodeOp::Over(_) | NodeOp::UnboundedJoin(_)) => {
+                StoreKind::Relational {
+                    expires: lifetime(&plan.nodes, at) != Some(Lifetime::Unbounded),
+                }
+            }
             other => unreachable!("the store of {other:?} needs a layout"),
         };
-        let timed_join = matches!(kind, StoreKind::StreamJoin { .. } | StoreKind::TemporalJoin);
-        let timed = timed_join || matches!(kind, StoreKind::Aggregate { window: Some(_) });
-        let has_rows = timed_join || matches!(kind, StoreKind::Table | StoreKind::ForeignKeyLeft);
+        let timed_rows = matches!(
+            kind,
+            StoreKind::StreamJoin { .. } | StoreKind::TemporalJoin | StoreKind::Relational { .. }
+        );
+        let timed = timed_rows || matches!(kind, StoreKind::Aggregate { window: Some(_) });
+        let has_rows = timed_rows || matches!(kind, StoreKind::Table | StoreKind::ForeignKeyLeft);
         let stored = |columns: &[Column]| if has_rows { columns.to_vec() } else { Vec::new() };
         let placed_by = inputs[usize::from(kind == StoreKind::ForeignKeyRight)];
         Some(StoreLayout {
@@ -148,7 +165,31 @@ impl StoreLayout {
             right_key: right_key.to_vec(),
             right_values: stored(right_values),
             aggregates,
+            fixed: fixed_parts(plan, at, lineage),
         })
+    }
+}
+
+/// An OVER window's functions, and the rows that a retraction finds by a hash of their values.
+fn fixed_parts(plan: &Checked, at: usize, lineage: &[Lineage]) -> Vec<String> {
+    let node = &plan.nodes[at];
+    let text = |c: &Column| format!("{}::{}", c.origin, c.ty);
+    let retracting = node.inputs.iter().filter(|input| !is_append_only(&plan.nodes, input.node));
+    let hashed = retracting.flat_map(|input| lineage[input.node].columns.iter().map(text));
+    match &node.kind {
+        NodeKind::Plan(NodeOp::Over(over)) => {
+            lineage[at].columns.iter().rev().take(over.columns.len()).map(text).collect()
+        }
+        NodeKind::Plan(NodeOp::Rank(_)) if plan.declared_input(at).located.is_none() => {
+            hashed.collect()
+        }
+        // The TTL decides which of the stored rows have matched.
+        NodeKind::Plan(NodeOp::UnboundedJoin(join)) if node.shape == Kind::Table => {
+            let mut parts: Vec<String> = hashed.collect();
+            parts.extend(join.ttl_ms.filter(|_| !parts.is_empty()).map(|ms| format!("ttl {ms}")));
+            parts
+        }
+        _ => Vec::new(),
     }
 }
 
@@ -214,6 +255,8 @@ impl fmt::Display for StoreKind {
             StoreKind::TemporalJoin => f.write_str("stream-table join"),
             StoreKind::ForeignKeyLeft => f.write_str("foreign-key join rows"),
             StoreKind::ForeignKeyRight => f.write_str("foreign-key join subscriptions"),
+            StoreKind::Relational { expires: true } => f.write_str("rows that expire"),
+            StoreKind::Relational { expires: false } => f.write_str("rows without a TTL"),
             StoreKind::Processor => f.write_str("processor state"),
         }
     }

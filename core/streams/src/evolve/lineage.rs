@@ -7,7 +7,8 @@ use crate::agg;
 use crate::expr::{Expr, functions};
 use crate::format::Format;
 use crate::plan::{
-    Agg, Aggregate, Checked, CheckedNode, HAS_SIDE, Join, Kind, NodeKind, NodeOp, Source,
+    Agg, Aggregate, Checked, CheckedNode, HAS_SIDE, Join, Kind, NodeKind, NodeOp, OrderBy,
+    OverFunction, Source, UnboundedJoin, WINDOW_END, WINDOW_START,
 };
 use crate::types::Type;
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,8 @@ use std::collections::BTreeSet;
 
 /// Longer descriptions are replaced by their hash: nesting could grow them exponentially.
 const DESCRIPTION_BYTES_MAX: usize = 160;
+
+const WALL_CLOCK: &str = "proctime()";
 
 /// Functions whose result does not change when their arguments are widened.
 const WIDTH_INDEPENDENT: [&str; 17] = [
@@ -154,10 +157,12 @@ impl Lineage {
             NodeOp::Select { columns, .. } | NodeOp::SelectKey { columns } => {
                 columns.iter().for_each(|(name, e)| self.define(name, inputs[0].expr(e)));
             }
-            NodeOp::Explode { column } => {
-                let origin = format!("explode({})", self.origin(column));
-                self.step(origin.clone());
-                self.define(column, origin);
+            NodeOp::Explode { column } => self.explode(column),
+            NodeOp::Unnest(unnest) => {
+                unnest.columns.iter().for_each(|column| self.explode(column));
+                if let Some(name) = &unnest.ordinality {
+                    self.define(name, format!("ordinality({})", self.origin(&unnest.columns[0])));
+                }
             }
             // User functions are opaque: their columns are identified by name.
             NodeOp::Map { function, .. } => self.step(format!("map {function}")),
@@ -173,6 +178,32 @@ impl Lineage {
             }
             NodeOp::ToTable => self.rows = format!("table({}; {})", self.rows, self.key(node)),
             NodeOp::Merge => self.merge(inputs),
+            NodeOp::Rank(rank) => {
+                let options = json(&(rank.function, rank.limit, rank.emit_final));
+                self.partitioned(&format!("rank {options}"), &rank.by, &rank.order, &inputs[0]);
+                // The position and the rank, whatever their names.
+                for (i, column) in self.columns.iter_mut().enumerate() {
+                    if inputs[0].columns.iter().all(|c| c.name != column.name) {
+                        let what = if i < node.schema.key_len() { "position" } else { "rank" };
+                        column.origin = format!("{what}({})", self.rows);
+                    }
+                }
+                self.window_functions(&rank.columns, &inputs[0]);
+            }
+            NodeOp::Over(over) => {
+                let operator = format!("over {}", json(&over.limit));
+                self.partitioned(&operator, &over.by, &over.order, &inputs[0]);
+                self.window_functions(&over.columns, &inputs[0]);
+            }
+            NodeOp::UnboundedJoin(join) => self.unbounded_join(node, join, &inputs[0], &inputs[1]),
+            NodeOp::AssignWindows { window } => {
+                self.rows = format!("windows({}; {})", self.rows, json(window));
+                for bound in [WINDOW_START, WINDOW_END] {
+                    self.define(bound, format!("{bound}({})", self.time));
+                }
+            }
+            NodeOp::ProcessingTime { column: Some(name) } => self.define(name, WALL_CLOCK.into()),
+            NodeOp::ProcessingTime { column: None } => self.time = WALL_CLOCK.into(),
             NodeOp::Aggregate(aggregate) => self.aggregate(node, aggregate, &inputs[0]),
             NodeOp::Join(join) => self.join(node, join, &inputs[0], &inputs[1]),
             NodeOp::Foreach { .. }
@@ -199,6 +230,12 @@ impl Lineage {
         self.rows.clone_from(&source.topic);
         self.time =
             source.time.as_ref().map_or_else(|| "_timestamp".to_owned(), |t| self.origin(t));
+    }
+
+    fn explode(&mut self, column: &str) {
+        let origin = format!("explode({})", self.origin(column));
+        self.step(origin.clone());
+        self.define(column, origin);
     }
 
     fn merge(&mut self, inputs: &[Lineage]) {
@@ -244,12 +281,63 @@ impl Lineage {
         } else {
             self.step(format!("{how} join with {}", right.rows));
         }
+        self.add_right_side(left.columns.len(), left, right);
+    }
+
+    fn unbounded_join(
+        &mut self,
+        node: &CheckedNode,
+        join: &UnboundedJoin,
+        left: &Lineage,
+        right: &Lineage,
+    ) {
+        let how = json(&join.how).replace('"', "");
+        self.rows =
+            format!("{how} unbounded_join({}, {}; {})", left.rows, right.rows, self.key(node));
+        self.add_right_side(
+            left.columns.len() + usize::from(node.shape == Kind::Table),
+            left,
+            right,
+        );
+        if let Some(condition) = &join.condition {
+            self.rows = format!("{} on {}", self.rows, self.expr(condition));
+        }
+    }
+
+    fn partitioned(&mut self, operator: &str, by: &[String], order: &[OrderBy], input: &Lineage) {
+        let by: Vec<String> = by.iter().map(|name| input.origin(name)).collect();
+        let key = |key: &OrderBy| {
+            format!("{} {}", input.typed(&key.expr), json(&(key.descending, key.nulls_first)))
+        };
+        let order: Vec<String> = order.iter().map(key).collect();
+        self.rows = format!("{operator}({}; {}; {})", self.rows, by.join(", "), order.join(", "));
+    }
+
+    fn window_functions(&mut self, columns: &[(String, OverFunction)], input: &Lineage) {
+        for (name, function) in columns {
+            let call = match function {
+                OverFunction::Lag { offset, .. } => format!("lag {offset}"),
+                OverFunction::Aggregate { agg, frame } => input.aggregated(agg) + &json(frame),
+                ranking => json(ranking),
+            };
+            // With their types, because these states are never widened.
+            let arguments = function.expressions().into_iter().flat_map(|e| {
+                let (value, modifiers) = agg::Modifiers::split(e);
+                modifiers.order_by.into_iter().map(|key| key.expr).chain([value.clone()])
+            });
+            let arguments: Vec<String> = arguments.map(|e| input.typed(&e)).collect();
+            self.define(name, format!("{call}({}; {})", arguments.join(", "), self.rows));
+        }
+    }
+
+    /// `first` is the position of the right side's first value column.
+    fn add_right_side(&mut self, first: usize, left: &Lineage, right: &Lineage) {
         self.steps.extend(right.steps.iter().cloned());
         if left.time != right.time {
             self.time = format!("{}, {}", left.time, right.time);
         }
         // The right side's values follow the left side's columns, perhaps renamed.
-        let added = self.columns.iter_mut().skip(left.columns.len());
+        let added = self.columns.iter_mut().skip(first);
         let (markers, values): (Vec<_>, Vec<_>) =
             added.partition(|c| HAS_SIDE.contains(&c.name.as_str()));
         for marker in markers {
@@ -301,22 +389,25 @@ impl Lineage {
         Some(crate::expr::Bound::new(e, &schema).ok()?.ty().clone())
     }
 
-    fn expr(&self, e: &Expr) -> String {
-        let typed = |e: &Expr| match self.type_of(e) {
+    fn typed(&self, e: &Expr) -> String {
+        match self.type_of(e) {
             Some(ty) if !matches!(e, Expr::Lit(_)) => format!("{}::{ty}", self.expr(e)),
             _ => self.expr(e),
-        };
+        }
+    }
+
+    fn expr(&self, e: &Expr) -> String {
         match e {
             Expr::Col(name) => self.origin(name),
             Expr::Lit(value) => value.to_string(),
             Expr::Cast { expr, to } if self.type_of(expr).is_some_and(|ty| widens(&ty, to)) => {
                 self.expr(expr)
             }
-            Expr::Cast { expr, to } => format!("cast({}, {to})", typed(expr)),
+            Expr::Cast { expr, to } => format!("cast({}, {to})", self.typed(expr)),
             Expr::Call { name, args } => {
                 let name = functions::canonical(name);
                 let plain = WIDTH_INDEPENDENT.contains(&name) || agg::Modifiers::parse(e).is_some();
-                let args = args.iter().map(|a| if plain { self.expr(a) } else { typed(a) });
+                let args = args.iter().map(|a| if plain { self.expr(a) } else { self.typed(a) });
                 format!("{name}({})", args.collect::<Vec<_>>().join(", "))
             }
             Expr::Case { when, otherwise } => {

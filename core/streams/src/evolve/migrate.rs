@@ -6,6 +6,7 @@ use super::lineage::Column;
 use crate::agg::journal::{JOURNAL_PREFIX, SegmentKey};
 use crate::agg::migrate::StateConverter;
 use crate::chunk::kernel;
+use crate::ops::relational::entries::{RIGHT_ROW, ROW, StoredRow};
 use crate::plan::Window;
 use crate::state::rows::{self, Layout, Rows, corrupt_row, put_bytes, take, take_bytes};
 use crate::types::Type;
@@ -190,7 +191,14 @@ impl<'a> Converter<'a> {
                     v.optional_row(&self.right)?;
                 }
             }
-            StoreKind::ForeignKeyRight | StoreKind::Processor => v.copy_rest(),
+            StoreKind::Relational { .. } if matches!(key.first(), Some(&(ROW | RIGHT_ROW))) => {
+                let row = StoredRow::decode(std::mem::take(&mut v.from))?;
+                let side = if key[0] == ROW { &self.left } else { &self.right };
+                v.out = StoredRow { values: &side.apply(row.values)?, ..row }.encode();
+            }
+            StoreKind::Relational { .. } | StoreKind::ForeignKeyRight | StoreKind::Processor => {
+                v.copy_rest();
+            }
         }
         if v.from.is_empty() { Ok(Some((key, v.out))) } else { Err(corrupt_row()) }
     }

@@ -17,6 +17,7 @@ mod join_tests;
 #[cfg(test)]
 mod plan_tests;
 mod process;
+pub(crate) mod relational;
 mod retention;
 #[cfg(test)]
 mod retention_tests;
@@ -294,6 +295,15 @@ pub(crate) fn build_operator(
             Ok(Box::new(process::Process::new(node, function, make)?))
         }
         NodeKind::Plan(NodeOp::Join(j)) => join::build(node, plan, j),
+        NodeKind::Plan(NodeOp::Rank(rank)) => {
+            Ok(Box::new(relational::TopN::new(plan, at, rank, readers)?))
+        }
+        NodeKind::Plan(NodeOp::Over(over)) => {
+            Ok(Box::new(relational::OverWindow::new(plan, at, over)?))
+        }
+        NodeKind::Plan(NodeOp::UnboundedJoin(join)) => {
+            Ok(Box::new(relational::SymmetricJoin::new(plan, at, join)?))
+        }
         NodeKind::ForeignLeft { on } => {
             Ok(Box::new(join::SubscriptionSender::new(at, node, input, on)?))
         }

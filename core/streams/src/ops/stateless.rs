@@ -1,4 +1,5 @@
-//! Stateless operators: filter, select, select_key, explode, map, foreach, merge and to_stream.
+//! Stateless operators: filter, select, select_key, explode, assign_windows, map, foreach, merge
+//! and to_stream.
 
 use super::{Cx, Functions, Operator, udf};
 use crate::chunk::{Chunk, Op, kernel};
@@ -6,7 +7,9 @@ use crate::expr::Bound;
 use crate::plan::{CheckedNode, NodeKind, NodeOp};
 use crate::types::{Schema, Type, nearest};
 use arrow_array::cast::AsArray;
-use arrow_array::{Array, BooleanArray};
+use arrow_array::{
+    Array, ArrayRef, BooleanArray, Int64Array, ListArray, TimestampMillisecondArray, UInt32Array,
+};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
@@ -46,7 +49,14 @@ pub fn build(
             }
             Box::new(Project { schema, from, rekeys: true })
         }
-        NodeOp::Explode { column } => Box::new(Explode { at: input.find(column)?, schema }),
+        NodeOp::Explode { column } => {
+            Box::new(Explode { lists: vec![input.find(column)?], outer: false, schema })
+        }
+        NodeOp::Unnest(unnest) => {
+            let lists =
+                unnest.columns.iter().map(|name| input.find(name)).collect::<Result<_>>()?;
+            Box::new(Explode { lists, outer: unnest.outer, schema })
+        }
         NodeOp::Map { function, .. } => {
             let f = functions
                 .map
@@ -68,6 +78,10 @@ pub fn build(
         }
         NodeOp::Merge | NodeOp::DeadLetters | NodeOp::Late | NodeOp::ToTable => {
             Box::new(PassThrough)
+        }
+        NodeOp::AssignWindows { window } => {
+            let (size_ms, advance_ms) = window.grid().expect("the plan is checked");
+            Box::new(AssignWindows { size_ms, advance_ms, schema })
         }
         NodeOp::ToStream => Box::new(ToStream),
         _ => return Ok(None),
@@ -177,29 +191,73 @@ fn split_pairs(chunk: &Chunk, ops: &Arc<[Op]>) -> Result<Arc<[Op]>> {
 }
 
 struct Explode {
-    at: usize,
+    lists: Vec<usize>,
+    outer: bool,
     schema: Arc<Schema>,
 }
 impl Operator for Explode {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let list = chunk.columns[self.at].as_list::<i32>();
-        let mut rows = Vec::new();
-        let mut items = Vec::new();
-        for i in 0..chunk.len() {
-            if list.is_valid(i) {
-                let (from, to) = (list.value_offsets()[i], list.value_offsets()[i + 1]);
-                for item in from..to {
-                    rows.push(i as u32);
-                    items.push(item as u32);
-                }
+        let len =
+            |list: &ListArray, row| if list.is_valid(row) { list.value_length(row) } else { 0 };
+        let lists: Vec<&ListArray> =
+            self.lists.iter().map(|at| chunk.columns[*at].as_list()).collect();
+        let (mut rows, mut positions) = (Vec::new(), Vec::new());
+        for row in 0..chunk.len() {
+            match lists.iter().map(|list| len(list, row)).max().unwrap_or(0) {
+                0 if self.outer => positions.push(None),
+                longest => positions.extend((0..longest).map(Some)),
             }
+            rows.resize(positions.len(), row as u32);
         }
-        let item =
-            arrow_select::take::take(list.values(), &arrow_array::UInt32Array::from(items), None)
-                .map_err(kernel)?;
-        let wide = chunk.take(&rows)?;
+        let repeated = UInt32Array::from(rows.clone());
+        let mut columns: Vec<ArrayRef> = Vec::new();
+        for (at, column) in chunk.columns.iter().enumerate() {
+            let taken = if self.lists.contains(&at) {
+                let list = column.as_list::<i32>();
+                let element = |(row, position): (&u32, &Option<i32>)| {
+                    let position = position.filter(|p| *p < len(list, *row as usize))?;
+                    Some((list.value_offsets()[*row as usize] + position) as u32)
+                };
+                let elements: UInt32Array = rows.iter().zip(&positions).map(element).collect();
+                arrow_select::take::take(list.values(), &elements, None)
+            } else {
+                arrow_select::take::take(column, &repeated, None)
+            };
+            columns.push(taken.map_err(kernel)?);
+        }
+        if columns.len() < self.schema.len() {
+            let ordinality = positions.iter().map(|p| p.map(|p| i64::from(p) + 1));
+            columns.push(Arc::new(ordinality.collect::<Int64Array>()));
+        }
+        // Only the metadata is repeated here: a copy of each list per element would be quadratic.
+        let metadata = chunk.replace(Schema::new(Vec::new(), 0)?, Vec::new()).take(&rows)?;
+        cx.emit(metadata.replace(self.schema.clone(), columns));
+        Ok(())
+    }
+}
+
+struct AssignWindows {
+    size_ms: i64,
+    advance_ms: i64,
+    schema: Arc<Schema>,
+}
+impl Operator for AssignWindows {
+    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+        let (mut rows, mut starts) = (Vec::new(), Vec::new());
+        for (row, time) in chunk.times.iter().enumerate() {
+            // As in an aggregation, no window starts before the epoch.
+            let last = time.div_euclid(self.advance_ms);
+            let first = time.saturating_sub(self.size_ms).div_euclid(self.advance_ms) + 1;
+            starts
+                .extend((first.max(0).min(last)..=last).map(|n| n.saturating_mul(self.advance_ms)));
+            rows.resize(starts.len(), row as u32);
+        }
+        let wide = if rows.len() == chunk.len() { chunk } else { chunk.take(&rows)? };
+        let ends = starts.iter().map(|start| start.saturating_add(self.size_ms)).collect();
         let mut columns = wide.columns.clone();
-        columns[self.at] = item;
+        for bounds in [starts, ends] {
+            columns.push(Arc::new(TimestampMillisecondArray::from(bounds)));
+        }
         cx.emit(wide.replace(self.schema.clone(), columns));
         Ok(())
     }

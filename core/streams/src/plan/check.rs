@@ -3,14 +3,18 @@
 
 mod aggregate;
 mod joins;
+mod relational;
 mod subtopologies;
 
 use super::checked::{Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec};
-use super::{FRACTIONAL_MS, Node, NodeId, NodeOp, Plan, RENAMED_KEY, SourceKind, names};
+use super::{
+    FRACTIONAL_MS, Node, NodeId, NodeOp, Plan, RENAMED_KEY, SourceKind, WINDOW_END, WINDOW_START,
+    names, properties,
+};
 use crate::expr::{Bound, Expr};
 use crate::format::Format;
 use crate::types::{Field, Schema, Type};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
@@ -119,6 +123,17 @@ impl Checker<'_> {
             NodeOp::Explode { column } => {
                 self.add(CheckedNode { schema: explode_schema(&from, column)?, ..same })
             }
+            NodeOp::Unnest(unnest) => {
+                let mut same = same;
+                let distinct: HashSet<&String> = unnest.columns.iter().collect();
+                if distinct.is_empty() || distinct.len() < unnest.columns.len() {
+                    return Err(Error::invalid_arg("unnest needs list columns, each named once"));
+                }
+                for column in &unnest.columns {
+                    same.schema = explode_schema(&same, column)?;
+                }
+                self.add_columns(same, unnest.ordinality.as_deref().as_slice(), &Type::Int)?
+            }
             NodeOp::Map { fields, .. } => {
                 Self::require_stream(&from)?;
                 let all = [schema.key_fields(), fields].concat();
@@ -128,6 +143,21 @@ impl Checker<'_> {
             NodeOp::Foreach { .. } => self.add(same),
             NodeOp::Merge => self.merge(node, same)?,
             NodeOp::Aggregate(a) => self.aggregate(id, input, a)?,
+            NodeOp::Rank(rank) => self.rank(id, input, rank)?,
+            NodeOp::Over(over) => self.over(id, input, over)?,
+            NodeOp::UnboundedJoin(join) => {
+                self.unbounded_join(id, [input, self.input(node, 1)?], join)?
+            }
+            NodeOp::AssignWindows { window } => {
+                aggregate::span(Some(*window), 0)?;
+                window.grid().ok_or_else(|| {
+                    Error::invalid_arg("session and sliding windows need an aggregation")
+                })?;
+                self.add_columns(same, &[WINDOW_START, WINDOW_END], &Type::Timestamp)?
+            }
+            NodeOp::ProcessingTime { column } => {
+                self.add_columns(same, column.as_deref().as_slice(), &Type::Timestamp)?
+            }
             NodeOp::ToTable => self.table(input, same)?,
             NodeOp::ToStream => {
                 if from.shape != Kind::Table {
@@ -150,6 +180,14 @@ impl Checker<'_> {
                 self.add(same)
             }
         })
+    }
+
+    /// Adds a node that appends columns of one type to a stream.
+    fn add_columns(&mut self, same: CheckedNode, names: &[&str], ty: &Type) -> Result<usize> {
+        Self::require_stream(&same)?;
+        let mut fields = same.schema.fields().to_vec();
+        fields.extend(names.iter().map(|name| Field::new(*name, ty.clone())));
+        Ok(self.add(CheckedNode { schema: Schema::new(fields, same.schema.key_len())?, ..same }))
     }
 
     fn dead_letters(&mut self, input: usize, same: CheckedNode) -> Result<usize> {
@@ -182,6 +220,10 @@ impl Checker<'_> {
                 let of = &self.nodes[from.inputs[0].node];
                 (of.schema.clone(), of.located)
             }
+            NodeKind::Plan(NodeOp::Over(_)) => {
+                let declared = self.input(&self.plan.nodes[from.origin], 0)?;
+                (self.nodes[declared].schema.clone(), from.located)
+            }
             // Late rows can come from either side, so they have the join's columns, padded with
             // nulls.
             NodeKind::Plan(NodeOp::Join(_))
@@ -191,7 +233,8 @@ impl Checker<'_> {
             }
             _ => {
                 return Err(Error::invalid_arg(
-                    "only a windowed aggregate and a join of two streams have late rows",
+                    "only a windowed aggregate and a join of two streams have late rows, and \
+                     an OVER window",
                 ));
             }
         };
@@ -277,8 +320,9 @@ impl Checker<'_> {
             s.key_format.decoder(&s.key)?;
         }
         s.format.decoder(&s.fields)?;
-        if let Some(t) = &s.time {
-            let ty = &schema.fields()[schema.find(t)?].ty;
+        if let Some((t, expr)) = s.time.as_ref().zip(s.time_expr(&schema)) {
+            expr.columns().into_iter().try_for_each(|name| schema.find(name).map(drop))?;
+            let ty = expr.ty(&schema)?;
             if !matches!(ty, Type::Timestamp | Type::Int) {
                 return Err(Error::invalid_arg(format!(
                     "the event time \"{t}\" is of type {ty}; it must be a timestamp, or an \
@@ -427,14 +471,21 @@ impl Checker<'_> {
         }
         let topic = self.names.store(id, "move");
         let kind = NodeKind::Move { by, topic, key_format, partitions };
-        Ok(self.add(CheckedNode {
+        let at = self.add(CheckedNode {
             kind,
             inputs: vec![Edge { node: input, port: 0 }],
             located: Some(by),
             store: None,
             origin: id,
             ..from
-        }))
+        });
+        if !properties::follows_wall_clock(&self.nodes, input) {
+            return Ok(at);
+        }
+        // Stamped again, no row is late for its time in transit or for the sender's clock.
+        let kind = NodeKind::Plan(NodeOp::ProcessingTime { column: None });
+        let inputs = vec![Edge { node: at, port: 0 }];
+        Ok(self.add(CheckedNode { kind, inputs, ..self.nodes[at].clone() }))
     }
 }
 
@@ -442,7 +493,7 @@ impl Checker<'_> {
 fn check_node(node: &Node) -> Result<()> {
     let arity = match &node.op {
         NodeOp::Source(_) => 0..=0,
-        NodeOp::Join(_) => 2..=2,
+        NodeOp::Join(_) | NodeOp::UnboundedJoin(_) => 2..=2,
         NodeOp::Merge => 1..=usize::MAX,
         _ => 1..=1,
     };

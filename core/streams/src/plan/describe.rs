@@ -1,6 +1,8 @@
 //! Topology descriptions and plan diffs. Manifests store the description, so its text is stable.
 
-use super::{Checked, Kind, NodeKind, NodeOp};
+use super::properties::{Lifetime, is_append_only, lifetime};
+use super::{Checked, Kind, NodeKind, NodeOp, Over, Rank};
+use crate::dropped::format_duration;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -54,6 +56,40 @@ impl Checked {
         out
     }
 
+    /// Like [`Self::describe`], followed by what bounds the size of each store.
+    pub fn explain(&self) -> String {
+        let (mut out, mut heading) = (self.describe(), "State\n");
+        for (at, node) in self.nodes.iter().enumerate() {
+            let Some(store) = &node.store else { continue };
+            let bound = match (lifetime(&self.nodes, at), store.retention_ms) {
+                (Some(Lifetime::Window { .. }), _) => "ends with each window".to_owned(),
+                (Some(Lifetime::Ttl { ttl_ms: ms }), _) | (_, Some(ms)) => {
+                    format!("expires after {}", format_duration(ms))
+                }
+                _ => format!("unbounded, {}", self.growth(at)),
+            };
+            let _ =
+                writeln!(out, "{}  {at:>3} {}: {bound}", std::mem::take(&mut heading), store.name);
+        }
+        out
+    }
+
+    fn growth(&self, at: usize) -> &'static str {
+        let appends = is_append_only(&self.nodes, self.nodes[at].inputs[0].node);
+        match &self.nodes[at].kind {
+            NodeKind::Plan(NodeOp::Rank(rank)) if !appends || rank.limit.is_none() => {
+                "keeps every row of its input"
+            }
+            NodeKind::Plan(NodeOp::Rank(_) | NodeOp::Over(_)) => {
+                "grows with the number of partitions; a state TTL would bound it"
+            }
+            NodeKind::Plan(NodeOp::UnboundedJoin(_)) => {
+                "keeps every row of both inputs; a state TTL would bound it"
+            }
+            _ => "grows with the number of keys",
+        }
+    }
+
     fn label(&self, n: usize) -> String {
         match &self.nodes[n].kind {
             NodeKind::Plan(op) => match op {
@@ -68,6 +104,13 @@ impl Checked {
                 NodeOp::Map { function, .. }
                 | NodeOp::Process { function, .. }
                 | NodeOp::Foreach { function } => format!("{} {function}", op.word()),
+                NodeOp::Rank(Rank { by, order, limit, .. })
+                | NodeOp::Over(Over { by, order, limit, .. }) => {
+                    let order: Vec<String> = order.iter().map(ToString::to_string).collect();
+                    let (by, order) = (by.join(", "), order.join(", "));
+                    let limit = limit.map(|n| format!(" limit {n}")).unwrap_or_default();
+                    format!("{} by ({by}) order ({order}){limit}", op.word())
+                }
                 op => op.word().to_owned(),
             },
             NodeKind::Materialize => "keep".to_owned(),

@@ -8,6 +8,8 @@ mod check;
 mod checked;
 mod describe;
 mod names;
+pub(crate) mod properties;
+mod relational;
 mod warnings;
 
 #[doc(inline)]
@@ -17,6 +19,10 @@ pub use checked::{
     Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec, Subtopology, WINDOW_END, WINDOW_START,
 };
 pub use describe::Diff;
+pub use properties::TimeAttribute;
+pub use relational::{
+    Frame, OrderBy, Over, OverFunction, POSITION, ROW_ID, Rank, RankFunction, UnboundedJoin, Unnest,
+};
 
 use crate::expr::Expr;
 use crate::format::Format;
@@ -108,6 +114,19 @@ pub enum NodeOp {
         partitions: Option<i32>,
     },
     Sink(Sink),
+    Rank(Rank),
+    Over(Over),
+    UnboundedJoin(UnboundedJoin),
+    Unnest(Unnest),
+    /// Adds the value columns `window_start` and `window_end`. Hopping windows repeat each row.
+    AssignWindows {
+        window: Window,
+    },
+    /// Replaces the rows' event time by the wall clock, or adds the wall clock as `column`.
+    ProcessingTime {
+        #[serde(default)]
+        column: Option<String>,
+    },
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,8 +154,8 @@ pub struct Source {
     pub fields: Vec<Field>,
     #[serde(default = "json")]
     pub format: Format,
-    /// The column that is the event time (timestamp, or int in milliseconds); None: the record's
-    /// own timestamp.
+    /// The column or SQL expression that is the event time (timestamp, or int in milliseconds).
+    /// None: the record's own timestamp.
     #[serde(default)]
     pub time: Option<String>,
     /// After this wall-clock time without records, event time advances with the wall clock.
@@ -340,6 +359,12 @@ impl NodeOp {
             NodeOp::Join(_) => "join",
             NodeOp::Repartition { .. } => "repartition",
             NodeOp::Sink(_) => "sink",
+            NodeOp::Unnest(_) => "unnest",
+            NodeOp::Rank(_) => "rank",
+            NodeOp::Over(_) => "over",
+            NodeOp::UnboundedJoin(_) => "unbounded_join",
+            NodeOp::AssignWindows { .. } => "assign_windows",
+            NodeOp::ProcessingTime { .. } => "processing_time",
         }
     }
 }

@@ -4,7 +4,7 @@
 //!
 //! The hashed text, which includes the `Debug` output of `Window`, must never change.
 
-use super::{NodeId, NodeOp, Plan};
+use super::{NodeId, NodeOp, Over, Plan, Rank};
 use crate::agg::{Agg, Modifiers, family};
 use std::collections::{HashMap, HashSet};
 
@@ -31,9 +31,12 @@ impl StoreNames {
                 NodeOp::Filter { .. }
                 | NodeOp::Select { .. }
                 | NodeOp::Explode { .. }
+                | NodeOp::Unnest(_)
                 | NodeOp::Map { .. }
                 | NodeOp::Foreach { .. }
                 | NodeOp::ToStream
+                | NodeOp::AssignWindows { .. }
+                | NodeOp::ProcessingTime { .. }
                 | NodeOp::Sink(_) => of(0),
                 NodeOp::SelectKey { columns } => {
                     let list: Vec<String> = columns
@@ -42,6 +45,11 @@ impl StoreNames {
                         .collect();
                     format!("key({};{})", list.join(","), of(0))
                 }
+                NodeOp::Rank(Rank { by, order, .. }) | NodeOp::Over(Over { by, order, .. }) => {
+                    let order: Vec<String> = order.iter().map(ToString::to_string).collect();
+                    format!("{}({};{};{})", node.op.word(), by.join(","), order.join(","), of(0))
+                }
+                NodeOp::UnboundedJoin(_) => format!("unbounded_join({})", all()),
                 NodeOp::Merge => format!("merge({})", all()),
                 NodeOp::ToTable | NodeOp::Repartition { .. } => {
                     format!("{}({})", node.op.word(), of(0))

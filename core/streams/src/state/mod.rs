@@ -5,6 +5,7 @@
 //! entries.
 
 pub mod rows;
+pub mod sorted;
 pub mod table;
 
 pub use rows::{Layout, Rows};

@@ -16,7 +16,7 @@ impl Checker<'_> {
         let from = self.nodes[input].clone();
         let table = from.shape == Kind::Table;
         Self::aggregate_options(a, table)?;
-        let span = span(a)?;
+        let span = span(a.window, a.grace_ms)?;
         let mut by = Vec::new();
         for name in &a.by {
             by.push((name.clone(), Expr::Col(name.clone())));
@@ -82,7 +82,7 @@ impl Checker<'_> {
 
     /// `table`: the input is a table.
     fn aggregate_options(a: &Aggregate, table: bool) -> Result<()> {
-        if a.columns.is_empty() {
+        if a.columns.is_empty() && a.by.is_empty() && a.window.is_none() {
             return Err(Error::invalid_arg(
                 "an aggregate needs at least one column, such as n = count()",
             ));
@@ -100,8 +100,8 @@ impl Checker<'_> {
 }
 
 /// How long a window is, or the gap of a session, in milliseconds; 0 without one.
-fn span(a: &Aggregate) -> Result<i64> {
-    let span = match a.window {
+pub(super) fn span(window: Option<Window>, grace_ms: i64) -> Result<i64> {
+    let span = match window {
         None => 0,
         Some(Window::Tumbling { size_ms } | Window::Sliding { size_ms }) => size_ms,
         Some(Window::Hopping { size_ms, advance_ms }) => {
@@ -123,8 +123,7 @@ fn span(a: &Aggregate) -> Result<i64> {
         Some(Window::Session { gap_ms }) => gap_ms,
     };
     let longest = WINDOW_MS_MAX;
-    if a.window.is_some() && !(1..=longest).contains(&span) || !(0..=longest).contains(&a.grace_ms)
-    {
+    if window.is_some() && !(1..=longest).contains(&span) || !(0..=longest).contains(&grace_ms) {
         return Err(Error::invalid_arg(format!(
             "a window must be 1 to {longest} ms long and its grace period 0 to {longest} ms"
         )));

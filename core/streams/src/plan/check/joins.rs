@@ -108,7 +108,7 @@ impl Checker<'_> {
     }
 
     /// Whether a Select directly after this join reads one of `HAS_SIDE`.
-    fn reads_sides(&self, join: NodeId) -> bool {
+    pub(super) fn reads_sides(&self, join: NodeId) -> bool {
         let reads = |(_, e): &(String, Expr)| e.columns().iter().any(|c| HAS_SIDE.contains(c));
         self.plan.nodes[join..]
             .iter()
@@ -196,7 +196,7 @@ impl Checker<'_> {
     }
 
     /// The key format by which a node's rows are partitioned.
-    fn key_format(&self, at: usize) -> Format {
+    pub(super) fn key_format(&self, at: usize) -> Format {
         let n = &self.nodes[at];
         match &n.kind {
             NodeKind::Plan(NodeOp::Source(s)) => s.key_format.clone(),
@@ -282,7 +282,7 @@ fn reject_outer(j: &Join, kind: &str) -> Result<()> {
     }
 }
 
-fn check_key_types(l: &CheckedNode, r: &CheckedNode) -> Result<()> {
+pub(super) fn check_key_types(l: &CheckedNode, r: &CheckedNode) -> Result<()> {
     let types =
         |n: &CheckedNode| n.schema.key_fields().iter().map(|f| f.ty.clone()).collect::<Vec<_>>();
     if l.schema.key_len() == 0 || r.schema.key_len() == 0 {
@@ -300,7 +300,12 @@ fn check_key_types(l: &CheckedNode, r: &CheckedNode) -> Result<()> {
 }
 
 /// The left side's columns and the right side's value columns.
-fn joined_schema(l: &Schema, r: &Schema, prefix: &str, has_side: bool) -> Result<Arc<Schema>> {
+pub(super) fn joined_schema(
+    l: &Schema,
+    r: &Schema,
+    prefix: &str,
+    has_side: bool,
+) -> Result<Arc<Schema>> {
     let mut fields = l.fields().to_vec();
     for f in r.value_fields() {
         let name = if fields.iter().any(|g| g.name == f.name) {

@@ -78,7 +78,7 @@ impl Checked {
         for at in 0..self.nodes.len() {
             let joins = matches!(
                 self.nodes[at].kind,
-                NodeKind::Plan(NodeOp::Join(_))
+                NodeKind::Plan(NodeOp::Join(_) | NodeOp::UnboundedJoin(_))
                     | NodeKind::ForeignRight { .. }
                     | NodeKind::ForeignResolve { .. }
             );

@@ -1,0 +1,50 @@
+//! Processing time: rows are stamped with the wall clock, and their watermark follows it.
+
+use super::inbox::NEVER;
+use super::task::{Task, TaskContext};
+use crate::chunk::Chunk;
+use crate::plan::{NodeKind, NodeOp};
+use arrow_array::TimestampMillisecondArray;
+use std::sync::Arc;
+use wellhead_base::Result;
+
+/// How often the watermark advances if it has to reach other processes, which takes a commit.
+pub(super) const REMOTE_TICK_MS: i64 = 100;
+
+impl Task {
+    /// Runs a `ProcessingTime` node.
+    pub(super) fn stamp(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        at: usize,
+        mut rows: Chunk,
+    ) -> Result<()> {
+        let (schema, timing) = (&env.shared.plan.nodes[at].schema, &env.shared.timing.nodes[at]);
+        if !timing.restamps {
+            let mut columns = rows.columns.clone();
+            columns.push(Arc::new(TimestampMillisecondArray::from_value(env.now_ms, rows.len())));
+            return self.forward(env, at, 0, rows.replace(schema.clone(), columns));
+        }
+        // The clock may be set back, or be behind that of the task's previous owner.
+        rows.times = vec![env.now_ms.max(self.watermark(timing.domain)); rows.len()].into();
+        self.emit_timed(env, at, rows, NEVER, &[])
+    }
+
+    /// Closes the processing-time windows that have ended at `now_ms`.
+    pub(super) fn follow_wall_clock(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        now_ms: i64,
+    ) -> Result<()> {
+        let (plan, timing) = (&env.shared.plan, &env.shared.timing);
+        for &at in &plan.subtopologies[self.id.subtopology].nodes {
+            let node = &timing.nodes[at];
+            if plan.nodes[at].kind == NodeKind::Plan(NodeOp::ProcessingTime { column: None })
+                && timing.clocks.get(&node.clock).is_some_and(|clock| clock.waits)
+            {
+                self.advance_domain(env, node.domain, now_ms)?;
+            }
+        }
+        Ok(())
+    }
+}

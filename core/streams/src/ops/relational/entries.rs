@@ -1,0 +1,148 @@
+//! The entries of the relational operators' stores. A key's first byte says what it holds;
+//! docs/internals/format.md has the layouts.
+
+use crate::chunk::Chunk;
+use crate::state::rows::{put_bytes, put_len, take_bytes, take_i64, take_len};
+use crate::state::sorted::SortedStore;
+use wellhead_base::Result;
+
+/// A row of a ranking or an OVER window's buffer, or a join's left row.
+pub(crate) const ROW: u8 = 0;
+pub(crate) const RIGHT_ROW: u8 = 1;
+/// A partition's latest time and its row count.
+pub(super) const ACTIVITY: u8 = 2;
+/// A partition's window functions, and the arguments of the rows in their frames.
+pub(super) const FUNCTIONS: u8 = 3;
+pub(super) const TIMER: u8 = 4;
+/// A closed window that is retained for queries.
+pub(super) const CLOSED: u8 = 5;
+/// Counters: the rows that have arrived, and those of closed windows.
+pub(super) const ARRIVALS: u8 = 6;
+pub(super) const CLOSED_ROWS: u8 = 7;
+
+/// How many entries or rows an operator collects before it processes them.
+pub(super) const BATCH_ROWS: usize = 8192;
+
+/// A key and a value.
+pub(super) type Entry = (Vec<u8>, Vec<u8>);
+
+/// The value of a `ROW` or `RIGHT_ROW` entry.
+#[derive(Clone, Copy)]
+pub(crate) struct StoredRow<'a> {
+    pub time: i64,
+    /// In a join, the number of matches. Otherwise, where the sort key ends in the entry's key.
+    pub mark: usize,
+    pub headers: &'a [u8],
+    pub values: &'a [u8],
+}
+
+impl<'a> StoredRow<'a> {
+    pub(super) fn new(chunk: &'a Chunk, row: usize, values: &'a [u8], mark: usize) -> Self {
+        let headers = chunk.headers_of(row).unwrap_or_default();
+        StoredRow { time: chunk.times[row], mark, headers, values }
+    }
+
+    pub fn decode(mut from: &'a [u8]) -> Result<Self> {
+        let (time, mark) = (take_i64(&mut from)?, take_len(&mut from)?);
+        Ok(StoredRow { time, mark, headers: take_bytes(&mut from)?, values: from })
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(16 + self.headers.len() + self.values.len());
+        out.extend_from_slice(&self.time.to_be_bytes());
+        put_len(&mut out, self.mark);
+        put_bytes(&mut out, self.headers);
+        out.extend_from_slice(self.values);
+        out
+    }
+}
+
+/// The prefix of a partition's entries of one kind.
+pub(super) fn prefix(kind: u8, partition: &[u8]) -> Vec<u8> {
+    let mut key = Vec::with_capacity(partition.len() + 48);
+    key.push(kind);
+    put_bytes(&mut key, partition);
+    key
+}
+
+/// The partition of a key that begins with a `prefix`.
+pub(super) fn partition_of(key: &[u8]) -> Result<&[u8]> {
+    take_bytes(&mut &key[1..])
+}
+
+/// A time whose bytes sort as it does.
+pub(super) fn sortable(time: i64) -> [u8; 8] {
+    (time ^ i64::MIN).to_be_bytes()
+}
+
+/// The key of an entry that is ordered by time.
+pub(super) fn timed_key(kind: u8, time: i64, rest: &[u8]) -> Vec<u8> {
+    [&[kind][..], &sortable(time), rest].concat()
+}
+
+/// The inverse of `timed_key`.
+pub(super) fn split_timed_key(key: &[u8]) -> Result<(i64, &[u8])> {
+    let mut rest = &key[1..];
+    Ok((take_i64(&mut rest)? ^ i64::MIN, rest))
+}
+
+/// Removes the earliest entry of a kind with timed keys, unless it is later than `through`.
+pub(super) fn pop_due(store: &mut SortedStore, kind: u8, through: i64) -> Result<Option<Entry>> {
+    let mut first = None;
+    store.scan_from(&[kind], &[kind], &mut |key, value| {
+        first = (split_timed_key(key)?.0 <= through).then(|| (key.to_vec(), value.to_vec()));
+        Ok(false)
+    })?;
+    Ok(first.inspect(|(key, _)| store.remove(key)))
+}
+
+/// Removes the entries that have the prefix and are not below `from`.
+pub(super) fn remove_from(store: &mut SortedStore, prefix: &[u8], from: &[u8]) -> Result<()> {
+    loop {
+        let mut keys = Vec::new();
+        store.scan_from(prefix, from, &mut |key, _| {
+            keys.push(key.to_vec());
+            Ok(keys.len() < BATCH_ROWS)
+        })?;
+        keys.iter().for_each(|key| store.remove(key));
+        if keys.len() < BATCH_ROWS {
+            return Ok(());
+        }
+    }
+}
+
+pub(super) fn remove_partition(store: &mut SortedStore, kind: u8, partition: &[u8]) -> Result<()> {
+    let prefix = prefix(kind, partition);
+    remove_from(store, &prefix, &prefix)
+}
+
+/// Adds to a counter, and returns its old value.
+pub(super) fn fetch_add(store: &mut SortedStore, counter: u8, n: i64) -> Result<i64> {
+    let old = store.get(&[counter])?.map_or(Ok(0), |value| take_i64(&mut &value[..]))?;
+    if n != 0 {
+        store.put(&[counter], &old.wrapping_add(n).to_be_bytes());
+    }
+    Ok(old)
+}
+
+/// Completes the key of a row that has no identity of its own, with a hash of its values and a
+/// number among equal rows: the next one if the row is added, else the last one.
+pub(super) fn identify(
+    store: &SortedStore,
+    key: &mut Vec<u8>,
+    values: &[u8],
+    adds: bool,
+) -> Result<()> {
+    key.extend_from_slice(&wellhead_base::fnv::hash(&[values]).to_be_bytes());
+    let len = key.len();
+    // Equal rows are numbered from 1 without gaps, so a galloping search finds the last.
+    let (mut last, mut step) = (0u32, 1u32);
+    while step > 0 {
+        key.extend_from_slice(&(last + step).to_be_bytes());
+        (last, step) =
+            if store.get(key)?.is_some() { (last + step, step * 2) } else { (last, step / 2) };
+        key.truncate(len);
+    }
+    key.extend_from_slice(&(last + u32::from(adds)).to_be_bytes());
+    Ok(())
+}

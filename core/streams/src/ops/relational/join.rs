@@ -1,0 +1,310 @@
+//! The symmetric join of two streams or tables without a time window (Flink's regular join).
+//!
+//! Both sides are stored as multisets. A change of one side is joined with the other side's rows.
+//! An outer join emits an unmatched row at once, counts its matches, and retracts it with the
+//! first. A result's id derives from its rows, so it does not depend on their order of arrival.
+
+use super::encoding::ChunkBuilder;
+use super::entries::{self, BATCH_ROWS, RIGHT_ROW, ROW, StoredRow, TIMER, prefix};
+use super::expiry::{Expiry, watermark};
+use crate::chunk::{Chunk, Op};
+use crate::expr::Bound;
+use crate::keys::KeyRange;
+use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, with_values};
+use crate::plan::properties::{Lifetime, is_append_only};
+use crate::plan::{Checked, How, Kind, UnboundedJoin};
+use crate::state::sorted::SortedStore;
+use crate::state::{Rows, Store};
+use crate::types::Schema;
+use arrow_array::Array;
+use std::ops::Range;
+use std::sync::Arc;
+use wellhead_base::{Result, fnv};
+
+const SIDES: [u8; 2] = [ROW, RIGHT_ROW];
+
+pub(crate) struct SymmetricJoin {
+    how: How,
+    sides: [Side; 2],
+    condition: Option<Bound>,
+    schema: Arc<Schema>,
+    key_len: usize,
+    has_row_id: bool,
+    has_side_columns: bool,
+    expiry: Expiry,
+    store: SortedStore,
+}
+
+struct Side {
+    codec: TableCodec,
+    append_only: bool,
+    /// Its value columns as nulls.
+    nulls: Vec<u8>,
+}
+
+/// A stored row with its key.
+type KeyedRow<'a> = (&'a [u8], StoredRow<'a>);
+
+/// Rows of the other side that have the same key, before the condition is applied.
+#[derive(Default)]
+struct Candidates {
+    keys: Rows,
+    values: Rows,
+    pairs: ChunkBuilder,
+}
+
+/// A row that was added to the store or removed from it.
+struct Change<'a> {
+    key: Vec<u8>,
+    row: StoredRow<'a>,
+    adds: bool,
+    candidates: Range<usize>,
+}
+
+impl SymmetricJoin {
+    pub fn new(plan: &Checked, at: usize, spec: &UnboundedJoin) -> Result<SymmetricJoin> {
+        let node = &plan.nodes[at];
+        let sides = [0, 1].map(|side| node.inputs[side].node).map(|input| Side {
+            codec: TableCodec::new(&plan.nodes[input].schema),
+            append_only: is_append_only(&plan.nodes, input),
+            nulls: vec![0; plan.nodes[input].schema.value_fields().len()],
+        });
+        let values = sides[0].nulls.len() + sides[1].nulls.len();
+        Ok(SymmetricJoin {
+            how: spec.how,
+            sides,
+            condition: spec.condition.as_ref().map(|e| Bound::new(e, &node.schema)).transpose()?,
+            schema: node.schema.clone(),
+            key_len: plan.nodes[node.inputs[0].node].schema.key_len(),
+            has_row_id: node.shape == Kind::Table,
+            has_side_columns: node.schema.value_fields().len() > values,
+            expiry: Expiry::new(plan, at, spec.grace_ms),
+            store: SortedStore::default(),
+        })
+    }
+
+    /// Appends a result: `own` with its match, or padded with nulls.
+    fn push(
+        &self,
+        op: Op,
+        own: KeyedRow<'_>,
+        other: Option<KeyedRow<'_>>,
+        out: &mut ChunkBuilder,
+    ) -> Result<()> {
+        let rows = if own.0[0] == ROW { [Some(own), other] } else { [other, Some(own)] };
+        let mut id = String::new();
+        if self.has_row_id {
+            let [left, right] = rows.map(|row| row.map_or(0, |(key, _)| fnv::hash(&[key])));
+            // A string in the ordered encoding.
+            id = format!("\x01{left:016x}{right:016x}\0\0");
+        }
+        let values = |side: usize| rows[side].map_or(&self.sides[side].nulls[..], |r| r.1.values);
+        let present = rows.map(|row| [1, u8::from(row.is_some())]);
+        let present = if self.has_side_columns { present.as_flattened() } else { &[] };
+        let time = other.map_or(own.1.time, |other| other.1.time.max(own.1.time));
+        let row = StoredRow { time, values: values(0), ..own.1 };
+        out.push(op, &[entries::partition_of(own.0)?, id.as_bytes()], row, &[values(1), present]);
+        Ok(())
+    }
+
+    /// Collects the other side's rows that have the key and are within the TTL.
+    fn probe(&self, own: KeyedRow<'_>, found: &mut Candidates) -> Result<()> {
+        let side = usize::from(own.0[0] == ROW);
+        let prefix = prefix(SIDES[side], entries::partition_of(own.0)?);
+        let ttl_ms = self.expiry.ttl_ms().map_or(u64::MAX, i64::unsigned_abs);
+        self.store.scan_from(&prefix, &prefix, &mut |key, value| {
+            let row = StoredRow::decode(value)?;
+            if row.time.abs_diff(own.1.time) <= ttl_ms {
+                found.keys.push(key);
+                found.values.push(value);
+                if self.condition.is_some() {
+                    self.push(Op::Insert, own, Some((key, row)), &mut found.pairs)?;
+                }
+            }
+            Ok(true)
+        })
+    }
+
+    /// Whether each candidate satisfies the condition.
+    fn matches(&self, found: &mut Candidates) -> Result<Vec<bool>> {
+        Ok(match (&self.condition, found.pairs.take(&self.schema)?) {
+            (Some(condition), Some(pairs)) => {
+                condition.filter(&pairs)?.iter().map(|holds| holds == Some(true)).collect()
+            }
+            _ => vec![true; found.keys.len()],
+        })
+    }
+
+    /// Emits the results of one side's changes.
+    fn join(
+        &mut self,
+        side: usize,
+        changes: &[Change<'_>],
+        mut found: Candidates,
+        cx: &mut Cx<'_>,
+    ) -> Result<()> {
+        let (matches, mut out) = (self.matches(&mut found)?, ChunkBuilder::default());
+        for Change { key, row, adds, candidates } in changes {
+            let (op, inverse) =
+                if *adds { (Op::Insert, Op::Delete) } else { (Op::Delete, Op::Insert) };
+            let mut count = 0;
+            for i in candidates.clone().filter(|i| matches[*i]) {
+                let (other_key, other) =
+                    (found.keys.get(i), StoredRow::decode(found.values.get(i))?);
+                if self.how.emits_unmatched(1 - side) {
+                    let step = |n: usize| if *adds { n + 1 } else { n.saturating_sub(1) };
+                    if self.count_matches(other_key, step)? == Some(usize::from(*adds)) {
+                        let other = StoredRow { time: other.time.max(row.time), ..other };
+                        self.push(inverse, (other_key, other), None, &mut out)?;
+                    }
+                }
+                self.push(op, (key, *row), Some((other_key, other)), &mut out)?;
+                count += 1;
+            }
+            if self.how.emits_unmatched(side) {
+                // A retracted row may have had matches that have expired since.
+                if count == 0 && row.mark == 0 {
+                    self.push(op, (key, *row), None, &mut out)?;
+                } else if *adds {
+                    self.count_matches(key, |_| count)?;
+                }
+            }
+        }
+        out.take(&self.schema)?.into_iter().for_each(|rows| cx.emit(rows));
+        Ok(())
+    }
+
+    /// Updates and returns a row's number of matches. None: the row was retracted meanwhile.
+    fn count_matches(&mut self, key: &[u8], f: impl Fn(usize) -> usize) -> Result<Option<usize>> {
+        let Some(value) = self.store.get(key)? else { return Ok(None) };
+        let row = StoredRow::decode(&value)?;
+        let mark = f(row.mark);
+        let value = StoredRow { mark, ..row }.encode();
+        self.store.put(key, &value);
+        Ok(Some(mark))
+    }
+
+    /// Adds row `i` to the store or removes it. Returns the row as it is or was stored, or None
+    /// for the retraction of a row that has expired.
+    fn apply<'a>(
+        &mut self,
+        key: &[u8],
+        chunk: &'a Chunk,
+        i: usize,
+        values: &'a [u8],
+    ) -> Result<Option<StoredRow<'a>>> {
+        let (mut row, adds) = (StoredRow::new(chunk, i, values, 0), chunk.op(i).adds());
+        if adds {
+            self.store.put(key, &row.encode());
+        } else {
+            let Some(value) = self.store.get(key)? else { return Ok(None) };
+            let stored = StoredRow::decode(&value)?;
+            (row.time, row.mark) = (stored.time, stored.mark);
+            self.store.remove(key);
+        }
+        let timer = match self.expiry.lifetime {
+            Lifetime::Unbounded => return Ok(Some(row)),
+            Lifetime::Ttl { .. } => entries::timed_key(TIMER, row.time, key),
+            Lifetime::Window { .. } => {
+                entries::timed_key(TIMER, self.expiry.time_of(chunk, i), key)
+            }
+        };
+        if adds {
+            self.store.put(&timer, &[]);
+        } else {
+            self.store.remove(&timer);
+        }
+        // The row's matches may be gone, and it must not matter whether they are yet.
+        let expired = self.expiry.ttl_ms().is_some_and(|ttl| {
+            row.time.saturating_sub(ttl) <= self.expiry.expired_through(&self.store)
+        });
+        Ok((!expired).then_some(row))
+    }
+}
+
+impl Operator for SymmetricJoin {
+    fn process(&mut self, side: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+        let append_only = self.sides[side].append_only;
+        let chunk = if append_only { with_values(chunk, cx)? } else { chunk };
+        let keys = self.sides[side].codec.keys(chunk.key_columns(), chunk.len());
+        let values = self.sides[side].codec.values(chunk.value_columns(), chunk.len());
+        let (mut changes, mut found) = (Vec::new(), Candidates::default());
+        let (mut late, mut no_key) = (Vec::new(), SkippedRows::default());
+        for i in 0..chunk.len() {
+            let (time, adds) = (chunk.times[i], chunk.op(i).adds());
+            self.expiry.advance(&mut self.store, time);
+            // A null equals nothing.
+            let can_match = chunk.key_columns().iter().all(|column| column.is_valid(i));
+            if !can_match && !self.how.emits_unmatched(side) {
+                no_key.add(i);
+                continue;
+            }
+            if self.expiry.is_late(&self.store, &chunk, i) {
+                late.push(i as u32);
+                continue;
+            }
+            let mut key = prefix(SIDES[side], keys.get(i));
+            if append_only {
+                key.extend_from_slice(&entries::sortable(time));
+            }
+            entries::identify(&self.store, &mut key, values.get(i), adds)?;
+            let Some(row) = self.apply(&key, &chunk, i, values.get(i))? else { continue };
+            let first = found.keys.len();
+            if can_match {
+                self.probe((&key, row), &mut found)?;
+            }
+            let row = StoredRow { time, ..row };
+            changes.push(Change { key, row, adds, candidates: first..found.keys.len() });
+            if found.keys.len() >= BATCH_ROWS {
+                self.join(side, &std::mem::take(&mut changes), std::mem::take(&mut found), cx)?;
+            }
+        }
+        cx.skip(&chunk, no_key, NO_KEY);
+        if !late.is_empty() {
+            cx.late(&chunk.take(&late)?, watermark(&self.store));
+        }
+        self.join(side, &changes, found, cx)
+    }
+
+    fn round(&mut self, _cx: &mut Cx<'_>) -> Result<()> {
+        let through = self.expiry.expired_through(&self.store);
+        while let Some((timer, _)) = entries::pop_due(&mut self.store, TIMER, through)? {
+            self.store.remove(entries::split_timed_key(&timer)?.1);
+        }
+        Ok(())
+    }
+
+    fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
+        self.expiry.advance(&mut self.store, time);
+        self.round(cx)
+    }
+
+    fn store(&mut self) -> Option<&mut dyn Store> {
+        Some(&mut self.store)
+    }
+
+    fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
+        let (mut out, mut parts) = (ChunkBuilder::default(), Vec::new());
+        for (side, kind) in SIDES.into_iter().enumerate() {
+            let scope = keys.prefix(self.key_len).map_or(vec![kind], |key| prefix(kind, key));
+            self.store.scan_from(&scope, &scope, &mut |key, value| {
+                let (own, mut found) = ((key, StoredRow::decode(value)?), Candidates::default());
+                if self.how.emits_unmatched(side) && own.1.mark == 0 {
+                    self.push(Op::Insert, own, None, &mut out)?;
+                } else if side == 0 {
+                    self.probe(own, &mut found)?;
+                }
+                for (i, _) in self.matches(&mut found)?.iter().enumerate().filter(|(_, m)| **m) {
+                    let other = (found.keys.get(i), StoredRow::decode(found.values.get(i))?);
+                    self.push(Op::Insert, own, Some(other), &mut out)?;
+                }
+                if out.len() >= BATCH_ROWS {
+                    parts.push(keys.cut(&std::mem::take(&mut out).finish(&self.schema)?)?);
+                }
+                Ok(true)
+            })?;
+        }
+        parts.push(out.finish(&self.schema)?);
+        Chunk::concat(&parts)?.map(|rows| keys.cut(&rows)).transpose()
+    }
+}

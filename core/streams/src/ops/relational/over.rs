@@ -1,0 +1,182 @@
+//! OVER windows on a stream (Flink's over aggregation), and deduplication that keeps the first row.
+//!
+//! A row is buffered until the watermark has passed it by the grace period. Each partition's rows
+//! are then evaluated in order of time, further sort keys and arrival. A row behind the watermark
+//! is late only if its own partition has moved past it, or may have expired.
+
+use super::encoding::{ChunkBuilder, SortKeys};
+use super::entries::{
+    ARRIVALS, BATCH_ROWS, FUNCTIONS, ROW, StoredRow, fetch_add, pop_due, timed_key,
+};
+use super::expiry::{Activity, Expiry, watermark};
+use super::functions::{Run, WindowFunctions};
+use crate::chunk::{Chunk, Op};
+use crate::ops::{Cx, Operator, TableCodec, with_values};
+use crate::plan::{Checked, Over};
+use crate::state::rows::corrupt_row;
+use crate::state::sorted::SortedStore;
+use crate::state::{KeyIndex, Store};
+use crate::types::Schema;
+use arrow_array::ArrayRef;
+use std::sync::Arc;
+use wellhead_base::Result;
+
+pub(crate) struct OverWindow {
+    spec: Over,
+    /// The input keyed by the partition, the input with its own key, and the output.
+    partitioned: Arc<Schema>,
+    declared: Arc<Schema>,
+    schema: Arc<Schema>,
+    codec: TableCodec,
+    order: SortKeys,
+    functions: WindowFunctions,
+    expiry: Expiry,
+    delay_ms: i64,
+    store: SortedStore,
+}
+
+/// The rows that are ready for evaluation.
+#[derive(Default)]
+struct ReadyRows {
+    rows: ChunkBuilder,
+    runs: Vec<Run>,
+    partitions: KeyIndex,
+    /// By slot of `partitions`.
+    last_run: Vec<usize>,
+}
+
+impl OverWindow {
+    pub fn new(plan: &Checked, at: usize, spec: &Over) -> Result<OverWindow> {
+        let input = &plan.nodes[plan.nodes[at].inputs[0].node].schema;
+        Ok(OverWindow {
+            spec: spec.clone(),
+            partitioned: input.clone(),
+            declared: plan.declared_input(at).schema.clone(),
+            schema: plan.nodes[at].schema.clone(),
+            codec: TableCodec::new(input),
+            order: SortKeys::new(&spec.order, input)?,
+            functions: WindowFunctions::new(&spec.columns, input)?,
+            expiry: Expiry::new(plan, at, spec.grace_ms),
+            delay_ms: spec.delay_ms(),
+            store: SortedStore::default(),
+        })
+    }
+
+    /// The greatest time of the rows that need not wait.
+    fn due_through(&self) -> i64 {
+        watermark(&self.store).saturating_sub(self.delay_ms)
+    }
+
+    /// Whether the partition has emitted a row whose result should have included this one.
+    fn is_overtaken(&self, partition: &[u8], time: i64) -> Result<bool> {
+        if self.spec.order.is_empty() || time == watermark(&self.store) {
+            return Ok(false);
+        }
+        let last = Activity::get(&self.store, partition)?.map(|activity| activity.time);
+        Ok(last > Some(time) || last == Some(time) && self.spec.waits_for_peers())
+    }
+
+    fn admit(&mut self, partition: &[u8], row: StoredRow<'_>, ready: &mut ReadyRows) -> Result<()> {
+        let number =
+            self.expiry.count_row(&mut self.store, partition, row.time, self.spec.limit)?;
+        let Some(number) = number else { return Ok(()) };
+        if !self.spec.columns.is_empty() {
+            let (slot, new) = ready.partitions.insert(partition);
+            if new || number == 1 {
+                ready.last_run.resize(ready.partitions.len(), 0);
+                ready.last_run[slot as usize] = ready.runs.len();
+                let (partition, preceding) = (partition.to_vec(), number - 1);
+                ready.runs.push(Run { partition, preceding, rows: Vec::new() });
+            }
+            ready.runs[ready.last_run[slot as usize]].rows.push(ready.rows.len());
+        }
+        ready.rows.push(Op::Insert, &[partition], row, &[]);
+        Ok(())
+    }
+
+    /// Admits the buffered rows that are due.
+    fn release(&mut self, ready: &mut ReadyRows, cx: &mut Cx<'_>) -> Result<()> {
+        let (through, mut previous) = (self.due_through(), i64::MIN);
+        while let Some((key, value)) = pop_due(&mut self.store, ROW, through)? {
+            let row = StoredRow::decode(&value)?;
+            if std::mem::replace(&mut previous, row.time) < row.time
+                && ready.rows.len() >= BATCH_ROWS
+            {
+                self.emit(std::mem::take(ready), cx)?;
+            }
+            self.admit(key.get(row.mark..).ok_or_else(corrupt_row)?, row, ready)?;
+        }
+        Ok(())
+    }
+
+    fn emit(&mut self, mut ready: ReadyRows, cx: &mut Cx<'_>) -> Result<()> {
+        let Some(rows) = ready.rows.take(&self.partitioned)? else { return Ok(()) };
+        let keys = self.spec.waits_for_peers().then(|| self.order.encode(&rows)).transpose()?;
+        let mut columns = self.declared_columns(&rows)?;
+        columns.extend(self.functions.evaluate(
+            &mut self.store,
+            &rows,
+            keys.as_ref(),
+            &ready.runs,
+        )?);
+        cx.emit(rows.replace(self.schema.clone(), columns));
+        Ok(())
+    }
+
+    fn declared_columns(&self, rows: &Chunk) -> Result<Vec<ArrayRef>> {
+        self.declared.fields().iter().map(|field| rows.column(&field.name).cloned()).collect()
+    }
+}
+
+impl Operator for OverWindow {
+    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+        let chunk = with_values(chunk, cx)?;
+        let partitions = self.codec.keys(chunk.key_columns(), chunk.len());
+        let values = self.codec.values(chunk.value_columns(), chunk.len());
+        let sort_keys = self.order.encode(&chunk)?;
+        let arrivals = fetch_add(&mut self.store, ARRIVALS, chunk.len() as i64)?;
+        let (mut ready, mut late) = (ReadyRows::default(), Vec::new());
+        for (i, partition) in partitions.iter().enumerate() {
+            let row = StoredRow::new(&chunk, i, values.get(i), 0);
+            if row.time > watermark(&self.store) {
+                self.store.set_time(row.time);
+                self.release(&mut ready, cx)?;
+            }
+            if row.time > self.due_through() {
+                let mut key = timed_key(ROW, row.time, sort_keys.get(i));
+                key.extend_from_slice(&(arrivals + i as i64).to_be_bytes());
+                let value = StoredRow { mark: key.len(), ..row }.encode();
+                key.extend_from_slice(partition);
+                self.store.put(&key, &value);
+            } else if self.expiry.is_late(&self.store, &chunk, i)
+                || self.is_overtaken(partition, row.time)?
+            {
+                late.push(i as u32);
+            } else {
+                self.admit(partition, row, &mut ready)?;
+            }
+        }
+        if !late.is_empty() {
+            let late = chunk.take(&late)?;
+            cx.late(&late, watermark(&self.store));
+            cx.emit_late(late.replace(self.declared.clone(), self.declared_columns(&late)?));
+        }
+        self.emit(ready, cx)
+    }
+
+    fn round(&mut self, _cx: &mut Cx<'_>) -> Result<()> {
+        self.expiry.remove_idle_partitions(&mut self.store, FUNCTIONS)
+    }
+
+    fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
+        self.store.set_time(time);
+        let mut ready = ReadyRows::default();
+        self.release(&mut ready, cx)?;
+        self.emit(ready, cx)?;
+        self.round(cx)
+    }
+
+    fn store(&mut self) -> Option<&mut dyn Store> {
+        Some(&mut self.store)
+    }
+}

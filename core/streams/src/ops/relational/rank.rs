@@ -1,0 +1,380 @@
+//! Top-N over change rows (Flink's rank operator): also window Top-N, and deduplication that keeps
+//! the last row.
+//!
+//! Rows are stored in rank order. The operator reads a partition's result before and after a
+//! chunk's changes, and emits the positions that differ. A table needs all of its rows, because a
+//! retraction promotes the next one. Append-only input needs only those of the result.
+
+use super::encoding::{ChunkBuilder, SortKeys};
+use super::entries::{
+    self, ARRIVALS, CLOSED, CLOSED_ROWS, ROW, StoredRow, TIMER, prefix, timed_key,
+};
+use super::expiry::{Expiry, watermark};
+use super::functions::{Run, WindowFunctions};
+use crate::chunk::{Chunk, Op};
+use crate::keys::{KeyRange, Smallest};
+use crate::limits::PAST_MS;
+use crate::ops::{Cx, Operator, Readers, TableCodec, with_values};
+use crate::plan::properties::{Lifetime, is_append_only, ranks_by_arrival};
+use crate::plan::{Checked, Kind, Rank, RankFunction};
+use crate::state::rows::{self, Layout, Rows, corrupt_row};
+use crate::state::sorted::SortedStore;
+use crate::state::{KeyIndex, Store};
+use crate::types::{Schema, Type};
+use std::sync::Arc;
+use wellhead_base::Result;
+
+pub(crate) struct TopN {
+    spec: Rank,
+    input: Arc<Schema>,
+    schema: Arc<Schema>,
+    codec: TableCodec,
+    order: SortKeys,
+    ties: TieBreak,
+    append_only: bool,
+    functions: WindowFunctions,
+    expiry: Expiry,
+    closed_rows_max: usize,
+    store: SortedStore,
+}
+
+/// What orders rows with equal sort keys.
+enum TieBreak {
+    /// A stream that is ordered by time.
+    Arrival { latest_first: bool },
+    /// Any other stream: the earlier row, then a hash of the values.
+    Time,
+    /// A table's key, which may have duplicates after `select_key`.
+    Key { table: Arc<Schema>, unique: bool },
+}
+
+/// A row of a partition's result.
+#[derive(Clone)]
+struct RankedRow {
+    key: Vec<u8>,
+    sort_key_end: usize,
+    rank: usize,
+    /// A `StoredRow` with all value columns of the output.
+    value: Vec<u8>,
+}
+
+/// A partition that the current chunk has rows for.
+struct Touched {
+    /// Its result as it was last emitted.
+    result: Vec<RankedRow>,
+    /// The last row of the chunk that changed it since.
+    changed_by: Option<usize>,
+}
+
+impl RankedRow {
+    fn sort_key(&self) -> &[u8] {
+        &self.key[..self.sort_key_end]
+    }
+}
+
+impl TopN {
+    pub fn new(plan: &Checked, at: usize, spec: &Rank, readers: Readers) -> Result<TopN> {
+        let (from, declared) = (plan.nodes[at].inputs[0].node, plan.declared_input(at));
+        let input = &plan.nodes[from].schema;
+        let ties = if declared.shape == Kind::Table {
+            TieBreak::Key { table: declared.schema.clone(), unique: declared.located.is_some() }
+        } else if ranks_by_arrival(&plan.nodes, at, spec) {
+            TieBreak::Arrival { latest_first: spec.order.first().is_none_or(|key| key.descending) }
+        } else {
+            TieBreak::Time
+        };
+        Ok(TopN {
+            spec: spec.clone(),
+            input: input.clone(),
+            schema: plan.nodes[at].schema.clone(),
+            codec: TableCodec::new(input),
+            order: SortKeys::new(&spec.order, input)?,
+            ties,
+            append_only: is_append_only(&plan.nodes, from),
+            functions: WindowFunctions::new(&spec.columns, input)?,
+            expiry: Expiry::new(plan, at, spec.grace_ms),
+            closed_rows_max: readers.past,
+            store: SortedStore::default(),
+        })
+    }
+
+    fn tie_keys(&mut self, chunk: &Chunk) -> Result<Rows> {
+        let mut keys = Rows::default();
+        match &self.ties {
+            TieBreak::Arrival { latest_first } => {
+                let first = entries::fetch_add(&mut self.store, ARRIVALS, chunk.len() as i64)?;
+                for n in (first..).take(chunk.len()) {
+                    keys.push(&if *latest_first { !n } else { n }.to_be_bytes());
+                }
+            }
+            TieBreak::Time => chunk.times.iter().for_each(|t| keys.push(&entries::sortable(*t))),
+            TieBreak::Key { table, .. } => {
+                let columns = table.key_fields().iter().map(|f| chunk.column(&f.name).cloned());
+                let columns = columns.collect::<Result<Vec<_>>>()?;
+                keys = TableCodec::new(table).keys(&columns, chunk.len());
+            }
+        }
+        Ok(keys)
+    }
+
+    /// The rank of a row that follows `result`, unless it is beyond the limit.
+    fn next_rank(&self, result: &[RankedRow], sort_key: &[u8]) -> Option<usize> {
+        let rank = match (self.spec.function, result.last()) {
+            (RankFunction::RowNumber, _) | (_, None) => result.len() + 1,
+            (_, Some(last)) if last.sort_key() == sort_key => last.rank,
+            (RankFunction::Rank, _) => result.len() + 1,
+            (RankFunction::DenseRank, Some(last)) => last.rank + 1,
+        };
+        self.spec.limit.is_none_or(|limit| rank <= limit as usize).then_some(rank)
+    }
+
+    /// A partition's result, and the key of the first stored row beyond it.
+    fn result(&self, partition: &[u8]) -> Result<(Vec<RankedRow>, Option<Vec<u8>>)> {
+        let (prefix, mut result, mut beyond) = (prefix(ROW, partition), Vec::new(), None);
+        self.store.scan_from(&prefix, &prefix, &mut |key, value| {
+            let sort_key_end = StoredRow::decode(value)?.mark;
+            let sort_key = key.get(..sort_key_end).ok_or_else(corrupt_row)?;
+            let Some(rank) = self.next_rank(&result, sort_key) else {
+                beyond = Some(key.to_vec());
+                return Ok(false);
+            };
+            result.push(RankedRow { key: key.to_vec(), sort_key_end, rank, value: value.to_vec() });
+            Ok(true)
+        })?;
+        let computed = self.window_functions(partition, &result)?;
+        if self.spec.column.is_some() && !self.spec.rank_is_key() {
+            result.iter_mut().for_each(|row| put_int(row.rank, &mut row.value));
+        }
+        result.iter_mut().zip(computed.iter()).for_each(|(row, more)| row.value.extend(more));
+        Ok((result, beyond))
+    }
+
+    /// Like `result`. With `prune`, it also removes the rows beyond the result.
+    fn pruned_result(&mut self, partition: &[u8], prune: bool) -> Result<Vec<RankedRow>> {
+        let (result, beyond) = self.result(partition)?;
+        if let Some(from) = beyond.filter(|_| prune) {
+            entries::remove_from(&mut self.store, &prefix(ROW, partition), &from)?;
+        }
+        Ok(result)
+    }
+
+    fn window_functions(&self, partition: &[u8], result: &[RankedRow]) -> Result<Rows> {
+        let mut encoded = Rows::default();
+        if self.spec.columns.is_empty() || result.is_empty() {
+            return Ok(encoded);
+        }
+        let (mut input, mut sort_keys) = (ChunkBuilder::default(), Rows::default());
+        for row in result {
+            input.push(Op::Insert, &[partition], StoredRow::decode(&row.value)?, &[]);
+            sort_keys.push(row.sort_key());
+        }
+        let run = Run { partition: Vec::new(), preceding: 0, rows: (0..result.len()).collect() };
+        let (input, scratch) = (input.finish(&self.input)?, &mut SortedStore::default());
+        let columns = self.functions.evaluate(scratch, &input, Some(&sort_keys), &[run])?;
+        let fields = &self.schema.fields()[self.schema.len() - columns.len()..];
+        let types: Vec<Type> = fields.iter().map(|field| field.ty.clone()).collect();
+        rows::encode(&types, &columns, result.len(), Layout::Plain, &mut encoded);
+        Ok(encoded)
+    }
+
+    /// Whether results are read before their window closes, to emit or to prune.
+    fn tracks_results(&self) -> bool {
+        !self.spec.emit_final || self.append_only && self.spec.limit.is_some()
+    }
+
+    fn output_key(&self, partition: &[u8], index: usize) -> Vec<u8> {
+        let mut key = partition.to_vec();
+        if !self.spec.is_single_row() {
+            put_int(index + 1, &mut key);
+        }
+        key
+    }
+
+    /// Brings a partition's result up to date.
+    fn flush(
+        &mut self,
+        partition: &[u8],
+        touched: &mut Touched,
+        chunk: &Chunk,
+        out: &mut ChunkBuilder,
+    ) -> Result<()> {
+        if let Some(row) = touched.changed_by.take().filter(|_| self.tracks_results()) {
+            let new = self.pruned_result(partition, self.append_only)?;
+            if !self.spec.emit_final {
+                self.emit_changes(partition, [&touched.result, &new], chunk.times[row], out)?;
+            }
+            touched.result = new;
+        }
+        Ok(())
+    }
+
+    fn emit_changes(
+        &self,
+        partition: &[u8],
+        [old, new]: [&[RankedRow]; 2],
+        time: i64,
+        out: &mut ChunkBuilder,
+    ) -> Result<()> {
+        for index in 0..old.len().max(new.len()) {
+            let [old, new] =
+                [old, new].map(|rows| rows.get(index).map(|row| StoredRow::decode(&row.value)));
+            let mut push = |op, row| {
+                out.push(op, &[&self.output_key(partition, index)], StoredRow { time, ..row }, &[]);
+            };
+            match (old.transpose()?, new.transpose()?) {
+                (Some(old), Some(new)) if old.values != new.values => {
+                    push(Op::Before, old);
+                    push(Op::After, new);
+                }
+                (Some(old), None) => push(Op::Delete, old),
+                (None, Some(new)) => push(Op::Insert, new),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Closes the windows that are due. Their results stay queryable, like an aggregate's.
+    fn close_windows(&mut self, out: &mut ChunkBuilder) -> Result<()> {
+        let through = self.expiry.expired_through(&self.store);
+        while let Some((timer, _)) = entries::pop_due(&mut self.store, TIMER, through)? {
+            let (end, partition) = entries::split_timed_key(&timer)?;
+            let result = self.pruned_result(partition, true)?;
+            if self.spec.emit_final {
+                self.emit_changes(partition, [&[], &result], end.saturating_sub(1), out)?;
+            }
+            let rows = result.len() as i64;
+            self.store.put(&timed_key(CLOSED, end, partition), &rows.to_be_bytes());
+            entries::fetch_add(&mut self.store, CLOSED_ROWS, rows)?;
+        }
+        loop {
+            let store = &mut self.store;
+            let full = entries::fetch_add(store, CLOSED_ROWS, 0)? as usize > self.closed_rows_max;
+            let evicted = if full { i64::MAX } else { through.saturating_sub(PAST_MS) };
+            let Some((key, rows)) = entries::pop_due(store, CLOSED, evicted)? else {
+                return Ok(());
+            };
+            entries::remove_partition(store, ROW, entries::split_timed_key(&key)?.1)?;
+            entries::fetch_add(store, CLOSED_ROWS, rows::take_i64(&mut &rows[..])?.wrapping_neg())?;
+        }
+    }
+
+    fn expire_and_emit(&mut self, mut out: ChunkBuilder, cx: &mut Cx<'_>) -> Result<()> {
+        match self.expiry.lifetime {
+            Lifetime::Unbounded => {}
+            Lifetime::Ttl { .. } => self.expiry.remove_idle_partitions(&mut self.store, ROW)?,
+            Lifetime::Window { .. } => self.close_windows(&mut out)?,
+        }
+        out.take(&self.schema)?.into_iter().for_each(|rows| cx.emit(rows));
+        Ok(())
+    }
+}
+
+impl Operator for TopN {
+    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+        let chunk = if self.append_only { with_values(chunk, cx)? } else { chunk };
+        let partitions = self.codec.keys(chunk.key_columns(), chunk.len());
+        let values = self.codec.values(chunk.value_columns(), chunk.len());
+        let (sort_keys, tie_keys) = (self.order.encode(&chunk)?, self.tie_keys(&chunk)?);
+        let (mut slots, mut all) = (KeyIndex::default(), Vec::new());
+        let (mut out, mut late) = (ChunkBuilder::default(), Vec::new());
+        for (i, partition) in partitions.iter().enumerate() {
+            let (time, adds) = (chunk.times[i], chunk.op(i).adds());
+            self.expiry.advance(&mut self.store, time);
+            if self.expiry.is_late(&self.store, &chunk, i) {
+                late.push(i as u32);
+                continue;
+            }
+            let (slot, new) = slots.insert(partition);
+            if new {
+                let result = if self.tracks_results() { self.result(partition)?.0 } else { vec![] };
+                if result.is_empty() && matches!(self.expiry.lifetime, Lifetime::Window { .. }) {
+                    self.store
+                        .put(&timed_key(TIMER, self.expiry.time_of(&chunk, i), partition), &[]);
+                }
+                all.push(Touched { result, changed_by: None });
+            }
+            let touched = &mut all[slot as usize];
+            if self.expiry.ttl_ms().is_some()
+                && self.expiry.count_row(&mut self.store, partition, time, None)? == Some(1)
+            {
+                self.flush(partition, touched, &chunk, &mut out)?;
+                entries::remove_partition(&mut self.store, ROW, partition)?;
+                touched.result.clear();
+            }
+            let mut key = prefix(ROW, partition);
+            key.extend_from_slice(sort_keys.get(i));
+            let behind = touched.result.last().is_some_and(|last| *key > *last.sort_key());
+            if self.append_only && behind && self.next_rank(&touched.result, &key).is_none() {
+                continue;
+            }
+            let row = StoredRow::new(&chunk, i, values.get(i), key.len());
+            key.extend_from_slice(tie_keys.get(i));
+            if matches!(self.ties, TieBreak::Time | TieBreak::Key { unique: false, .. }) {
+                entries::identify(&self.store, &mut key, row.values, adds)?;
+            }
+            if adds {
+                self.store.put(&key, &row.encode());
+            } else {
+                self.store.remove(&key);
+            }
+            touched.changed_by = Some(i);
+            // A temporal join with the latest row per key needs every version.
+            if self.append_only && self.spec.is_single_row() {
+                self.flush(partition, touched, &chunk, &mut out)?;
+            }
+        }
+        // In the order of the input, so that no result is late downstream.
+        all.sort_unstable_by_key(|touched| touched.changed_by);
+        for touched in &mut all {
+            if let Some(row) = touched.changed_by {
+                self.flush(partitions.get(row), touched, &chunk, &mut out)?;
+            }
+        }
+        if !late.is_empty() {
+            cx.late(&chunk.take(&late)?, watermark(&self.store));
+        }
+        self.expire_and_emit(out, cx)
+    }
+
+    fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {
+        self.expire_and_emit(ChunkBuilder::default(), cx)
+    }
+
+    fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
+        self.expiry.advance(&mut self.store, time);
+        self.round(cx)
+    }
+
+    fn store(&mut self) -> Option<&mut dyn Store> {
+        Some(&mut self.store)
+    }
+
+    fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
+        let scope = keys.prefix(self.input.key_len()).map_or(vec![ROW], |one| prefix(ROW, one));
+        let (mut from, mut found) = (scope.clone(), Smallest::new(keys));
+        loop {
+            let mut next = None;
+            self.store.scan_from(&scope, &from, &mut |key, _| {
+                next = Some(entries::partition_of(key)?.to_vec());
+                Ok(false)
+            })?;
+            let Some(partition) = next else { break };
+            for (index, row) in self.result(&partition)?.0.into_iter().enumerate() {
+                found.offer(&self.output_key(&partition, index), row.value);
+            }
+            // What follows a partition in a key is a column, or eight bytes of an arrival number.
+            from = [&prefix(ROW, &partition)[..], &[0xff; 9]].concat();
+        }
+        let mut out = ChunkBuilder::default();
+        for (key, value) in found.sorted() {
+            out.push(Op::Insert, &[&key], StoredRow::decode(&value)?, &[]);
+        }
+        out.finish(&self.schema).map(Some)
+    }
+}
+
+/// Appends an int column, which has the encoding of a timestamp.
+fn put_int(n: usize, out: &mut Vec<u8>) {
+    rows::put_time(n as i64, out);
+}
