@@ -1,0 +1,101 @@
+//! A connection to a file system or a bucket, and a sink's path within it.
+
+use super::commit::ParquetTarget;
+use super::file;
+use super::folder::{OpenStore, StoreFolder};
+use crate::io::Io;
+use crate::options::Options;
+use crate::target::{Connection, Destination, Policy, Target};
+use arrow_schema::SchemaRef;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use std::fmt;
+use std::sync::Arc;
+use wellhead_base::env::Rng;
+use wellhead_base::{Code, Error, Result};
+use wellhead_formats::format::SourceSchema;
+
+const PATH_BYTES_MAX: usize = 255;
+
+#[derive(Clone)]
+pub struct Store {
+    open: OpenStore,
+    prefix: Path,
+}
+
+impl Store {
+    pub fn folder(root: &str) -> Result<Store> {
+        if !root.starts_with('/') {
+            return Err(Error::invalid_arg("the url needs an absolute path: file:///PATH"));
+        }
+        let root = root.to_owned();
+        // A missing root is not created, because it may be a volume that is not mounted.
+        let open: OpenStore = Arc::new(move || match LocalFileSystem::new_with_prefix(&root) {
+            Ok(store) => Ok(Arc::new(store.with_fsync(true))),
+            Err(_) => {
+                Err(Error::new(Code::FS, format!("cannot open {root}: create or mount the folder")))
+            }
+        });
+        Ok(Store { open, prefix: Path::default() })
+    }
+
+    /// `location` is `BUCKET[/PREFIX]`.
+    #[cfg(feature = "s3")]
+    pub fn s3(location: &str, options: &mut Options<'_>) -> Result<Store> {
+        let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
+        match Path::parse(prefix) {
+            Ok(prefix) if is_plain_name(bucket) => {
+                Ok(Store { open: super::s3::configure(bucket, options)?, prefix })
+            }
+            _ => Err(Error::invalid_arg("the url must be s3://BUCKET or s3://BUCKET/PREFIX")),
+        }
+    }
+}
+
+impl Connection for Store {
+    fn destination(
+        &self,
+        options: &mut Options<'_>,
+        source: &SourceSchema,
+    ) -> Result<Arc<dyn Destination>> {
+        let path = options.get("path").unwrap_or(&source.topic);
+        let path = path.strip_suffix('/').unwrap_or(path).to_owned();
+        if path.len() > PATH_BYTES_MAX || !path.split('/').all(is_plain_name) {
+            return Err(Error::invalid_arg(format!(
+                "'{path}' is not a valid path: set path to a relative one of up to \
+                 {PATH_BYTES_MAX} letters, digits and . _ - = /, in which each name starts with a \
+                 letter or digit"
+            )));
+        }
+        Ok(Arc::new(StorePath { store: self.clone(), path, schema: file::schema(source)? }))
+    }
+}
+
+struct StorePath {
+    store: Store,
+    path: String,
+    schema: SchemaRef,
+}
+
+impl Destination for StorePath {
+    fn default_policy(&self) -> Policy {
+        Policy { commit_interval_ms: 60_000, commit_bytes: 128 << 20, strict: false }
+    }
+
+    fn target(&self, io: Io, rng: Rng, _: Policy) -> Box<dyn Target> {
+        let folder = StoreFolder::new(io, self.store.open.clone(), &self.store.prefix, &self.path);
+        Box::new(ParquetTarget::new(Box::new(folder), self.schema.clone(), rng))
+    }
+}
+
+impl fmt::Display for StorePath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "path {}", self.path)
+    }
+}
+
+/// Excludes `..`, escapes, and the metadata folder of another sink.
+fn is_plain_name(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-=".contains(c))
+}

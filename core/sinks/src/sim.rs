@@ -1,0 +1,381 @@
+//! A seeded simulation of the task and the Parquet commit protocol, and of the task over a model of
+//! a transactional database.
+//!
+//! Any request can fail, take effect while reporting an error, take effect long after its error,
+//! or stall while other instances run. Instances crash or live on as zombies. The topic gains
+//! partitions, loses records to retention, and is recreated. `WELLHEAD_SINK_SEEDS` sets the number
+//! of seeds.
+
+use crate::bugs::{Bug, PLANTED};
+use crate::parquet::{commit::ParquetTarget, file, folder::Folder};
+use crate::rows::{RowDecoder, Rows};
+use crate::source::{Input, Source, Topic};
+use crate::target::{Checkpoint, Policy, Target, conflict};
+use crate::task::{State, Task};
+use arrow_array::{ArrayRef, cast::AsArray, types::Int64Type};
+use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::rc::Rc;
+use wellhead_base::env::Rng;
+use wellhead_base::{Code, Error, Result};
+use wellhead_expr::{Field, Type};
+use wellhead_formats::format::{Format, SourceSchema};
+
+const EVENTS: u64 = 400;
+
+#[derive(Clone, Copy, Debug)]
+enum Kind {
+    Parquet,
+    Database,
+    /// A planted bug: the database commits rows and offsets separately.
+    DatabaseWithTwoCommits,
+}
+
+struct World {
+    kind: Kind,
+    rng: RefCell<Rng>,
+    now_ms: Cell<i64>,
+    /// Faults end with the events.
+    events_left: Cell<u64>,
+    recreates_topic: bool,
+    log: RefCell<Log>,
+    storage: RefCell<Storage>,
+    late_writes: RefCell<Vec<LateWrite>>,
+    /// The instances that are not in the middle of a step.
+    tasks: RefCell<Vec<Task>>,
+}
+
+type LateWrite = Box<dyn FnOnce(&mut Storage)>;
+
+/// Each record is a unique number, or None if it is unreadable.
+#[derive(Default)]
+struct Log {
+    id: u64,
+    partitions: Vec<Partition>,
+    produced: i64,
+}
+
+#[derive(Default)]
+struct Partition {
+    start: usize,
+    records: Vec<Option<i64>>,
+}
+
+#[derive(Default)]
+struct Storage {
+    files: BTreeMap<String, Vec<u8>>,
+    rows: Vec<i64>,
+    checkpoint: Option<Checkpoint>,
+}
+
+impl World {
+    fn below(&self, n: usize) -> usize {
+        self.rng.borrow_mut().below(n as u64) as usize
+    }
+
+    fn take_any<T>(&self, items: &RefCell<Vec<T>>) -> Option<T> {
+        let mut items = items.borrow_mut();
+        let len = items.len();
+        (len > 0).then(|| items.swap_remove(self.below(len)))
+    }
+
+    fn event(self: &Rc<Self>) {
+        let Some(left) = self.events_left.get().checked_sub(1) else { return };
+        self.events_left.set(left);
+        match self.below(100) {
+            0..2 => self.start_instance(),
+            2 => drop(self.take_any(&self.tasks)),
+            3..8 => self.apply_late_write(),
+            8..40 => self.change_topic(),
+            _ => self.step(),
+        }
+    }
+
+    fn apply_late_write(&self) {
+        if let Some(write) = self.take_any(&self.late_writes) {
+            write(&mut self.storage.borrow_mut());
+        }
+    }
+
+    fn change_topic(&self) {
+        let log = &mut *self.log.borrow_mut();
+        let index = self.below(log.partitions.len());
+        let partition = &mut log.partitions[index];
+        match self.below(60) {
+            0 => log.partitions.push(Partition::default()),
+            1 => partition.start = partition.records.len(),
+            2..5 if self.recreates_topic => {
+                (log.id, log.partitions) = (log.id + 1, vec![Partition::default()]);
+            }
+            n => {
+                for _ in 0..=self.below(3) {
+                    log.produced += 1;
+                    partition.records.push((n < 57).then_some(log.produced));
+                }
+            }
+        }
+    }
+
+    fn start_instance(self: &Rc<Self>) {
+        let schema = SourceSchema {
+            topic: "t".into(),
+            is_stream: true,
+            key: Vec::new(),
+            key_format: Format::Text,
+            fields: vec![Field::new("n", Type::Int)],
+            format: Format::Text,
+            time: None,
+        };
+        let (world, writer) = (self.clone(), self.rng.borrow_mut().next_u64());
+        let target: Box<dyn Target> = match self.kind {
+            Kind::Parquet => {
+                let schema = file::schema(&schema).unwrap();
+                Box::new(ParquetTarget::new(Box::new(world), schema, Rng::seeded(writer)))
+            }
+            _ => Box::new(Database { world, rows: Vec::new(), stored: None }),
+        };
+        let decoder = RowDecoder::new(&schema).unwrap();
+        let source = Consumer { world: self.clone(), decoder, positions: BTreeMap::new() };
+        let policy = Policy { commit_interval_ms: 300, commit_bytes: 1 << 20, strict: false };
+        let task = Task::new(schema.topic, Box::new(source), target, policy, writer);
+        self.tasks.borrow_mut().push(task);
+    }
+
+    fn step(self: &Rc<Self>) {
+        let Some(mut task) = self.take_any(&self.tasks) else { return self.start_instance() };
+        self.now_ms.set(self.now_ms.get() + self.below(400) as i64);
+        if let Some(wait_ms) = task.step(self.now_ms.get()) {
+            assert!(wait_ms == 0 || matches!(task.status().state, State::Waiting(_)));
+            self.tasks.borrow_mut().push(task);
+        }
+    }
+
+    fn request<T>(self: &Rc<Self>, apply: impl FnOnce(&mut Storage) -> T + 'static) -> Result<T> {
+        let fault = if self.events_left.get() == 0 { usize::MAX } else { self.below(70) };
+        match fault {
+            0 => {}
+            1 => drop(apply(&mut self.storage.borrow_mut())),
+            2 => self.late_writes.borrow_mut().push(Box::new(|storage| drop(apply(storage)))),
+            _ => {
+                if fault == 3 {
+                    (0..self.below(40)).for_each(|_| self.event());
+                }
+                return Ok(apply(&mut self.storage.borrow_mut()));
+            }
+        }
+        Err(Error::code(Code::TIMED_OUT))
+    }
+
+    fn output(&self) -> Vec<i64> {
+        let storage = self.storage.borrow();
+        let mut output = storage.rows.clone();
+        for (_, content) in storage.files.iter().filter(|(name, _)| !name.starts_with('_')) {
+            let content = bytes::Bytes::from(content.clone());
+            for batch in ParquetRecordBatchReader::try_new(content, 1024).unwrap() {
+                output.extend(numbers(batch.unwrap().column(0)));
+            }
+        }
+        output
+    }
+}
+
+fn numbers(column: &ArrayRef) -> &[i64] {
+    column.as_primitive::<Int64Type>().values()
+}
+
+impl Folder for Rc<World> {
+    fn list(&mut self, subfolder: &str) -> Result<Vec<String>> {
+        let paths: Vec<String> = self.request(|s| s.files.keys().cloned().collect())?;
+        let split = paths.iter().map(|path| path.split_once('/').unwrap_or(("", path)));
+        Ok(split.filter(|(folder, _)| *folder == subfolder).map(|(_, name)| name.into()).collect())
+    }
+
+    fn get(&mut self, name: &str) -> Result<Vec<u8>> {
+        let name = name.to_owned();
+        self.request(move |s| s.files.get(&name).cloned())?.ok_or(Error::code(Code::FS))
+    }
+
+    fn create(&mut self, name: &str, content: Vec<u8>) -> Result<bool> {
+        let name = name.to_owned();
+        self.request(|s| !s.files.contains_key(&name) && s.files.insert(name, content).is_none())
+    }
+
+    fn rename(&mut self, from: &str, to: &str) -> Result<()> {
+        let (source, to) = (from.to_owned(), to.to_owned());
+        self.request(move |s| s.files.get(&source).cloned().map(|c| s.files.insert(to, c)))?;
+        self.delete(from)
+    }
+
+    fn delete(&mut self, name: &str) -> Result<()> {
+        let name = name.to_owned();
+        self.request(move |s| drop(s.files.remove(&name)))
+    }
+}
+
+struct Database {
+    world: Rc<World>,
+    rows: Vec<i64>,
+    stored: Option<Checkpoint>,
+}
+
+impl Target for Database {
+    fn load(&mut self) -> Result<Option<Checkpoint>> {
+        self.rows.clear();
+        self.stored = self.world.request(|s| s.checkpoint.clone())?;
+        Ok(self.stored.clone())
+    }
+
+    fn append(&mut self, rows: &Rows) -> Result<()> {
+        self.rows.extend(numbers(&rows.columns[0]));
+        Ok(())
+    }
+
+    fn buffered_bytes(&self) -> usize {
+        size_of_val(&*self.rows)
+    }
+
+    fn commit(&mut self, next: &mut Checkpoint) -> Result<()> {
+        if let Kind::DatabaseWithTwoCommits = self.world.kind {
+            let rows = std::mem::take(&mut self.rows);
+            self.world.request(|s| s.rows.extend(rows))?;
+        }
+        let (rows, next) = (std::mem::take(&mut self.rows), next.clone());
+        let expected = self.stored.replace(next.clone());
+        self.world.request(move |s| {
+            if s.checkpoint != expected {
+                return Err(conflict());
+            }
+            s.rows.extend(rows);
+            s.checkpoint = Some(next);
+            Ok(())
+        })?
+    }
+}
+
+/// Fetches by topic name, so it does not notice a recreated topic.
+struct Consumer {
+    world: Rc<World>,
+    decoder: RowDecoder,
+    positions: BTreeMap<i32, i64>,
+}
+
+impl Source for Consumer {
+    fn describe(&mut self) -> Result<Topic> {
+        self.world.request(|_| ())?;
+        let log = self.world.log.borrow();
+        Ok(Topic { id: log.id.to_string(), partitions: log.partitions.len() as i32 })
+    }
+
+    fn bounds(&mut self, partition: i32) -> Result<Range<i64>> {
+        let log = self.world.log.borrow();
+        let partition = log.partitions.get(partition as usize);
+        let bounds = partition.map(|p| p.start as i64..p.records.len() as i64);
+        bounds.ok_or(Error::code(Code::UNKNOWN_PARTITION))
+    }
+
+    fn seek(&mut self, offsets: &BTreeMap<i32, i64>) -> Result<()> {
+        self.positions.clone_from(offsets);
+        Ok(())
+    }
+
+    fn poll(&mut self, _: i64) -> Result<Vec<Input>> {
+        let mut inputs = Vec::new();
+        let log = self.world.log.borrow();
+        for ((&partition, position), log) in self.positions.iter_mut().zip(&log.partitions) {
+            let from = *position as usize;
+            if !(log.start..=log.records.len()).contains(&from) {
+                inputs.push(Input::OutOfRange { partition, diverged_at: None });
+                continue;
+            }
+            let records = log.records[from..].iter().take(self.world.below(12));
+            let texts: Vec<_> = records.map(|r| r.map_or("?".into(), |n| n.to_string())).collect();
+            let values: Vec<_> = texts.iter().map(|text| Some(text.as_bytes())).collect();
+            let offsets: Vec<i64> = (*position..).take(values.len()).collect();
+            *position += values.len() as i64;
+            if !values.is_empty() {
+                let rows = self.decoder.decode(partition, &offsets, &offsets, &[], &values)?;
+                inputs.push(Input::Rows(rows));
+            }
+        }
+        Ok(inputs)
+    }
+
+    fn disconnect(&mut self) {
+        self.positions.clear();
+    }
+}
+
+/// Returns the violated guarantee, if any.
+fn simulate(kind: Kind, seed: u64) -> Option<&'static str> {
+    let world = Rc::new(World {
+        kind,
+        rng: Rng::seeded(seed).into(),
+        now_ms: 0.into(),
+        events_left: 0.into(),
+        recreates_topic: seed % 3 == 2,
+        log: Log { partitions: vec![Partition::default()], ..Log::default() }.into(),
+        storage: RefCell::default(),
+        late_writes: RefCell::default(),
+        tasks: RefCell::default(),
+    });
+    // The sink exists before the first record, so it must account for every record.
+    world.start_instance();
+    world.step();
+    world.events_left.set(EVENTS);
+    (0..EVENTS).for_each(|_| world.event());
+    (0..EVENTS).for_each(|_| world.apply_late_write());
+    world.start_instance();
+    (0..EVENTS).for_each(|_| world.step());
+
+    let [task] = &world.tasks.take()[..] else { return Some("a zombie is still running") };
+    let (status, log, output) = (task.status(), world.log.borrow(), world.output());
+    let unique: BTreeSet<i64> = output.iter().copied().collect();
+    let mut retained = log.partitions.iter().flat_map(|p| &p.records[p.start..]).flatten();
+    let metadata = world.storage.borrow().files.keys().filter(|n| n.starts_with('_')).count();
+    let guarantees = [
+        (status.state == State::Running, "the sink did not recover"),
+        (unique.len() == output.len(), "a record was written twice"),
+        (retained.all(|n| unique.contains(n)), "a record was lost"),
+        (status.written == output.len() as u64, "the written records are miscounted"),
+        (
+            log.id > 0 || status.written + status.dropped == log.produced as u64,
+            "the dropped records are miscounted",
+        ),
+        (status.warning.is_some() == (log.id > 0 || status.dropped > 0), "the warning is wrong"),
+        (metadata <= 5, "obsolete metadata was not deleted"),
+    ];
+    guarantees.into_iter().find(|(holds, _)| !holds).map(|(_, violation)| violation)
+}
+
+#[test]
+fn every_record_is_written_once_or_reported() {
+    let seeds = std::env::var("WELLHEAD_SINK_SEEDS").map_or(30, |n| n.parse().unwrap());
+    for seed in 0..seeds {
+        for kind in [Kind::Parquet, Kind::Database] {
+            assert_eq!(simulate(kind, seed), None, "{kind:?}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn planted_bugs_are_detected() {
+    const TWICE: &str = "a record was written twice";
+    const LOST: &str = "a record was lost";
+    for (kind, bug, violation) in [
+        (Kind::DatabaseWithTwoCommits, None, TWICE),
+        (Kind::Database, Some(Bug::ErrorMeansNotApplied), TWICE),
+        (Kind::Database, Some(Bug::ZombieReclaims), "a zombie is still running"),
+        (Kind::Database, Some(Bug::TopicIdUnchecked), TWICE),
+        (Kind::Parquet, Some(Bug::NoCompareAndSet), TWICE),
+        (Kind::Parquet, Some(Bug::PublishedBeforeCommit), TWICE),
+        (Kind::Parquet, Some(Bug::CommitNotFinished), LOST),
+        (Kind::Parquet, Some(Bug::StaleManifestTrusted), TWICE),
+        (Kind::Parquet, Some(Bug::StagedNameReused), LOST),
+    ] {
+        PLANTED.set(bug);
+        assert!((0..100).any(|seed| simulate(kind, seed) == Some(violation)), "{kind:?}, {bug:?}");
+    }
+    PLANTED.set(None);
+}

@@ -1,0 +1,149 @@
+//! A sink's input: the committed records of one topic, read without a consumer group.
+
+use crate::rows::{RowDecoder, Rows};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+use wellhead_base::{Code, Error, Result};
+use wellhead_client::{Consumer, Event, TopicPartition, TopicPartitionOffset};
+use wellhead_formats::format::SourceSchema;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_RECORDS_MAX: usize = 4096;
+
+pub trait Source {
+    fn describe(&mut self) -> Result<Topic>;
+    /// From the log start offset to the last stable offset.
+    fn bounds(&mut self, partition: i32) -> Result<Range<i64>>;
+    /// Reads these partitions from these offsets.
+    fn seek(&mut self, offsets: &BTreeMap<i32, i64>) -> Result<()>;
+    fn poll(&mut self, timeout_ms: i64) -> Result<Vec<Input>>;
+    /// Releases connections and prefetched records until the next call.
+    fn disconnect(&mut self);
+}
+
+pub struct Topic {
+    pub id: String,
+    pub partitions: i32,
+}
+
+pub enum Input {
+    Rows(Rows),
+    /// The position has passed transaction markers or aborted records.
+    Position {
+        partition: i32,
+        offset: i64,
+    },
+    /// The position is no longer in the log. The partition is halted until the next seek.
+    OutOfRange {
+        partition: i32,
+        diverged_at: Option<i64>,
+    },
+}
+
+pub struct TopicSource {
+    topic: String,
+    properties: Vec<(String, String)>,
+    decoder: RowDecoder,
+    consumer: Option<Consumer>,
+}
+
+impl TopicSource {
+    pub fn new(
+        schema: &SourceSchema,
+        client: &[(String, String)],
+        prefetch_bytes: usize,
+    ) -> Result<TopicSource> {
+        let prefetch_bytes = prefetch_bytes.clamp(1 << 20, 32 << 20);
+        let overrides = [
+            ("isolation.level", "read_committed"),
+            ("auto.offset.reset", "error"),
+            ("enable.auto.commit", "false"),
+            ("enable.partition.eof", "true"),
+            ("allow.auto.create.topics", "false"),
+            ("fetch.max.bytes", &prefetch_bytes.to_string()),
+            ("queued.max.messages.kbytes", &(prefetch_bytes >> 10).to_string()),
+        ]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()));
+        Ok(TopicSource {
+            topic: schema.topic.clone(),
+            properties: [client, &overrides].concat(),
+            decoder: RowDecoder::new(schema)?,
+            consumer: None,
+        })
+    }
+
+    fn consumer(&mut self) -> Result<Consumer> {
+        if let Some(consumer) = &self.consumer {
+            return Ok(consumer.clone());
+        }
+        Ok(self.consumer.insert(Consumer::new(self.properties.clone())?).clone())
+    }
+
+    fn read_error(&self, error: &Error) -> Error {
+        Error::new(error.code, format!("cannot read topic {}: {}", self.topic, error.message()))
+    }
+}
+
+impl Source for TopicSource {
+    fn describe(&mut self) -> Result<Topic> {
+        let metadata = self.consumer()?.metadata(Some(&self.topic), REQUEST_TIMEOUT);
+        let topic = metadata.and_then(|mut metadata| {
+            let topic = metadata.topics.pop().ok_or(Error::code(Code::UNKNOWN_TOPIC_OR_PART))?;
+            topic.error.map_or(Ok(()), Err)?;
+            Ok(Topic { id: topic.id.to_string(), partitions: topic.partitions.len() as i32 })
+        });
+        topic.map_err(|e| self.read_error(&e))
+    }
+
+    fn bounds(&mut self, partition: i32) -> Result<Range<i64>> {
+        let partition = TopicPartition::new(self.topic.as_str(), partition);
+        let watermarks = self.consumer()?.query_watermarks(&partition, REQUEST_TIMEOUT);
+        watermarks.map(|(low, high)| low..high).map_err(|e| self.read_error(&e))
+    }
+
+    fn seek(&mut self, offsets: &BTreeMap<i32, i64>) -> Result<()> {
+        let consumer = self.consumer()?;
+        let at = |(p, offset): (&i32, &i64)| TopicPartitionOffset::new(&*self.topic, *p, *offset);
+        consumer.unassign()?;
+        consumer.assign(&offsets.iter().map(at).collect::<Vec<_>>())
+    }
+
+    fn poll(&mut self, timeout_ms: i64) -> Result<Vec<Input>> {
+        let timeout = Duration::from_millis(timeout_ms as u64);
+        let mut inputs = Vec::new();
+        for event in self.consumer()?.poll(POLL_RECORDS_MAX, timeout)? {
+            inputs.push(match event {
+                Event::Records(set) if !set.is_empty() => Input::Rows(self.decoder.decode(
+                    set.partition,
+                    set.offsets(),
+                    set.timestamps(),
+                    &set.keys().collect::<Vec<_>>(),
+                    &set.values().collect::<Vec<_>>(),
+                )?),
+                Event::PartitionEof { partition, offset, .. } => {
+                    Input::Position { partition, offset }
+                }
+                Event::Error(error) => match (error.code, error.location()) {
+                    (Code::AUTO_OFFSET_RESET, Some(at)) => {
+                        Input::OutOfRange { partition: at.partition, diverged_at: None }
+                    }
+                    // Without a known offset, the log has none of the records that were read.
+                    (Code::LOG_TRUNCATION, Some(at)) => Input::OutOfRange {
+                        partition: at.partition,
+                        diverged_at: Some(at.offset.max(0)),
+                    },
+                    // The consumer reconnects. `describe` fails if no broker is left.
+                    (_, None) if !error.fatal => continue,
+                    _ => return Err(self.read_error(&error)),
+                },
+                _ => continue,
+            });
+        }
+        Ok(inputs)
+    }
+
+    fn disconnect(&mut self) {
+        self.consumer = None;
+    }
+}

@@ -1,0 +1,178 @@
+//! Validation of connections and options, and the targets' guards. `tests/interop/test_sinks.py`
+//! has the tests against real servers.
+
+use crate::io::Io;
+use crate::options::Options;
+use crate::target::{Checkpoint, Target};
+use crate::{Connections, Sink};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
+use std::net::TcpListener;
+use std::time::Duration;
+use tokio::sync::watch;
+use wellhead_base::env::Rng;
+use wellhead_base::{Code, Result};
+use wellhead_expr::{Field, Type};
+use wellhead_formats::format::{Format, SourceSchema};
+use wellhead_net::http::{HttpClient, HttpEndpoint};
+
+// Validation does no I/O, so nothing opens these.
+const FOLDER: &str = "url=file:///lake";
+const DATABASE: &str = "url=postgresql://ann@db.invalid/shop";
+
+fn pairs<T: FromIterator<(String, String)>>(text: &str) -> T {
+    text.split(' ').filter_map(|p| p.split_once('=')).map(|(k, v)| (k.into(), v.into())).collect()
+}
+
+fn connections(keys: &str) -> Result<Connections> {
+    Connections::parse(&[("c".to_owned(), pairs(keys))].into())
+}
+
+fn source() -> SourceSchema {
+    SourceSchema {
+        topic: "orders".into(),
+        is_stream: true,
+        key: vec![Field::new("id", Type::Int)],
+        key_format: Format::Text,
+        fields: vec![Field::new("city", Type::String)],
+        format: Format::Json,
+        time: None,
+    }
+}
+
+/// The sink's destination, or its error.
+fn validate(keys: &str, options: &str) -> String {
+    let options: Vec<_> = pairs(&format!("connection=c {options}"));
+    let sink = connections(keys).and_then(|c| Sink::new(&c, &options, &source()));
+    sink.map_or_else(|e| e.message().to_owned(), |sink| sink.destination())
+}
+
+fn target(keys: &str) -> (Box<dyn Target>, watch::Sender<()>) {
+    let connection = connections(keys).unwrap().get("c").unwrap().clone();
+    let destination = connection.destination(&mut Options::new([]).unwrap(), &source()).unwrap();
+    let (running, receiver) = watch::channel(());
+    let io = Io::new(receiver).unwrap();
+    (destination.target(io, Rng::seeded(1), destination.default_policy()), running)
+}
+
+fn listen() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    (listener, url)
+}
+
+fn s3(endpoint: &str) -> String {
+    format!("url=s3://bucket/prefix endpoint={endpoint} access.key.id=ann secret.access.key=SECRET")
+}
+
+/// Answers the sink's probe with this status and headers, and returns the request's head.
+fn answer_probe(listener: &TcpListener, response: &str) -> String {
+    let (mut stream, mut head) = (BufReader::new(listener.accept().unwrap().0), String::new());
+    while stream.read_line(&mut head).unwrap() > 2 {}
+    stream.read_exact(&mut [0; "probe".len()]).unwrap();
+    let rest = "ETag: 1\r\nContent-Length: 0\r\nConnection: close";
+    write!(stream.get_mut(), "HTTP/1.1 {response}\r\n{rest}\r\n\r\n").unwrap();
+    head
+}
+
+#[test]
+fn a_statement_cannot_leave_its_connection() {
+    assert_eq!(validate(FOLDER, ""), "connection c, path orders");
+    assert_eq!(validate(FOLDER, "path=a/day=1/"), "connection c, path a/day=1");
+    for path in ["", "/", "/a", "..", "a/../..", "a//b", "a\\b", "a%2f", "s3://b", "a/_wellhead"] {
+        assert!(validate(FOLDER, &format!("path={path}")).contains("not a valid path"), "{path}");
+    }
+    assert_eq!(validate(DATABASE, "table=t"), "connection c, table t (from topic orders)");
+    for table in ["", "other.t", "t\";", "wellhead_sink_offsets", &"t".repeat(64)] {
+        let error = validate(DATABASE, &format!("table={table}"));
+        assert!(error.contains("not a valid table"), "{table}");
+    }
+}
+
+#[test]
+fn invalid_settings_are_named_without_their_secrets() {
+    let bucket = "url=s3://bucket endpoint=https://s3.invalid";
+    for (keys, options, expected) in [
+        (bucket, "", "wellhead.connection.c: the option access.key.id is required"),
+        (&format!("{bucket} access.key.id=a secret.access.key="), "", "secret.access.key is req"),
+        ("url=s3://bucket access.key.id=a secret.access.key=SECRET", "", "endpoint is required"),
+        (&s3("https://a:SECRET@s3.invalid"), "", "the endpoint must be"),
+        ("url=s3://a:SECRET@bucket", "", "the url must be s3://BUCKET"),
+        ("url=postgresql://a:SECRET@db.invalid?SECRET=1", "", "the url must be postgresql://"),
+        ("url=postgresql:///shop", "", "the url must be postgresql://"),
+        ("url=mysql://a:SECRET@db.invalid", "", "must start with file://"),
+        ("url=file://lake", "", "absolute path"),
+        ("url=file:///lake password=SECRET", "", "unknown option password"),
+        (FOLDER, "url=file:///other", "unknown option url"),
+        (FOLDER, "connection=d", "connection is set twice"),
+        (FOLDER, "commit_interval=0s", "commit_interval must be a duration"),
+        (FOLDER, "commit_bytes=-1", "commit_bytes must be from 1"),
+        (DATABASE, "schema=other", "unknown option schema"),
+        (DATABASE, "key=id,town", "'town' is unknown"),
+    ] {
+        let error = validate(keys, options);
+        assert!(error.contains(expected) && !error.contains("SECRET"), "{keys}: {error}");
+    }
+}
+
+#[test]
+fn a_folder_commits_by_compare_and_set_and_notices_lost_offsets() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().join("lake");
+    let keys = format!("url=file://{}", root.display());
+    let (mut first, mut second) = (target(&keys), target(&keys));
+    assert!(first.0.load().unwrap_err().message().contains("create or mount"));
+    std::fs::create_dir(&root).unwrap();
+    assert_eq!((first.0.load(), second.0.load()), (Ok(None), Ok(None)));
+
+    let checkpoint = |writer| Checkpoint { version: 1, writer, ..Checkpoint::default() };
+    first.0.commit(&mut checkpoint(1)).unwrap();
+    assert_eq!(second.0.commit(&mut checkpoint(2)).unwrap_err().code, Code::CONFLICT);
+    assert_eq!(second.0.load(), Ok(Some(checkpoint(1))));
+
+    std::fs::write(root.join("orders/_wellhead/000000000001.json"), "{").unwrap();
+    assert!(first.0.load().unwrap_err().message().contains("corrupt"));
+    std::fs::write(root.join("orders/wellhead-1.parquet"), "").unwrap();
+    std::fs::remove_dir_all(root.join("orders/_wellhead")).unwrap();
+    assert!(first.0.load().unwrap_err().message().contains("but not its offsets"));
+}
+
+#[test]
+fn a_store_that_ignores_conditional_writes_is_refused() {
+    let (listener, url) = listen();
+    let store = std::thread::spawn(move || [(); 2].map(|()| answer_probe(&listener, "200 OK")));
+    assert_eq!(target(&s3(&url)).0.load().unwrap_err().code, Code::UNSUPPORTED_FEATURE);
+    for head in store.join().unwrap() {
+        assert!(head.starts_with("PUT /bucket/prefix/orders/_wellhead/probe "), "{head}");
+        assert!(head.contains("if-none-match: *") && head.contains("Credential=ann/"), "{head}");
+    }
+}
+
+#[test]
+fn the_s3_client_contacts_only_its_endpoint() {
+    let ((listener, url), (other, other_url)) = (listen(), listen());
+    let redirect = format!("303 See Other\r\nLocation: {other_url}/");
+    let store = std::thread::spawn(move || answer_probe(&listener, &redirect));
+    assert!(target(&s3(&url)).0.load().unwrap_err().message().contains("303"));
+    store.join().unwrap();
+
+    let client = HttpClient::new(HttpEndpoint::parse(&url).unwrap(), None, Duration::from_secs(5));
+    let mut request = object_store::client::HttpRequest::new(Vec::new().into()).map(|_| &[][..]);
+    *request.uri_mut() = other_url.parse().unwrap();
+    assert!(client.execute(request).unwrap_err().message().contains("not the configured endpoint"));
+
+    other.set_nonblocking(true).unwrap();
+    assert_eq!(other.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
+}
+
+#[test]
+fn stopping_interrupts_a_stalled_request() {
+    let postgres = |url: &str| url.replace("http://", "url=postgresql://a@") + "?sslmode=disable";
+    for keys in [s3, postgres] {
+        let (listener, url) = listen();
+        let (mut target, running) = target(&keys(&url));
+        let server = std::thread::spawn(move || listener.accept().inspect(|_| drop(running)));
+        assert_eq!(target.load().unwrap_err().code, Code::DESTROY);
+        drop(target);
+        server.join().unwrap().unwrap();
+    }
+}
