@@ -5,32 +5,67 @@ use crate::target::Connection;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Code, Error, Result};
+
+const PREFIX: &str = "wellhead.connection.";
 
 /// The node properties `wellhead.connection.NAME.KEY`, validated.
 #[derive(Clone, Default)]
-pub struct Connections(BTreeMap<String, Arc<dyn Connection>>);
+pub struct Connections(BTreeMap<String, Entry>);
+
+/// The owner of a sink.
+#[derive(Clone, Copy, Debug)]
+pub struct User<'a> {
+    /// Such as `User:ann`.
+    pub principal: &'a str,
+    /// Also true if the cluster enforces no ACLs.
+    pub is_super_user: bool,
+}
+
+#[derive(Clone)]
+struct Entry {
+    connection: Arc<dyn Connection>,
+    /// Who may use it, besides the super users.
+    principals: Vec<String>,
+}
 
 impl Connections {
-    /// Takes the values by connection name and key. Does no I/O, and its errors quote no value.
-    pub fn parse(properties: &BTreeMap<String, BTreeMap<String, String>>) -> Result<Connections> {
-        let mut connections = BTreeMap::new();
-        for (name, keys) in properties {
-            let connection = parse_connection(keys).map_err(|e| {
-                Error::new(e.code, format!("wellhead.connection.{name}: {}", e.message()))
+    /// The names' prefix is optional. Does no I/O, and its errors quote no value.
+    pub fn parse(properties: &[(String, String)]) -> Result<Connections> {
+        let mut by_name: BTreeMap<&str, BTreeMap<String, String>> = BTreeMap::new();
+        for (property, value) in properties {
+            let unprefixed = property.strip_prefix(PREFIX).unwrap_or(property);
+            let (name, key) = unprefixed.split_once('.').ok_or_else(|| {
+                Error::invalid_arg(format!("{property} lacks a key: write {property}.url"))
             })?;
-            connections.insert(name.clone(), connection);
+            by_name.entry(name).or_default().insert(key.to_owned(), value.clone());
+        }
+        let mut connections = BTreeMap::new();
+        for (name, keys) in by_name {
+            let entry = parse_entry(&keys)
+                .map_err(|e| Error::new(e.code, format!("{PREFIX}{name}: {}", e.message())))?;
+            connections.insert(name.to_owned(), entry);
         }
         Ok(Connections(connections))
     }
 
-    pub(crate) fn get(&self, name: &str) -> Result<&Arc<dyn Connection>> {
-        self.0.get(name).ok_or_else(|| {
+    pub(crate) fn get(&self, name: &str, user: User<'_>) -> Result<&Arc<dyn Connection>> {
+        let entry = self.0.get(name).ok_or_else(|| {
             Error::invalid_arg(format!(
-                "there is no connection {name}: the operator must set \
-                 wellhead.connection.{name}.url on every node"
+                "there is no connection {name}: the operator must set {PREFIX}{name}.url on every \
+                 node"
             ))
-        })
+        })?;
+        let matches = |listed: &String| ["*", "User:*", user.principal].contains(&listed.as_str());
+        if user.is_super_user || entry.principals.iter().any(matches) {
+            return Ok(&entry.connection);
+        }
+        let message = format!(
+            "{} may not use connection {name}: the operator must add it to \
+             {PREFIX}{name}.principals",
+            user.principal
+        );
+        Err(Error::new(Code::CLUSTER_AUTHORIZATION_FAILED, message))
     }
 }
 
@@ -40,10 +75,14 @@ impl fmt::Debug for Connections {
     }
 }
 
-fn parse_connection(keys: &BTreeMap<String, String>) -> Result<Arc<dyn Connection>> {
+fn parse_entry(keys: &BTreeMap<String, String>) -> Result<Entry> {
     let mut options = Options::new(keys)?;
     let url = options.require("url")?;
-    options.get("users"); // enforced by the broker
+    let listed = options.get("principals").unwrap_or_default().split(';').map(str::trim);
+    let principals: Vec<String> = listed.filter(|p| !p.is_empty()).map(str::to_owned).collect();
+    if principals.iter().any(|p| p != "*" && !p.contains(':')) {
+        return Err(Error::invalid_arg("principals must be * or a list such as User:ann;User:bob"));
+    }
     let connection: Arc<dyn Connection> = match url.split_once("://").unwrap_or_default() {
         #[cfg(feature = "parquet")]
         ("file", path) => Arc::new(crate::parquet::Store::folder(path)?),
@@ -56,7 +95,7 @@ fn parse_connection(keys: &BTreeMap<String, String>) -> Result<Arc<dyn Connectio
         (scheme, _) => return Err(unsupported(scheme)),
     };
     options.finish()?;
-    Ok(connection)
+    Ok(Entry { connection, principals })
 }
 
 fn unsupported(scheme: &str) -> Error {

@@ -29,7 +29,7 @@ mod task;
 #[cfg(any(feature = "s3", feature = "postgres"))]
 mod trust;
 
-pub use connections::Connections;
+pub use connections::{Connections, User};
 pub use runner::RunningSink;
 pub use sink::Sink;
 pub use task::{State, Status};

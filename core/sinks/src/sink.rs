@@ -1,6 +1,6 @@
 //! The definition of a sink: the options of `CREATE SINK`, validated against its connection.
 
-use crate::connections::Connections;
+use crate::connections::{Connections, User};
 use crate::options::Options;
 use crate::runner::RunningSink;
 use crate::source::TopicSource;
@@ -24,9 +24,10 @@ pub struct Sink {
 }
 
 impl Sink {
-    /// Validates the options without I/O. The caller authorizes the use of the connection.
+    /// Checks that the owner may use the connection, and validates the options. Does no I/O.
     pub fn new(
         connections: &Connections,
+        owner: User<'_>,
         options: &[(String, String)],
         source: &SourceSchema,
     ) -> Result<Sink> {
@@ -35,7 +36,7 @@ impl Sink {
         }
         let mut options = Options::new(options.iter().map(|(name, value)| (name, value)))?;
         let connection = options.require("connection")?.to_owned();
-        let destination = connections.get(&connection)?.destination(&mut options, source)?;
+        let destination = connections.get(&connection, owner)?.destination(&mut options, source)?;
         let default = destination.default_policy();
         let policy = Policy {
             commit_interval_ms: options

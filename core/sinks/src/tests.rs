@@ -4,7 +4,7 @@
 use crate::io::Io;
 use crate::options::Options;
 use crate::target::{Checkpoint, Target};
-use crate::{Connections, Sink};
+use crate::{Connections, Sink, User};
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpListener;
 use std::time::Duration;
@@ -15,16 +15,17 @@ use wellhead_expr::{Field, Type};
 use wellhead_formats::format::{Format, SourceSchema};
 use wellhead_net::http::{HttpClient, HttpEndpoint};
 
+const ADMIN: User<'_> = User { principal: "User:admin", is_super_user: true };
 // Validation does no I/O, so nothing opens these.
 const FOLDER: &str = "url=file:///lake";
 const DATABASE: &str = "url=postgresql://ann@db.invalid/shop";
 
-fn pairs<T: FromIterator<(String, String)>>(text: &str) -> T {
+fn pairs(text: &str) -> Vec<(String, String)> {
     text.split(' ').filter_map(|p| p.split_once('=')).map(|(k, v)| (k.into(), v.into())).collect()
 }
 
 fn connections(keys: &str) -> Result<Connections> {
-    Connections::parse(&[("c".to_owned(), pairs(keys))].into())
+    Connections::parse(&pairs(&format!(" {keys}").replace(' ', " wellhead.connection.c.")))
 }
 
 fn source() -> SourceSchema {
@@ -41,13 +42,13 @@ fn source() -> SourceSchema {
 
 /// The sink's destination, or its error.
 fn validate(keys: &str, options: &str) -> String {
-    let options: Vec<_> = pairs(&format!("connection=c {options}"));
-    let sink = connections(keys).and_then(|c| Sink::new(&c, &options, &source()));
+    let options = pairs(&format!("connection=c {options}"));
+    let sink = connections(keys).and_then(|c| Sink::new(&c, ADMIN, &options, &source()));
     sink.map_or_else(|e| e.message().to_owned(), |sink| sink.destination())
 }
 
 fn target(keys: &str) -> (Box<dyn Target>, watch::Sender<()>) {
-    let connection = connections(keys).unwrap().get("c").unwrap().clone();
+    let connection = connections(keys).unwrap().get("c", ADMIN).unwrap().clone();
     let destination = connection.destination(&mut Options::new([]).unwrap(), &source()).unwrap();
     let (running, receiver) = watch::channel(());
     let io = Io::new(receiver).unwrap();
@@ -85,6 +86,18 @@ fn a_statement_cannot_leave_its_connection() {
     for table in ["", "other.t", "t\";", "wellhead_sink_offsets", &"t".repeat(64)] {
         let error = validate(DATABASE, &format!("table={table}"));
         assert!(error.contains("not a valid table"), "{table}");
+    }
+}
+
+#[test]
+fn only_listed_principals_and_super_users_may_use_a_connection() {
+    let ann = User { principal: "User:ann", is_super_user: false };
+    for (listed, allowed) in
+        [("", false), ("User:anna", false), ("User:b;User:ann", true), ("*", true)]
+    {
+        let connections = connections(&format!("{FOLDER} principals={listed}")).unwrap();
+        let sink = Sink::new(&connections, ann, &pairs("connection=c"), &source());
+        assert_eq!(sink.is_ok(), allowed, "{listed}");
     }
 }
 
