@@ -4,6 +4,7 @@
 //! source node when a query first reads it, and an identical existing source is reused.
 
 mod insert;
+mod saved;
 
 use super::lower::{self, Relation};
 use super::names;

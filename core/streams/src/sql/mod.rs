@@ -34,6 +34,8 @@ mod writers_tests;
 pub use crate::expr::text::Sql as Dialect;
 pub use catalog::{Catalog, Entry, QueryResult};
 pub use one_off::{OneOffQuery, WINDOWS, aggregates, like_pattern, type_of};
+#[doc(hidden)]
+pub use parse::stored;
 pub use parse::{is_complete, parse, parse_one, parse_script, parse_with_positions};
 pub(crate) use session::run;
 pub use session::{Session, run_json};

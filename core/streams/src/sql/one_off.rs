@@ -139,7 +139,7 @@ pub(super) fn parse_query(
 }
 
 /// Converts a line and column to a byte offset.
-fn offset(text: &str, at: Location) -> usize {
+pub(super) fn offset(text: &str, at: Location) -> usize {
     let line = text
         .split_inclusive('\n')
         .take(at.line.saturating_sub(1) as usize)

@@ -180,7 +180,7 @@ impl TokenCursor<'_> {
         type_of(&self.parsed(t)?).map_err(|e| self.source.error(at, e.message()))
     }
 
-    fn options(&mut self) -> Result<Options> {
+    pub fn options(&mut self) -> Result<Options> {
         let mut found = Options::new();
         if !self.accept("WITH") {
             return Ok(found);

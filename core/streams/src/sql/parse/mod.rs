@@ -7,6 +7,7 @@ mod create;
 mod cursor;
 mod query;
 mod scope;
+pub mod stored;
 mod streaming;
 #[cfg(test)]
 mod tests;
