@@ -14,6 +14,9 @@ mod encoding;
 mod event_time;
 mod file_set;
 mod findings;
+#[cfg(feature = "follow")]
+#[doc(hidden)]
+pub mod follow;
 mod json;
 mod lines;
 mod number;

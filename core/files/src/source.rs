@@ -34,6 +34,21 @@ impl Compression {
         ];
         MAGIC.iter().find(|(m, _)| magic.starts_with(m)).map(|(_, p)| *p)
     }
+    /// Decompresses a stream. A zip archive is not one.
+    pub(crate) fn decoder(
+        self,
+        raw: impl Read + Send + 'static,
+    ) -> io::Result<Box<dyn Read + Send>> {
+        Ok(match self {
+            Compression::Gzip => {
+                Box::new(Gzip { member: Some(GzDecoder::new(BufReader::new(raw))) })
+            }
+            Compression::Zstd => Box::new(zstd::stream::read::Decoder::new(raw)?),
+            Compression::Bzip2 => Box::new(bzip2::read::MultiBzDecoder::new(raw)),
+            Compression::Xz => Box::new(lzma_rust2::XzReader::new(raw, true)),
+            Compression::Zip => return Err(io::ErrorKind::Unsupported.into()),
+        })
+    }
     pub fn name(self) -> &'static str {
         match self {
             Compression::Gzip => "gzip",
@@ -110,14 +125,6 @@ impl Source {
         let (mut inner, mut archive_details) = (name.clone(), String::new());
         let from: Box<dyn Read + Send> = match compression {
             None => Box::new(raw),
-            Some(Compression::Gzip) => {
-                Box::new(Gzip { member: Some(GzDecoder::new(BufReader::new(raw))) })
-            }
-            Some(Compression::Zstd) => {
-                Box::new(zstd::stream::read::Decoder::new(raw).map_err(cannot)?)
-            }
-            Some(Compression::Bzip2) => Box::new(bzip2::read::MultiBzDecoder::new(raw)),
-            Some(Compression::Xz) => Box::new(lzma_rust2::XzReader::new(raw, true)),
             Some(Compression::Zip) => {
                 let mut file = match &path {
                     Some(p) => File::open(p).map_err(cannot)?,
@@ -137,6 +144,7 @@ impl Source {
                     from
                 }
             }
+            Some(stream) => stream.decoder(raw).map_err(cannot)?,
         };
         let mut rest = Rest { from, failed: None };
         let mut head = Vec::new();

@@ -43,8 +43,25 @@ pub struct Load {
     /// Compress the records: gzip, snappy, lz4, zstd
     #[arg(short = 'z', value_name = "CODEC")]
     pub codec: Option<String>,
+    #[cfg(feature = "follow")]
+    #[command(flatten)]
+    pub follow: Follow,
     #[command(flatten)]
     pub file: File,
+}
+
+#[cfg(feature = "follow")]
+#[derive(clap::Args, Debug, Default)]
+pub struct Follow {
+    /// Keep loading the lines that are appended to log files, through rotation; quote a glob to
+    /// include new files
+    #[arg(long = "follow", short = 'f')]
+    #[arg(conflicts_with_all = ["key", "time", "format", "registry", "dry_run", "strict", "File"])]
+    pub enabled: bool,
+    /// With --follow: the key of the records, under which the file positions are also stored
+    /// [default: the host name]
+    #[arg(long, value_name = "NAME", requires = "enabled")]
+    pub name: Option<String>,
 }
 
 /// Overrides of the format detection, named as in `wellhead_files::NAMES`.

@@ -39,6 +39,18 @@ pub struct Job {
 }
 
 impl Job {
+    fn new_topic(&self) -> NewTopic {
+        // Rows of a file are kept whatever their time is.
+        let configs = vec![("retention.ms".to_owned(), "-1".to_owned())];
+        NewTopic {
+            name: self.topic.clone(),
+            partitions: self.partitions.unwrap_or(-1),
+            replication: self.replicas.unwrap_or(-1),
+            configs,
+            ..NewTopic::default()
+        }
+    }
+
     /// Identifies how rows become records, for the checkpoint. A registry may have several
     /// addresses.
     fn fingerprint(&self) -> String {
@@ -196,9 +208,13 @@ impl Outcome {
 }
 
 /// Creates the topic if needed. Returns its id, its partition count and whether it was created.
-fn topic(admin: &Admin, job: &Job) -> Result<(String, usize, bool)> {
+pub(super) fn ensure_topic(
+    admin: &Admin,
+    new: &NewTopic,
+    timeout: Duration,
+) -> Result<(String, usize, bool)> {
     let look = || -> Result<Option<(String, usize)>> {
-        let all = admin.describe_topics(&[job.topic.as_str()], job.timeout)?;
+        let all = admin.describe_topics(&[new.name.as_str()], timeout)?;
         let Some(t) = all.into_iter().next() else { return Ok(None) };
         match t.error {
             Some(e) if matches!(e.code, Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC) => {
@@ -211,17 +227,8 @@ fn topic(admin: &Admin, job: &Job) -> Result<(String, usize, bool)> {
     if let Some((id, partitions)) = look()? {
         return Ok((id, partitions, false));
     }
-    // Rows of a file are kept whatever their time is.
-    let configs = vec![("retention.ms".to_owned(), "-1".to_owned())];
-    let new = NewTopic {
-        name: job.topic.clone(),
-        partitions: job.partitions.unwrap_or(-1),
-        replication: job.replicas.unwrap_or(-1),
-        configs,
-        ..NewTopic::default()
-    };
     let made = admin
-        .create_topics(&[new], job.timeout, false)?
+        .create_topics(std::slice::from_ref(new), timeout, false)?
         .into_iter()
         .next()
         .map_or(Ok(()), |(_, made)| made);
@@ -230,7 +237,7 @@ fn topic(admin: &Admin, job: &Job) -> Result<(String, usize, bool)> {
         _ => {}
     }
     // Metadata may take a moment to reach other brokers.
-    let until = Instant::now() + job.timeout;
+    let until = Instant::now() + timeout;
     loop {
         match look()? {
             Some((id, partitions)) => return Ok((id, partitions, true)),
@@ -280,7 +287,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         outcome.format.get_or_insert_with(|| encoder.format.clone());
         // Made only now: a file that cannot be read leaves no topic behind.
         if about.is_none() {
-            about = Some(topic(&admin, job)?);
+            about = Some(ensure_topic(&admin, &job.new_topic(), job.timeout)?);
         }
         let (id, partitions, made) = about.as_ref().expect("it was asked for just now");
         outcome.topic_created = *made;

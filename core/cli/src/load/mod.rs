@@ -1,9 +1,13 @@
 //! `wellhead load` and its output. `job`, which Python uses too, does the work; `records` encodes
-//! rows, and `checkpoint` makes a load resumable.
+//! rows, and `checkpoint` makes a load resumable. `follow` tails log files from their `positions`.
 
 mod args;
 mod checkpoint;
+#[cfg(feature = "follow")]
+mod follow;
 mod job;
+#[cfg(feature = "follow")]
+mod positions;
 mod records;
 
 pub use args::{File, Load};
@@ -131,7 +135,19 @@ fn failure(e: wellhead::Error) -> Failure {
     Failure::new(text)
 }
 
+fn target_topic(args: &Load) -> Result<String> {
+    let first = args.files.iter().find(|f| f.as_os_str() != "-");
+    args.topic.clone().or_else(|| first.and_then(|f| topic_of(f))).ok_or_else(|| {
+        Failure::new("The topic name cannot be derived from the input")
+            .hint("Set it with --topic NAME.")
+    })
+}
+
 pub fn run(global: &Global, args: &Load) -> CommandResult {
+    #[cfg(feature = "follow")]
+    if args.follow.enabled {
+        return follow::run(&Cluster::new(global), args, &target_topic(args)?);
+    }
     let mut options = args.file.options()?;
     options.base.strict = args.strict;
     options.time.clone_from(&args.time);
@@ -139,12 +155,7 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
     if args.dry_run {
         return dry_run(global, &options, inputs);
     }
-    let first = args.files.iter().find(|f| f.as_os_str() != "-");
-    let topic = args.topic.clone().or_else(|| first.and_then(|f| topic_of(f)));
-    let Some(topic) = topic else {
-        return Err(Failure::new("The topic name cannot be derived from the input")
-            .hint("Set it with --topic NAME."));
-    };
+    let topic = target_topic(args)?;
     let cluster = Cluster::new(global);
     cluster.check_reachable()?;
     let mut producer = vec![("message.timeout.ms".to_owned(), "30000".to_owned())];

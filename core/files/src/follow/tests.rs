@@ -1,0 +1,267 @@
+//! Rotation of real files, with a follower that is restarted from its committed state.
+
+use super::Follower;
+use super::follower::IDLE_POLLS_MAX;
+use super::position::LINE_BYTES_MAX;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::PathBuf;
+use wellhead_base::env::Rng;
+
+struct Logs {
+    dir: tempfile::TempDir,
+    pattern: &'static str,
+    /// None while it is stopped.
+    follower: Option<Follower>,
+    state: BTreeMap<String, String>,
+    warnings: Vec<String>,
+}
+
+impl Logs {
+    fn new(pattern: &'static str) -> Logs {
+        let (follower, state, warnings) = Default::default();
+        Logs { dir: tempfile::tempdir().unwrap(), pattern, follower, state, warnings }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn append(&self, name: &str, text: &str) -> File {
+        let mut file = File::options().create(true).append(true).open(self.path(name)).unwrap();
+        file.write_all(text.as_bytes()).unwrap();
+        file
+    }
+
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        fs::write(self.path(name), content).unwrap();
+    }
+
+    fn rename(&self, from: &str, to: &str) {
+        fs::rename(self.path(from), self.path(to)).unwrap();
+    }
+
+    fn gzipped(&self, name: &str) -> Vec<u8> {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(&fs::read(self.path(name)).unwrap()).unwrap();
+        encoder.finish().unwrap()
+    }
+
+    fn compress(&self, from: &str, to: &str) {
+        self.write(to, self.gzipped(from));
+        fs::remove_file(self.path(from)).unwrap();
+    }
+
+    /// Commits everything that is new, and returns the lines, each followed by a space.
+    fn poll(&mut self) -> String {
+        let paths = [self.path(self.pattern)];
+        let follower = self.follower.get_or_insert_with(|| {
+            let mut follower = Follower::new(&paths).unwrap();
+            follower.restore(&self.state).unwrap();
+            follower
+        });
+        let mut lines = String::new();
+        loop {
+            let batch = follower.poll();
+            lines.extend(batch.lines().flat_map(|(_, line)| [str::from_utf8(line).unwrap(), " "]));
+            self.warnings.extend(batch.warnings);
+            for (key, value) in batch.state {
+                self.state.remove(&key);
+                self.state.extend(value.map(|value| (key, value)));
+            }
+            if !batch.has_more {
+                return lines;
+            }
+        }
+    }
+
+    fn restart(&mut self) -> String {
+        self.follower = None;
+        self.poll()
+    }
+
+    #[track_caller]
+    fn assert_warned(&mut self, text: &str) {
+        let warnings = std::mem::take(&mut self.warnings);
+        assert!(matches!(&warnings[..], [only] if only.contains(text)), "{warnings:?}");
+    }
+}
+
+#[test]
+fn only_whole_lines_are_read_and_long_ones_are_reported() {
+    let mut logs = Logs::new("app.log");
+    assert_eq!(logs.poll() + &logs.poll(), "");
+    logs.assert_warned("matches no file yet");
+    logs.append("app.log", "a\r\n\nb");
+    assert_eq!(logs.poll(), "a  ");
+    logs.append("app.log", &format!("c\n{}", "x".repeat(LINE_BYTES_MAX + 9)));
+    assert_eq!(logs.restart(), "bc ");
+    logs.assert_warned("skipped the line at byte 7");
+    logs.append("app.log", "x\nd\ne");
+    logs.rename("app.log", "app.log.old");
+    assert_eq!(logs.restart(), "d ");
+    logs.assert_warned("no line feed");
+}
+
+#[test]
+fn old_archives_and_other_logs_are_left_alone() {
+    let mut logs = Logs::new("web.log");
+    logs.append("web.log.1", "old\n");
+    logs.append("web.log", "a\n");
+    assert_eq!(logs.poll(), "a ");
+    logs.compress("web.log.1", "web.log.2.gz");
+    logs.append("web-1.log", "other\n");
+    assert_eq!(logs.restart(), "");
+    logs.pattern = "*.log";
+    assert_eq!(logs.restart(), "other ");
+}
+
+/// Vector #2701 and #25079: small files were skipped, and files with one header were confused.
+#[test]
+fn new_files_with_equal_content_are_each_read() {
+    let mut logs = Logs::new("**/*.log");
+    fs::create_dir(logs.path("sub")).unwrap();
+    for name in ["a.log", "b.log", "job-20260101.log", "job-20260102.log", "sub/a.log"] {
+        logs.append(name, "ok\n");
+        assert_eq!(logs.poll(), "ok ", "{name}");
+    }
+    std::os::unix::fs::symlink("a.log", logs.path("current.log")).unwrap();
+    assert_eq!(logs.restart(), "");
+}
+
+/// Vector #18342: new content in a known inode was read from the old offset.
+#[test]
+fn a_rewritten_file_is_read_from_its_start() {
+    let (mut logs, banner) = (Logs::new("app.log"), "#".repeat(2000));
+    logs.write("app.log", format!("{banner}\na\n"));
+    logs.poll();
+    logs.write("app.log", format!("{banner}\nb\nc\n"));
+    assert_eq!(logs.restart(), format!("{banner} b c "));
+    logs.assert_warned("after its byte 2003 are not loaded");
+}
+
+/// Filebeat #45300: two rotations with copytruncate and gzip, while it was stopped, lost lines.
+#[test]
+fn generations_that_were_rotated_while_stopped_are_read_in_order() {
+    let mut logs = Logs::new("app.log");
+    logs.append("app.log", "a\n");
+    assert_eq!(logs.poll(), "a ");
+    let backlog = format!("{}\n", "b".repeat(999)).repeat(1000);
+    logs.append("app.log", &backlog);
+    logs.write("app.log.2.gz", logs.gzipped("app.log"));
+    logs.write("app.log.1", "c\n");
+    logs.write("app.log", "d\n");
+    assert!(logs.restart() == backlog.replace('\n', " ") + "c d ");
+    assert_eq!((logs.restart(), logs.warnings), (String::new(), vec![]));
+}
+
+#[test]
+fn copytruncate_with_a_late_line_and_a_writer_that_keeps_its_offset() {
+    let mut logs = Logs::new("app.log");
+    let mut writer = File::create(logs.path("app.log")).unwrap();
+    writer.write_all(b"a\nlate\n").unwrap();
+    assert_eq!(logs.poll(), "a late ");
+    logs.write("app.log.1", "a\n");
+    logs.write("app.log", "");
+    writer.write_all(b"b\n").unwrap();
+    assert_eq!(logs.poll(), "b ");
+}
+
+#[test]
+fn a_deleted_file_is_drained_and_then_forgotten() {
+    let mut logs = Logs::new("app.log");
+    let mut writer = logs.append("app.log", "a\n");
+    logs.poll();
+    fs::remove_file(logs.path("app.log")).unwrap();
+    writer.write_all(b"b\n").unwrap();
+    logs.append("app.log", "c\n");
+    assert_eq!((0..=IDLE_POLLS_MAX + 1).map(|_| logs.poll()).collect::<String>(), "b c ");
+    assert_eq!((logs.state.len(), logs.warnings), (2, vec![]), "one pattern and one position");
+}
+
+#[test]
+fn a_restored_directory_is_not_read_again() {
+    let mut logs = Logs::new("volume/app.log");
+    fs::create_dir(logs.path("volume")).unwrap();
+    logs.append("volume/app.log", "a\n");
+    logs.poll();
+    logs.rename("volume", "away");
+    assert_eq!(logs.restart(), "");
+    fs::create_dir(logs.path("volume")).unwrap();
+    logs.append("volume/app.log", "a\nb\n");
+    assert_eq!(logs.poll(), "b ");
+}
+
+#[test]
+fn a_corrupt_archive_is_reported_and_blocks_nothing() {
+    let mut logs = Logs::new("app.log");
+    logs.append("app.log", "a\n");
+    logs.poll();
+    logs.write("app.log.1.gz", "not gzip at all");
+    logs.append("app.log", "b\n");
+    assert_eq!(logs.poll() + &logs.poll(), "b ");
+    logs.assert_warned("cannot be decompressed");
+}
+
+/// Between any two steps of a rotation, the follower may poll, stop, or fail to commit.
+#[test]
+fn random_rotations_deliver_each_line_once() {
+    let seeds = std::env::var("WELLHEAD_FOLLOW_SEEDS").map_or(36, |n| n.parse().unwrap());
+    for seed in 0..seeds {
+        let mut logs = Logs::new(["app.log", "app*", "*.log"][seed as usize % 3]);
+        let (mut rng, mut choices) = (Rng::seeded(seed), Rng::seeded(!seed));
+        let (mut written, mut read) = (Vec::new(), String::new());
+        let mut interleave = |logs: &mut Logs| match (choices.below(8), &mut logs.follower) {
+            (0 | 1, _) => read += &logs.poll(),
+            (2, follower) => *follower = None,
+            (3, Some(follower)) => {
+                follower.poll();
+                follower.restore(&logs.state).unwrap();
+            }
+            _ => {}
+        };
+        let mut write = |logs: &Logs, name: &str, lines: u64| {
+            for _ in 0..lines {
+                let line = format!("{:04}{}", written.len(), "x".repeat(seed as usize % 4 * 200));
+                logs.append(name, &format!("{line}\n"));
+                written.push(line);
+            }
+        };
+        logs.append("app.log", "");
+        logs.poll();
+        for generation in 0..8 {
+            for _ in 0..2 {
+                write(&logs, "app.log", rng.below(3));
+                interleave(&mut logs);
+            }
+            let archive = match rng.below(2) {
+                0 => format!("app.log.{generation}"),
+                _ => format!("app-2026-01-0{generation}.log"),
+            };
+            if rng.below(2) == 0 {
+                logs.rename("app.log", &archive);
+                interleave(&mut logs);
+                write(&logs, &archive, rng.below(2));
+            } else {
+                let content = fs::read_to_string(logs.path("app.log")).unwrap();
+                for half in <[&str; 2]>::from(content.split_at(content.len() / 2)) {
+                    logs.append(&archive, half);
+                    interleave(&mut logs);
+                }
+            }
+            logs.write("app.log", "");
+            interleave(&mut logs);
+            if rng.below(2) == 0 {
+                logs.write(&format!("{archive}.gz"), &logs.gzipped(&archive)[..15]);
+                interleave(&mut logs);
+                logs.compress(&archive, &format!("{archive}.gz"));
+            }
+        }
+        read += &(logs.poll() + &logs.restart());
+        let mut read: Vec<&str> = read.split_whitespace().collect();
+        read.sort_unstable();
+        assert!(read == written, "seed {seed}: {} lines of {}", read.len(), written.len());
+        assert_eq!(logs.warnings, [""; 0], "seed {seed}");
+    }
+}
