@@ -3,7 +3,8 @@
 //!
 //! The clients are always included. The features `broker`, `streams` and `tls` are on by default;
 //! `default-features = false` compiles about a third as much. `files` reads CSV, JSON, Parquet and
-//! other formats, and `sql` runs one-off SELECT queries.
+//! other formats, and `sql` runs one-off SELECT queries. With `pipelines`, the broker stores and
+//! runs continuous queries.
 //!
 //! Calls block by default. Async applications use [`AsyncProducer`], [`AsyncConsumer`],
 //! [`AsyncAdmin`] and `streams::run::AsyncApp`, and wrap other blocking calls, such as opening a
@@ -19,12 +20,17 @@ pub const VERSION_AND_COMMIT: &str =
     concat!(env!("CARGO_PKG_VERSION"), " (", env!("WELLHEAD_BUILD_COMMIT"), ")");
 
 pub use wellhead_base::{Code, Error, ErrorLocation, Properties, Result, TopicId};
+#[cfg(all(feature = "broker", not(feature = "pipelines")))]
+pub use wellhead_broker::Broker;
 /// Replica placement, for the command. It is not a stable interface.
 #[cfg(feature = "broker")]
 #[doc(hidden)]
 pub use wellhead_broker::placement;
 #[cfg(feature = "broker")]
-pub use wellhead_broker::{Broker, raise_open_files_limit, repair};
+pub use wellhead_broker::{raise_open_files_limit, repair};
+/// A running broker, which also runs [stored queries](pipelines). Dropping it closes it.
+#[cfg(feature = "pipelines")]
+pub type Broker = wellhead_broker::ExtendedBroker<pipelines::QueryServer>;
 pub use wellhead_client::Token;
 /// An async client API, for any runtime.
 pub use wellhead_client::aio::{
@@ -43,6 +49,9 @@ pub use wellhead_client::{admin, stats};
 #[cfg(feature = "files")]
 pub use wellhead_files as files;
 pub use wellhead_net::{pid_check, runtime, spawn_blocking};
+/// Continuous queries and sinks that the cluster stores and runs.
+#[cfg(feature = "pipelines")]
+pub use wellhead_pipelines as pipelines;
 /// One-off SELECT queries over topics, tables and files.
 #[cfg(feature = "sql")]
 pub mod query {

@@ -1,0 +1,299 @@
+//! The stored streams, tables, queries and sinks, and their records in the catalog topic.
+//!
+//! The topic holds objects, not statements, so loading it executes nothing and an unreadable record
+//! affects only its own object. `object/ID` is an [`Object`] as JSON, and `node/ID` its placement.
+
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use wellhead_base::props::nearest;
+use wellhead_base::{Error, Result};
+use wellhead_broker::extension::Identity;
+use wellhead_streams::sql::{self, names};
+
+/// The prefix of the stored queries' groups, transactional ids and internal topics.
+pub const PREFIX: &str = "wellhead-query-";
+/// Every node holds the whole catalog, and receives it again after each change.
+pub const CATALOG_BYTES_MAX: usize = 4 << 20;
+/// Stands for the schema registry's URL, which differs between nodes and may hold a password.
+/// The domain `invalid` never resolves (RFC 6761).
+const REGISTRY_PLACEHOLDER: &str = "http://registry.invalid";
+
+/// A random number, so that an object never inherits the state of an earlier one of its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ObjectId(pub u64);
+
+impl ObjectId {
+    /// The query's `application.id`, `group.instance.id` and `transactional.id`.
+    pub fn application(self) -> String {
+        format!("{PREFIX}{self}")
+    }
+    pub fn parse(text: &str) -> Option<ObjectId> {
+        u64::from_str_radix(text, 16).ok().map(ObjectId)
+    }
+}
+
+impl std::fmt::Display for ObjectId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+/// A declaration has a relation, an INSERT or a sink has a job, and CREATE ... AS has both.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Object {
+    pub id: ObjectId,
+    /// The id of the request that last changed the object. A retry finds its own change by it.
+    pub revision: u64,
+    pub name: String,
+    pub owner: Identity,
+    pub statement: String,
+    /// The names of the other relations that the statement uses.
+    pub uses: BTreeSet<String>,
+    pub relation: Option<Relation>,
+    pub job: Option<Job>,
+    pub desired: DesiredState,
+}
+
+/// A stream, table or view.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Relation {
+    /// None for a view.
+    pub topic: Option<String>,
+    pub is_stream: bool,
+    /// What `sql::Catalog::export` returns, as JSON text.
+    pub definition: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Job {
+    pub work: Work,
+
+    pub reads: BTreeSet<String>,
+    pub writes: BTreeSet<String>,
+    pub memory_bytes: u64,
+}
+
+/// Plans and sources are JSON text, which only the node that runs them has to understand.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Work {
+    Query { plan: String },
+    Sink { source: String, options: Vec<(String, String)>, destination: String },
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DesiredState {
+    Running,
+    Paused,
+    /// Paused by the cluster, because it may have crashed a node.
+    Parked,
+    /// The object stays until a node has cleaned up. The id protects a newer topic of that name.
+    Dropped {
+        delete_topic_id: Option<String>,
+    },
+    /// Never stored: stands in for a record that this node cannot decode.
+    Unreadable(String),
+}
+
+impl Object {
+    pub fn topic(&self) -> Option<&str> {
+        self.relation.as_ref()?.topic.as_deref()
+    }
+    pub fn is_dropped(&self) -> bool {
+        matches!(self.desired, DesiredState::Dropped { .. })
+    }
+    pub fn is_unreadable(&self) -> bool {
+        matches!(self.desired, DesiredState::Unreadable(_))
+    }
+    pub fn is_sink(&self) -> bool {
+        matches!(self.job, Some(Job { work: Work::Sink { .. }, .. }))
+    }
+    /// A paused query needs a node too, which fences its last instance.
+    pub fn needs_node(&self) -> bool {
+        self.job.is_some() || self.is_dropped()
+    }
+    /// The memory that it takes from its node's budget.
+    pub fn reserved_bytes(&self) -> u64 {
+        let running = self.job.as_ref().filter(|_| self.desired == DesiredState::Running);
+        running.map_or(0, |job| job.memory_bytes)
+    }
+    /// Its type as a word of SQL.
+    pub fn kind(&self) -> &'static str {
+        match &self.relation {
+            Some(relation) if relation.topic.is_none() => "view",
+            Some(relation) if relation.is_stream => "stream",
+            Some(_) => "table",
+            None if self.is_sink() => "sink",
+            None => "query",
+        }
+    }
+    fn decode(id: ObjectId, value: &str) -> Object {
+        serde_json::from_str(value).unwrap_or_else(|e| Object {
+            id,
+            revision: 0,
+            name: format!("unreadable_{id}"),
+            owner: Identity::node(),
+            statement: String::new(),
+            uses: BTreeSet::new(),
+            relation: None,
+            job: None,
+            desired: DesiredState::Unreadable(e.to_string()),
+        })
+    }
+}
+
+/// A key and its value; None is a tombstone.
+pub type Record = (String, Option<String>);
+
+pub fn object_record(id: ObjectId, object: Option<&Object>) -> Record {
+    (format!("object/{id}"), object.map(to_json))
+}
+
+pub fn placement_record(id: ObjectId, node: Option<i32>) -> Record {
+    (format!("node/{id}"), node.map(|node| node.to_string()))
+}
+
+/// The latest record of each key.
+#[derive(Clone, Debug, Default)]
+pub struct Catalog {
+    records: BTreeMap<String, Arc<str>>,
+    objects: BTreeMap<ObjectId, Arc<Object>>,
+    placements: BTreeMap<ObjectId, i32>,
+}
+
+impl Catalog {
+    pub fn from_records(records: &[Record]) -> Catalog {
+        let mut catalog = Catalog::default();
+        catalog.apply(records);
+        catalog
+    }
+
+    pub fn apply(&mut self, records: &[Record]) {
+        fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
+            match value {
+                Some(value) => map.insert(key, value),
+                None => map.remove(&key),
+            };
+        }
+        for (key, value) in records {
+            let value = value.as_deref();
+            set(&mut self.records, key.clone(), value.map(Arc::from));
+            match key.split_once('/').map(|(kind, id)| (kind, ObjectId::parse(id))) {
+                Some(("object", Some(id))) => {
+                    set(&mut self.objects, id, value.map(|v| Arc::new(Object::decode(id, v))));
+                }
+                Some(("node", Some(id))) => {
+                    set(&mut self.placements, id, value.and_then(|v| v.parse().ok()));
+                }
+                // A later release may add other keys.
+                _ => {}
+            }
+        }
+    }
+
+    pub fn records(&self) -> Vec<Record> {
+        self.records.iter().map(|(key, value)| (key.clone(), Some(value.to_string()))).collect()
+    }
+    pub fn bytes(&self) -> usize {
+        self.records.values().map(|value| value.len()).sum()
+    }
+    pub fn get(&self, id: ObjectId) -> Option<&Arc<Object>> {
+        self.objects.get(&id)
+    }
+    pub fn node_of(&self, id: ObjectId) -> Option<i32> {
+        self.placements.get(&id).copied()
+    }
+    /// Includes the objects that are being dropped.
+    pub fn all(&self) -> impl Iterator<Item = &Arc<Object>> {
+        self.objects.values()
+    }
+    pub fn live(&self) -> impl Iterator<Item = &Arc<Object>> {
+        self.all().filter(|object| !object.is_dropped())
+    }
+    pub fn jobs(&self) -> impl Iterator<Item = (&Arc<Object>, &Job)> {
+        self.live().filter_map(|object| Some((object, object.job.as_ref()?)))
+    }
+    pub fn assigned_to(&self, node: i32) -> impl Iterator<Item = &Arc<Object>> {
+        self.all().filter(move |o| o.needs_node() && self.node_of(o.id) == Some(node))
+    }
+
+    /// Names are unique, ignoring case.
+    pub fn named(&self, name: &str) -> Option<&Arc<Object>> {
+        self.live().nth(names::find(name, self.live().map(|object| object.name.as_str()))?)
+    }
+
+    /// The error suggests the nearest visible name.
+    pub fn find(&self, name: &str, is_visible: impl Fn(&Object) -> bool) -> Result<&Arc<Object>> {
+        self.named(name).ok_or_else(|| {
+            let names = self.live().filter(|o| is_visible(o)).map(|o| o.name.as_str());
+            let hint = nearest(names, name).map(|near| format!("; did you mean {near}?"));
+            Error::invalid_arg(format!(
+                "the cluster has no stream, table, query or sink {name}{}",
+                hint.unwrap_or_default()
+            ))
+        })
+    }
+
+    /// The jobs that feed these topics, directly or through others. Each follows its inputs.
+    pub fn upstream(&self, topics: &BTreeSet<String>) -> Vec<(&Arc<Object>, &Job)> {
+        let mut unvisited: Vec<_> = self.jobs().collect();
+        let (mut path, mut ordered) = (Vec::<(&Arc<Object>, &Job)>::new(), Vec::new());
+        loop {
+            let reads = path.last().map_or(topics, |(_, job)| &job.reads);
+            match unvisited.iter().position(|(_, job)| !job.writes.is_disjoint(reads)) {
+                Some(at) => path.push(unvisited.swap_remove(at)),
+                None if path.is_empty() => return ordered,
+                None => ordered.extend(path.pop()),
+            }
+        }
+    }
+}
+
+pub fn to_json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("the catalog and the protocol are plain data")
+}
+
+/// Quotes inside JSON strings are escaped, so this text can only match a field.
+fn registry_field(url: &str) -> String {
+    format!("\"registry\":{}", to_json(&url))
+}
+
+pub fn uses_registry(stored: &str) -> bool {
+    stored.contains(&registry_field(REGISTRY_PLACEHOLDER))
+}
+
+/// Serializes a plan or definition without the registry's URL.
+pub fn to_stored(value: &impl Serialize, registry: Option<&str>) -> String {
+    let url = registry.unwrap_or(REGISTRY_PLACEHOLDER);
+    to_json(value).replace(&registry_field(url), &registry_field(REGISTRY_PLACEHOLDER))
+}
+
+pub fn from_stored<T: serde::de::DeserializeOwned>(
+    stored: &str,
+    registry: Option<&str>,
+) -> Result<T> {
+    let url = registry.unwrap_or(REGISTRY_PLACEHOLDER);
+    let json = stored.replace(&registry_field(REGISTRY_PLACEHOLDER), &registry_field(url));
+    serde_json::from_str(&json).map_err(|e| {
+        Error::invalid_arg(format!(
+            "the definition is nested too deeply, or a newer release stored it: {e}"
+        ))
+    })
+}
+
+/// The SQL catalog of these definitions. One that cannot be read is left out, with a warning.
+pub fn sql_catalog<'a>(
+    definitions: impl Iterator<Item = &'a str>,
+    registry: Option<&str>,
+) -> sql::Catalog {
+    let mut catalog = sql::Catalog::new();
+    catalog.registry = registry.map(str::to_owned);
+    for definition in definitions {
+        if let Err(e) = from_stored(definition, registry).and_then(|value| catalog.import(value)) {
+            tracing::warn!("skipping a stored stream or table: {}", e.message());
+        }
+    }
+    catalog
+}

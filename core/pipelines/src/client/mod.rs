@@ -1,0 +1,282 @@
+//! The client of the cluster's SQL catalog.
+
+mod pull;
+mod result;
+
+pub use result::StatementResult;
+
+use crate::catalog::{ObjectId, sql_catalog};
+use crate::protocol::{
+    self, ClientRequest, Definitions, Execute, Executed, InsertedRecord, Lookup, QueryState,
+    Status, needs_local_engine, random_id,
+};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+use wellhead_base::lock::Mutex;
+use wellhead_base::{Code, Error, Result};
+use wellhead_client::Admin;
+use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
+use wellhead_streams::sql::{self, Statement};
+use wellhead_streams::{Expr, Scalar, registry};
+
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
+const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(250);
+/// A longer timeout could overflow the clock.
+const TIMEOUT_MAX: Duration = Duration::from_secs(1_000_000);
+const REGISTRY_URL: &str = "schema.registry.url";
+
+/// Executes SQL in the cluster, which stores the streams, tables and sinks and runs their queries.
+///
+/// Calls block, and retry during a failover. Threads may share a client, but its requests are
+/// answered in order. After `TIMED_OUT`, a statement may or may not have taken effect.
+pub struct Client {
+    admin: Admin,
+    registry_properties: Vec<(String, String)>,
+    /// The tables that were looked up since this client's last other call. The first lookup of any
+    /// other table is fresh, so a client reads its own writes.
+    synced_tables: Mutex<BTreeSet<String>>,
+}
+
+#[derive(Clone, Copy)]
+struct Deadline(Instant);
+
+impl Deadline {
+    fn after(timeout: Duration) -> Deadline {
+        Deadline(Instant::now() + timeout.min(TIMEOUT_MAX))
+    }
+    fn remaining(self) -> Duration {
+        self.0.saturating_duration_since(Instant::now())
+    }
+}
+
+impl Client {
+    /// Takes client properties, and those of a schema registry for INSERT ... VALUES.
+    pub fn new(properties: &[(String, String)]) -> Result<Client> {
+        let admin =
+            Admin::new(properties.iter().filter(|p| !registry::is_property(&p.0)).cloned())?;
+        Ok(Client { registry_properties: properties.to_vec(), ..Client::from_admin(admin) })
+    }
+
+    /// Shares an admin client's connections and credentials. Keep the result: a new client's first
+    /// pull query on each table takes longer.
+    pub fn from_admin(admin: Admin) -> Client {
+        Client { admin, registry_properties: Vec::new(), synced_tables: Mutex::default() }
+    }
+
+    /// Parses a script, then executes its statements until one fails. Each has the whole timeout.
+    pub fn execute(&self, script: &str, timeout: Duration) -> Result<Vec<StatementResult>> {
+        parse_script(script)?.iter().map(|s| self.execute_statement(s, timeout)).collect()
+    }
+
+    /// A statement that changes a query returns when its node has acted on it, or has failed to.
+    /// One that needs a local engine, such as a SELECT that is no pull query, fails with
+    /// `NOT_IMPLEMENTED`: run it on [`Client::catalog`].
+    pub fn execute_statement(
+        &self,
+        statement: &ScriptStatement,
+        timeout: Duration,
+    ) -> Result<StatementResult> {
+        let deadline = Deadline::after(timeout);
+        let result = match statement.standard() {
+            Some(Statement::Ask(_)) => match pull::parse(&statement.text) {
+                Some(lookup) => self.lookup(lookup, deadline),
+                None => Err(needs_local_engine(
+                    "a pull query selects columns of one table by comparing its key with literals",
+                )),
+            },
+            Some(Statement::Values { into, columns, rows }) => {
+                self.writing(|| self.insert(into, columns.as_deref(), rows, deadline))
+            }
+            _ => self.writing(|| self.submit(statement, deadline)),
+        };
+        result.map_err(|e| statement.position.annotate(&e))
+    }
+
+    /// A pull query for the committed rows whose key begins with these values, sorted by key.
+    /// Timestamps are milliseconds or text, bytes are base64, and decimals are numbers or text.
+    pub fn get(
+        &self,
+        table: &str,
+        key: &[serde_json::Value],
+        timeout: Duration,
+    ) -> Result<StatementResult> {
+        let lookup = Lookup { table: table.to_owned(), key: key.to_vec(), ..Lookup::default() };
+        self.lookup(lookup, Deadline::after(timeout))
+    }
+
+    /// The stored streams and tables that the caller may describe, for local queries. `registry`
+    /// defaults to `schema.registry.url`, and then to the cluster's registry.
+    pub fn catalog(&self, registry: Option<&str>, timeout: Duration) -> Result<sql::Catalog> {
+        let found: Definitions = self.call(ClientRequest::Definitions, Deadline::after(timeout))?;
+        let configured = self.registry_properties.iter().rfind(|(name, _)| name == REGISTRY_URL);
+        let default = configured.map(|(_, url)| url.as_str()).or(found.registry.as_deref());
+        if let (None, Some(url)) = (registry, default) {
+            registry::configure(url, &self.registry_properties)?;
+        }
+        Ok(sql_catalog(found.relations.iter().map(String::as_str), registry.or(default)))
+    }
+
+    /// Waits until the caller's queries have committed the results of their current input. It skips
+    /// sinks and paused queries, and returns the error of a query that has failed.
+    pub fn catch_up(&self, timeout: Duration) -> Result<()> {
+        self.catch_up_queries(None, Deadline::after(timeout))
+    }
+
+    /// Like [`Client::catch_up`], but only for the queries that feed these topics.
+    pub fn catch_up_topics(&self, topics: &BTreeSet<String>, timeout: Duration) -> Result<()> {
+        self.catch_up_queries(Some(topics.clone()), Deadline::after(timeout))
+    }
+
+    fn catch_up_queries(&self, topics: Option<BTreeSet<String>>, deadline: Deadline) -> Result<()> {
+        self.writing(|| {
+            let queries: Vec<ObjectId> = self.call(ClientRequest::Upstream(topics), deadline)?;
+            let mut outcome = Ok(());
+            for id in queries {
+                outcome = outcome.and(self.call(ClientRequest::CatchUp(id), deadline));
+            }
+            outcome
+        })
+    }
+
+    /// Runs a call whose effects later lookups must see.
+    fn writing<T>(&self, call: impl FnOnce() -> T) -> T {
+        let result = call();
+        self.synced_tables.lock().clear();
+        result
+    }
+
+    fn lookup(&self, mut lookup: Lookup, deadline: Deadline) -> Result<StatementResult> {
+        // A fresh lookup holds the lock. Otherwise it could mark the table as synced after another
+        // thread's write, which it has not seen.
+        let unsynced = Some(self.synced_tables.lock()).filter(|t| !t.contains(&lookup.table));
+        lookup.fresh = unsynced.is_some();
+        let table = lookup.table.clone();
+        let found = self.call(ClientRequest::Lookup(lookup), deadline)?;
+        if let Some(mut tables) = unsynced {
+            tables.insert(table);
+        }
+        StatementResult::from_lookup(found)
+    }
+
+    fn insert(
+        &self,
+        into: &str,
+        columns: Option<&[String]>,
+        rows: &[Vec<Expr>],
+        deadline: Deadline,
+    ) -> Result<StatementResult> {
+        let catalog = self.catalog(None, deadline.remaining())?;
+        let (entry, _, schema) = catalog.find(into)?;
+        let records = sql::encode_rows(entry, schema, columns, rows)?.into_iter().map(|record| {
+            InsertedRecord {
+                key: record.key.map(|bytes| BASE64_STANDARD.encode(bytes)),
+                value: record.value.map(|bytes| BASE64_STANDARD.encode(bytes)),
+                timestamp_ms: record.timestamp,
+            }
+        });
+        let topic = entry.sink.as_ref().map_or(into, |sink| &sink.topic).to_owned();
+        let body = protocol::encode(&ClientRequest::Produce { topic, records: records.collect() });
+        self.admin.extension_request(&body, deadline.remaining())?;
+        let plural = if rows.len() == 1 { "" } else { "s" };
+        let message = format!("{} row{plural} into {}", rows.len(), entry.name);
+        Ok(StatementResult { message, rows: None })
+    }
+
+    fn submit(&self, statement: &ScriptStatement, deadline: Deadline) -> Result<StatementResult> {
+        let padding = |with: &str, position: u64| with.repeat(position.saturating_sub(1) as usize);
+        let (at, request_id) = (statement.position, random_id()?);
+        let request = Execute {
+            text: padding("\n", at.line) + &padding(" ", at.column) + &statement.text,
+            files: read_files(&statement.command)?,
+            request_id,
+            is_retry: false,
+        };
+        let mut executed: Executed = self.call(ClientRequest::Execute(request), deadline)?;
+        let pending = executed.pending.and_then(|id| self.await_node(id, request_id, deadline));
+        if let Some(Status { state, error, .. }) = pending {
+            let why = error.as_deref().unwrap_or("see SHOW QUERIES");
+            executed.message = format!("{} (state {}: {why})", executed.message, state.name());
+        }
+        StatementResult::from_statement(executed)
+    }
+
+    /// Waits for a committed change to take effect. Returns the query's status if it has not.
+    fn await_node(&self, id: ObjectId, revision: u64, deadline: Deadline) -> Option<Status> {
+        let mut status = Status::default();
+        while let Ok(found) = self.call::<Option<_>>(ClientRequest::Status(id, revision), deadline)
+        {
+            status = found?;
+            if matches!(status.state, QueryState::Running | QueryState::Paused) {
+                return None;
+            } else if status.error.is_some() || deadline.remaining() <= RETRY_BACKOFF {
+                break;
+            }
+            std::thread::sleep(RETRY_BACKOFF);
+        }
+        Some(status)
+    }
+
+    fn call<T: DeserializeOwned>(
+        &self,
+        mut request: ClientRequest,
+        deadline: Deadline,
+    ) -> Result<T> {
+        let (mut backoff, mut cause) = (RETRY_BACKOFF, None);
+        loop {
+            let body = protocol::encode(&request);
+            let error = match self.admin.extension_request(&body, deadline.remaining()) {
+                Ok(response) => return protocol::decode(&response),
+                Err(e) => e,
+            };
+            let may_have_committed = match error.code {
+                Code::COORDINATOR_LOAD_IN_PROGRESS
+                | Code::COORDINATOR_NOT_AVAILABLE
+                | Code::NOT_COORDINATOR
+                | Code::BROKER_NOT_AVAILABLE => false,
+                Code::NETWORK_EXCEPTION
+                | Code::REQUEST_TIMED_OUT
+                | Code::TRANSPORT
+                | Code::TIMED_OUT => true,
+                _ => return Err(error),
+            };
+            if let ClientRequest::Execute(execute) = &mut request {
+                execute.is_retry |= may_have_committed;
+            }
+            // The deadline cuts the last attempt short, so the previous error says more.
+            let error = cause.take().filter(|_| error.code == Code::TIMED_OUT).unwrap_or(error);
+            if deadline.remaining() <= backoff {
+                return Err(Error::new(Code::TIMED_OUT, format!("timed out: {}", error.message())));
+            }
+            std::thread::sleep(backoff);
+            (backoff, cause) = ((backoff * 2).min(RETRY_BACKOFF_MAX), Some(error));
+        }
+    }
+}
+
+/// Reads the files that a statement's options name, because the server opens none.
+fn read_files(command: &Command) -> Result<BTreeMap<String, String>> {
+    let mut files = BTreeMap::new();
+    let statement = match command {
+        Command::DryRun(inner) => return read_files(inner),
+        Command::Standard(Statement::Replace(inner)) => inner,
+        Command::Standard(statement) => statement,
+        _ => return Ok(files),
+    };
+    let (Statement::Create { with, .. } | Statement::CreateAs { with, .. }) = statement else {
+        return Ok(files);
+    };
+    for (option, value) in with.iter().filter(|(option, _)| option.ends_with("_file")) {
+        let Scalar::String(path) = value else { continue };
+        let content = if option.ends_with("descriptors_file") {
+            std::fs::read(path).map(|bytes| BASE64_STANDARD.encode(bytes))
+        } else {
+            std::fs::read_to_string(path)
+        };
+        let unreadable =
+            |e| Error::new(Code::FS, format!("the option {option}: {path} cannot be read: {e}"));
+        files.insert(option.clone(), content.map_err(unreadable)?);
+    }
+    Ok(files)
+}

@@ -1,0 +1,45 @@
+//! Recognizes the SELECT statements that are pull queries.
+
+use crate::protocol::{Condition, Lookup};
+use serde_json::Value;
+use wellhead_streams::sql::stored::SimpleSelect;
+use wellhead_streams::{Expr, Scalar};
+
+/// Each comparison, and the same with its operands swapped.
+const COMPARISONS: [(&str, &str); 5] =
+    [("=", "="), ("<", ">"), ("<=", ">="), (">", "<"), (">=", "<=")];
+
+pub fn parse(statement: &str) -> Option<Lookup> {
+    let SimpleSelect { columns, table, filter, limit } = SimpleSelect::parse(statement)?;
+    let conditions = filter.as_ref().map_or(Some(Vec::new()), conditions)?;
+    Some(Lookup { table, columns, conditions, limit, ..Lookup::default() })
+}
+
+fn conditions(filter: &Expr) -> Option<Vec<Condition>> {
+    let Expr::Call { name, args } = filter else { return None };
+    match (name.as_str(), args.as_slice()) {
+        ("and", all) => Some(all.iter().map(conditions).collect::<Option<Vec<_>>>()?.concat()),
+        ("between", [column, low, high]) => {
+            Some(vec![condition(column, ">=", low)?, condition(column, "<=", high)?])
+        }
+        (name, [left, right]) => {
+            let (operator, swapped) = COMPARISONS.into_iter().find(|(op, _)| *op == name)?;
+            let found = condition(left, operator, right);
+            Some(vec![found.or_else(|| condition(right, swapped, left))?])
+        }
+        _ => None,
+    }
+}
+
+fn condition(column: &Expr, operator: &str, literal: &Expr) -> Option<Condition> {
+    let (Expr::Col(column), Expr::Lit(literal)) = (column, literal) else { return None };
+    let value = match literal {
+        Scalar::Bool(value) => Value::from(*value),
+        Scalar::Int(value) | Scalar::Timestamp(value) => Value::from(*value),
+        Scalar::Float(value) if value.is_finite() => Value::from(*value),
+        Scalar::Decimal(value) => Value::from(value.to_string()),
+        Scalar::String(value) => Value::from(value.as_str()),
+        _ => return None,
+    };
+    Some(Condition { column: column.clone(), operator: operator.to_owned(), value })
+}

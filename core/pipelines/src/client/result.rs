@@ -1,0 +1,64 @@
+//! The result of a statement, as columns or as JSON.
+
+use crate::catalog::to_json;
+use crate::protocol::{Executed, FoundRows};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use wellhead_base::{Code, Error, Result};
+use wellhead_streams::state::rows::{self, Layout, Rows};
+use wellhead_streams::{Chunk, Field, Format, Schema};
+
+/// What the cluster returns for a statement or a pull query.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct StatementResult {
+    /// A status line, or the text of EXPLAIN. With rows it is empty, or a warning about them.
+    pub message: String,
+    pub rows: Option<Chunk>,
+}
+
+impl StatementResult {
+    /// `{"message":"","columns":[{"name":"n","type":"int"}],"rows":[{"n":1}]}`. Rows are written as
+    /// by the format `json`.
+    pub fn to_json(&self) -> Result<String> {
+        let mut encoded = Rows::default();
+        let fields: &[Field] = self.rows.as_ref().map_or(&[], |chunk| chunk.schema.fields());
+        if let Some(chunk) = &self.rows {
+            let mut encoder = Format::Json.encoder(fields)?;
+            encoder.encode(&chunk.columns, &mut encoded.bytes, &mut encoded.ends)?;
+        }
+        let rows = encoded.iter().map(String::from_utf8_lossy).collect::<Vec<_>>().join(",");
+        let (message, columns) = (to_json(&self.message), to_json(&fields));
+        Ok(format!(r#"{{"message":{message},"columns":{columns},"rows":[{rows}]}}"#))
+    }
+
+    pub(super) fn from_statement(executed: Executed) -> Result<StatementResult> {
+        let Executed { message, columns: fields, rows, .. } = executed;
+        if fields.is_empty() {
+            return Ok(StatementResult { message, rows: None });
+        }
+        let rows: Vec<String> = rows.iter().map(to_json).collect();
+        let payloads: Vec<_> = rows.iter().map(|row| Some(row.as_bytes())).collect();
+        let decoded = Format::Json.decoder(&fields)?.decode(&payloads);
+        if decoded.stop.is_some() || !decoded.bad.is_empty() {
+            return Err(malformed());
+        }
+        let chunk = Chunk::new(Schema::new(fields, 0)?, decoded.columns, vec![0; rows.len()]);
+        Ok(StatementResult { message, rows: Some(chunk) })
+    }
+
+    pub(super) fn from_lookup(found: FoundRows) -> Result<StatementResult> {
+        let encoded = found.rows.iter().map(|row| BASE64_STANDARD.decode(row).ok());
+        let encoded: Vec<Vec<u8>> = encoded.collect::<Option<_>>().ok_or_else(malformed)?;
+        let types: Vec<_> = found.fields.iter().map(|field| field.ty.clone()).collect();
+        let all = rows::decode(&types, encoded.iter().map(|row| Some(&row[..])), Layout::Plain)?;
+        let select = |at: &usize| Some((found.fields.get(*at)?.clone(), all.get(*at)?.clone()));
+        let (fields, columns): (Vec<_>, Vec<_>) =
+            found.projection.iter().map(select).collect::<Option<_>>().ok_or_else(malformed)?;
+        let chunk = Chunk::new(Schema::new(fields, 0)?, columns, vec![0; encoded.len()]);
+        Ok(StatementResult { message: found.warning, rows: Some(chunk) })
+    }
+}
+
+fn malformed() -> Error {
+    Error::new(Code::BAD_MSG, "the rows in the server's response do not match their columns")
+}

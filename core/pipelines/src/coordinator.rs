@@ -1,0 +1,180 @@
+//! The state machine of the catalog's leader: compare-and-set of objects, and node heartbeats.
+//!
+//! A change becomes visible only after `append` has committed it. If that fails, its outcome is
+//! unknown: the driver discards the machine and loads the log again.
+
+use crate::catalog::{
+    CATALOG_BYTES_MAX, Catalog, DesiredState, Object, ObjectId, Record, object_record,
+    placement_record,
+};
+use crate::protocol::{QueryState, Report, Snapshot, Status, Version, try_again};
+use crate::scheduler::{Candidate, schedule};
+use std::collections::BTreeMap;
+use wellhead_base::{Code, Error, Result};
+
+/// A node loses its queries when the controller fences it, or after this long without a heartbeat.
+const SESSION_TIMEOUT_MS: i64 = 10_000;
+/// The quiet time before a running query is moved only to even out the load.
+const REBALANCE_INTERVAL_MS: i64 = 60_000;
+/// By this time a new leader has heard from every node that runs queries.
+const DISCOVERY_MS: i64 = 1_000;
+
+/// What a decision needs from its driver.
+pub struct Context<'a> {
+    pub now_ms: i64,
+    pub live_nodes: &'a [i32],
+    /// Appends one atomic batch, and returns when it is committed.
+    pub append: &'a mut dyn FnMut(&[Record]) -> Result<()>,
+}
+
+pub struct Coordinator {
+    catalog: Catalog,
+    version: Version,
+    members: BTreeMap<i32, Member>,
+    loaded_ms: i64,
+    changed_ms: i64,
+}
+
+struct Member {
+    report: Report,
+    joined_ms: i64,
+    heartbeat_ms: i64,
+}
+
+impl Coordinator {
+    pub fn new(records: &[Record], session: u64, now_ms: i64) -> Coordinator {
+        Coordinator {
+            catalog: Catalog::from_records(records),
+            version: Version { session, changes: 0 },
+            members: BTreeMap::new(),
+            loaded_ms: now_ms,
+            changed_ms: now_ms,
+        }
+    }
+
+    /// Stores an object that was validated against the version `base`.
+    pub fn commit(&mut self, cx: &mut Context<'_>, base: Version, object: &Object) -> Result<()> {
+        if base != self.version {
+            return Err(try_again("other statements keep changing the catalog"));
+        }
+        let record = object_record(object.id, Some(object));
+        let is_redefined =
+            self.catalog.get(object.id).is_none_or(|old| old.statement != object.statement);
+        let bytes = self.catalog.bytes() + record.1.as_ref().map_or(0, String::len);
+        if is_redefined && bytes > CATALOG_BYTES_MAX {
+            let why = format!(
+                "{} does not fit into the catalog's {CATALOG_BYTES_MAX} bytes: drop unused objects",
+                object.name
+            );
+            return Err(Error::new(Code::POLICY_VIOLATION, why));
+        }
+        self.write(cx, vec![record], Some(object.id))
+    }
+
+    pub fn heartbeat(&mut self, cx: &mut Context<'_>, node: i32, report: Report) -> Result<()> {
+        let joined_ms = self.members.get(&node).map_or(cx.now_ms, |member| member.joined_ms);
+        self.members.insert(node, Member { report, joined_ms, heartbeat_ms: cx.now_ms });
+        let mut records = Vec::new();
+        for object in self.catalog.assigned_to(node) {
+            let id = object.id;
+            match (self.reported(object).map(|status| status.state), &object.desired) {
+                (Some(QueryState::Dropped), DesiredState::Dropped { .. }) => {
+                    records.extend([object_record(id, None), placement_record(id, None)]);
+                }
+                (Some(QueryState::Parked), DesiredState::Running) => {
+                    let revision = object.revision.wrapping_add(1);
+                    let parked =
+                        Object { desired: DesiredState::Parked, revision, ..(**object).clone() };
+                    records.push(object_record(id, Some(&parked)));
+                }
+                _ => {}
+            }
+        }
+        self.write(cx, records, None)
+    }
+
+    pub fn snapshot(&self, now_ms: i64, known: Version, with_statuses: bool) -> Snapshot {
+        let queries = self.catalog.all().filter(|o| o.needs_node() || o.is_unreadable());
+        let queries = queries.filter(|_| with_statuses);
+        Snapshot {
+            version: self.version,
+            records: (known != self.version).then(|| self.catalog.records()),
+            statuses: queries.map(|object| (object.id, self.status(now_ms, object))).collect(),
+        }
+    }
+
+    /// Appends the records together with the placements that they cause.
+    fn write(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut records: Vec<Record>,
+        changed: Option<ObjectId>,
+    ) -> Result<()> {
+        let candidates = self.candidates(cx.now_ms, cx.live_nodes);
+        let mut next = std::borrow::Cow::Borrowed(&self.catalog);
+        if !records.is_empty() {
+            next.to_mut().apply(&records);
+        }
+        let rebalance = cx.now_ms - self.changed_ms >= REBALANCE_INTERVAL_MS;
+        let moves = schedule(&next, &candidates, changed, rebalance);
+        records.extend(moves.into_iter().map(|(id, node)| placement_record(id, node)));
+        if !records.is_empty() {
+            (cx.append)(&records)?;
+            self.catalog.apply(&records);
+            self.version.changes += 1;
+            self.changed_ms = cx.now_ms;
+        }
+        Ok(())
+    }
+
+    fn candidates(&mut self, now_ms: i64, live_nodes: &[i32]) -> BTreeMap<i32, Candidate> {
+        let is_recent = |ms: i64| now_ms - ms < SESSION_TIMEOUT_MS;
+        self.members.retain(|node, m| live_nodes.contains(node) && is_recent(m.heartbeat_ms));
+        let candidate = |node: &i32| {
+            let member = self.members.get(node);
+            let candidate = Candidate {
+                capacity_bytes: member.map(|m| m.report.capacity_bytes),
+                is_settled: member.is_some_and(|m| now_ms - m.joined_ms >= REBALANCE_INTERVAL_MS),
+            };
+            (member.is_some() || is_recent(self.loaded_ms)).then_some((*node, candidate))
+        };
+        live_nodes.iter().filter_map(candidate).collect()
+    }
+
+    /// Only the assigned node's report on the current revision counts.
+    fn reported(&self, object: &Object) -> Option<&Status> {
+        let member = self.members.get(&self.catalog.node_of(object.id)?)?;
+        member.report.statuses.get(&object.id).filter(|status| status.revision == object.revision)
+    }
+
+    fn status(&self, now_ms: i64, object: &Object) -> Status {
+        let mut status = self.reported(object).cloned().unwrap_or_default();
+        let (name, is_placed) = (&object.name, self.catalog.node_of(object.id).is_some());
+        match &object.desired {
+            DesiredState::Dropped { .. } => status.state = QueryState::Dropping,
+            DesiredState::Parked => {
+                status.state = QueryState::Parked;
+                status.error = Some(format!(
+                    "a node crashed repeatedly while it started the query: check the node's log \
+                     and memory, then RESUME {name}"
+                ));
+            }
+            DesiredState::Unreadable(why) => {
+                status.state = QueryState::Failed;
+                status.error = Some(format!(
+                    "its catalog record cannot be read ({why}): upgrade the nodes, or TERMINATE \
+                     {name}"
+                ));
+            }
+            DesiredState::Running if !is_placed && now_ms - self.loaded_ms >= DISCOVERY_MS => {
+                status.error = Some(format!(
+                    "no node with wellhead.queries.enable=true has {} bytes left of \
+                     wellhead.queries.node.memory.bytes",
+                    object.reserved_bytes()
+                ));
+            }
+            DesiredState::Running | DesiredState::Paused => {}
+        }
+        status
+    }
+}

@@ -1,0 +1,328 @@
+//! Compiles CREATE and INSERT ... SELECT into a catalog object. It opens no path, and no URL but
+//! that of the configured schema registry.
+
+use super::instance::load_plan;
+use super::session::Session;
+use crate::catalog::{DesiredState, Job, Object, ObjectId, Relation, Work, to_stored};
+use crate::protocol::{Execute, random_id};
+use std::collections::BTreeSet;
+use wellhead_base::{Code, Error, Result};
+use wellhead_streams::plan::{NodeOp, Plan, Sink, Source, SourceKind};
+use wellhead_streams::sql::stored::{Command, CreateSink};
+use wellhead_streams::sql::{self, Kind, Options, Statement};
+use wellhead_streams::{Format, Scalar};
+
+/// A query also costs threads and buffers, so tiny budgets must not multiply the queries of a node.
+const MEMORY_BYTES_MIN: u64 = 8 << 20;
+const NAME_BYTES_MAX: usize = 249;
+
+pub enum Compiled {
+    /// With the partition count for a declared topic that does not exist.
+    New { object: Object, partitions: Option<i32> },
+    /// The object of this name already does what the statement asks for.
+    Exists(String),
+}
+
+pub fn compile(session: &Session<'_>, request: &Execute, command: &Command) -> Result<Compiled> {
+    let compiler = Compiler { session, request, catalog: session.sql_catalog() };
+    match command {
+        Command::CreateSink(sink) => compiler.sink(sink),
+        Command::Standard(Statement::Replace(inner)) => compiler.relation((**inner).clone(), true),
+        Command::Standard(insert @ Statement::Insert { into, .. }) => compiler.insert(into, insert),
+        Command::Standard(other) => compiler.relation(other.clone(), false),
+        _ => Err(not_explainable()),
+    }
+}
+
+struct Compiler<'a> {
+    session: &'a Session<'a>,
+    request: &'a Execute,
+    catalog: sql::Catalog,
+}
+
+impl Compiler<'_> {
+    fn relation(mut self, mut statement: Statement, replace: bool) -> Result<Compiled> {
+        let has_query = matches!(statement, Statement::CreateAs { .. });
+        let (Statement::Create { name, if_not_exists, with, .. }
+        | Statement::CreateAs { name, if_not_exists, with, .. }) = &mut statement
+        else {
+            return Err(not_explainable());
+        };
+        let Some(mut object) = self.object(name, replace, *if_not_exists)? else {
+            return Ok(Compiled::Exists(name.clone()));
+        };
+        name.clone_from(&object.name);
+        self.inline_files(with)?;
+        let mut job_option = |name| if has_query { take(with, name) } else { None };
+        let (memory, dead_letters) = (job_option("memory"), job_option("dead_letter_topic"));
+
+        let old_source = self.source_of(&object.name);
+        self.catalog.forget(&object.name);
+        let mut plan = self.plan(&statement, &mut object)?;
+        if has_query {
+            dead_letters.map_or(Ok(()), |topic| add_dead_letters(&mut plan, &topic))?;
+            object.job = Some(self.query(&plan, memory)?);
+        }
+        let (entry, kind, _) = self.catalog.find(&object.name)?;
+        let definition = self.stored(&self.catalog.export(&object.name)?);
+        self.session.node.resolve::<serde_json::Value>(self.session.caller, &definition)?;
+        object.relation = Some(Relation {
+            topic: entry.source.as_ref().map(|source| source.topic.clone()),
+            is_stream: kind == Kind::Stream,
+            definition,
+        });
+        self.check_replacement(&object, old_source.as_ref().zip(entry.source.as_ref()))?;
+        Ok(Compiled::New { object, partitions: entry.sink.as_ref().and_then(|s| s.partitions) })
+    }
+
+    fn insert(mut self, into: &str, statement: &Statement) -> Result<Compiled> {
+        let (stored, into) = (&self.session.catalog, self.catalog.find(into)?.0.name.clone());
+        let mut names = (1..=stored.all().count() + 1).map(|n| format!("insert_{into}_{n}"));
+        let name = names.find(|name| stored.named(name).is_none()).expect("one of them is free");
+        let mut object = self.new_object(&name)?;
+        let plan = self.plan(statement, &mut object)?;
+        let job = self.query(&plan, None)?;
+        // Running a script again must not insert every row twice.
+        let is_same = |o: &Object, j: &Job| j.work == job.work || o.statement == object.statement;
+        if let Some((same, _)) = stored.jobs().find(|(o, j)| is_same(o, j)) {
+            return Ok(Compiled::Exists(same.name.clone()));
+        }
+        object.uses.insert(into);
+        object.job = Some(job);
+        Ok(Compiled::New { object, partitions: None })
+    }
+
+    fn sink(self, statement: &CreateSink) -> Result<Compiled> {
+        let CreateSink { name, replace, if_not_exists, from, mut with } = statement.clone();
+        let Some(mut object) = self.object(&name, replace, if_not_exists)? else {
+            return Ok(Compiled::Exists(name));
+        };
+        let from = self.catalog.find(&from)?.0;
+        let source = from.source.as_ref().ok_or_else(|| {
+            Error::invalid_arg(format!(
+                "a sink reads a topic, and {} has none: store its rows by CREATE ... AS SELECT",
+                from.name
+            ))
+        })?;
+        let memory_bytes = self.memory_bytes(take(&mut with, "memory"))?;
+        let options: Vec<_> = with.into_iter().map(|(name, value)| (name, text(value))).collect();
+        let (node, caller, stored) = (self.session.node, self.session.caller, self.stored(source));
+        let destination =
+            node.sink(caller, &options, &node.resolve(caller, &stored)?)?.destination();
+        object.uses.insert(from.name.clone());
+        object.job = Some(Job {
+            work: Work::Sink { source: stored, options, destination },
+            reads: BTreeSet::from([source.topic.clone()]),
+            writes: BTreeSet::new(),
+            memory_bytes,
+        });
+        self.check_replacement(&object, None)?;
+        Ok(Compiled::New { object, partitions: None })
+    }
+
+    /// An empty object for this name. None if IF NOT EXISTS applies. A replacement keeps the id,
+    /// and with it the query's offsets and state.
+    fn object(&self, name: &str, replace: bool, if_not_exists: bool) -> Result<Option<Object>> {
+        match self.session.catalog.named(name) {
+            None => self.new_object(name).map(Some),
+            Some(old) if replace => {
+                self.session.check_may_manage(old)?;
+                let is_paused = old.desired == DesiredState::Paused;
+                let desired = if is_paused { DesiredState::Paused } else { DesiredState::Running };
+                Ok(Some(Object { id: old.id, desired, ..self.new_object(&old.name)? }))
+            }
+            Some(_) if if_not_exists => Ok(None),
+            Some(old) => Err(Error::invalid_arg(format!(
+                "the {} {} already exists: use CREATE OR REPLACE or IF NOT EXISTS",
+                old.kind(),
+                old.name
+            ))),
+        }
+    }
+
+    fn new_object(&self, name: &str) -> Result<Object> {
+        if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
+            let why = format!("a name has 1 to {NAME_BYTES_MAX} bytes, and no control characters");
+            return Err(Error::invalid_arg(why));
+        }
+        Ok(Object {
+            id: ObjectId(random_id()?),
+            revision: self.request.request_id,
+            name: name.to_owned(),
+            owner: self.session.caller.clone(),
+            statement: self.request.text.trim().to_owned(),
+            uses: BTreeSet::new(),
+            relation: None,
+            job: None,
+            desired: DesiredState::Running,
+        })
+    }
+
+    /// Replaces each file option by the content that the client sent, and refuses URLs.
+    fn inline_files(&self, with: &mut Options) -> Result<()> {
+        let refused = |why: String| Err(Error::new(Code::POLICY_VIOLATION, why));
+        let given: BTreeSet<String> = with.iter().map(|(option, _)| option.clone()).collect();
+        for (option, value) in with {
+            if let Some(inline) = option.strip_suffix("_file") {
+                let Some(content) = self.request.files.get(option) else {
+                    return refused(format!("the server opens no file: use {inline} for {option}"));
+                };
+                if given.contains(inline) {
+                    return refused(format!("{inline} and {option} are mutually exclusive"));
+                }
+                (*option, *value) = (inline.to_owned(), Scalar::String(content.clone()));
+            }
+            if option == "registry" || option.ends_with("_file") {
+                return refused(format!(
+                    "the server opens no path or URL from a statement: omit the option {option}. \
+                     Its schema registry is its own, or wellhead.queries.schema.registry.url"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Executes the statement in the SQL catalog, and records what it uses.
+    fn plan(&mut self, statement: &Statement, object: &mut Object) -> Result<Plan> {
+        let mut plan = Plan::default();
+        self.catalog.execute(&mut plan, statement).map_err(|e| {
+            // That message recommends the option `registry`, which the server refuses.
+            let needs_registry = e.message().contains("registry = '");
+            let cause = self.session.node.registry_for(self.session.caller).err();
+            cause.filter(|_| needs_registry).unwrap_or(e)
+        })?;
+        object.uses =
+            self.catalog.entries().filter(|e| e.node.is_some()).map(|e| e.name.clone()).collect();
+        object.uses.remove(&object.name);
+        self.catalog.detach();
+        Ok(plan)
+    }
+
+    fn query(&self, plan: &Plan, memory: Option<String>) -> Result<Job> {
+        let stored = self.stored(plan);
+        load_plan(self.session.node, self.session.caller, &stored)?.check()?;
+        let (mut reads, mut writes) = (BTreeSet::new(), BTreeSet::new());
+        for node in &plan.nodes {
+            match &node.op {
+                NodeOp::Source(source) => drop(reads.insert(source.topic.clone())),
+                NodeOp::Sink(sink) => drop(writes.insert(sink.topic.clone())),
+                _ => {}
+            }
+        }
+        let memory_bytes = self.memory_bytes(memory)?;
+        Ok(Job { work: Work::Query { plan: stored }, reads, writes, memory_bytes })
+    }
+
+    fn memory_bytes(&self, option: Option<String>) -> Result<u64> {
+        let Some(text) = option else { return Ok(self.session.node.query_memory_bytes.max(1)) };
+        parse_size(&text).filter(|bytes| *bytes >= MEMORY_BYTES_MIN).ok_or_else(|| {
+            Error::invalid_arg(format!(
+                "the option memory is '{text}', but must be a size of at least '{} MiB'",
+                MEMORY_BYTES_MIN >> 20
+            ))
+        })
+    }
+
+    /// The records that a query has written stay, and other objects keep their compiled plans. So a
+    /// replacement must be readable in the old way, and the old records in the new way.
+    fn check_replacement(&self, new: &Object, sources: Option<(&Source, &Source)>) -> Result<()> {
+        let Some(old) = self.session.catalog.get(new.id) else { return Ok(()) };
+        let refused = |what: &str| {
+            Err(Error::invalid_arg(format!(
+                "CREATE OR REPLACE cannot {what}: drop {} and create it again",
+                new.name
+            )))
+        };
+        let dependent = self.session.dependent_of(old);
+        if old.kind() != new.kind() {
+            return refused(&format!("turn a {} into a {}", old.kind(), new.kind()));
+        } else if old.job.is_some() != new.job.is_some() {
+            return refused("add or remove a query");
+        }
+        let Some((was, is)) = sources.filter(|_| old.job.is_some() || dependent.is_some()) else {
+            return match dependent.filter(|_| old.relation != new.relation) {
+                Some(user) => refused(&format!("change what {} uses", user.name)),
+                None => Ok(()),
+            };
+        };
+        let format = |s: &Source| [&s.format, &s.key_format].map(std::mem::discriminant);
+        let is_positional = matches!(was.format, Format::Csv { .. } | Format::Avro { .. });
+        if was.topic != is.topic || was.key != is.key {
+            return refused("change the topic or the key");
+        } else if format(was) != format(is)
+            || is_positional && (was.format != is.format || was.fields != is.fields)
+        {
+            return refused("change the format, or the columns of a format without field names");
+        }
+        for column in &was.fields {
+            match (is.fields.iter().find(|new| new.name == column.name), dependent) {
+                (Some(new), _) if new.ty != column.ty => {
+                    return refused(&format!("change the type of the column {}", column.name));
+                }
+                (None, Some(user)) => {
+                    return refused(&format!(
+                        "remove {}, which {} may use",
+                        column.name, user.name
+                    ));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn source_of(&self, name: &str) -> Option<Source> {
+        self.catalog.find(name).ok()?.0.source.clone()
+    }
+
+    fn stored(&self, value: &impl serde::Serialize) -> String {
+        to_stored(value, self.catalog.registry.as_deref())
+    }
+}
+
+fn not_explainable() -> Error {
+    Error::invalid_arg("EXPLAIN takes a name, a SELECT, a CREATE or an INSERT ... SELECT")
+}
+
+fn take(options: &mut Options, name: &str) -> Option<String> {
+    let at = options.iter().position(|(option, _)| option == name)?;
+    Some(text(options.remove(at).1))
+}
+
+fn text(value: Scalar) -> String {
+    if let Scalar::String(text) = value { text } else { value.to_string().to_lowercase() }
+}
+
+/// Bytes, or a number with a binary unit.
+fn parse_size(text: &str) -> Option<u64> {
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let shift = match text[number.len()..].to_lowercase().as_str() {
+        "" | "b" => 0,
+        "mb" | "mib" => 20,
+        "gb" | "gib" => 30,
+        _ => return None,
+    };
+    number.trim().parse::<u64>().ok()?.checked_mul(1 << shift)
+}
+
+/// Writes the unreadable records to a topic, in the query's transactions. Those of a global table
+/// are only counted, because every start reads it again.
+fn add_dead_letters(plan: &mut Plan, topic: &str) -> Result<()> {
+    if plan.nodes.iter().any(|n| matches!(&n.op, NodeOp::Sink(sink) if sink.topic == topic)) {
+        return Err(Error::invalid_arg("dead_letter_topic must differ from the query's own topic"));
+    }
+    let is_source = |at: &usize| matches!(&plan.nodes[*at].op, NodeOp::Source(s) if s.kind != SourceKind::Global);
+    for source in (0..plan.nodes.len()).filter(is_source).collect::<Vec<_>>() {
+        let letters = plan.push(NodeOp::DeadLetters, vec![source]);
+        let sink = Sink {
+            topic: topic.to_owned(),
+            format: Format::Json,
+            key_format: None,
+            columns: None,
+            key: None,
+            partitions: Some(1),
+        };
+        plan.push(NodeOp::Sink(sink), vec![letters]);
+    }
+    Ok(())
+}

@@ -1,0 +1,206 @@
+//! One run of a query or sink, as an ordinary client with its owner's ACLs and quotas; and fencing
+//! and cleaning up after the last run.
+
+use super::node::{Node, REQUEST_TIMEOUT, SCHEMAS_TOPIC, check_outcomes};
+use crate::catalog::{DesiredState, Object, Work, to_stored, uses_registry};
+use crate::protocol::QueryState;
+use std::sync::Arc;
+use std::time::Duration;
+use wellhead_base::{Code, Error, Result};
+use wellhead_broker::extension::{ClientAccess, Identity, Kind, Operation};
+use wellhead_sinks::{self as sinks, RunningSink};
+use wellhead_streams::ops::Functions;
+use wellhead_streams::plan::{NodeOp, Plan};
+use wellhead_streams::run::{App, Config, State};
+
+/// A query's thread answers a probe between two batches, which shows that it makes progress.
+const PROBE_INTERVAL_MS: i64 = 1_000;
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const UNRESPONSIVE_MS: i64 = 10_000;
+
+pub struct Instance {
+    process: Process,
+    dropped: u64,
+    warning: Option<String>,
+    /// When the query last answered a probe.
+    probed_ms: Option<i64>,
+    _access: ClientAccess,
+}
+
+enum Process {
+    Query(Arc<App>),
+    Sink(RunningSink),
+}
+
+pub struct Observation {
+    pub state: QueryState,
+    /// Whether it has just been seen past its start.
+    pub has_started: bool,
+    pub newly_dropped: u64,
+    pub warning: Option<String>,
+}
+
+impl Instance {
+    pub fn start(node: &Node, object: &Object) -> Result<Instance> {
+        let (owner, job) = (&object.owner, object.job.as_ref().expect("only a job is started"));
+        node.host.check_owner(owner)?;
+        // Every request is authorized too, but a topic without Describe would just seem missing.
+        for (operation, topics) in [(Operation::Read, &job.reads), (Operation::Write, &job.writes)]
+        {
+            topics
+                .iter()
+                .try_for_each(|t| node.host.authorize(owner, operation, Kind::Topic, t))?;
+        }
+        let access = node.host.client_access(owner, &object.id.application())?;
+        let process = match &job.work {
+            Work::Query { plan } => {
+                let config = config(node, object, access.properties(), job.memory_bytes)?;
+                let plan = load_plan(node, owner, plan)?;
+                Process::Query(Arc::new(App::start(&plan, Functions::default(), config)?))
+            }
+            Work::Sink { source, options, .. } => {
+                let sink = node.sink(owner, options, &node.resolve(owner, source)?)?;
+                let memory_bytes = usize::try_from(job.memory_bytes).unwrap_or(usize::MAX);
+                Process::Sink(sink.start(&object.name, &access.properties(), memory_bytes)?)
+            }
+        };
+        Ok(Instance { process, dropped: 0, warning: None, probed_ms: None, _access: access })
+    }
+
+    pub fn app(&self) -> Option<Arc<App>> {
+        if let Process::Query(app) = &self.process { Some(app.clone()) } else { None }
+    }
+
+    /// Returns the error of an instance that has failed.
+    pub fn observe(&mut self, now_ms: i64) -> Result<Observation> {
+        let (before, mut has_started) = (self.dropped, false);
+        let state = match &self.process {
+            Process::Query(app) => match app.state() {
+                State::Starting => QueryState::Starting,
+                State::Restoring => QueryState::Restoring,
+                State::Stopped => return Err(Error::new(Code::STATE, "it stopped by itself")),
+                State::Failed(e) => return Err(e),
+                State::Running => {
+                    let is_first = self.probed_ms.is_none();
+                    let probed_ms = self.probed_ms.get_or_insert(now_ms);
+                    if (is_first || now_ms - *probed_ms >= PROBE_INTERVAL_MS)
+                        && let Ok(report) = app.dropped_records(PROBE_TIMEOUT)
+                    {
+                        self.dropped = report.entries().iter().map(|entry| entry.count).sum();
+                        self.warning = report.lost().next().map(ToString::to_string);
+                        (*probed_ms, has_started) = (now_ms, true);
+                    }
+                    if now_ms - *probed_ms < UNRESPONSIVE_MS {
+                        QueryState::Running
+                    } else {
+                        let seconds = (now_ms - *probed_ms) / 1000;
+                        self.warning = Some(format!("it has made no progress for {seconds} s"));
+                        QueryState::Waiting
+                    }
+                }
+            },
+            Process::Sink(sink) => {
+                let status = sink.status();
+                (self.dropped, self.warning) = (status.dropped, status.warning);
+                has_started = !matches!(status.state, sinks::State::Starting);
+                match status.state {
+                    sinks::State::Starting => QueryState::Starting,
+                    sinks::State::Running => QueryState::Running,
+                    sinks::State::Failed(e) => return Err(e),
+                    sinks::State::Waiting(e) => {
+                        self.warning = Some(e.message().to_owned());
+                        QueryState::Waiting
+                    }
+                }
+            }
+        };
+        let newly_dropped = self.dropped.saturating_sub(before);
+        Ok(Observation { state, has_started, newly_dropped, warning: self.warning.clone() })
+    }
+
+    pub fn stop(self) {
+        match self.process {
+            // If the final commit fails, the next instance resumes from the previous one.
+            Process::Query(app) => drop(app.stop(REQUEST_TIMEOUT)),
+            Process::Sink(sink) => sink.stop(),
+        }
+    }
+}
+
+/// Reads a stored plan, and checks that its owner may use the schema registry as the plan does.
+pub fn load_plan(node: &Node, owner: &Identity, stored: &str) -> Result<Plan> {
+    let plan: Plan = node.resolve(owner, stored)?;
+    let registry = node.registry_for(owner).ok();
+    let mut sinks = plan.nodes.iter().filter(|n| matches!(n.op, NodeOp::Sink(_)));
+    if sinks.any(|sink| uses_registry(&to_stored(sink, registry.as_deref()))) {
+        node.host.authorize(owner, Operation::Write, Kind::Topic, SCHEMAS_TOPIC)?;
+    }
+    Ok(plan)
+}
+
+/// Half of the budget is for state, and the rest for the records in flight.
+fn config(
+    node: &Node,
+    object: &Object,
+    client: Vec<(String, String)>,
+    memory_bytes: u64,
+) -> Result<Config> {
+    let id = object.id.application();
+    let queue_bytes = (memory_bytes / 8).clamp(2 << 20, 64 << 20);
+    let own = [
+        ("application.id", id.clone()),
+        ("group.instance.id", id.clone()),
+        ("transactional.id", id),
+        ("processing.guarantee", "exactly_once_v2".to_owned()),
+        ("heartbeat.interval.ms", "3000".to_owned()),
+        ("fetch.wait.max.ms", "5000".to_owned()),
+        ("state.max.bytes", memory_bytes.div_ceil(2).to_string()),
+        ("fetch.max.bytes", queue_bytes.to_string()),
+        ("queued.max.messages.kbytes", (queue_bytes >> 10).to_string()),
+        ("queue.buffering.max.kbytes", (queue_bytes >> 10).to_string()),
+        ("poll.records", (memory_bytes >> 12).clamp(1_000, 50_000).to_string()),
+    ];
+    let own = own.map(|(name, value)| (name.to_owned(), value));
+    let config = Config::from_pairs(client.into_iter().chain(own))?;
+    Ok(Config { state_dir: Some(node.directory_of(object.id)), ..config })
+}
+
+/// Whether the object may have a group and a transactional id. A sink has neither. A query without
+/// a job is a record that could not be read.
+fn has_application(object: &Object) -> bool {
+    !object.is_sink() && (object.job.is_some() || object.relation.is_none())
+}
+
+/// Aborts the query's open transaction, and stops an instance on a node that is cut off.
+pub fn fence(node: &Node, object: &Object) -> Result<()> {
+    if !has_application(object) {
+        return Ok(());
+    }
+    let client = node.admin(&Identity::node())?;
+    let fenced = client.admin.fence_producers(&[&object.id.application()], REQUEST_TIMEOUT)?;
+    fenced.into_iter().try_for_each(|(_, outcome)| outcome)
+}
+
+/// Finishes a DROP. Every step can be repeated, so another node can take over after a crash. It has
+/// the node's rights, because the statement was authorized and the owner may no longer exist.
+pub fn clean_up(node: &Node, object: &Object) -> Result<()> {
+    fence(node, object)?;
+    let (client, group) = (node.admin(&Identity::node())?, object.id.application());
+    let admin = &client.admin;
+    if has_application(object) {
+        let found = admin.describe_groups(&[&group], REQUEST_TIMEOUT)?.into_iter();
+        for member in found.filter_map(|(_, group)| group.ok()).flat_map(|group| group.members) {
+            let removed = admin.remove_members(&group, &[&member.member_id], REQUEST_TIMEOUT)?;
+            check_outcomes(removed, Code::UNKNOWN_MEMBER_ID)?;
+        }
+        check_outcomes(admin.delete_groups(&[&group], REQUEST_TIMEOUT)?, Code::GROUP_ID_NOT_FOUND)?;
+    }
+    for topic in admin.metadata(None, REQUEST_TIMEOUT)?.topics {
+        let if_deleted = DesiredState::Dropped { delete_topic_id: Some(topic.id.to_string()) };
+        if topic.name.starts_with(&group) || object.desired == if_deleted {
+            let deleted = admin.delete_topics(&[&topic.name], REQUEST_TIMEOUT)?;
+            check_outcomes(deleted, Code::UNKNOWN_TOPIC_OR_PART)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,190 @@
+//! The thread that drives one query's [`Supervisor`], and its count of crashes during a start.
+
+use super::instance::{self, Instance};
+use super::node::{Node, Wakeup, catch_panic, lower_priority, spawn};
+use crate::catalog::Object;
+use crate::protocol::{QueryState, Status};
+use crate::supervisor::{Action, Assignment, Supervisor};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+use wellhead_base::lock::Mutex;
+use wellhead_base::{Code, Error, Result};
+use wellhead_streams::run::App;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// A query is parked if it was starting in this many consecutive crashes of one node.
+const CRASHES_MAX: u32 = 3;
+/// A start ends when the query has processed records, or waited for them, for this long.
+const PROBATION_MS: i64 = 1_000;
+
+pub struct JobThread {
+    shared: Arc<Shared>,
+    thread: JoinHandle<()>,
+}
+
+#[derive(Default)]
+struct Shared {
+    /// None ends the thread.
+    assignment: Mutex<Option<Assignment>>,
+    status: Mutex<Status>,
+    app: Mutex<Option<Arc<App>>>,
+    wakeup: Wakeup,
+}
+
+impl JobThread {
+    pub fn spawn(node: Arc<Node>, assignment: Assignment) -> Result<JobThread> {
+        let shared = Arc::new(Shared::default());
+        *shared.assignment.lock() = Some(assignment);
+        let (supervisor, instance, marker) = Default::default();
+        let driver = Driver { node, shared: shared.clone(), supervisor, instance, marker };
+        Ok(JobThread { shared, thread: spawn("wellhead-query", move || driver.run())? })
+    }
+
+    pub fn confirm(&self, assignment: Assignment) {
+        let status = self.status();
+        let is_waiting =
+            status.revision != assignment.object.revision || status.state == QueryState::Failed;
+        *self.shared.assignment.lock() = Some(assignment);
+        if is_waiting {
+            self.shared.wakeup.set();
+        }
+    }
+    pub fn revoke(&self) {
+        *self.shared.assignment.lock() = None;
+        self.shared.wakeup.set();
+    }
+    pub fn status(&self) -> Status {
+        self.shared.status.lock().clone()
+    }
+    pub fn app(&self) -> Option<Arc<App>> {
+        self.shared.app.lock().clone()
+    }
+    pub fn is_finished(&self) -> bool {
+        self.thread.is_finished()
+    }
+    pub fn join(self) {
+        let _ = self.thread.join();
+    }
+}
+
+struct Driver {
+    node: Arc<Node>,
+    shared: Arc<Shared>,
+    supervisor: Supervisor,
+    instance: Option<Instance>,
+    marker: Option<CrashMarker>,
+}
+
+impl Driver {
+    fn run(mut self) {
+        lower_priority();
+        loop {
+            let Some(assignment) = self.shared.assignment.lock().clone() else { break };
+            let action = self.supervisor.next(self.node.now_ms(), &assignment);
+            if let Err(e) = catch_panic(|| self.perform(action, &assignment.object)) {
+                tracing::warn!("the query {} failed and will retry: {e}", assignment.object.name);
+                self.stop();
+                self.supervisor.fail(self.node.now_ms(), e.message());
+            }
+            let status = &self.supervisor.status;
+            let before = std::mem::replace(&mut *self.shared.status.lock(), status.clone());
+            if (before.revision, before.state) != (status.revision, status.state) {
+                self.node.heartbeat.set();
+            }
+            self.shared.wakeup.wait(match status.state {
+                _ if action == Action::Stop => Duration::ZERO,
+                QueryState::Starting | QueryState::Restoring => STARTING_POLL_INTERVAL,
+                _ => POLL_INTERVAL,
+            });
+        }
+        *self.shared.status.lock() = Status::default();
+        self.stop();
+    }
+
+    fn perform(&mut self, action: Action, object: &Object) -> Result<()> {
+        let (state, warning) = match action {
+            Action::Wait => return Ok(()),
+            Action::Stop => {
+                self.stop();
+                return Ok(());
+            }
+            Action::Start => (self.start(object)?, None),
+            Action::Observe => self.observe(object)?,
+            Action::Fence => {
+                instance::fence(&self.node, object).map(|()| (QueryState::Paused, None))?
+            }
+            Action::CleanUp => {
+                instance::clean_up(&self.node, object).map(|()| (QueryState::Dropped, None))?
+            }
+        };
+        self.supervisor.report(self.node.now_ms(), state, warning.as_deref());
+        Ok(())
+    }
+
+    fn start(&mut self, object: &Object) -> Result<QueryState> {
+        self.marker = CrashMarker::create(&self.node, object)?;
+        if self.marker.is_none() {
+            tracing::error!(
+                "parking the query {}: this node crashed {CRASHES_MAX} times while starting it",
+                object.name
+            );
+            return Ok(QueryState::Parked);
+        }
+        let instance = self.instance.insert(Instance::start(&self.node, object)?);
+        *self.shared.app.lock() = instance.app();
+        Ok(QueryState::Starting)
+    }
+
+    fn observe(&mut self, object: &Object) -> Result<(QueryState, Option<String>)> {
+        self.node.host.check_owner(&object.owner)?;
+        let instance = self.instance.as_mut().expect("the supervisor observes what it started");
+        let observed = instance.observe(self.node.now_ms())?;
+        self.supervisor.status.dropped += observed.newly_dropped;
+        if observed.has_started {
+            let now_ms = self.node.now_ms();
+            self.marker.take_if(|m| now_ms - *m.running_ms.get_or_insert(now_ms) >= PROBATION_MS);
+        }
+        Ok((observed.state, observed.warning))
+    }
+
+    fn stop(&mut self) {
+        *self.shared.app.lock() = None;
+        self.instance.take().into_iter().for_each(Instance::stop);
+        self.marker = None;
+    }
+}
+
+/// A file with the revision and the number of its unfinished starts. Only a crash leaves it behind.
+/// It needs no fsync: a query can crash a process, but cannot cut the power.
+struct CrashMarker {
+    path: PathBuf,
+    running_ms: Option<i64>,
+}
+
+impl CrashMarker {
+    /// None if the query must be parked.
+    fn create(node: &Node, object: &Object) -> Result<Option<CrashMarker>> {
+        let (directory, revision) = (node.directory_of(object.id), object.revision);
+        let path = directory.join("starting");
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        let crashes = text.strip_prefix(&format!("{revision} ")).and_then(|n| n.parse().ok());
+        let crashes: u32 = crashes.unwrap_or(0);
+        if crashes >= CRASHES_MAX {
+            return Ok(None);
+        }
+        std::fs::create_dir_all(&directory)
+            .and_then(|()| std::fs::write(&path, format!("{revision} {}", crashes + 1)))
+            .map_err(|e| Error::new(Code::FS, format!("cannot write {}: {e}", path.display())))?;
+        Ok(Some(CrashMarker { path, running_ms: None }))
+    }
+}
+
+impl Drop for CrashMarker {
+    fn drop(&mut self) {
+        // A file that stays counts one crash too many.
+        let _ = std::fs::remove_file(&self.path);
+    }
+}

@@ -1,0 +1,169 @@
+//! The broker extension. Any node compiles and authorizes a statement against a copy of the
+//! catalog, and the catalog's leader stores the result by compare-and-set.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `node` | settings, the catalog's copy and clients |
+//! | `leader` | drives the coordinator over the catalog topic |
+//! | `session`, `statements`, `compile`, `show` | statements |
+//! | `runner`, `job`, `instance` | heartbeats, and running this node's queries |
+//! | `pull`, `view` | pull queries |
+
+mod compile;
+mod instance;
+mod job;
+mod leader;
+mod node;
+mod pull;
+mod runner;
+mod session;
+mod show;
+mod statements;
+mod view;
+
+use crate::catalog::{DesiredState, ObjectId};
+use crate::protocol::{
+    ClientRequest, Definitions, InsertedRecord, NodeRequest, decode, encode, try_again,
+};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use leader::Leader;
+use node::{Node, REQUEST_TIMEOUT};
+use runner::Runner;
+use session::Session;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use view::Views;
+use wellhead_base::{Code, Error, Result};
+use wellhead_broker::extension::{Caller, Extension, Host, Identity, Kind, Metric, Operation};
+use wellhead_client::{Producer, ProducerRecord};
+use wellhead_streams::registry::Registry;
+
+/// Stores and runs queries in a broker. It starts no thread until the cluster has a catalog.
+pub struct QueryServer {
+    node: Arc<Node>,
+    leader: Leader,
+    runner: Arc<Runner>,
+    views: Arc<Views>,
+}
+
+impl Extension for QueryServer {
+    fn start(host: Host) -> Result<QueryServer> {
+        let (node, views) = (Arc::new(Node::new(host)?), Arc::new(Views::default()));
+        let runner = Arc::new(Runner::new(node.clone(), views.clone()));
+        Ok(QueryServer { node, leader: Leader::default(), runner, views })
+    }
+
+    fn handle(&self, caller: &Caller, body: &[u8]) -> Result<Vec<u8>> {
+        match caller {
+            Caller::Client(identity) => self.serve_client(identity, decode(body)?),
+            Caller::Node(node) => self.serve_node(*node, decode(body)?),
+        }
+    }
+
+    fn metadata_changed(&self) {
+        self.runner.wake();
+    }
+
+    fn stop(&self) {
+        self.runner.stop();
+        self.views.close();
+    }
+
+    fn metrics(&self) -> Vec<Metric> {
+        self.runner.metrics()
+    }
+}
+
+impl QueryServer {
+    fn serve_client(&self, caller: &Identity, request: ClientRequest) -> Result<Vec<u8>> {
+        let session = || Session::open(&self.node, caller);
+        Ok(match request {
+            ClientRequest::Execute(request) => encode(&statements::execute(&session()?, &request)?),
+            ClientRequest::Status(id, revision) => {
+                let session = session()?;
+                let object = session.catalog.get(id).filter(|object| object.revision == revision);
+                encode(&object.filter(|o| session.may_manage(o)).map(|o| session.status(o)))
+            }
+            ClientRequest::Produce { topic, records } => {
+                encode(&self.produce(caller, &topic, &records)?)
+            }
+            ClientRequest::Definitions => {
+                let registry = self.node.registry_for(caller).and_then(|url| Registry::at(&url));
+                encode(&Definitions {
+                    relations: session()?.definitions().map(str::to_owned).collect(),
+                    registry: registry.ok().map(|registry| registry.redacted_url().to_owned()),
+                })
+            }
+            ClientRequest::Lookup(lookup) => {
+                encode(&pull::execute(&self.node, &self.views, caller, &lookup)?)
+            }
+            ClientRequest::Upstream(topics) => encode(&upstream(&session()?, topics)),
+            ClientRequest::CatchUp(id) => encode(&catch_up(&session()?, id)?),
+        })
+    }
+
+    fn serve_node(&self, from: i32, request: NodeRequest) -> Result<Vec<u8>> {
+        match request {
+            NodeRequest::Sync { known, report } => self.leader.run(&self.node, |machine, cx| {
+                let with_statuses = report.is_none();
+                report.map_or(Ok(()), |report| machine.heartbeat(cx, from, report))?;
+                Ok(encode(&machine.snapshot(cx.now_ms, known, with_statuses)))
+            }),
+            NodeRequest::Commit { base, object } => self
+                .leader
+                .run(&self.node, |machine, cx| Ok(encode(&machine.commit(cx, base, &object)?))),
+            NodeRequest::CatchUp(id) => Ok(encode(&self.runner.catch_up(id)?)),
+        }
+    }
+
+    /// Returns when all records are acknowledged.
+    fn produce(&self, caller: &Identity, topic: &str, records: &[InsertedRecord]) -> Result<()> {
+        self.node.host.authorize(caller, Operation::Write, Kind::Topic, topic)?;
+        let access = self.node.host.client_access(caller, "")?;
+        let producer = Producer::new(access.properties())?;
+        let bytes = |text: &Option<String>| {
+            let decoded = text.as_ref().map(|text| BASE64_STANDARD.decode(text)).transpose();
+            decoded.map_err(|e| Error::new(Code::INVALID_REQUEST, format!("invalid record: {e}")))
+        };
+        for record in records {
+            producer.send(&ProducerRecord {
+                key: bytes(&record.key)?.as_deref(),
+                value: bytes(&record.value)?.as_deref(),
+                timestamp_ms: record.timestamp_ms.unwrap_or(0),
+                ..ProducerRecord::to(topic)
+            })?;
+        }
+        let unacknowledged = producer.flush(REQUEST_TIMEOUT);
+        let reports = producer.poll_reports(records.len(), Duration::ZERO);
+        let _ = producer.close(Duration::ZERO);
+        if let Some(e) = reports.into_iter().find_map(|report| report.error) {
+            return Err(Error::new(e.code, format!("inserting into {topic}: {}", e.message())));
+        } else if unacknowledged > 0 {
+            let why = format!("{unacknowledged} rows for {topic} were not acknowledged in time");
+            return Err(Error::new(Code::REQUEST_TIMED_OUT, why));
+        }
+        Ok(())
+    }
+}
+
+fn upstream(session: &Session<'_>, topics: Option<BTreeSet<String>>) -> Vec<ObjectId> {
+    let all = || session.catalog.jobs().flat_map(|(_, job)| job.writes.clone()).collect();
+    let queries = session.catalog.upstream(&topics.unwrap_or_else(all));
+    queries.into_iter().filter(|(o, _)| session.may_manage(o)).map(|(o, _)| o.id).collect()
+}
+
+fn catch_up(session: &Session<'_>, id: ObjectId) -> Result<()> {
+    let query = session.catalog.get(id).filter(|o| o.desired == DesiredState::Running);
+    let Some(query) = query.filter(|o| session.may_manage(o)) else { return Ok(()) };
+    let status = session.status(query);
+    let outcome = match (session.catalog.node_of(id), status.error) {
+        (None, Some(why)) => Err(Error::new(Code::STATE, why)),
+        (None, None) => Err(try_again("it has no node yet")),
+        (Some(_), _) if status.revision != query.revision => {
+            Err(try_again("it is not running yet"))
+        }
+        (Some(node), _) => session.node.call(node, &NodeRequest::CatchUp(id), REQUEST_TIMEOUT),
+    };
+    outcome.map_err(|e| Error::new(e.code, format!("the query {}: {}", query.name, e.message())))
+}

@@ -1,0 +1,251 @@
+//! What all parts of the extension share: the node's settings, its copy of the catalog, and clients
+//! that act for a principal.
+
+use crate::catalog::{Catalog, ObjectId, from_stored, uses_registry};
+use crate::protocol::{NodeRequest, Report, Snapshot, Status, Version, decode, encode, try_again};
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread::{Builder, JoinHandle};
+use std::time::Duration;
+use wellhead_base::env::{Clock, SystemClock};
+use wellhead_base::lock::{Condvar, Mutex};
+use wellhead_base::{Code, Error, Result};
+use wellhead_broker::extension::{ClientAccess, Host, Identity, Kind, Operation};
+use wellhead_client::admin::OffsetSpec;
+use wellhead_client::{Admin, TopicMetadata, TopicPartition};
+use wellhead_sinks::{Connections, Sink, User};
+use wellhead_streams::plan::Source;
+
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
+/// Parsing and planning recurse. Only the pages that they touch take memory.
+pub const STACK_BYTES: usize = 64 << 20;
+/// The ACLs of this topic govern the schema registry.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
+
+pub struct Node {
+    pub host: Host,
+    /// The memory budget of a query without the option `memory`.
+    pub query_memory_bytes: u64,
+    /// The sum of the budgets that this node accepts.
+    pub capacity_bytes: u64,
+    /// Requests a heartbeat before the next one is due.
+    pub heartbeat: Wakeup,
+    connections: Connections,
+    clock: SystemClock,
+    cached: Mutex<(Version, Arc<Catalog>)>,
+}
+
+/// The catalog as its leader has it.
+#[derive(Default)]
+pub struct Synced {
+    pub version: Version,
+    pub catalog: Arc<Catalog>,
+    pub statuses: BTreeMap<ObjectId, Status>,
+}
+
+impl Node {
+    pub fn new(host: Host) -> Result<Node> {
+        let bytes = |name: &str| {
+            host.property(name).parse().map_err(|e| Error::invalid_arg(format!("{name}: {e}")))
+        };
+        let is_enabled = host.property("wellhead.queries.enable").eq_ignore_ascii_case("true");
+        let capacity_bytes = bytes("wellhead.queries.node.memory.bytes")?;
+        Ok(Node {
+            query_memory_bytes: bytes("wellhead.queries.memory.bytes")?,
+            capacity_bytes: if is_enabled { capacity_bytes } else { 0 },
+            connections: Connections::parse(host.connections())?,
+            clock: SystemClock::default(),
+            cached: Mutex::default(),
+            heartbeat: Wakeup::default(),
+            host,
+        })
+    }
+
+    pub fn now_ms(&self) -> i64 {
+        self.clock.mono_ms()
+    }
+
+    /// Holds a query's snapshots, spilled state and crash count.
+    pub fn directory_of(&self, id: ObjectId) -> PathBuf {
+        self.host.directory().join(id.to_string())
+    }
+
+    /// The catalog as of the last heartbeat or statement.
+    pub fn cached_catalog(&self) -> Arc<Catalog> {
+        self.cached.lock().1.clone()
+    }
+
+    /// Asks the leader for the catalog. With a report, this is a heartbeat.
+    pub fn sync(&self, report: Option<Report>) -> Result<Synced> {
+        if report.is_none() && !self.host.catalog_exists() {
+            return Ok(Synced::default());
+        }
+        let (known, unchanged) = self.cached.lock().clone();
+        let Snapshot { version, records, statuses } = self
+            .call(self.leader()?, &NodeRequest::Sync { known, report }, SYNC_TIMEOUT)
+            .map_err(|e| try_again(format!("the catalog is unavailable: {}", e.message())))?;
+        let catalog = records.map_or(unchanged, |all| Arc::new(Catalog::from_records(&all)));
+        let mut cached = self.cached.lock();
+        if cached.0.session != version.session || cached.0.changes < version.changes {
+            *cached = (version, catalog.clone());
+        }
+        Ok(Synced { version, catalog, statuses })
+    }
+
+    pub fn leader(&self) -> Result<i32> {
+        let leader = self.host.catalog_leader().map(|(node, _)| node);
+        leader.ok_or_else(|| try_again("the catalog's partition has no leader"))
+    }
+
+    pub fn call<T: DeserializeOwned>(
+        &self,
+        node: i32,
+        request: &NodeRequest,
+        timeout: Duration,
+    ) -> Result<T> {
+        decode(&self.host.call(node, &encode(request), timeout)?)
+    }
+
+    /// The only URL that a statement can reach. The node's credentials are used for it, so the
+    /// principal's ACLs are checked here.
+    pub fn registry_for(&self, principal: &Identity) -> Result<String> {
+        let permits =
+            |operation| self.host.permits(principal, operation, Kind::Topic, SCHEMAS_TOPIC);
+        if !permits(Operation::Read) && !permits(Operation::Write) {
+            let why = format!(
+                "{} needs Read on the topic {SCHEMAS_TOPIC} to use the schema registry",
+                principal.principal()
+            );
+            return Err(Error::new(Code::TOPIC_AUTHORIZATION_FAILED, why));
+        }
+        let configured = Some(self.host.property("wellhead.queries.schema.registry.url"));
+        configured.filter(|url| !url.is_empty()).or_else(|| self.host.registry_url()).ok_or_else(
+            || {
+                Error::invalid_arg(format!(
+                    "the format needs a schema registry, and node {} has none: start it with \
+                 --registry, or set wellhead.queries.schema.registry.url",
+                    self.host.node_id()
+                ))
+            },
+        )
+    }
+
+    /// Reads a stored plan or definition for use on this node.
+    pub fn resolve<T: DeserializeOwned>(&self, principal: &Identity, stored: &str) -> Result<T> {
+        let registry = uses_registry(stored).then(|| self.registry_for(principal)).transpose()?;
+        from_stored(stored, registry.as_deref())
+    }
+
+    /// Validates a sink against this node's connections.
+    pub fn sink(
+        &self,
+        owner: &Identity,
+        options: &[(String, String)],
+        source: &Source,
+    ) -> Result<Sink> {
+        let user =
+            User { principal: owner.principal(), is_super_user: self.host.is_super_user(owner) };
+        Sink::new(&self.connections, user, options, &source.into())
+    }
+
+    pub fn admin(&self, principal: &Identity) -> Result<PrincipalAdmin> {
+        let access = self.host.client_access(principal, "")?;
+        Ok(PrincipalAdmin { admin: Admin::new(access.properties())?, access })
+    }
+}
+
+/// An admin client with a principal's ACLs and quotas.
+pub struct PrincipalAdmin {
+    pub admin: Admin,
+    pub access: ClientAccess,
+}
+
+impl PrincipalAdmin {
+    /// None if the topic does not exist.
+    pub fn topic(&self, name: &str) -> Result<Option<TopicMetadata>> {
+        match self.admin.describe_topics(&[name], REQUEST_TIMEOUT)?.pop() {
+            Some(TopicMetadata { error: Some(e), .. }) if e.code == Code::UNKNOWN_TOPIC_OR_PART => {
+                Ok(None)
+            }
+            Some(TopicMetadata { error: Some(e), partitions, .. }) if partitions.is_empty() => {
+                Err(topic_error(name, &e))
+            }
+            found => Ok(found),
+        }
+    }
+
+    /// An offset of each partition, as a `read_committed` consumer sees it.
+    pub fn offsets(&self, topic: &TopicMetadata, which: OffsetSpec) -> Result<Vec<i64>> {
+        let spec = |id| (TopicPartition::new(topic.name.clone(), id), which);
+        let specs: Vec<_> = topic.partitions.iter().map(|partition| spec(partition.id)).collect();
+        let found = self.admin.list_offsets(&specs, true, REQUEST_TIMEOUT)?.into_iter();
+        found
+            .map(|(_, found)| Ok(found.map_err(|e| topic_error(&topic.name, &e))?.offset))
+            .collect()
+    }
+}
+
+fn topic_error(topic: &str, e: &Error) -> Error {
+    let why = format!("the topic {topic}: {}", e.message());
+    if e.retriable() { try_again(why) } else { Error::new(e.code, why) }
+}
+
+/// The first error of an admin call, except those with the code `harmless`.
+pub fn check_outcomes(outcomes: Vec<(String, Result<()>)>, harmless: Code) -> Result<()> {
+    outcomes.into_iter().try_for_each(|(name, outcome)| match outcome {
+        Err(e) if e.code != harmless => Err(Error::new(e.code, format!("{name}: {}", e.message()))),
+        _ => Ok(()),
+    })
+}
+
+/// Wakes a thread. A wakeup before the wait is not lost.
+#[derive(Default)]
+pub struct Wakeup {
+    is_set: Mutex<bool>,
+    changed: Condvar,
+}
+
+impl Wakeup {
+    pub fn set(&self) {
+        *self.is_set.lock() = true;
+        self.changed.notify_one();
+    }
+    pub fn wait(&self, timeout: Duration) {
+        let mut is_set = self.is_set.lock();
+        if !*is_set {
+            self.changed.wait_for(&mut is_set, timeout);
+        }
+        *is_set = false;
+    }
+}
+
+pub fn thread(name: &str) -> Builder {
+    Builder::new().name(name.to_owned()).stack_size(STACK_BYTES)
+}
+
+pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>> {
+    thread(name).spawn(work).map_err(spawn_error)
+}
+
+pub fn spawn_error(e: std::io::Error) -> Error {
+    Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot spawn a thread: {e}"))
+}
+
+/// Confines a bug to the statement or query that meets it.
+pub fn catch_panic<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(work)).unwrap_or_else(|_| {
+        Err(Error::new(Code::FAIL, "internal error: please report the panic in the node's log"))
+    })
+}
+
+/// Lets the broker's threads run before this one and those that it spawns. Only Linux has a nice
+/// value per thread.
+pub fn lower_priority() {
+    #[cfg(target_os = "linux")]
+    if let Err(e) = rustix::process::nice(10) {
+        tracing::warn!("cannot lower the priority of a query's thread: {e}");
+    }
+}

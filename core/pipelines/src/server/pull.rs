@@ -1,0 +1,140 @@
+//! Pull queries: turns conditions on a table's key into a range of encoded keys, and reads it from
+//! this node's view of the table.
+
+use super::node::Node;
+use super::session::Session;
+use super::view::Views;
+use crate::catalog::Object;
+use crate::protocol::{Condition, FoundRows, Lookup, needs_local_engine};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::Value;
+use std::ops::Range;
+use wellhead_base::{Error, Result};
+use wellhead_broker::extension::{Identity, Kind, Operation};
+use wellhead_streams::expr::parse_millis;
+use wellhead_streams::plan::Source;
+use wellhead_streams::sql::{Catalog, names};
+use wellhead_streams::{Field, Keys, Schema, Type};
+
+const RESULT_ROWS_MAX: usize = 10_000;
+const RESULT_BYTES_MAX: usize = 4 << 20;
+/// An encoded column begins with 0 if it is null, and otherwise with this byte.
+const NOT_NULL: u8 = 1;
+/// After a key prefix, this byte sorts after every key with that prefix.
+const AFTER_PREFIX: u8 = 0xff;
+
+pub fn execute(
+    node: &Node,
+    views: &Views,
+    caller: &Identity,
+    lookup: &Lookup,
+) -> Result<FoundRows> {
+    let table = match node.cached_catalog().named(&lookup.table) {
+        Some(table) if !lookup.fresh => table.clone(),
+        _ => Session::open(node, caller)?.find(&lookup.table)?.clone(),
+    };
+    let Some(topic) = table.topic().filter(|_| table.kind() == "table") else {
+        let (name, kind) = (&table.name, table.kind());
+        return Err(needs_local_engine(format!("a pull query reads a table; {name} is a {kind}")));
+    };
+    node.host.authorize(caller, Operation::Read, Kind::Topic, topic)?;
+    let view = match views.get(&table) {
+        Some(view) => view,
+        None => {
+            // An invalid query must not load the table.
+            let source = source_of(node, caller, &table)?;
+            key_range(&source.key, lookup)?;
+            views.open(node, caller, &table, source)?
+        }
+    };
+    let fields = [&view.source.key[..], &view.source.fields[..]].concat();
+    let projection = projection(&fields, lookup)?;
+    let range = key_range(&view.source.key, lookup)?;
+    let warning = view.await_current(node.now_ms(), lookup.fresh)?;
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    view.scan(range, lookup.limit.unwrap_or(usize::MAX), |row| {
+        bytes += row.len();
+        if rows.len() == RESULT_ROWS_MAX || bytes > RESULT_BYTES_MAX {
+            return Err(needs_local_engine(format!(
+                "a pull query returns at most {RESULT_ROWS_MAX} rows and {RESULT_BYTES_MAX} bytes: \
+                 add LIMIT or a condition on the key"
+            )));
+        }
+        rows.push(BASE64_STANDARD.encode(row));
+        Ok(())
+    })?;
+    Ok(FoundRows { fields, projection, rows, warning })
+}
+
+fn source_of(node: &Node, caller: &Identity, table: &Object) -> Result<Source> {
+    let mut catalog = Catalog::new();
+    let definition = table.relation.as_ref().map_or("", |relation| &relation.definition);
+    catalog.import(node.resolve(caller, definition)?)?;
+    let (entry, _, schema) = catalog.find(&table.name)?;
+    let stored = entry.source.clone().filter(|s| s.key.len() + s.fields.len() == schema.len());
+    stored.ok_or_else(|| needs_local_engine(format!("{} has computed columns", table.name)))
+}
+
+fn index_of(fields: &[Field], name: &str) -> Option<usize> {
+    names::find(name, fields.iter().map(|field| field.name.as_str()))
+}
+
+fn projection(fields: &[Field], lookup: &Lookup) -> Result<Vec<usize>> {
+    if lookup.columns.is_empty() {
+        return Ok((0..fields.len()).collect());
+    }
+    let missing = |name| needs_local_engine(format!("{} stores no column {name}", lookup.table));
+    lookup.columns.iter().map(|name| index_of(fields, name).ok_or_else(|| missing(name))).collect()
+}
+
+/// Equalities select a prefix of the key, and the next column may have bounds.
+fn key_range(key: &[Field], lookup: &Lookup) -> Result<Range<Vec<u8>>> {
+    let columns = || key.iter().map(|field| field.name.as_str()).collect::<Vec<_>>().join(", ");
+    if lookup.key.len() > key.len() {
+        let (table, given) = (&lookup.table, lookup.key.len());
+        let why = format!("the key of {table} is ({}), but {given} values were given", columns());
+        return Err(Error::invalid_arg(why));
+    }
+    let given = key.iter().zip(&lookup.key).map(|(field, value)| encode(field, value));
+    let mut prefix = given.collect::<Result<Vec<_>>>()?.concat();
+    let followed_by = |bytes: &[u8], last: u8| [bytes, &[last]].concat();
+    let mut range = prefix.clone()..followed_by(&prefix, AFTER_PREFIX);
+    let mut unused = lookup.conditions.len();
+    // A string literal is not base64, so SQL cannot give a key of bytes here.
+    let rest = key.iter().enumerate().skip(lookup.key.len()).take_while(|c| c.1.ty != Type::Bytes);
+    for (at, field) in rest {
+        let mut equal = None;
+        let conditions = lookup.conditions.iter().filter(|c| index_of(key, &c.column) == Some(at));
+        for Condition { operator, value, .. } in conditions {
+            let value = encode(field, value).map_err(|e| needs_local_engine(e.message()))?;
+            let first = [&prefix[..], &value[..]].concat();
+            let after = followed_by(&first, AFTER_PREFIX);
+            let matching = match operator.as_str() {
+                "=" => equal.insert(first).clone()..after,
+                "<" => followed_by(&prefix, NOT_NULL)..first,
+                "<=" => followed_by(&prefix, NOT_NULL)..after,
+                ">" => after..range.end.clone(),
+                ">=" => first..range.end.clone(),
+                _ => continue,
+            };
+            range = range.start.max(matching.start)..range.end.min(matching.end);
+            unused -= 1;
+        }
+        let Some(longer) = equal else { break };
+        prefix = longer;
+    }
+    if unused > 0 {
+        return Err(needs_local_engine(format!(
+            "a pull query can only compare the leading columns of the key ({})",
+            columns()
+        )));
+    }
+    Ok(range)
+}
+
+fn encode(field: &Field, value: &Value) -> Result<Vec<u8>> {
+    let time = value.as_str().filter(|_| field.ty == Type::Timestamp).and_then(parse_millis);
+    let value = time.map_or_else(|| value.clone(), Value::from);
+    let bound = Keys::of([value]).bind(&*Schema::new(vec![field.clone()], 1)?)?;
+    Ok(bound.prefix(1).expect("both bounds are this value").to_vec())
+}

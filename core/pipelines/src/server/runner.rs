@@ -1,0 +1,148 @@
+//! Sends this node's heartbeats to the catalog's leader, and keeps a [`JobThread`] for each object
+//! that the responses assign to it. Running queries continue while there is no leader.
+
+use super::job::JobThread;
+use super::node::{Node, spawn};
+use super::view::Views;
+use crate::catalog::{Catalog, ObjectId};
+use crate::protocol::{QueryState, Report, Status, Version, try_again};
+use crate::supervisor::Assignment;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+use std::time::Duration;
+use wellhead_base::lock::Mutex;
+use wellhead_base::{Code, Error, Result};
+use wellhead_broker::extension::Metric;
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
+const HEARTBEAT_RETRY: Duration = Duration::from_millis(50);
+/// The interval while the catalog has no queries.
+const IDLE_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub struct Runner {
+    node: Arc<Node>,
+    views: Arc<Views>,
+    jobs: Mutex<BTreeMap<ObjectId, JobThread>>,
+    thread: Mutex<Option<JoinHandle<()>>>,
+    is_stopping: AtomicBool,
+}
+
+impl Runner {
+    pub fn new(node: Arc<Node>, views: Arc<Views>) -> Runner {
+        let (jobs, thread, is_stopping) = Default::default();
+        Runner { node, views, jobs, thread, is_stopping }
+    }
+
+    /// Sends a heartbeat soon. The first call starts the thread.
+    pub fn wake(self: &Arc<Self>) {
+        let mut thread = self.thread.lock();
+        if thread.is_none() && !self.is_stopping.load(Ordering::SeqCst) {
+            let runner = self.clone();
+            let spawned = spawn("wellhead-runner", move || runner.run());
+            *thread = spawned.inspect_err(|e| tracing::error!("stored queries: {e}")).ok();
+        }
+        self.node.heartbeat.set();
+    }
+
+    /// Waits until the queries have committed and stopped.
+    pub fn stop(&self) {
+        self.is_stopping.store(true, Ordering::SeqCst);
+        self.node.heartbeat.set();
+        let thread = self.thread.lock().take();
+        let _ = thread.map(JoinHandle::join);
+        let jobs = std::mem::take(&mut *self.jobs.lock());
+        jobs.values().for_each(JobThread::revoke);
+        jobs.into_values().for_each(JobThread::join);
+    }
+
+    pub fn catch_up(&self, id: ObjectId) -> Result<()> {
+        let job = self.jobs.lock().get(&id).map(|job| (job.status(), job.app()));
+        let (status, app) = job.unwrap_or_default();
+        match (app, status.error) {
+            (Some(app), _) => app.catch_up(CATCH_UP_TIMEOUT).map_err(|e| try_again(e.message())),
+            // One failure is normal during a failover.
+            (None, Some(why)) if status.restarts > 1 => Err(Error::new(Code::STATE, why)),
+            (None, _) => Err(try_again("it is not running yet")),
+        }
+    }
+
+    pub fn metrics(&self) -> Vec<Metric> {
+        let (catalog, statuses) = (self.node.cached_catalog(), self.statuses());
+        let metric = |name, help, counter, value: fn(&Status) -> f64| {
+            let samples = catalog.jobs().filter_map(|(query, _)| {
+                Some((vec![("query", query.name.clone())], value(statuses.get(&query.id)?)))
+            });
+            Metric { name, help, counter, samples: samples.collect() }
+        };
+        vec![
+            metric("query_running", "1 if a stored query of this node runs", false, |status| {
+                f64::from(status.state == QueryState::Running)
+            }),
+            metric("query_restarts", "Restarts of a stored query after errors", true, |status| {
+                f64::from(status.restarts)
+            }),
+            metric("query_dropped_records", "Records that a stored query left out", true, |s| {
+                s.dropped as f64
+            }),
+        ]
+    }
+
+    fn statuses(&self) -> BTreeMap<ObjectId, Status> {
+        self.jobs.lock().iter().map(|(id, job)| (*id, job.status())).collect()
+    }
+
+    fn run(&self) {
+        let (node, mut swept) = (&self.node, (Version::default(), 0));
+        while !self.is_stopping.load(Ordering::SeqCst) {
+            let report = Report { capacity_bytes: node.capacity_bytes, statuses: self.statuses() };
+            let sent_ms = node.now_ms();
+            let Ok(synced) = node.sync(Some(report)).inspect_err(|e| tracing::debug!("{e}")) else {
+                node.heartbeat.wait(HEARTBEAT_RETRY);
+                continue;
+            };
+            self.assign(&synced.catalog, sent_ms);
+            self.views.evict(&synced.catalog, sent_ms);
+            let current = (synced.version, self.jobs.lock().len());
+            if std::mem::replace(&mut swept, current) != current {
+                self.delete_unused_directories(&synced.catalog);
+            }
+            let is_idle = !synced.catalog.all().any(|object| object.needs_node());
+            node.heartbeat.wait(if is_idle { IDLE_HEARTBEAT_INTERVAL } else { HEARTBEAT_INTERVAL });
+        }
+    }
+
+    fn assign(&self, catalog: &Catalog, confirmed_ms: i64) {
+        let mut jobs = self.jobs.lock();
+        let assigned: BTreeMap<_, _> =
+            catalog.assigned_to(self.node.host.node_id()).map(|o| (o.id, o.clone())).collect();
+        // A revoked job stays until its thread has ended, so that no two threads share its files.
+        jobs.retain(|_, job| !job.is_finished());
+        jobs.iter().filter(|(id, _)| !assigned.contains_key(id)).for_each(|(_, job)| job.revoke());
+        for (id, object) in assigned {
+            let assignment = Assignment { object, confirmed_ms };
+            match jobs.entry(id) {
+                Entry::Occupied(job) => job.get().confirm(assignment),
+                Entry::Vacant(slot) => match JobThread::spawn(self.node.clone(), assignment) {
+                    Ok(job) => drop(slot.insert(job)),
+                    Err(e) => tracing::error!("cannot run {}: {e}", id.application()),
+                },
+            }
+        }
+    }
+
+    /// A query that has moved keeps its snapshots here, in case it returns.
+    fn delete_unused_directories(&self, catalog: &Catalog) {
+        for entry in std::fs::read_dir(self.node.host.directory()).into_iter().flatten().flatten() {
+            let id = entry.file_name().to_str().and_then(ObjectId::parse);
+            if id.is_some_and(|id| catalog.get(id).is_none() && !self.jobs.lock().contains_key(&id))
+                && let Err(e) = std::fs::remove_dir_all(entry.path())
+            {
+                tracing::warn!("cannot delete {}: {e}", entry.path().display());
+            }
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! One request's view of the catalog, and what its caller may see and change.
+
+use super::node::{Node, Synced};
+use crate::catalog::{Catalog, Object, ObjectId, sql_catalog};
+use crate::protocol::{Status, Version};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use wellhead_base::{Error, Result};
+use wellhead_broker::extension::{CLUSTER, Identity, Kind, Operation};
+use wellhead_streams::sql;
+
+pub struct Session<'a> {
+    pub node: &'a Node,
+    pub caller: &'a Identity,
+    pub catalog: Arc<Catalog>,
+    pub version: Version,
+    statuses: BTreeMap<ObjectId, Status>,
+}
+
+impl<'a> Session<'a> {
+    pub fn open(node: &'a Node, caller: &'a Identity) -> Result<Session<'a>> {
+        let Synced { version, catalog, statuses } = node.sync(None)?;
+        Ok(Session { node, caller, catalog, version, statuses })
+    }
+
+    pub fn status(&self, object: &Object) -> Status {
+        self.statuses.get(&object.id).cloned().unwrap_or_default()
+    }
+
+    /// This also guards a query's statement and error, which may quote records.
+    pub fn may_manage(&self, object: &Object) -> bool {
+        object.owner.principal() == self.caller.principal()
+            || self.node.host.permits(self.caller, Operation::Alter, Kind::Cluster, CLUSTER)
+    }
+
+    pub fn check_may_manage(&self, object: &Object) -> Result<()> {
+        if object.owner.principal() == self.caller.principal() {
+            return Ok(());
+        }
+        self.authorize_cluster(Operation::Alter).map_err(|e| {
+            Error::new(e.code, format!("{} has another owner: {}", object.name, e.message()))
+        })
+    }
+
+    /// A stream or table is visible with its topic, and a view with all topics behind it.
+    pub fn is_visible(&self, object: &Object) -> bool {
+        let permits =
+            |topic| self.node.host.permits(self.caller, Operation::Describe, Kind::Topic, topic);
+        let mut behind = object.uses.iter().filter_map(|name| self.catalog.named(name)?.topic());
+        self.may_manage(object)
+            || object.relation.is_some()
+                && object.topic().map_or_else(|| behind.all(permits), permits)
+    }
+
+    pub fn authorize_cluster(&self, operation: Operation) -> Result<()> {
+        self.node.host.authorize(self.caller, operation, Kind::Cluster, CLUSTER)
+    }
+
+    pub fn authorize_topic(&self, operation: Operation, topic: &str) -> Result<()> {
+        self.node.host.authorize(self.caller, operation, Kind::Topic, topic)
+    }
+
+    pub fn find(&self, name: &str) -> Result<&Arc<Object>> {
+        self.catalog.find(name, |object| self.is_visible(object))
+    }
+
+    /// The definitions of the visible relations. A view follows those that it uses.
+    pub fn definitions(&self) -> impl Iterator<Item = &str> {
+        let mut visible: Vec<_> = self.catalog.live().filter(|o| self.is_visible(o)).collect();
+        visible.sort_by_key(|o| (o.topic().is_none().then_some(o.uses.len()), &o.name));
+        visible.into_iter().filter_map(|o| Some(o.relation.as_ref()?.definition.as_str()))
+    }
+
+    pub fn sql_catalog(&self) -> sql::Catalog {
+        sql_catalog(self.definitions(), self.node.registry_for(self.caller).ok().as_deref())
+    }
+
+    /// An object whose statement uses this one.
+    pub fn dependent_of(&self, object: &Object) -> Option<&Arc<Object>> {
+        self.catalog.live().find(|other| other.uses.contains(&object.name))
+    }
+}

@@ -1,0 +1,108 @@
+//! SHOW, DESCRIBE and EXPLAIN.
+
+use super::session::Session;
+use crate::catalog::{Object, Work, from_stored};
+use crate::protocol::Executed;
+use serde_json::{Value, json};
+use wellhead_base::Result;
+use wellhead_streams::plan::{Checked, Plan};
+use wellhead_streams::{Field, Type};
+
+pub fn queries(session: &Session<'_>, is_wanted: fn(&Object) -> bool) -> Executed {
+    let all = session.catalog.all().filter(|o| o.needs_node() || o.is_unreadable());
+    let mut queries: Vec<_> = all.filter(|o| is_wanted(o) && session.may_manage(o)).collect();
+    queries.sort_by_key(|query| &query.name);
+    let rows = queries.into_iter().map(|query| {
+        let status = session.status(query);
+        [
+            json!(query.name),
+            json!(status.state.name()),
+            json!(session.catalog.node_of(query.id)),
+            json!(status.restarts),
+            json!(status.dropped),
+            json!(status.error),
+            json!(query.owner.principal()),
+            json!(query.statement),
+        ]
+    });
+    let columns = [
+        ("name", Type::String),
+        ("state", Type::String),
+        ("node", Type::Int),
+        ("restarts", Type::Int),
+        ("dropped", Type::Int),
+        ("error", Type::String),
+        ("owner", Type::String),
+        ("statement", Type::String),
+    ];
+    table(columns, rows)
+}
+
+pub fn relations(session: &Session<'_>, streams: bool) -> Executed {
+    let is_wanted = |o: &Object| o.relation.as_ref().is_some_and(|r| r.is_stream == streams);
+    let mut found: Vec<_> =
+        session.catalog.live().filter(|o| is_wanted(o) && session.is_visible(o)).collect();
+    found.sort_by_key(|object| &object.name);
+    let rows = found.iter().map(|o| [json!(o.name), json!(o.topic()), json!(o.owner.principal())]);
+    table(["name", "topic", "owner"].map(|name| (name, Type::String)), rows)
+}
+
+pub fn describe(session: &Session<'_>, name: &str) -> Result<Executed> {
+    let catalog = session.sql_catalog();
+    let schema = catalog.find(name)?.2;
+    let rows = schema.fields().iter().enumerate().map(|(at, Field { name, ty })| {
+        [json!(name), json!(format!("{ty}{}", if at < schema.key_len() { " KEY" } else { "" }))]
+    });
+    Ok(table([("column", Type::String), ("type", Type::String)], rows))
+}
+
+pub fn explain(session: &Session<'_>, object: &Object) -> Result<Executed> {
+    let mut lines = vec![object.statement.clone(), format!("Owner: {}", object.owner.principal())];
+    if let Some(job) = &object.job {
+        let status = session.status(object);
+        lines.push(format!("State: {}", status.state.name()));
+        lines.extend(session.catalog.node_of(object.id).map(|node| format!("Node: {node}")));
+        lines.extend(status.error.map(|error| format!("Error: {error}")));
+        lines.push(format!("Memory: {} bytes", job.memory_bytes));
+        lines.extend((!object.is_sink()).then(|| format!("Group: {}", object.id.application())));
+    }
+    lines.push(topology(object)?);
+    Ok(Executed::message(lines.join("\n")))
+}
+
+/// What the object runs.
+pub fn topology(object: &Object) -> Result<String> {
+    Ok(match object.job.as_ref().map(|job| &job.work) {
+        Some(Work::Query { plan }) => checked(plan)?.describe().trim_end().to_owned(),
+        Some(Work::Sink { destination, .. }) => format!("Writes to {destination}"),
+        None => format!("The {} {} has no query of its own", object.kind(), object.name),
+    })
+}
+
+/// What a replacement does to the stores, with a line break before each line.
+pub fn state_diff(old: &Object, new: &Object) -> String {
+    let plan = |object: &Object| match &object.job.as_ref()?.work {
+        Work::Query { plan } => checked(plan).ok(),
+        Work::Sink { .. } => None,
+    };
+    let diff = plan(new).zip(plan(old)).map(|(new, old)| new.diff(&old)).unwrap_or_default();
+    let changed = [diff.changed, diff.added].concat();
+    let groups = [("kept", diff.kept), ("migrated or rebuilt", changed), ("unused", diff.orphaned)];
+    let lines = groups.iter().filter(|(_, stores)| !stores.is_empty());
+    lines.fold(String::new(), |all, (fate, stores)| {
+        format!("{all}\nState {fate}: {}", stores.join(", "))
+    })
+}
+
+fn checked(plan: &str) -> Result<Checked> {
+    from_stored::<Plan>(plan, None)?.check()
+}
+
+fn table<const N: usize>(
+    columns: [(&str, Type); N],
+    rows: impl Iterator<Item = [Value; N]>,
+) -> Executed {
+    let rows = rows.map(|row| columns.iter().map(|(name, _)| *name).zip(row).collect()).collect();
+    let columns = columns.map(|(name, ty)| Field::new(name, ty)).to_vec();
+    Executed { columns, rows, ..Executed::default() }
+}

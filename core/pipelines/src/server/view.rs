@@ -1,0 +1,376 @@
+//! Materialized views for pull queries: a node follows a table's topic with `read_committed`, and
+//! keeps the latest row of each key in a temporary B-tree.
+//!
+//! A query's own stores hold uncommitted rows, exist on one node only, and are unavailable while it
+//! is paused or restores. The topic has none of these problems, and every table has one.
+
+use super::node::{Node, PrincipalAdmin, catch_panic, lower_priority, spawn};
+use crate::catalog::{Catalog, Object, ObjectId, Relation};
+use crate::protocol::try_again;
+use redb::backends::FileBackend;
+use redb::{Database, Durability, ReadableDatabase, ReadableTable, Table, TableDefinition};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use wellhead_base::lock::{Condvar, Mutex};
+use wellhead_base::{Code, Error, Result};
+use wellhead_broker::extension::Identity;
+use wellhead_client::admin::OffsetSpec;
+use wellhead_client::{
+    Consumer, Event, OFFSET_BEGINNING, RecordSet, TopicMetadata, TopicPartition,
+};
+use wellhead_streams::Type;
+use wellhead_streams::format::{Decoder, InputCheck, SourceDecoder};
+use wellhead_streams::plan::Source;
+use wellhead_streams::state::rows::{self, Layout, Rows};
+
+/// Beyond this number, the least recently used view of a node is closed.
+const VIEWS_MAX: usize = 64;
+const CACHE_BYTES: usize = 8 << 20;
+const IDLE_MS_MAX: i64 = 3_600_000;
+/// A view answers only if it has all that was committed this long ago.
+const STALENESS_MS_MAX: i64 = 5_000;
+/// How long one request waits for a view to catch up.
+const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
+const POLL_RECORDS: usize = 10_000;
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+const CONSUMER_PROPERTIES: [(&str, &str); 7] = [
+    ("client.id", "wellhead-pull"),
+    ("isolation.level", "read_committed"),
+    ("enable.auto.commit", "false"),
+    ("enable.partition.eof", "true"),
+    ("auto.offset.reset", "earliest"),
+    ("fetch.max.bytes", "2097152"),
+    ("queued.max.messages.kbytes", "2048"),
+];
+
+/// The record's partition and timestamp, and the whole row. An empty row is a tombstone.
+type StoredRow = (i32, i64, &'static [u8]);
+const ROWS: TableDefinition<'_, &[u8], StoredRow> = TableDefinition::new("rows");
+
+/// The open views of a node.
+#[derive(Default)]
+pub struct Views {
+    open: Mutex<BTreeMap<ObjectId, Arc<View>>>,
+    is_closed: AtomicBool,
+}
+
+impl Views {
+    pub fn get(&self, table: &Object) -> Option<Arc<View>> {
+        self.open.lock().get(&table.id).filter(|view| view.serves(table)).cloned()
+    }
+
+    /// The view reads with the caller's ACLs and quotas. If it fails, the next caller opens it again.
+    pub fn open(
+        &self,
+        node: &Node,
+        caller: &Identity,
+        table: &Object,
+        source: Source,
+    ) -> Result<Arc<View>> {
+        let new = Arc::new(View::new(node, caller, table, source)?);
+        let mut open = self.open.lock();
+        if self.is_closed.load(Ordering::SeqCst) {
+            return Err(try_again("the node is shutting down"));
+        } else if let Some(concurrent) = open.get(&table.id).filter(|view| view.serves(table)) {
+            return Ok(concurrent.clone());
+        }
+        let view = new.clone();
+        spawn("wellhead-pull", move || {
+            lower_priority();
+            let _ = catch_panic(|| view.follow()).map_err(|e| view.fail(e));
+        })?;
+        open.insert(table.id, new.clone()).inspect(|replaced| replaced.close());
+        if open.len() > VIEWS_MAX {
+            let oldest = open.iter().min_by_key(|(_, view)| view.progress.lock().used_ms);
+            oldest.map(|(id, _)| *id).and_then(|id| open.remove(&id)).inspect(|view| view.close());
+        }
+        Ok(new)
+    }
+
+    /// Closes the views that are idle or outdated. `catalog` was requested at `as_of_ms`, so it says
+    /// nothing about a view that was used later.
+    pub fn evict(&self, catalog: &Catalog, as_of_ms: i64) {
+        self.open.lock().retain(|id, view| {
+            let idle_ms = as_of_ms - view.progress.lock().used_ms;
+            let is_valid = idle_ms <= 0 || catalog.get(*id).is_some_and(|table| view.serves(table));
+            let is_kept = is_valid && idle_ms < IDLE_MS_MAX;
+            if !is_kept {
+                view.close();
+            }
+            is_kept
+        });
+    }
+
+    pub fn close(&self) {
+        self.is_closed.store(true, Ordering::SeqCst);
+        std::mem::take(&mut *self.open.lock()).values().for_each(|view| view.close());
+    }
+}
+
+pub struct View {
+    pub source: Source,
+    relation: Option<Relation>,
+    topic: TopicMetadata,
+    consumer: Consumer,
+    client: PrincipalAdmin,
+    database: Database,
+    progress: Mutex<Progress>,
+    advanced: Condvar,
+}
+
+#[derive(Default)]
+struct Progress {
+    /// The next offset of each partition.
+    positions: BTreeMap<i32, i64>,
+    /// The view has everything that was committed before this time.
+    verified_ms: Option<i64>,
+    used_ms: i64,
+    unreadable: u64,
+    first_unreadable: String,
+    /// Ends the view.
+    error: Option<Error>,
+}
+
+impl View {
+    fn new(node: &Node, caller: &Identity, table: &Object, source: Source) -> Result<View> {
+        let client = node.admin(caller)?;
+        let topic = client.topic(&source.topic)?.ok_or_else(|| {
+            let why = format!("the topic {} of {} does not exist", source.topic, table.name);
+            Error::new(Code::UNKNOWN_TOPIC_OR_PART, why)
+        })?;
+        let own = CONSUMER_PROPERTIES.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let consumer = Consumer::new(client.access.properties().into_iter().chain(own))?;
+        let directory = node.host.directory();
+        std::fs::create_dir_all(&directory).map_err(storage_error)?;
+        // The file has no name, so a crash leaves nothing behind.
+        let file = FileBackend::new(tempfile::tempfile_in(directory).map_err(storage_error)?);
+        let database = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(file);
+        let view = View {
+            source,
+            relation: table.relation.clone(),
+            topic,
+            consumer,
+            client,
+            database: database.map_err(storage_error)?,
+            progress: Mutex::new(Progress { used_ms: node.now_ms(), ..Progress::default() }),
+            advanced: Condvar::new(),
+        };
+        view.write(|_| Ok(()))?;
+        Ok(view)
+    }
+
+    /// Waits until the view is recent enough. Returns a warning about unreadable records, if any.
+    pub fn await_current(&self, now_ms: i64, fresh: bool) -> Result<String> {
+        let mut progress = self.progress.lock();
+        progress.used_ms = now_ms;
+        if fresh || progress.verified_ms.is_none_or(|ms| now_ms - ms > STALENESS_MS_MAX) {
+            drop(progress);
+            let (ends, deadline) = (self.end_offsets()?, Instant::now() + CATCH_UP_WAIT);
+            progress = self.progress.lock();
+            let lag = |progress: &Progress| -> i64 {
+                let position = |partition| progress.positions.get(&partition).unwrap_or(&0);
+                (0..).zip(&ends).map(|(partition, end)| (end - position(partition)).max(0)).sum()
+            };
+            while lag(&progress) > 0 {
+                if let Some(e) = &progress.error {
+                    return Err(e.clone());
+                } else if self.advanced.wait_until(&mut progress, deadline).timed_out() {
+                    let (topic, lag) = (&self.source.topic, lag(&progress));
+                    return Err(try_again(format!(
+                        "the node is loading {topic}: {lag} offsets left"
+                    )));
+                }
+            }
+            progress.verified_ms = progress.verified_ms.max(Some(now_ms));
+        }
+        Ok(match progress.unreadable {
+            0 => String::new(),
+            n => format!(
+                "{n} unreadable record(s) were skipped, first {}",
+                progress.first_unreadable
+            ),
+        })
+    }
+
+    /// Calls `visit` with the first rows of a key range.
+    pub fn scan(
+        &self,
+        keys: Range<Vec<u8>>,
+        mut limit: usize,
+        mut visit: impl FnMut(&[u8]) -> Result<()>,
+    ) -> Result<()> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let snapshot = self.database.begin_read().map_err(storage_error)?;
+        let table = snapshot.open_table(ROWS).map_err(storage_error)?;
+        for entry in table.range(&keys.start[..]..&keys.end[..]).map_err(storage_error)? {
+            let (_, stored) = entry.map_err(storage_error)?;
+            let (_, _, row) = stored.value();
+            if limit == 0 {
+                break;
+            } else if !row.is_empty() {
+                visit(row)?;
+                limit -= 1;
+            }
+        }
+        Ok(())
+    }
+
+    fn serves(&self, table: &Object) -> bool {
+        self.relation == table.relation && self.progress.lock().error.is_none()
+    }
+
+    /// Closes the view if its topic was recreated or has more partitions.
+    fn end_offsets(&self) -> Result<Vec<i64>> {
+        let shape = |topic: &TopicMetadata| (topic.id, topic.partitions.len());
+        match self.client.topic(&self.source.topic) {
+            Ok(Some(topic)) if shape(&topic) == shape(&self.topic) => {
+                self.client.offsets(&topic, OffsetSpec::Latest)
+            }
+            Err(e) if e.code != Code::TOPIC_AUTHORIZATION_FAILED => Err(e),
+            _ => {
+                self.close();
+                Err(try_again(format!("the topic {} has changed", self.source.topic)))
+            }
+        }
+    }
+
+    fn close(&self) {
+        self.fail(try_again("the node has closed its view of the table"));
+    }
+
+    fn fail(&self, error: Error) {
+        self.progress.lock().error.get_or_insert(error);
+        self.advanced.notify_all();
+    }
+
+    fn follow(&self) -> Result<()> {
+        let start = |id| TopicPartition::new(self.topic.name.clone(), id).at(OFFSET_BEGINNING);
+        self.consumer
+            .assign(&self.topic.partitions.iter().map(|p| start(p.id)).collect::<Vec<_>>())?;
+        let mut decoder = RowDecoder::new(&self.source)?;
+        while self.progress.lock().error.is_none() {
+            let (mut sets, mut positions) = (Vec::new(), Vec::new());
+            for event in self.consumer.poll(POLL_RECORDS, POLL_TIMEOUT)? {
+                match event {
+                    Event::Records(set) => {
+                        positions.push((set.partition, set.last_offset() + 1));
+                        sets.push(set);
+                    }
+                    // The last offsets may be transaction markers.
+                    Event::PartitionEof { partition, offset, .. } => {
+                        positions.push((partition, offset))
+                    }
+                    // Another caller may still be authorized.
+                    Event::Error(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => self.close(),
+                    Event::Error(e) if e.fatal || e.code == Code::BAD_MSG => return Err(e),
+                    _ => {}
+                }
+            }
+            if !sets.is_empty() {
+                self.write(|table| {
+                    sets.iter().try_for_each(|s| self.apply(table, &mut decoder, s))
+                })?;
+            }
+            self.progress.lock().positions.extend(positions);
+            self.advanced.notify_all();
+        }
+        Ok(())
+    }
+
+    fn write(
+        &self,
+        update: impl FnOnce(&mut Table<'_, &'static [u8], StoredRow>) -> Result<()>,
+    ) -> Result<()> {
+        let mut transaction = self.database.begin_write().map_err(storage_error)?;
+        transaction.set_durability(Durability::None).map_err(storage_error)?;
+        update(&mut transaction.open_table(ROWS).map_err(storage_error)?)?;
+        transaction.commit().map_err(storage_error)
+    }
+
+    /// Within a partition the later offset wins. A key that is in several partitions, as after the
+    /// topic has grown, takes the later timestamp, which is why tombstones are kept.
+    fn apply(
+        &self,
+        table: &mut Table<'_, &'static [u8], StoredRow>,
+        decoder: &mut RowDecoder,
+        set: &RecordSet,
+    ) -> Result<()> {
+        let (keys, rows, unreadable) = decoder.decode(set)?;
+        let mut latest = BTreeMap::new();
+        for (at, record) in set.iter().enumerate() {
+            if let Some(why) = unreadable.get(&at) {
+                let place =
+                    format!("{}-{} at offset {}: {why}", set.topic, set.partition, record.offset);
+                if self.source.strict {
+                    return Err(Error::new(Code::BAD_MSG, place));
+                }
+                let mut progress = self.progress.lock();
+                progress.unreadable += 1;
+                if progress.unreadable == 1 {
+                    progress.first_unreadable = place;
+                }
+                continue;
+            }
+            let is_deleted =
+                record.value.is_none() || decoder.value.deleted().binary_search(&at).is_ok();
+            latest.insert(
+                keys.get(at),
+                (record.timestamp, if is_deleted { &[] } else { rows.get(at) }),
+            );
+        }
+        for (key, (timestamp, row)) in latest {
+            let is_newer = |(partition, time, _): (i32, i64, &[u8])| {
+                partition != set.partition && (time, partition) > (timestamp, set.partition)
+            };
+            if !table.get(key).map_err(storage_error)?.is_some_and(|old| is_newer(old.value())) {
+                table.insert(key, (set.partition, timestamp, row)).map_err(storage_error)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+struct RowDecoder {
+    /// None for a table without a key, which has one row.
+    key: Option<SourceDecoder>,
+    value: SourceDecoder,
+    types: Vec<Type>,
+}
+
+impl RowDecoder {
+    fn new(source: &Source) -> Result<RowDecoder> {
+        let check = InputCheck::logged(source);
+        let key = (!source.key.is_empty()).then(|| SourceDecoder::key(source, &source.key, &check));
+        Ok(RowDecoder {
+            key: key.transpose()?,
+            value: SourceDecoder::value(source, &source.fields, &check)?,
+            types: source.key.iter().chain(&source.fields).map(|field| field.ty.clone()).collect(),
+        })
+    }
+
+    /// The records' sortable keys, their rows, and why some of them are unreadable.
+    fn decode(&mut self, set: &RecordSet) -> Result<(Rows, Rows, BTreeMap<usize, String>)> {
+        let (keys, values): (Vec<_>, Vec<_>) = set.iter().map(|r| (r.key, r.value)).unzip();
+        let key = self.key.as_mut().map(|decoder| decoder.decode(&keys)).unwrap_or_default();
+        let value = self.value.decode(&values);
+        key.stop.or(value.stop).map_or(Ok(()), Err)?;
+        let keyless = (0..keys.len()).filter(|at| self.key.is_some() && keys[*at].is_none());
+        let keyless = keyless.map(|at| (at, "it has no key".to_owned()));
+        let unreadable = value.bad.into_iter().chain(key.bad).chain(keyless).collect();
+        let (mut sortable, mut whole) = (Rows::default(), Rows::default());
+        let key_types = &self.types[..key.columns.len()];
+        rows::encode(key_types, &key.columns, keys.len(), Layout::Ordered, &mut sortable);
+        let columns = [key.columns, value.columns].concat();
+        rows::encode(&self.types, &columns, keys.len(), Layout::Plain, &mut whole);
+        Ok((sortable, whole, unreadable))
+    }
+}
+
+fn storage_error(e: impl std::fmt::Display) -> Error {
+    Error::new(Code::FS, format!("the node cannot store its view of the table: {e}"))
+}
