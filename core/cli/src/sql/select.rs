@@ -182,7 +182,7 @@ impl SelectRunner {
             )
         };
         let q = match sql::parse_one(&question.text) {
-            Ok(Statement::Select(q)) => q,
+            Ok(Statement::Select(q)) if q.is_basic() => q,
             Ok(explain @ Statement::Explain(_)) => {
                 return match catalog.clone().execute(&mut Plan::default(), &explain)? {
                     QueryResult::Text(text) => Ok(print::plan(self.json, &text)?),

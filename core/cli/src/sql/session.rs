@@ -259,7 +259,8 @@ impl Session {
     }
     fn topic_of(&self, name: &str) -> Outcome {
         let (entry, _, _) = self.catalog.find(name)?;
-        let sink = entry.sink.as_ref().expect("what a topic holds can be written");
+        // A view has no topic.
+        let Some(sink) = &entry.sink else { return Ok(()) };
         if self.partitions(&sink.topic)?.is_some() {
             return Ok(());
         }

@@ -16,12 +16,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use wellhead_base::Error;
 
-const SUBQUERY: &str = "define it with CREATE STREAM ... AS SELECT, and select from that stream";
-const WINDOW_FUNCTION: &str = "aggregate with GROUP BY and TUMBLE, HOP, SESSION or SLIDE, keep \
-    per-key state with process() of the streams API, or run the SELECT without EMIT";
+const TOP_N: &str = "keep the first rows with QUALIFY row_number() OVER (ORDER BY ...) <= n";
 const LIST_COLUMNS: &str = "list the columns";
-const UNNEST: &str = "use unnest(column) in the select list of a one-off query, or explode() of \
-    the streams API";
+const UNNEST: &str = "write CROSS JOIN UNNEST(list) AS t (element)";
 const SAMPLE: &str = "in a one-off query, WHERE random() < 0.1 takes one row of ten";
 const REMOVE: &str = "remove it";
 
@@ -63,15 +60,17 @@ impl Engine {
         never(format_clause.is_some(), "FORMAT", export)?;
         never(settings.is_some(), "SETTINGS", "pass properties as -X name=value")?;
         never(!pipe_operators.is_empty(), "|>", "write standard clauses")?;
-        self.one_off(with.is_some(), "WITH", SUBQUERY)?;
+        let recursive = with.as_ref().is_some_and(|with| with.recursive);
+        self.one_off(recursive, "RECURSIVE", "run the SELECT without EMIT")?;
         for cte in with.iter().flat_map(|w| &w.cte_tables) {
             let Cte { alias, query: _, from, materialized: _, closing_paren_token: _ } = cte;
             never(from.is_some(), "FROM directly after WITH", "write SELECT ... FROM")?;
-            self.alias(Some(alias))?;
+            Self::alias(Some(alias))?;
         }
         self.body(body)?;
         if let Some(OrderBy { kind, interpolate }) = order_by {
-            self.one_off(true, "ORDER BY", "a stream has no end; sort in a SELECT without EMIT")?;
+            let sort = "a stream has no end; sort in a SELECT without EMIT";
+            self.one_off(true, "ORDER BY", if limit_clause.is_some() { TOP_N } else { sort })?;
             never(interpolate.is_some(), "INTERPOLATE", "use lag(...) OVER")?;
             if let OrderByKind::Expressions(keys) = kind {
                 sort_keys(keys)?;
@@ -85,21 +84,29 @@ impl Engine {
                 (offset.is_some(), !limit_by.is_empty())
             }
         };
-        never(by, "LIMIT BY", "use QUALIFY row_number() OVER (...) <= n in a one-off query")?;
+        never(by, "LIMIT BY", "use QUALIFY row_number() OVER (...) <= n")?;
         self.one_off(offset, "OFFSET", "WHERE _offset >= n starts at a record's offset")
+    }
+
+    /// A query whose LIMIT, if it has one, is not that of the statement.
+    pub fn subquery(self, query: &Query) -> Checked {
+        self.query(query)?;
+        self.one_off(query.limit_clause.is_some(), "LIMIT in a subquery", TOP_N)
     }
 
     fn body(self, body: &SetExpr) -> Checked {
         match body {
-            SetExpr::Select(_) => Ok(()),
-            SetExpr::Query(_) => self.one_off(true, "SELECT in parentheses", "remove them"),
-            SetExpr::SetOperation { left, op, set_quantifier: _, right } => {
-                let instead = match op {
-                    SetOperator::Union => "INSERT INTO one stream from several queries",
-                    SetOperator::Intersect => "use JOIN",
-                    SetOperator::Except | SetOperator::Minus => "use LEFT JOIN and IS NULL",
-                };
-                self.one_off(true, op, instead)?;
+            SetExpr::Select(_) | SetExpr::Query(_) => Ok(()),
+            SetExpr::SetOperation { left, op, set_quantifier, right } => {
+                use sqlparser::ast::SetQuantifier::{All, Distinct, None};
+                match op {
+                    SetOperator::Union if matches!(set_quantifier, All | Distinct | None) => Ok(()),
+                    SetOperator::Union => self.one_off(true, "UNION BY NAME", LIST_COLUMNS),
+                    SetOperator::Intersect => self.one_off(true, op, "use EXISTS"),
+                    SetOperator::Except | SetOperator::Minus => {
+                        self.one_off(true, op, "use NOT EXISTS")
+                    }
+                }?;
                 self.body(left).and_then(|()| self.body(right))
             }
             SetExpr::Values(_) => self.one_off(true, "VALUES", "use INSERT INTO ... VALUES"),
@@ -128,11 +135,11 @@ impl Engine {
             connect_by,
             group_by,
             cluster_by,
-            distribute_by,
+            distribute_by: _,
             sort_by,
             having: _,
-            named_window,
-            qualify,
+            named_window: _,
+            qualify: _,
             window_before_qualify: _,
             value_table_mode,
             flavor: _,
@@ -146,13 +153,9 @@ impl Engine {
         never(!connect_by.is_empty(), "CONNECT BY", "use WITH RECURSIVE in a one-off query")?;
         never(!cluster_by.is_empty(), "CLUSTER BY", "use ORDER BY in a one-off query")?;
         never(!sort_by.is_empty(), "SORT BY", "use ORDER BY in a one-off query")?;
-        self.one_off(!distribute_by.is_empty(), "DISTRIBUTE BY", "rows are partitioned by key")?;
-        let distinct = matches!(distinct, Some(Distinct::Distinct | Distinct::On(_)));
-        self.one_off(distinct, "DISTINCT", "GROUP BY the columns, with count(*)")?;
+        let first = "use QUALIFY row_number() OVER (PARTITION BY ... ORDER BY ...) = 1";
+        self.one_off(matches!(distinct, Some(Distinct::On(_))), "DISTINCT ON", first)?;
         self.one_off(top.is_some(), "TOP", "write LIMIT")?;
-        self.one_off(qualify.is_some(), "QUALIFY", WINDOW_FUNCTION)?;
-        self.one_off(!named_window.is_empty(), "WINDOW ... AS, for OVER,", WINDOW_FUNCTION)?;
-        self.one_off(from.len() > 1, "FROM a, b", "join by JOIN ... ON, not by a comma")?;
         projection.iter().try_for_each(|item| self.item(item))?;
         from.iter().try_for_each(|tables| self.joins(tables))?;
         self.group_by(group_by)
@@ -210,24 +213,25 @@ impl Engine {
         tables.joins.iter().try_for_each(|Join { relation: _, global, join_operator }| {
             never(*global, "GLOBAL JOIN", "declare the table with CREATE GLOBAL TABLE")?;
             match join_operator {
-                J::Join(on) | J::Inner(on) | J::Left(on) | J::LeftOuter(on) | J::FullOuter(on) => {
+                J::Join(on)
+                | J::Inner(on)
+                | J::Left(on)
+                | J::LeftOuter(on)
+                | J::Right(on)
+                | J::RightOuter(on)
+                | J::FullOuter(on) => {
                     self.one_off(matches!(on, JoinConstraint::Natural), "NATURAL JOIN", equi)?;
                     self.one_off(matches!(on, JoinConstraint::None), "JOIN without ON", equi)
                 }
-                J::Right(_) | J::RightOuter(_) => {
-                    self.one_off(true, "RIGHT JOIN", "swap the sides and use LEFT JOIN")
-                }
-                J::CrossJoin(_) => self.one_off(true, "CROSS JOIN", equi),
+                J::CrossJoin(_) => Ok(()),
                 J::Semi(_) => never(true, "SEMI JOIN", "a one-off query has LEFT SEMI JOIN"),
-                J::Anti(_) => never(true, "ANTI JOIN", "use LEFT JOIN and IS NULL"),
-                J::LeftSemi(_) | J::RightSemi(_) => {
-                    self.one_off(true, "SEMI JOIN", "JOIN with a table")
-                }
+                J::Anti(_) => never(true, "ANTI JOIN", "use NOT EXISTS"),
+                J::LeftSemi(_) | J::RightSemi(_) => self.one_off(true, "SEMI JOIN", "use EXISTS"),
                 J::LeftAnti(_) | J::RightAnti(_) => {
-                    self.one_off(true, "ANTI JOIN", "use LEFT JOIN and IS NULL")
+                    self.one_off(true, "ANTI JOIN", "use NOT EXISTS")
                 }
                 J::AsOf { match_condition: _, constraint: _ } => {
-                    self.one_off(true, "ASOF JOIN", "use JOIN table GRACE '10s' ON ...")
+                    self.one_off(true, "ASOF JOIN", "use JOIN table FOR SYSTEM_TIME AS OF time")
                 }
                 J::CrossApply | J::OuterApply => never(true, "APPLY", equi),
                 J::StraightJoin(_) => never(true, "STRAIGHT_JOIN", equi),
@@ -269,9 +273,9 @@ impl Engine {
                 self.one_off(args.is_some(), "FROM with a table function", named)?;
                 alias
             }
-            T::Derived { lateral: _, subquery: _, alias, sample } => {
+            T::Derived { lateral, subquery: _, alias, sample } => {
                 never(sample.is_some(), "TABLESAMPLE", SAMPLE)?;
-                self.one_off(true, "FROM with a subquery", SUBQUERY)?;
+                self.one_off(*lateral, "LATERAL", "move its conditions into ON")?;
                 alias
             }
             T::Function { lateral: _, name: _, args: _, with_ordinality, alias } => {
@@ -284,29 +288,26 @@ impl Engine {
                 array_exprs: _,
                 with_offset,
                 with_offset_alias: _,
-                with_ordinality,
+                with_ordinality: _,
             } => {
-                never(*with_offset, "WITH OFFSET", "use row_number() OVER ()")?;
-                ordinality(*with_ordinality)?;
-                self.one_off(true, "UNNEST", UNNEST)?;
+                never(*with_offset, "WITH OFFSET", "use WITH ORDINALITY")?;
                 alias
             }
             T::NestedJoin { table_with_joins, alias } => {
-                self.one_off(true, "JOIN in parentheses", SUBQUERY)?;
+                self.one_off(true, "JOIN in parentheses", "use a subquery")?;
                 self.joins(table_with_joins)?;
                 alias
             }
             other => return Err(table_operator(other)),
         };
-        self.alias(alias.as_ref())
+        Self::alias(alias.as_ref())
     }
 
-    fn alias(self, alias: Option<&TableAlias>) -> Checked {
+    fn alias(alias: Option<&TableAlias>) -> Checked {
         let Some(TableAlias { explicit: _, name: _, columns, at }) = alias else { return Ok(()) };
         never(at.is_some(), "AT after an alias", REMOVE)?;
         let typed = columns.iter().any(|c| c.data_type.is_some());
-        never(typed, "AS with column types", "use CAST in the select list")?;
-        self.one_off(!columns.is_empty(), "AS with column names", "rename in the select list")
+        never(typed, "AS with column types", "use CAST in the select list")
     }
 
     /// DISTINCT, ORDER BY, LIMIT, IGNORE NULLS and WITHIN GROUP depend on the aggregate, and are
@@ -323,7 +324,7 @@ impl Engine {
             null_treatment: _,
             over,
         } = function;
-        self.one_off(over.is_some(), "OVER", WINDOW_FUNCTION)?;
+
         let name = name.to_string();
         if functions::lookup(&name).is_some() {
             scalar_function(function)?;

@@ -5,8 +5,12 @@
 
 mod insert;
 mod saved;
+mod views;
 
-use super::lower::{self, Relation};
+pub use views::Definition;
+
+use super::extensions::option;
+use super::lower::{self, Context, Relation};
 use super::names;
 use super::options::OptionReader;
 use super::{Column, Kind, Options, Position, Query, Show, Statement};
@@ -63,10 +67,20 @@ struct CatalogObject {
     time: Option<String>,
     /// For CREATE ... AS: its grace period is that of its sources.
     inherits_grace: bool,
+    /// The query of a view, or the one that adds computed columns.
+    definition: Option<String>,
 }
 impl CatalogObject {
     fn new(entry: Entry, kind: Kind, schema: Arc<Schema>) -> CatalogObject {
-        CatalogObject { entry, kind, schema, queried: false, time: None, inherits_grace: false }
+        CatalogObject {
+            entry,
+            kind,
+            schema,
+            queried: false,
+            time: None,
+            inherits_grace: false,
+            definition: None,
+        }
     }
     fn topic(&self) -> Option<&str> {
         self.entry.sink.as_ref().map(|s| s.topic.as_str()).or(self
@@ -96,12 +110,16 @@ impl Catalog {
     }
     /// Restores a catalog from its entries. Fails if an entry has neither a valid node nor a topic.
     pub fn load(plan: &Plan, entries: Vec<Entry>) -> Result<Catalog> {
+        Catalog::restore(plan, entries.into_iter().map(|entry| (entry, None)).collect())
+    }
+    /// Like [`Self::load`], with each entry's definition.
+    pub(super) fn restore(plan: &Plan, entries: Vec<(Entry, Option<String>)>) -> Result<Catalog> {
         let checked =
-            if entries.iter().any(|e| e.node.is_some()) { Some(plan.check()?) } else { None };
+            if entries.iter().any(|(e, _)| e.node.is_some()) { Some(plan.check()?) } else { None };
         let mut c = Catalog::new();
-        for e in entries {
+        for (e, definition) in entries {
             c.check_name(&e.name, false)?;
-            c.add(object(plan, checked.as_ref(), e)?);
+            c.add(defined(plan, checked.as_ref(), e, definition)?);
         }
         Ok(c)
     }
@@ -162,6 +180,15 @@ impl Catalog {
     /// The plan node of a stream or table, which is created if necessary.
     pub fn node(&mut self, plan: &mut Plan, name: &str) -> Result<(NodeId, Kind)> {
         self.register_sources(plan)?;
+        if self.definition_of(name).is_some()
+            && let QueryResult::Query(node) =
+                self.execute(plan, &Statement::Select(views::all_of(name)))?
+        {
+            return Ok((
+                node,
+                if lower::output(plan, node)?.1 { Kind::Table } else { Kind::Stream },
+            ));
+        }
         let r = self.relation(plan, name)?;
         self.mark_queried(name);
         Ok((r.node, self.objects[self.object(name)?].kind))
@@ -221,8 +248,8 @@ impl Catalog {
         if result.is_err() {
             plan.nodes.truncate(nodes);
             self.undo(objects);
-        } else {
-            insert::read_by(s).for_each(|name| self.mark_queried(name));
+        } else if insert::adds_readers(s) {
+            self.reads(s).iter().for_each(|name| self.mark_queried(name));
         }
         // Remove node numbers, which mean nothing to the author of the SQL.
         result.map_err(|e| Position::default().annotate(&e))
@@ -258,8 +285,12 @@ impl Catalog {
                 if self.check_name(name, *if_not_exists)? {
                     return Ok(QueryResult::Done(format!("{name} already exists")));
                 }
+                if let Some(text) = views::view_text(with) {
+                    self.add_checked(plan, CatalogObject::view(name, text)?)?;
+                    return Ok(QueryResult::Done(format!("{name} is a view")));
+                }
                 let created = source(*kind, name, columns, with, self.registry.as_deref())?;
-                self.add(created);
+                self.add_checked(plan, created)?;
                 Ok(QueryResult::Done(format!("{name} is {}", article(*kind))))
             }
             Statement::CreateAs { kind, name, if_not_exists, with, query } => {
@@ -286,10 +317,10 @@ impl Catalog {
                 // Work on copies, so that the plan is unchanged.
                 let (mut alone, mut me) = (plan.clone(), self.clone());
                 me.query(&mut alone, q)?;
-                Ok(QueryResult::Text(alone.check()?.describe()))
+                Ok(QueryResult::Text(alone.check()?.explain()))
             }
             Statement::Show(what) => self.show(*what),
-            Statement::Describe(name) => self.describe(name),
+            Statement::Describe(name) => self.describe(plan, name),
             Statement::Drop { kind, name, if_exists, delete_topic } => {
                 if *if_exists && self.index_of(name).is_none() {
                     return Ok(QueryResult::Done(format!("{name} does not exist")));
@@ -314,6 +345,9 @@ impl Catalog {
         };
         let of = |o: &&Arc<CatalogObject>| (o.kind == Kind::Stream) == streams;
         let one = |o: &Arc<CatalogObject>| {
+            if o.is_view() {
+                return (o.entry.name.clone(), "VIEW".to_owned());
+            }
             let on = o
                 .topic()
                 .map_or_else(|| "made by the program".to_owned(), |t| format!("on topic {t}"));
@@ -321,15 +355,18 @@ impl Catalog {
         };
         Ok(QueryResult::Rows(self.objects.iter().filter(of).map(one).collect()))
     }
-    fn describe(&self, name: &str) -> Result<QueryResult> {
+    fn describe(&self, plan: &Plan, name: &str) -> Result<QueryResult> {
         let o = &self.objects[self.object(name)?];
-        let one = |(i, f): (usize, &Field)| {
-            (
-                f.name.clone(),
-                if i < o.schema.key_len() { format!("{} KEY", f.ty) } else { f.ty.to_string() },
-            )
+        let rows = match o.definition {
+            Some(_) => self.unread_columns(plan, name)?,
+            None => Relation::stream(0, o.schema.clone()),
         };
-        Ok(QueryResult::Rows(o.schema.fields().iter().enumerate().map(one).collect()))
+        let one = |(name, field): (String, String)| {
+            let at = rows.schema.find(&field)?;
+            let key = if at < rows.schema.key_len() { " KEY" } else { "" };
+            Ok((name, format!("{}{key}", rows.schema.fields()[at].ty)))
+        };
+        Ok(QueryResult::Rows(rows.columns().into_iter().map(one).collect::<Result<_>>()?))
     }
     fn drop_object(&mut self, kind: Kind, name: &str) -> Result<QueryResult> {
         let at = self.object(name)?;
@@ -342,6 +379,7 @@ impl Catalog {
             )));
         }
         self.check_unused(at)?;
+        self.check_no_view_reads(&self.objects[at].entry.name)?;
         self.remove(at);
         Ok(QueryResult::Done(format!("dropped {name}")))
     }
@@ -419,11 +457,8 @@ impl Catalog {
         let partitions = o.int("partitions")?.map(|n| i32::try_from(n).unwrap_or(i32::MAX));
         let grace_ms = o.duration("grace")?;
         o.finish()?;
-        let mut q = q.clone();
-        if let Some(w) = &mut q.window {
-            w.grace_ms = w.grace_ms.or(grace_ms);
-        }
-        let mut r = self.query(plan, &q)?;
+        let cx = Context { grace_ms, creates_table: kind == Kind::Table, ..Context::default() };
+        let mut r = lower::query(plan, self, q, cx)?;
         match (kind, r.table) {
             (Kind::Stream, true) => r.node = plan.push(NodeOp::ToStream, vec![r.node]),
             (Kind::Table, false) => {
@@ -443,22 +478,12 @@ impl Catalog {
             sink: Some(sink),
             grace_ms: grace_ms.unwrap_or(r.grace_ms),
         };
-        let (time, inherits_grace) = (self.time_of(plan, r.node), grace_ms.is_none());
+        let (time, inherits_grace) = (self.time_of(plan, r.node).or(r.time), grace_ms.is_none());
         Ok(CatalogObject { time, inherits_grace, ..CatalogObject::new(entry, kind, r.schema) })
     }
 
     fn query(&mut self, plan: &mut Plan, q: &Query) -> Result<Relation> {
-        let mut sources = vec![
-            self.relation(plan, &q.from.name)
-                .map_err(|e| q.places.name(&q.from.name).annotate(&e))?,
-        ];
-        for j in &q.joins {
-            sources.push(
-                self.relation(plan, &j.with.name)
-                    .map_err(|e| q.places.name(&j.with.name).annotate(&e))?,
-            );
-        }
-        lower::query(plan, q, &sources)
+        lower::query(plan, self, q, Context::default())
     }
     /// A stream or table as a node of the plan.
     fn relation(&mut self, plan: &mut Plan, name: &str) -> Result<Relation> {
@@ -474,12 +499,11 @@ impl Catalog {
         let o = &self.objects[at];
         let node = o.with_inserted_rows(plan)?;
         Ok(Relation {
-            node,
-            schema: o.schema.clone(),
             table: o.kind != Kind::Stream,
             global: o.kind == Kind::GlobalTable,
             time: self.time_of(plan, node),
             grace_ms: o.entry.grace_ms,
+            ..Relation::stream(node, o.schema.clone())
         })
     }
 
@@ -546,6 +570,19 @@ fn article(kind: Kind) -> &'static str {
     }
 }
 
+/// Like [`object`], for an entry that may be a view or have computed columns.
+fn defined(
+    plan: &Plan,
+    checked: Option<&Checked>,
+    entry: Entry,
+    definition: Option<String>,
+) -> Result<CatalogObject> {
+    match definition {
+        Some(text) if entry.source.is_none() => CatalogObject::view(&entry.name, &text),
+        definition => Ok(CatalogObject { definition, ..object(plan, checked, entry)? }),
+    }
+}
+
 /// Derives an entry's kind and schema from its plan node or source.
 fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<CatalogObject> {
     let name = entry.name.clone();
@@ -602,10 +639,16 @@ fn source(
     let topic = o.text("topic")?.unwrap_or_else(|| name.to_owned());
     let format = o.value_format(&topic)?.unwrap_or(Format::Json).for_source(declared(false))?;
     let key_format = o.key_format(&topic)?.map(|f| f.for_source(declared(true))).transpose()?;
-    let time = o.text("timestamp")?;
+    let (definition, _) = (o.text(option::QUERY)?, o.text(option::COLUMNS)?);
+    let (time, delay_ms) = (o.text("timestamp")?, o.int(option::WATERMARK_DELAY_MS)?);
+    let grace_ms = o.duration("grace")?;
+    if delay_ms.is_some() && (time.is_some() || grace_ms.is_some()) {
+        return Err(Error::invalid_arg("WATERMARK FOR replaces the options timestamp and grace"));
+    }
+    let time = time.or(o.text(option::EVENT_TIME)?.filter(|time| time != "_timestamp"));
     let time_units = o.text("timestamp_unit")?;
     let partitions = o.int("partitions")?.map(|n| i32::try_from(n).unwrap_or(i32::MAX));
-    let grace_ms = o.duration("grace")?.unwrap_or(0);
+    let grace_ms = grace_ms.or(delay_ms).unwrap_or(0);
     let idle_after_ms = o.duration("idle_after")?;
     let from_latest = match o.text("from")?.as_deref() {
         None | Some("earliest") => false,
@@ -677,7 +720,7 @@ fn source(
         sink: Some(sink),
         grace_ms,
     };
-    object(&alone, None, entry)
+    defined(&alone, None, entry, definition)
 }
 
 #[cfg(test)]

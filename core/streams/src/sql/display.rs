@@ -1,8 +1,9 @@
 //! Formats statements as SQL that parses back to the same statements.
 
+use super::extensions::option;
 use super::parse::is_clause_keyword;
 use super::{Column, From, Item, Join, Kind, Options, Query, Show, Statement, Windowed};
-use crate::expr::ident;
+use crate::expr::{Scalar, ident};
 use crate::plan::{Emit, How, Window};
 use std::fmt::{self, Display, Formatter};
 
@@ -25,6 +26,8 @@ impl Display for Kind {
 }
 
 fn with(options: &Options, f: &mut Formatter<'_>) -> fmt::Result {
+    let options: Vec<_> =
+        options.iter().filter(|(n, _)| !option::ALL.contains(&n.as_str())).collect();
     for (i, (name, value)) in options.iter().enumerate() {
         write!(f, "{}{} = {value}", if i == 0 { " WITH (" } else { ", " }, Name(name))?;
     }
@@ -42,8 +45,19 @@ impl Display for Statement {
         let not = |b: &bool| if *b { "IF NOT EXISTS " } else { "" };
         match self {
             Statement::Create { kind, name, if_not_exists, columns, with: options } => {
-                write!(f, "CREATE {kind} {}{} (", not(if_not_exists), Name(name))?;
-                list(columns, f)?;
+                let text = |option: &str| match options.iter().find(|(n, _)| n == option) {
+                    Some((_, Scalar::String(text))) => Some(text.trim_start()),
+                    _ => None,
+                };
+                let (not, name) = (not(if_not_exists), Name(name));
+                if let (Some(query), None) = (text(option::QUERY), text(option::COLUMNS)) {
+                    return write!(f, "CREATE VIEW {not}{name} AS {query}");
+                }
+                write!(f, "CREATE {kind} {not}{name} (")?;
+                match text(option::COLUMNS) {
+                    Some(written) => f.write_str(written)?,
+                    None => list(columns, f)?,
+                }
                 f.write_str(")")?;
                 with(options, f)
             }
@@ -118,6 +132,9 @@ impl Display for From {
 }
 impl Display for Query {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        if let Some(text) = &self.extensions().text {
+            return f.write_str(text);
+        }
         f.write_str("SELECT ")?;
         list(&self.items, f)?;
         write!(f, " FROM {}", self.from)?;

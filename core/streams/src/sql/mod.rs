@@ -11,6 +11,7 @@ mod column_tests;
 mod debezium_tests;
 mod deprecated;
 mod display;
+mod extensions;
 mod lower;
 #[doc(hidden)]
 pub mod memory;
@@ -27,12 +28,15 @@ mod session;
 #[cfg(test)]
 mod session_tests;
 mod values;
+mod window_call;
 #[cfg(test)]
 mod writers_tests;
 
 #[doc(hidden)]
 pub use crate::expr::text::Sql as Dialect;
 pub use catalog::{Catalog, Entry, QueryResult};
+#[doc(hidden)]
+pub use extensions::{WindowFunction, WindowTable};
 pub use one_off::{OneOffQuery, WINDOWS, aggregates, like_pattern, type_of};
 #[doc(hidden)]
 pub use parse::stored;
@@ -43,6 +47,8 @@ pub use values::{EncodedRecord, encode_rows};
 pub use wellhead_expr::sql::Position;
 #[doc(hidden)]
 pub use wellhead_expr::sql::{clauses, names};
+#[doc(hidden)]
+pub use {catalog::Definition, lower::SYNONYMS, parse::table_position};
 
 /// Deprecated: use [`QueryResult`].
 pub use catalog::QueryResult as Answer;
@@ -150,8 +156,8 @@ pub struct Query {
     pub places: QueryPositions,
 }
 
-/// The positions of a query's parts, for errors. All values compare equal, so they do not affect
-/// query equality.
+/// The positions of a query's parts, for errors, and its clauses that have no public field.
+/// Positions do not affect query equality.
 #[derive(Clone, Debug, Default)]
 pub struct QueryPositions {
     /// Stream and column names, as written in the query.
@@ -162,10 +168,11 @@ pub struct QueryPositions {
     filter: Position,
     having: Position,
     window: Position,
+    extensions: extensions::Extensions,
 }
 impl PartialEq for QueryPositions {
-    fn eq(&self, _: &QueryPositions) -> bool {
-        true
+    fn eq(&self, other: &QueryPositions) -> bool {
+        self.extensions.text == other.extensions.text
     }
 }
 impl QueryPositions {

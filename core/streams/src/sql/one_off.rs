@@ -9,7 +9,7 @@ use crate::agg::aggregate_in;
 use crate::expr::{Expr, text};
 use crate::types::Type;
 use sqlparser::ast;
-use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
 
@@ -45,12 +45,18 @@ impl OneOffQuery {
     }
     /// The topics that the query may read: those of the streams and tables that it mentions.
     pub fn topics(&self, catalog: &Catalog) -> BTreeSet<String> {
-        let named = |e: &&Entry| self.words.iter().any(|w| w.eq_ignore_ascii_case(&e.name));
-        catalog
-            .entries()
-            .filter(named)
-            .filter_map(|e| e.source.as_ref().map(|s| s.topic.clone()))
-            .collect()
+        let names = self.names(catalog);
+        let named = catalog.entries().filter(|e| names.contains(&e.name));
+        named.filter_map(|e| e.source.as_ref().map(|s| s.topic.clone())).collect()
+    }
+    pub(super) fn names(&self, catalog: &Catalog) -> BTreeSet<String> {
+        let named = |e: &&Entry| self.mentions(&e.name) > 0;
+        catalog.with_view_inputs(catalog.entries().filter(named).map(|e| &e.name))
+    }
+    /// How often the query has this word, ignoring case.
+    #[doc(hidden)]
+    pub fn mentions(&self, word: &str) -> usize {
+        self.words.iter().filter(|w| w.eq_ignore_ascii_case(word)).count()
     }
     /// Whether the statement is an EXPLAIN.
     pub fn explains(&self) -> bool {
@@ -113,9 +119,9 @@ pub(super) fn parse_query(
     t: &mut TokenCursor<'_>,
     tokens: &[TokenWithSpan],
 ) -> Result<OneOffQuery> {
-    let (script, place, span) = (t.source.0, t.position(), t.p.peek_token_ref().span);
+    let (place, span) = (t.position(), t.p.peek_token_ref().span);
     let end = tokens.last().map_or(span.end, |t| t.span.end);
-    let text = script.get(offset(script, span.start)..offset(script, end)).unwrap_or(script);
+    let text = t.text(span.start, end);
     let word = |t: &TokenWithSpan| match &t.token {
         Token::Word(w) => Some(w.value.clone()),
         _ => None,
@@ -136,20 +142,6 @@ pub(super) fn parse_query(
         words: tokens.iter().filter_map(word).collect(),
         keywords: streaming.keywords,
     })
-}
-
-/// Converts a line and column to a byte offset.
-pub(super) fn offset(text: &str, at: Location) -> usize {
-    let line = text
-        .split_inclusive('\n')
-        .take(at.line.saturating_sub(1) as usize)
-        .map(str::len)
-        .sum::<usize>();
-    let rest = &text[line.min(text.len())..];
-    line + rest
-        .char_indices()
-        .nth(at.column.saturating_sub(1) as usize)
-        .map_or(rest.len(), |(i, _)| i)
 }
 
 #[cfg(test)]

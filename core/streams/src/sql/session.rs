@@ -67,6 +67,8 @@ struct SavedEntry {
     entry: Entry,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     queried: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    definition: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -107,7 +109,10 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         }
         list => (serde_json::from_str(list).map_err(wrong)?, None),
     };
-    let mut c = Catalog::load(&plan, entries.iter().map(|e| e.entry.clone()).collect())?;
+    let mut c = Catalog::restore(
+        &plan,
+        entries.iter().map(|e| (e.entry.clone(), e.definition.clone())).collect(),
+    )?;
     entries.iter().filter(|e| e.queried).for_each(|e| c.mark_queried(&e.entry.name));
     c.registry = registry;
     let answers = run(&mut c, &mut plan, text)?;
@@ -127,7 +132,11 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         }
         _ => ResultWithKind { answer, kind: None },
     });
-    let saved = |e: &Entry| SavedEntry { entry: e.clone(), queried: c.is_queried(&e.name) };
+    let saved = |e: &Entry| SavedEntry {
+        entry: e.clone(),
+        queried: c.is_queried(&e.name),
+        definition: c.definition_of(&e.name).map(|d| d.text.to_owned()),
+    };
     let output = RunOutput {
         plan: &plan,
         catalog: c.entries().map(saved).collect(),

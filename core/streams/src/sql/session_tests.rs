@@ -331,8 +331,8 @@ fn planning_errors_have_positions() {
             "(line 1, column 61)",
         ),
         (
-            "SELECT n FROM clicks c\nJOIN views v ON c.user = v.user",
-            "WITHIN '10 seconds' ON ... (line 2, column 6)",
+            "SELECT n FROM clicks c\nJOIN users u WITHIN '1s' ON c.user = u.id",
+            "with u is a table (line 2, column 6)",
         ),
         ("SHOW STREAMS;\nDESCRIBE clics", "did you mean clicks? (line 2, column 1)"),
     ];
@@ -517,7 +517,6 @@ fn failed_statements_roll_back() {
             "SELECT user, count(*) FROM clicks GROUP BY n",
             "\"user\" is neither grouped by nor inside an aggregate",
         ),
-        ("SELECT user FROM clicks GROUP BY user", "GROUP BY without an aggregate"),
         ("SELECT n, n FROM clicks", "two columns of the query are called n"),
         (
             "SELECT count(*) FROM clicks GROUP BY TUMBLE(n, '1s')",
@@ -529,14 +528,9 @@ fn failed_statements_roll_back() {
             "SELECT name FROM clicks c JOIN users u ON c.user = u.id WHERE n > 1",
             "more than one stream has a column \"n\"",
         ),
-        ("SELECT n FROM clicks c JOIN views v ON c.user = v.user", "needs WITHIN"),
-        (
-            "SELECT n FROM clicks c JOIN users u ON c.user = u.name",
-            "joined by its whole key: id is missing",
-        ),
-        ("SELECT n FROM clicks c FULL JOIN users u ON c.user = u.id", "JOIN or LEFT JOIN"),
+        ("SELECT n FROM clicks c JOIN pages p ON c.user = p.title", "joined by its whole key"),
+        ("SELECT n FROM clicks c FULL JOIN pages p ON c.user = p.path", "JOIN or LEFT JOIN"),
         ("SELECT * FROM pages", "is a global table"),
-        ("SELECT page FROM views v JOIN users u ON v.user = v.page", "one side must refer to u"),
         ("CREATE TABLE t AS SELECT * FROM clicks", "t would be a stream"),
         ("CREATE STREAM clicks (a int)", "a stream or table named clicks already exists"),
         ("CREATE STREAM s (a int) WITH (topc = 'x')", "did you mean topic?"),

@@ -83,8 +83,7 @@ pub fn encode_rows(
         encode(&plan::sink_key_format(sink, &fields(&key)), &key)?
     };
     let mut keys = keys.into_iter();
-    let time =
-        entry.source.as_ref().and_then(|s| s.time.as_ref()).map(|t| schema.find(t)).transpose()?;
+    let time = entry.source.as_ref().and_then(|s| s.time.as_ref()).and_then(|t| schema.index(t));
     // Single-column formats encode null as a null payload.
     let no_payload = sink.format.encoder(&fields(&value))?.null_is_none();
     let written =

@@ -6,8 +6,9 @@
 use super::{Catalog, CatalogObject, QueryResult, article, reject_limit};
 use crate::expr::col;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
+use crate::sql::names::find;
 use crate::sql::{Kind, Query, Statement, lower};
-use crate::types::Field;
+use crate::types::{Field, Schema, Type};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
@@ -36,15 +37,7 @@ impl Catalog {
         if r.table {
             r.node = plan.push(NodeOp::ToStream, vec![r.node]);
         }
-        for f in o.schema.fields() {
-            let ty = &r.schema.fields()[r.schema.find(&f.name)?].ty;
-            if *ty != f.ty {
-                return Err(Error::invalid_arg(format!(
-                    "the column {} of {into} is {}, and the query gives {ty}",
-                    f.name, f.ty
-                )));
-            }
-        }
+        assign(plan, &mut r, into, &o.schema)?;
         let key = (o.schema.key_len() > 0).then(|| names(o.schema.key_fields()));
         plan.push(
             NodeOp::Sink(Sink { columns: Some(names(o.schema.value_fields())), key, ..sink }),
@@ -62,7 +55,7 @@ impl Catalog {
     fn refuse_earlier_readers(&self, topic: &str, insert: &Query) -> Result<()> {
         for o in self.objects.iter().filter(|o| o.is_computed() && o.topic() == Some(topic)) {
             let name = o.entry.name.as_str();
-            if o.queried || sources(insert).any(|source| self.name_of(source) == Some(name)) {
+            if o.queried || self.with_view_inputs(insert.names()).contains(name) {
                 return Err(Error::invalid_arg(format!(
                     "a query of this program already reads {name} and would miss the inserted \
                      rows: put INSERT INTO before every query that reads {name}, or declare \
@@ -134,22 +127,50 @@ impl CatalogObject {
     }
 }
 
-/// The names that a statement adds readers of.
-pub(super) fn read_by(mut statement: &Statement) -> impl Iterator<Item = &str> {
-    while let Statement::Replace(inner) = statement {
-        statement = inner;
+pub(super) fn adds_readers(statement: &Statement) -> bool {
+    match statement {
+        Statement::Replace(inner) => adds_readers(inner),
+        other => matches!(
+            other,
+            Statement::CreateAs { .. } | Statement::Insert { .. } | Statement::Select(_)
+        ),
     }
-    let query = match statement {
-        Statement::CreateAs { query, .. }
-        | Statement::Insert { query, .. }
-        | Statement::Select(query) => Some(query),
-        _ => None,
-    };
-    query.into_iter().flat_map(sources)
 }
 
-fn sources(query: &Query) -> impl Iterator<Item = &str> {
-    std::iter::once(&query.from).chain(query.joins.iter().map(|j| &j.with)).map(|f| f.name.as_str())
+/// Gives a query's rows the columns of `target`: by name or, if names are missing, by position.
+/// Numbers are converted as by an assignment.
+fn assign(plan: &mut Plan, rows: &mut lower::Relation, into: &str, target: &Schema) -> Result<()> {
+    let selected: Vec<String> = rows.columns().into_iter().map(|(_, field)| field).collect();
+    let index =
+        |schema: &Schema, name: &str| find(name, schema.fields().iter().map(|f| f.name.as_str()));
+    // A name in another position would be a mistake.
+    let positional = selected.len() == target.len()
+        && target.fields().iter().any(|f| index(&rows.schema, &f.name).is_none())
+        && selected
+            .iter()
+            .enumerate()
+            .all(|(i, name)| index(target, name).is_none_or(|at| at == i));
+    let mut columns = Vec::new();
+    for (i, f) in target.fields().iter().enumerate() {
+        let name = if positional { &selected[i] } else { &f.name };
+        let from = &rows.schema.fields()
+            [index(&rows.schema, name).map_or_else(|| rows.schema.find(name), Ok)?];
+        let converts = from.ty.numeric() && f.ty.numeric() && f.ty != Type::Int;
+        if from.ty != f.ty && !converts {
+            return Err(Error::invalid_arg(format!(
+                "the column {} of {into} is {}, and the query gives {}",
+                f.name, f.ty, from.ty
+            )));
+        }
+        let value = col(&from.name);
+        columns
+            .push((f.name.clone(), if from.ty == f.ty { value } else { value.cast(f.ty.clone()) }));
+    }
+    if columns.iter().all(|(name, value)| *value == col(name)) {
+        return Ok(());
+    }
+    let (key, values) = columns.split_at(target.key_len());
+    rows.reshape(plan, key, values)
 }
 
 fn names(fields: &[Field]) -> Vec<String> {

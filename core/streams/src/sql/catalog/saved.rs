@@ -1,6 +1,6 @@
 //! The form in which a cluster stores a catalog object. New fields need serde defaults.
 
-use super::{Catalog, CatalogObject, Entry, object};
+use super::{Catalog, CatalogObject, Entry, defined};
 use crate::plan::Plan;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -11,6 +11,8 @@ struct SavedObject {
     entry: Entry,
     #[serde(default)]
     time: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    definition: Option<String>,
 }
 
 impl Catalog {
@@ -18,17 +20,21 @@ impl Catalog {
     #[doc(hidden)]
     pub fn export(&self, name: &str) -> Result<Value> {
         let o = &self.objects[self.object(name)?];
-        serde_json::to_value(SavedObject { entry: o.entry.clone(), time: o.time.clone() })
-            .map_err(|e| Error::invalid_arg(format!("{name} cannot be stored: {e}")))
+        serde_json::to_value(SavedObject {
+            entry: o.entry.clone(),
+            time: o.time.clone(),
+            definition: o.definition.clone(),
+        })
+        .map_err(|e| Error::invalid_arg(format!("{name} cannot be stored: {e}")))
     }
 
     /// Adds an exported object. It does no I/O.
     #[doc(hidden)]
     pub fn import(&mut self, exported: Value) -> Result<()> {
-        let SavedObject { entry, time } = serde_json::from_value(exported)
+        let SavedObject { entry, time, definition } = serde_json::from_value(exported)
             .map_err(|e| Error::invalid_arg(format!("the definition cannot be read: {e}")))?;
         self.check_name(&entry.name, false)?;
-        self.add(CatalogObject { time, ..object(&Plan::default(), None, entry)? });
+        self.add(CatalogObject { time, ..defined(&Plan::default(), None, entry, definition)? });
         Ok(())
     }
 }

@@ -1,24 +1,33 @@
 //! Lowers GROUP BY, its window and HAVING to plan nodes.
 
 use super::scope::{Scope, rewrite, unique};
-use super::{Relation, output, select, upstream};
+use super::{Block, Items, Relation, upstream, window};
 use crate::agg::{self, aggregate_in};
 use crate::expr::{Expr, Scalar, col};
 use crate::plan::{self, Agg, Aggregate, NodeId, NodeOp, Plan, WINDOW_END, WINDOW_START};
+use crate::sql::extensions::{OVER, UNNEST, calls};
 use crate::sql::{Item, Position, Query, names};
 use wellhead_base::{Error, Result};
 
+/// Rewrites `items` and `qualify` to read the fields of the result.
 pub(super) fn aggregate(
     plan: &mut Plan,
-    q: &Query,
-    from: &Relation,
+    block: &Block,
+    mut from: Relation,
     scope: &Scope<'_>,
-    items: Vec<(String, Expr)>,
-) -> Result<NodeId> {
-    check_window_time(q, from)?;
-    let groups = groups(q, scope, &items)?;
-    let having = q.having.as_ref().map(|e| with_aliases(e, scope, &items)).transpose()?;
-    let columns = aggregates(&items, having.as_ref())?;
+    items: &mut Items,
+    qualify: &mut Option<Expr>,
+) -> Result<Relation> {
+    let q = &block.q;
+    let mut groups = groups(q, scope, items)?;
+    let having = q.having.as_ref().map(|e| scope.resolve_with_aliases(e, items)).transpose()?;
+    let columns = aggregates(items, having.iter().chain(&*qualify));
+    if let Some((name, _)) = columns.iter().find(|(_, e)| calls(e, OVER) || calls(e, UNNEST)) {
+        let why = "OVER or unnest() inside an aggregate is not supported: use a subquery";
+        return Err(item_position(q, items, name).annotate(&Error::invalid_arg(why)));
+    }
+    let at_window = |e: Error| q.places.window.annotate(&e);
+    window::before_aggregate(plan, q, &mut from, scope, &mut groups).map_err(at_window)?;
     // After aggregation, only groups, window bounds and aggregate results are in scope.
     let after = |e: &Expr| {
         rewrite(e, &mut |part| {
@@ -33,6 +42,9 @@ pub(super) fn aggregate(
                 Expr::Col(c) if q.window.is_some() && (c == WINDOW_START || c == WINDOW_END) => {
                     Ok(None)
                 }
+                Expr::Col(c) if scope.proctime.as_ref() == Some(c) => Err(Error::invalid_arg(
+                    "the current time must be grouped by or inside an aggregate, as in max(now())",
+                )),
                 Expr::Col(c) => Err(Error::invalid_arg(format!(
                     "the column \"{}\" is neither grouped by nor inside an aggregate",
                     label_of(c, scope)
@@ -43,23 +55,26 @@ pub(super) fn aggregate(
     };
     let having =
         having.as_ref().map(after).transpose().map_err(|e| q.places.having.annotate(&e))?;
-    let item_at = |name: &str| item_position(q, &items, name);
-    let items: Vec<(String, Expr)> = items
+    *qualify = qualify.as_ref().map(after).transpose()?;
+    let written = items.clone();
+    let item_at = |name: &str| item_position(q, &written, name);
+    *items = written
         .iter()
         .map(|(n, e)| Ok((n.clone(), after(e).map_err(|e| item_at(n).annotate(&e))?)))
         .collect::<Result<_>>()?;
-    let (mut node, columns) = compute_groups(plan, from, &groups, columns)?;
-    let grace_ms = q.window.as_ref().map_or(0, |w| w.grace_ms.unwrap_or(from.grace_ms));
+    let (node, columns) = compute_groups(plan, &from, &groups, columns)?;
+    let grace_ms =
+        q.window.as_ref().map_or(0, |w| w.grace_ms.or(block.cx.grace_ms).unwrap_or(from.grace_ms));
     let aggs = columns
         .iter()
-        .map(|(n, e)| Ok((n.clone(), agg_of(e, q, from)?)))
+        .map(|(n, e)| Ok((n.clone(), agg_of(e, q, &from)?)))
         .collect::<Result<Vec<_>>>()?;
     let op = Aggregate {
         by: groups.iter().map(|(n, _)| n.clone()).collect(),
         window: q.window.as_ref().map(|w| w.window),
         grace_ms,
         columns: aggs,
-        emit: q.emit.unwrap_or_default(),
+        emit: window::emit(block),
     };
     // Check each aggregate alone to attribute errors to it. Any remaining error is in the window or
     // the groups.
@@ -77,60 +92,19 @@ pub(super) fn aggregate(
         );
         alone.check().map_err(|e| item_at(&c.0).annotate(&e))?;
     }
-    node = plan.push(NodeOp::Aggregate(op), vec![node]);
-    output(plan, node).map_err(|e| q.places.window.annotate(&e))?;
+    let mut at = Relation {
+        grace_ms: from.grace_ms,
+        derived: true,
+        windowed: q.window.is_some() || (from.windowed && from.table),
+
+        ..Relation::stream(node, from.schema)
+    };
+    at.push(plan, NodeOp::Aggregate(op)).map_err(at_window)?;
+    window::after_aggregate(plan, block, &mut at, items)?;
     if let Some(when) = having {
-        node = plan.push(NodeOp::Filter { when }, vec![node]);
+        at.push(plan, NodeOp::Filter { when }).map_err(|e| q.places.having.annotate(&e))?;
     }
-    let (schema, _) = output(plan, node).map_err(|e| q.places.having.annotate(&e))?;
-    let key = |n: &str| schema.key_fields().iter().any(|f| f.name == n);
-    let values: Vec<&(String, Expr)> =
-        items.iter().filter(|(n, e)| !(key(n) && *e == col(n))).collect();
-    let same = values.len() == schema.value_fields().len()
-        && values.iter().zip(schema.value_fields()).all(|((n, e), f)| *n == f.name && *e == col(n));
-    select(plan, node, &schema, items.clone(), same)
-}
-
-/// The column of `TUMBLE(column, ...)` must be the event time, by which windows are assigned.
-fn check_window_time(q: &Query, from: &Relation) -> Result<()> {
-    let Some(written) = q.window.as_ref().and_then(|w| w.time.as_deref()) else { return Ok(()) };
-    let name = written.strip_prefix(&format!("{}.", q.from.qualifier())).unwrap_or(written);
-    let why = if written == "_timestamp" {
-        return Ok(());
-    } else if q.joins.iter().any(|j| j.within.is_some()) {
-        format!(
-            "a window by the column {written} is not supported after a join of two streams: omit \
-             the column to use the event time of the joined row, the later one of its two sides"
-        )
-    } else if name == "_timestamp" || names::find(name, from.time.as_deref().into_iter()).is_some()
-    {
-        return Ok(());
-    } else {
-        format!(
-            "a window uses the event time of {}, which is {}: omit the column, or declare the \
-             stream WITH (timestamp = '{name}')",
-            q.from.name,
-            from.time.as_ref().map_or("the record timestamp".to_owned(), |t| format!("\"{t}\""))
-        )
-    };
-    Err(q.places.window.annotate(&Error::invalid_arg(why)))
-}
-
-/// Resolves an expression of GROUP BY or HAVING, which may use the select list's aliases. An input
-/// column hides an alias of the same name.
-fn with_aliases(e: &Expr, scope: &Scope<'_>, items: &[(String, Expr)]) -> Result<Expr> {
-    let alias = |name: &str| {
-        let (alias, value) = &items[names::find(name, items.iter().map(|(n, _)| n.as_str()))?];
-        let input = scope.column_of(&col(name)).map(|c| &scope.columns[c].name);
-        input.is_none_or(|input| input != name && alias == name).then_some(value)
-    };
-    rewrite(e, &mut |part| {
-        let aggregate = aggregate_in(part) == Some(part);
-        if aggregate || part.columns().iter().all(|c| alias(c).is_none()) {
-            return scope.resolve(part).map(Some);
-        }
-        Ok(if let Expr::Col(name) = part { alias(name).cloned() } else { None })
-    })
+    Ok(at)
 }
 
 /// The groups, by the names that SELECT gives them.
@@ -146,7 +120,7 @@ fn groups(q: &Query, scope: &Scope<'_>, items: &[(String, Expr)]) -> Result<Vec<
             Expr::Lit(Scalar::Int(n)) => {
                 names::ordinal(*n, items).map_err(|e| at.annotate(&e))?.1.clone()
             }
-            other => with_aliases(other, scope, items)?,
+            other => scope.resolve_with_aliases(other, items)?,
         };
         if let Some(e) = aggregate_in(&group) {
             return Err(at.annotate(&Error::invalid_arg(format!(
@@ -210,26 +184,21 @@ fn compute_groups(
 }
 
 /// The distinct aggregates of SELECT and HAVING. One that is a whole select item takes its name.
-fn aggregates(items: &[(String, Expr)], having: Option<&Expr>) -> Result<Vec<(String, Expr)>> {
+fn aggregates<'a>(items: &'a Items, conditions: impl Iterator<Item = &'a Expr>) -> Items {
     let mut columns: Vec<(String, Expr)> = Vec::new();
     for (name, e) in items {
         if aggregate_in(e) == Some(e) && !columns.iter().any(|(_, x)| x == e) {
             columns.push((name.clone(), e.clone()));
         }
     }
-    for e in items.iter().map(|(_, e)| e).chain(having) {
+    for e in items.iter().map(|(_, e)| e).chain(conditions) {
         e.walk(&mut |part| {
             if aggregate_in(part) == Some(part) && !columns.iter().any(|(_, x)| x == part) {
                 columns.push((format!("_agg{}", columns.len()), part.clone()));
             }
         });
     }
-    if columns.is_empty() {
-        return Err(Error::invalid_arg(
-            "GROUP BY without an aggregate: select count(*) or another one",
-        ));
-    }
-    Ok(columns)
+    columns
 }
 
 /// The source position of the select item with this name.

@@ -1,64 +1,111 @@
 //! Lowers JOIN: re-keys the sides, joins them, and binds both sides' columns to the result.
 
-use super::scope::{Binding, Column, Scope, Step, unique, without_coalesce};
+use super::join_strategy::{JoinClause, JoinPlanner, Side, Strategy, key_of};
+use super::scope::{Binding, Column, Scope, Step, rewrite, unique, without_coalesce};
+use super::select::unchanged;
 use super::source::{self, ORIGIN_COLUMNS};
 use super::{Relation, output};
-use crate::expr::{Expr, col};
-use crate::plan::{HAS_SIDE, How, Join, NodeOp, Plan};
-use crate::sql;
+use crate::expr::{Expr, call, col};
+use crate::plan::{HAS_SIDE, How, Join, NodeOp, Plan, UnboundedJoin};
+use crate::sql::extensions::{JoinKind, conjunction};
 use crate::types::Schema;
-use std::ops::Range;
-use wellhead_base::{Error, Result};
+use wellhead_base::Result;
 
-/// An input of a join, and its columns in the scope.
-struct Side {
-    rows: Relation,
-    columns: Range<usize>,
-}
-
-/// Lowers the query's join number `nth`.
 pub(super) fn join(
     plan: &mut Plan,
-    (nth, j): (usize, &sql::Join),
+    clause: JoinClause<'_>,
     left: Relation,
     right: Relation,
     scope: &mut Scope<'_>,
 ) -> Result<Relation> {
-    let name = j.with.qualifier();
-    if j.on.is_empty() {
-        return Err(Error::invalid_arg(format!("the join with {name} needs ON")));
-    }
-    let mut left = Side { rows: left, columns: scope.all() };
+    let JoinClause { nth, join: j, table, .. } = clause;
+    let (name, how) = (j.with.qualifier(), j.how);
+    let left = Side { rows: left, columns: scope.all() };
     let rows = source::enter(plan, name, right, scope)?;
-    let mut right = Side { rows, columns: left.columns.end..scope.columns.len() };
-    let pairs = j.on.iter().map(|pair| orient(pair, &left, &right, name, scope));
-    let (mut lookup, mut rights): (Vec<Expr>, Vec<Expr>) = pairs.collect::<Result<_>>()?;
-    check_sides(j, &left.rows, &right.rows)?;
-    if right.rows.table {
-        lookup = by_table_key(name, &right.rows.schema, &lookup, &rights)?;
-        rights = key_of(&right.rows.schema);
-    }
-    if left.rows.table && j.how == How::Outer {
+    let right = Side { rows, columns: left.columns.end..scope.columns.len() };
+    let mut planner = JoinPlanner { clause, left, right, keys: Vec::new(), residual: Vec::new() };
+    let (strategy, grace_ms) = (planner.choose(plan, scope)?, planner.grace_ms());
+    let JoinPlanner { mut left, mut right, keys, residual, .. } = planner;
+    let (mut lookup, rights): (Vec<Expr>, Vec<Expr>) =
+        keys.into_iter().map(|k| (k.left, k.right)).unzip();
+    if left.rows.table && how == How::Outer {
         lookup = lookup.iter().map(|e| without_coalesce(e).clone()).collect();
     }
-    let keeps_key = right.rows.global || (left.rows.table && key_of(&left.rows.schema) != lookup);
+    let keeps_key = matches!(strategy, Strategy::Lookup { .. })
+        && (right.rows.global || (left.rows.table && key_of(&left.rows.schema) != lookup));
     if !keeps_key {
         left.rekey(plan, &lookup, &rights, nth, scope)?;
         lookup = key_of(&left.rows.schema);
     }
     right.rekey(plan, &rights, &rights, nth, scope)?;
-    let (before_ms, after_ms) = j.within.unwrap_or((0, 0));
-    let grace_ms = left.rows.grace_ms.max(right.rows.grace_ms);
-    let op = Join {
-        how: j.how,
-        on: keeps_key.then(|| lookup.clone()),
-        before_ms,
-        after_ms,
-        grace_ms: j.grace_ms.or((!right.rows.table).then_some(grace_ms)),
-        prefix: format!("{name}_"),
+    let (on, prefix) = (keeps_key.then(|| lookup.clone()), format!("{name}_"));
+    let op = match strategy {
+        Strategy::Lookup { grace_ms } => {
+            NodeOp::Join(Join { how, on, before_ms: 0, after_ms: 0, grace_ms, prefix })
+        }
+        Strategy::Interval { before_ms, after_ms } => {
+            NodeOp::Join(Join { how, on, before_ms, after_ms, grace_ms: Some(grace_ms), prefix })
+        }
+        Strategy::Unbounded { ttl_ms } => {
+            NodeOp::UnboundedJoin(UnboundedJoin { how, condition: None, ttl_ms, grace_ms, prefix })
+        }
     };
-    let mut node = plan.push(NodeOp::Join(op), vec![left.rows.node, right.rows.node]);
-    let (mut schema, table) = output(plan, node)?;
+    let mut at = result(plan, op, strategy, [&left, &right], scope)?;
+
+    let schema = at.schema.clone();
+    let mut joined = Joined {
+        scope,
+        left: &left,
+        right: &right,
+        lookup: &lookup,
+        schema: &schema,
+        how,
+        nth,
+        has_right: col(HAS_SIDE[1]),
+        computed: vec![],
+    };
+    let mut filter = conjunction(residual).map(|e| joined.resolve(&e)).transpose()?;
+    let mut values = unchanged(schema.value_fields());
+    if let NodeOp::UnboundedJoin(op) = &mut plan.nodes[at.node].op {
+        op.condition = filter.take();
+        output(plan, at.node)?;
+    } else if let Some(condition) = filter.take_if(|_| how == How::Left) {
+        // A lookup has at most one match. If that fails the condition, the row is unmatched.
+        joined.has_right = call("coalesce", [col(HAS_SIDE[1]).and(condition), false.into()]);
+        for (_, value) in &mut values[left.rows.schema.value_fields().len()..] {
+            *value = if_present(&joined.has_right, value);
+        }
+    }
+    if matches!(table.kind, JoinKind::Right | JoinKind::Anti) {
+        let matched = unique(format!("_matched{nth}"), |n| schema.index(n).is_some());
+        filter =
+            Some(if table.kind == JoinKind::Anti { col(&matched).not() } else { col(&matched) });
+        values.push((matched, joined.has_right.clone()));
+    }
+    values.extend(joined.bind());
+    if values != unchanged(schema.value_fields()) {
+        at.push(plan, NodeOp::Select { columns: values, keep: false })?;
+    }
+    if let Some(when) = filter {
+        at.push(plan, NodeOp::Filter { when })?;
+    }
+    if matches!(table.kind, JoinKind::Semi | JoinKind::Anti) {
+        scope.columns[right.columns].iter_mut().for_each(|column| column.unlisted = true);
+    }
+    Ok(at)
+}
+
+/// Adds the operator, and notes which times and metadata its rows keep.
+fn result(
+    plan: &mut Plan,
+    op: NodeOp,
+    strategy: Strategy,
+    [left, right]: [&Side; 2],
+    scope: &mut Scope<'_>,
+) -> Result<Relation> {
+    let (l, r) = (&left.rows, &right.rows);
+    let node = plan.push(op, vec![l.node, r.node]);
+    let (schema, table) = output(plan, node)?;
     if !source::has_origin(plan, node)? {
         for name in ORIGIN_COLUMNS {
             for column in scope.held_by(name, &left.columns) {
@@ -68,97 +115,28 @@ pub(super) fn join(
             }
         }
     }
-    let joined = Joined { scope, left: &left, schema: &schema, how: j.how, nth, computed: vec![] };
-    let computed = joined.bind(&right, &lookup);
-    if !computed.is_empty() {
-        let values = schema.value_fields().iter().map(|f| (f.name.clone(), col(&f.name)));
-        let columns = values.chain(computed).collect();
-        node = plan.push(NodeOp::Select { columns, keep: false }, vec![node]);
-        schema = output(plan, node)?.0;
-    }
-    let time = left.rows.time.filter(|_| right.rows.table);
-    Ok(Relation { node, schema, table, global: false, time, grace_ms })
-}
-
-/// Resolves an equality of ON into its left and its right operand.
-fn orient(
-    (a, b): &(Expr, Expr),
-    left: &Side,
-    right: &Side,
-    name: &str,
-    scope: &Scope<'_>,
-) -> Result<(Expr, Expr)> {
-    let reads =
-        |e: &Expr, side: &Side| e.columns().iter().all(|c| scope.find(c, &side.columns).is_ok());
-    let (l, r) = match (reads(a, left) && reads(b, right), reads(b, left) && reads(a, right)) {
-        (true, swapped) if !swapped || b.columns().is_empty() => (a, b),
-        (false, true) => (b, a),
-        _ => {
-            // Report an unknown or ambiguous column first.
-            for c in a.columns().union(&b.columns()) {
-                scope.find(c, &scope.all())?;
-            }
-            return Err(Error::invalid_arg(format!(
-                "ON {a} = {b}: one side must refer to {name}, and the other to the streams \
-                 before it"
-            )));
+    // A joined row has the later of the two times. At least 1 ms, since a side may be missing.
+    let lags_ms = match strategy {
+        Strategy::Lookup { .. } => [Some(0), None],
+        Strategy::Interval { before_ms, after_ms } => {
+            [Some(after_ms.max(1)), Some(before_ms.max(1))]
         }
+        Strategy::Unbounded { .. } => [Some(i64::MAX); 2],
     };
-    Ok((scope.resolve_among(l, &left.columns)?, scope.resolve_among(r, &right.columns)?))
-}
-
-/// Checks the combination of inputs: a stream comes first, and exactly stream-stream joins have
-/// WITHIN.
-fn check_sides(j: &sql::Join, left: &Relation, right: &Relation) -> Result<()> {
-    let name = j.with.qualifier();
-    if (left.table || right.table) && j.within.is_some() {
-        return Err(Error::invalid_arg(format!(
-            "WITHIN is for two streams, and one side of the join with {name} is a table"
-        )));
+    for (side, added) in [left, right].into_iter().zip(lags_ms) {
+        for column in &mut scope.columns[side.columns.clone()] {
+            column.time_lag_ms = column.time_lag_ms.zip(added).map(|(a, b)| a.saturating_add(b));
+        }
     }
-    if left.table && !right.table {
-        return Err(Error::invalid_arg(format!(
-            "a table cannot be joined with the stream {name}: put the stream first"
-        )));
-    }
-    if !right.table && j.within.is_none() {
-        return Err(Error::invalid_arg(format!(
-            "a stream-stream join needs WITHIN: JOIN {name} WITHIN '10 seconds' ON ..."
-        )));
-    }
-    if left.table && right.global {
-        return Err(Error::invalid_arg(format!(
-            "only a stream can be joined with the global table {name}: declare it as a TABLE"
-        )));
-    }
-    if j.how == How::Outer && right.table && !left.table {
-        return Err(Error::invalid_arg(format!(
-            "a stream-table join must be JOIN or LEFT JOIN; {name} is a table"
-        )));
-    }
-    Ok(())
-}
-
-fn key_of(s: &Schema) -> Vec<Expr> {
-    s.key_fields().iter().map(|f| col(&f.name)).collect()
-}
-
-/// The left operands of ON in the order of the table's key, which ON has to name exactly.
-fn by_table_key(name: &str, table: &Schema, lefts: &[Expr], rights: &[Expr]) -> Result<Vec<Expr>> {
-    let operand = |k: &Expr| {
-        rights.iter().position(|r| r == k).map(|i| lefts[i].clone()).ok_or_else(|| {
-            Error::invalid_arg(format!(
-                "{name} is a table and must be joined by its whole key: {k} is missing in ON"
-            ))
-        })
-    };
-    let lookup = key_of(table).iter().map(operand).collect::<Result<Vec<_>>>()?;
-    if lefts.len() != lookup.len() {
-        return Err(Error::invalid_arg(format!(
-            "{name} is a table and must be joined by its key alone: {table}"
-        )));
-    }
-    Ok(lookup)
+    let lookup = matches!(strategy, Strategy::Lookup { .. });
+    Ok(Relation {
+        table,
+        time: l.time.clone().filter(|_| lookup),
+        grace_ms: l.grace_ms.max(r.grace_ms),
+        derived: l.derived || r.derived || !lookup,
+        windowed: l.windowed || r.windowed,
+        ..Relation::stream(node, schema)
+    })
 }
 
 impl Side {
@@ -206,6 +184,11 @@ impl Side {
 struct Joined<'j, 'a> {
     scope: &'j mut Scope<'a>,
     left: &'j Side,
+    right: &'j Side,
+    /// The value of the right key.
+    lookup: &'j [Expr],
+    /// Whether a row has a right side.
+    has_right: Expr,
     schema: &'j Schema,
     how: How,
     nth: usize,
@@ -213,9 +196,32 @@ struct Joined<'j, 'a> {
 }
 
 impl Joined<'_, '_> {
-    /// `lookup` is the value of the right key. Returns the fields to compute after the join.
-    fn bind(mut self, right: &Side, lookup: &[Expr]) -> Vec<(String, Expr)> {
-        let left = &self.left.rows.schema;
+    /// The value of a right field in a row that has a right side.
+    fn right_value(&self, field: &str) -> Expr {
+        let right = &self.right.rows.schema;
+        let at = right.index(field).expect("a bound column has a field");
+        self.lookup.get(at).cloned().unwrap_or_else(|| {
+            col(&self.schema.fields()[self.schema.len() + at - right.len()].name)
+        })
+    }
+
+    /// Resolves a condition over a pair of rows with equal keys.
+    fn resolve(&self, e: &Expr) -> Result<Expr> {
+        rewrite(e, &mut |e| {
+            let Expr::Col(name) = e else { return Ok(None) };
+            let Some(column) = self.scope.find(name, &self.scope.all())? else { return Ok(None) };
+            Ok(Some(match self.scope.read(column)? {
+                Expr::Col(field) if self.right.columns.contains(&column) => {
+                    self.right_value(&field)
+                }
+                value => value,
+            }))
+        })
+    }
+
+    /// Returns the fields to compute after the join.
+    fn bind(mut self) -> Vec<(String, Expr)> {
+        let (left, right) = (&self.left.rows.schema, self.right);
         for index in right.columns.clone() {
             let column = &mut self.scope.columns[index];
             let collides = left.index(&column.name).is_some();
@@ -225,17 +231,18 @@ impl Joined<'_, '_> {
             // A key that the join replaced does not make the left column ambiguous.
             let replaced = column.binding != Binding::Field(column.name.clone());
             column.secondary |= collides && replaced;
-            let Binding::Field(field) = &mut column.binding else { continue };
-            let at = right.rows.schema.index(field).expect("a bound column has a field");
-            match at.checked_sub(lookup.len()) {
-                Some(value) => field.clone_from(&self.schema.fields()[left.len() + value].name),
-                None => self.right_key(index, &lookup[at]),
+            let Binding::Field(field) = column.binding.clone() else { continue };
+            match self.right_value(&field) {
+                Expr::Col(value) if !right.rows.is_key(&field) => {
+                    self.scope.columns[index].binding = Binding::Field(value);
+                }
+                value => self.right_key(index, &value),
             }
         }
         if self.how == How::Outer {
             for field in left.key_fields() {
                 for column in self.scope.held_by(&field.name, &self.left.columns) {
-                    self.compute(column, if_present(HAS_SIDE[0], &col(&field.name)));
+                    self.compute(column, if_present(&col(HAS_SIDE[0]), &col(&field.name)));
                 }
             }
         }
@@ -246,7 +253,7 @@ impl Joined<'_, '_> {
         let Expr::Col(field) = value else {
             self.scope.columns[right].secondary = true;
             self.scope.columns[right].unlisted = !self.scope.separate_keys();
-            return self.compute(right, if_present(HAS_SIDE[1], value));
+            return self.compute(right, if_present(&self.has_right, value));
         };
         let (equal, separate) =
             (self.scope.held_by(field, &self.left.columns), self.scope.separate_keys());
@@ -281,7 +288,7 @@ impl Joined<'_, '_> {
         if self.how == How::Inner {
             columns[right].binding = Binding::Field(field.clone());
         } else {
-            self.compute(right, if_present(HAS_SIDE[1], value));
+            self.compute(right, if_present(&self.has_right, value));
         }
     }
 
@@ -291,6 +298,6 @@ impl Joined<'_, '_> {
     }
 }
 
-fn if_present(side: &str, value: &Expr) -> Expr {
-    Expr::Case { when: vec![(col(side), value.clone())], otherwise: None }
+fn if_present(side: &Expr, value: &Expr) -> Expr {
+    Expr::Case { when: vec![(side.clone(), value.clone())], otherwise: None }
 }

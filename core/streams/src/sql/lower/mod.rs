@@ -1,22 +1,36 @@
-//! Lowers a continuous query to plan nodes, in the order JOIN, WHERE, GROUP BY, HAVING, SELECT.
+//! Lowers a continuous query to plan nodes, in the order FROM, JOIN, WHERE, GROUP BY, HAVING, OVER,
+//! SELECT, DISTINCT, PARTITION BY.
 
 mod aggregate;
+mod from;
 mod join;
+mod join_strategy;
+mod over;
 mod scope;
+mod select;
+mod sets;
 mod source;
+mod synonyms;
+mod unnest;
+mod window;
 
-use super::{Item, Query};
-use crate::agg::aggregate_in;
-use crate::expr::{Bound, Expr, col};
-use crate::plan::{self, Node, NodeId, NodeOp, Plan, RENAMED_KEY};
+pub(super) use from::{Names, query};
+pub use synonyms::SYNONYMS;
+
+use super::Query;
+use super::extensions::{Input, OVER, PROCTIME, calls};
+use crate::expr::{Expr, col};
+use crate::plan::properties::{is_final, time_attribute};
+use crate::plan::{self, Emit, Node, NodeId, NodeOp, Plan, TimeAttribute};
 use crate::types::Schema;
-use aggregate::aggregate;
-use join::join;
-use scope::{Demand, Scope, unique, without_coalesce};
+use scope::{Demand, Scope, unique};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+
+/// Expressions with their names.
+type Items = Vec<(String, Expr)>;
 
 /// Extracts a node and its ancestors as a separate plan, and returns the node's new id. This keeps
 /// the cost of checking one query independent of the others.
@@ -34,11 +48,17 @@ fn upstream(plan: &Plan, node: NodeId) -> (Plan, NodeId) {
     });
     (Plan { nodes: nodes.collect() }, position(&node))
 }
-/// The output of a plan's node: its columns, and whether it is a table.
-pub(super) fn output(plan: &Plan, node: NodeId) -> Result<(Arc<Schema>, bool)> {
+/// The physical plan of a node and its ancestors, and the node's index in it.
+fn checked(plan: &Plan, node: NodeId) -> Result<(plan::Checked, usize)> {
     let (plan, node) = upstream(plan, node);
     let checked = plan.check()?;
-    let n = &checked.nodes[checked.of_plan[node]];
+    let at = checked.of_plan[node];
+    Ok((checked, at))
+}
+/// The output of a plan's node: its columns, and whether it is a table.
+pub(super) fn output(plan: &Plan, node: NodeId) -> Result<(Arc<Schema>, bool)> {
+    let (checked, at) = checked(plan, node)?;
+    let n = &checked.nodes[at];
     Ok((n.schema.clone(), n.shape != plan::Kind::Stream))
 }
 
@@ -52,198 +72,232 @@ pub(super) struct Relation {
     /// The event time column.
     pub time: Option<String>,
     pub grace_ms: i64,
+    /// The name and field of each column of a query's result. The key has further fields if the
+    /// query does not select them. None: each field is a column.
+    pub columns: Option<Vec<(String, String)>>,
+    /// The statement computes it with an aggregate, a ranking or a join without time bounds.
+    pub derived: bool,
+    /// Its rows belong to windows.
+    pub windowed: bool,
+    /// The fields that lie in the same tumbling window as the event time, with the window's size.
+    pub window_times: Vec<(String, i64)>,
 }
 
-pub(super) fn query(plan: &mut Plan, q: &Query, sources: &[Relation]) -> Result<Relation> {
-    let (nodes, demands) = (plan.nodes.len(), RefCell::new(BTreeSet::new()));
-    // Each repetition adds a demand, of which there is at most one per column and step.
-    loop {
-        let known = demands.borrow().len();
-        let scope = Scope { columns: Vec::new(), places: &q.places, demands: &demands };
-        let lowered = attempt(plan, q, sources, scope);
-        if demands.borrow().len() == known {
-            return lowered;
+impl Relation {
+    pub fn stream(node: NodeId, schema: Arc<Schema>) -> Relation {
+        Relation {
+            node,
+            schema,
+            table: false,
+            global: false,
+            time: None,
+            grace_ms: 0,
+            columns: None,
+            derived: false,
+            windowed: false,
+            window_times: Vec::new(),
         }
-        plan.nodes.truncate(nodes);
+    }
+
+    /// Appends an operator.
+    pub fn push(&mut self, plan: &mut Plan, op: NodeOp) -> Result<()> {
+        self.node = plan.push(op, vec![self.node]);
+        (self.schema, self.table) = output(plan, self.node)?;
+        Ok(())
+    }
+
+    /// The name and field of each column.
+    pub fn columns(&self) -> Vec<(String, String)> {
+        let all =
+            || self.schema.fields().iter().map(|f| (f.name.clone(), f.name.clone())).collect();
+        self.columns.clone().unwrap_or_else(all)
+    }
+
+    /// Replaces both the key and the values, whose names may be those of the current fields.
+    pub fn reshape(
+        &mut self,
+        plan: &mut Plan,
+        key: &[(String, Expr)],
+        values: &[(String, Expr)],
+    ) -> Result<()> {
+        let schema = self.schema.clone();
+        let temporary = |name: &str| unique(format!("_new_{name}"), |n| schema.index(n).is_some());
+        let restored = |items: &[(String, Expr)]| {
+            items.iter().map(|(n, _)| (n.clone(), col(temporary(n)))).collect()
+        };
+        let all = [key, values].concat();
+        self.rename_times(plan, &all)?;
+        let copies = all.into_iter().map(|(name, e)| (temporary(&name), e)).collect();
+        self.node = plan.push(NodeOp::Select { columns: copies, keep: false }, vec![self.node]);
+        self.node = plan.push(NodeOp::SelectKey { columns: restored(key) }, vec![self.node]);
+        self.push(plan, NodeOp::Select { columns: restored(values), keep: false })
+    }
+
+    /// Follows the time fields through a projection.
+    fn rename_times(&mut self, plan: &Plan, fields: &[(String, Expr)]) -> Result<()> {
+        let times = self.time_fields(plan, TimeAttribute::Event)?;
+        let copies = fields.iter().filter_map(|(name, e)| {
+            if let Expr::Col(field) = e { Some((name, field)) } else { None }
+        });
+        self.time =
+            copies.clone().find(|(_, field)| times.contains(field)).map(|(name, _)| name.clone());
+        let size_of = |field| self.window_times.iter().find(|(f, _)| f == field).map(|(_, ms)| *ms);
+        self.window_times =
+            copies.filter_map(|(name, field)| Some((name.clone(), size_of(field)?))).collect();
+        Ok(())
+    }
+
+    /// The fields that hold the event time, or the processing time.
+    fn time_fields(&self, plan: &Plan, time: TimeAttribute) -> Result<Vec<String>> {
+        let (checked, at) = checked(plan, self.node)?;
+        let declared = self.time.as_deref().filter(|_| time == TimeAttribute::Event);
+        let fields = self.schema.fields().iter().map(|f| f.name.as_str()).chain(["_timestamp"]);
+        let holds = |f: &&str| {
+            declared == Some(f) || time_attribute(&checked.nodes, at, &col(*f)) == Some(time)
+        };
+        Ok(fields.filter(holds).map(str::to_owned).collect())
+    }
+
+    fn is_key(&self, field: &str) -> bool {
+        self.schema.index(field).is_some_and(|i| i < self.schema.key_len())
+    }
+
+    fn is_append_only(&self, plan: &Plan) -> bool {
+        !self.table
+            || checked(plan, self.node).is_ok_and(|(checked, at)| is_final(&checked.nodes, at))
+    }
+
+    /// Final window results are never retracted, so an operator that needs a stream can read them.
+    fn stream_if_finalized(&mut self, plan: &mut Plan) -> Result<()> {
+        if self.table && self.is_append_only(plan) {
+            self.push(plan, NodeOp::ToStream)?;
+        }
+        Ok(())
     }
 }
 
-fn attempt(
-    plan: &mut Plan,
-    q: &Query,
-    sources: &[Relation],
-    mut scope: Scope<'_>,
-) -> Result<Relation> {
-    let mut sources = sources.iter().cloned();
-    let mut at = sources.next().expect("a query reads something");
-    if at.global {
-        return Err(Error::invalid_arg(format!(
-            "{} is a global table: it can only be the right side of a join",
-            q.from.name
-        )));
+/// What a SELECT inherits from the statement and the queries around it.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Context {
+    /// The number of queries around it.
+    pub depth: usize,
+    pub emit: Option<Emit>,
+    pub ttl_ms: Option<i64>,
+    /// The grace period of windows that specify none.
+    pub grace_ms: Option<i64>,
+    /// The statement is a CREATE TABLE.
+    pub creates_table: bool,
+    /// A view is only being checked. Its readers may limit its ranks.
+    pub validates: bool,
+}
+
+/// One SELECT, with the relations of its FROM clause.
+struct Block {
+    q: Query,
+    /// None for an UNNEST.
+    inputs: Vec<Option<Relation>>,
+    cx: Context,
+}
+
+impl Block {
+    fn lower(&self, plan: &mut Plan) -> Result<Relation> {
+        let (nodes, demands) = (plan.nodes.len(), RefCell::new(BTreeSet::new()));
+        let nested = self.cx.depth > 0;
+        if nested || !self.q.is_basic() {
+            demands.borrow_mut().insert(Demand::SeparateKeys);
+        }
+        // Each repetition adds a demand, of which there is at most one per column and step.
+        loop {
+            let known = demands.borrow().len();
+            let scope = Scope {
+                columns: Vec::new(),
+                places: &self.q.places,
+                demands: &demands,
+                nested,
+                proctime: None,
+            };
+            let lowered = self.attempt(plan, scope);
+            if demands.borrow().len() == known {
+                return lowered;
+            }
+            plan.nodes.truncate(nodes);
+        }
     }
-    at = source::enter(plan, q.from.qualifier(), at, &mut scope)?;
-    for (i, (j, right)) in q.joins.iter().zip(sources).enumerate() {
-        at = join(plan, (i, j), at, right, &mut scope)
-            .map_err(|e| q.places.joins.get(i).copied().unwrap_or_default().annotate(&e))?;
-    }
-    if let Some(when) = &q.filter {
-        at.node = plan.push(NodeOp::Filter { when: scope.resolve(when)? }, vec![at.node]);
-        output(plan, at.node).map_err(|e| q.places.filter.annotate(&e))?;
-    }
-    let mut items = expand(q, &scope, &at.schema)?;
-    let aggregated = items.iter().any(|(_, e)| aggregate_in(e).is_some()) || q.having.is_some();
-    let node = if aggregated || !q.group_by.is_empty() || q.window.is_some() {
-        aggregate(plan, q, &at, &scope, items)?
-    } else {
-        if q.emit == Some(plan::Emit::Final) {
+
+    fn attempt(&self, plan: &mut Plan, mut scope: Scope<'_>) -> Result<Relation> {
+        let (q, cx) = (&self.q, self.cx);
+        let mut at = self.joined(plan, &mut scope)?;
+        self.read_clock(plan, &mut at, &mut scope)?;
+        if let Some(when) = &q.filter {
+            let when = scope.resolve(when)?;
+            at.push(plan, NodeOp::Filter { when }).map_err(|e| q.places.filter.annotate(&e))?;
+        }
+        let mut items = select::expand(q, &scope, &at.schema)?;
+        let qualify = q.extensions().qualify.as_ref();
+        let mut qualify =
+            qualify.map(|(e, _)| scope.resolve_with_aliases(e, &items)).transpose()?;
+        if q.is_aggregation() {
+            at = aggregate::aggregate(plan, self, at, &scope, &mut items, &mut qualify)?;
+        }
+        let clause = q.extensions().qualify.as_ref().map(|(_, at)| *at).unwrap_or_default();
+        if q.results().any(|e| calls(e, OVER)) {
+            let position = select::position_of_call(q, OVER).unwrap_or(clause);
+            at = over::lower(plan, at, &mut items, qualify, cx.ttl_ms, cx.emit)
+                .map_err(|e| position.annotate(&e))?;
+            at.derived = true;
+        } else if qualify.is_some() {
+            return Err(clause.annotate(&Error::invalid_arg("QUALIFY needs a function with OVER")));
+        }
+        if q.emit == Some(Emit::Final) && !at.windowed {
             return Err(Error::invalid_arg(
                 "EMIT FINAL needs a window: without one no result is ever final",
             ));
         }
-        let all = matches!(q.items.as_slice(), [Item::All(None)])
-            && q.joins.is_empty()
-            && items.len() == at.schema.len();
-        if !q.joins.is_empty() {
-            free_key_names(plan, &mut at, &mut items)?;
-        }
-        select(plan, at.node, &at.schema, items, all)?
-    };
-    let (schema, table) = output(plan, node)?;
-    Ok(Relation { node, schema, table, global: false, time: None, grace_ms: at.grace_ms })
-}
+        unnest::in_select_list(plan, q, &mut at, &mut items)?;
+        select::project(plan, self, at, &scope, items)
+    }
 
-/// Expands the select list into named expressions over the input's fields.
-fn expand(q: &Query, scope: &Scope<'_>, schema: &Schema) -> Result<Vec<(String, Expr)>> {
-    let mut out: Vec<(String, Expr)> = Vec::new();
-    for (position, item) in q.items.iter().enumerate() {
-        let at = q.places.items.get(position).copied().unwrap_or_default();
-        match item {
-            Item::All(of) => star(of.as_deref(), scope, &mut out)?,
-            Item::Expr { expr, name } => {
-                let resolved = scope.resolve(expr)?;
-                let aggregated = aggregate_in(&resolved).is_some()
-                    || resolved.columns().iter().any(|c| schema.index(c).is_none());
-                if !aggregated {
-                    Bound::new(&resolved, schema).map_err(|e| at.annotate(&e))?;
+    /// The rows of FROM and its joins.
+    fn joined(&self, plan: &mut Plan, scope: &mut Scope<'_>) -> Result<Relation> {
+        let q = &self.q;
+        let first = self.inputs[0].clone().expect("FROM does not begin with UNNEST");
+        if first.global {
+            return Err(Error::invalid_arg(format!(
+                "{} is a global table: it can only be the right side of a join",
+                q.from.name
+            )));
+        }
+        let mut at = source::enter(plan, q.from.qualifier(), first, scope)?;
+        for (nth, (join, (_, table))) in q.joins.iter().zip(q.tables().skip(1)).enumerate() {
+            let clause = join_strategy::JoinClause { block: self, nth, join, table };
+            at = match (&table.input, self.inputs[nth + 1].clone()) {
+                (_, Some(right)) => join::join(plan, clause, at, right, scope),
+                (Input::Unnest { lists, ordinality }, _) => {
+                    unnest::in_from(plan, clause, (lists, *ordinality), at, scope)
                 }
-                let name = match (name, scope.column_of(expr)) {
-                    (Some(name), _) => name.clone(),
-                    (None, Some(column)) if q.joins.is_empty() => {
-                        scope.columns[column].label.clone()
-                    }
-                    (None, Some(column)) => label(column, scope, &out),
-                    (None, None) => default_name(expr, &resolved, out.len()),
-                };
-                if out.iter().any(|(n, _)| *n == name) {
-                    return Err(at.annotate(&Error::invalid_arg(format!(
-                        "two columns of the query are called {name}: rename one with AS"
-                    ))));
-                }
-                out.push((name, resolved));
+                _ => unreachable!("only UNNEST has no relation"),
             }
+            .map_err(|e| q.places.joins.get(nth).copied().unwrap_or_default().annotate(&e))?;
         }
+        Ok(at)
     }
-    Ok(out)
-}
 
-/// Appends the columns of `*` or `of.*`.
-fn star(of: Option<&str>, scope: &Scope<'_>, out: &mut Vec<(String, Expr)>) -> Result<()> {
-    let columns = &scope.columns;
-    if let Some(of) = of.filter(|of| columns.iter().all(|c| c.stream != *of)) {
-        return Err(Error::invalid_arg(format!("{of}.*: the query reads no such stream")));
-    }
-    let mut listed = BTreeSet::new();
-    for (mut index, column) in columns.iter().enumerate() {
-        if column.metadata || column.merges.is_some() || of.is_some_and(|of| of != column.stream) {
-            continue;
-        }
-        while let Some(other) = columns[index].listed_as
-            && (of.is_none() || columns[other].merges.is_none())
+    /// Adds a field with the wall clock, if the query calls PROCTIME() or now().
+    fn read_clock(&self, plan: &mut Plan, at: &mut Relation, scope: &mut Scope<'_>) -> Result<()> {
+        let q = &self.q;
+        let keys = q.extensions().partition_by.iter().flat_map(|(keys, _)| keys);
+        if !q.results().chain(&q.filter).chain(&q.group_by).chain(keys).any(|e| calls(e, PROCTIME))
         {
-            index = other;
+            return Ok(());
         }
-        if column.unlisted || !listed.insert(index) {
-            continue;
+        at.stream_if_finalized(plan)?;
+        if at.table {
+            let why = "the current time is not supported over a table, because an update could not \
+                       retract the earlier row: read it in a query of a stream";
+            let position = select::position_of_call(q, PROCTIME).unwrap_or(q.places.filter);
+            return Err(position.annotate(&Error::invalid_arg(why)));
         }
-        let value = scope.read(index)?;
-        let namesake = out.iter().find(|(name, _)| *name == columns[index].label);
-        if namesake.is_none_or(|(_, e)| *e != value && scope.separate_keys()) {
-            out.push((label(index, scope, out), value));
-        }
+        scope.proctime = Some(unique("_proctime".to_owned(), |n| at.schema.index(n).is_some()));
+        at.push(plan, NodeOp::ProcessingTime { column: scope.proctime.clone() })
     }
-    Ok(())
-}
-
-/// The result's name for a column of a join. It is prefixed with its stream's alias if it is taken.
-fn label(column: usize, scope: &Scope<'_>, taken: &[(String, Expr)]) -> String {
-    let column = &scope.columns[column];
-    if taken.iter().all(|(name, _)| *name != column.label) {
-        return column.label.clone();
-    }
-    scope.demands.borrow_mut().insert(Demand::SeparateKeys);
-    format!("{}_{}", column.stream, column.name)
-}
-
-/// Renames the fields of a join's key whose names the select list needs for other values. In
-/// `SELECT a.id FROM a FULL JOIN b`, the column `id` can be null while the record key is not.
-fn free_key_names(plan: &mut Plan, at: &mut Relation, items: &mut [(String, Expr)]) -> Result<()> {
-    let mut key = Vec::new();
-    for field in at.schema.key_fields() {
-        let (old, mut name) = (col(&field.name), field.name.clone());
-        match items.iter_mut().find(|(name, _)| *name == field.name) {
-            None => {}
-            Some((_, e)) if *without_coalesce(e) == old => *e = old.clone(),
-            Some(_) => {
-                name = unique(format!("{RENAMED_KEY}{name}"), |n| at.schema.index(n).is_some());
-                for (_, e) in items.iter_mut() {
-                    *e = scope::rewrite(e, &mut |e| Ok((*e == old).then(|| col(&name))))?;
-                }
-            }
-        }
-        key.push((name, old));
-    }
-    if key.iter().any(|(name, e)| *e != col(name)) {
-        at.node = plan.push(NodeOp::SelectKey { columns: key }, vec![at.node]);
-        at.schema = output(plan, at.node)?.0;
-    }
-    Ok(())
-}
-
-/// The name of an item without an alias: the column's name, `function_column` for an aggregate, or
-/// else `colN`.
-fn default_name(e: &Expr, resolved: &Expr, position: usize) -> String {
-    match (e, resolved) {
-        (Expr::Col(_), Expr::Col(to)) => to.clone(),
-        (Expr::Call { name, args }, _) if aggregate_in(e) == Some(e) => {
-            let name = crate::agg::family(name);
-            match args.first().map(|arg| crate::agg::Modifiers::split(arg).0) {
-                Some(Expr::Col(c)) => format!("{name}_{}", c.rsplit('.').next().unwrap_or(c)),
-                _ => name.to_owned(),
-            }
-        }
-        _ => format!("col{position}"),
-    }
-}
-
-/// Projects the value columns. Key columns are always kept.
-fn select(
-    plan: &mut Plan,
-    node: NodeId,
-    schema: &Schema,
-    items: Vec<(String, Expr)>,
-    all: bool,
-) -> Result<NodeId> {
-    if all {
-        return Ok(node);
-    }
-    let key = |n: &str| schema.key_fields().iter().any(|f| f.name == n);
-    let columns: Vec<(String, Expr)> =
-        items.into_iter().filter(|(n, e)| !(key(n) && *e == col(n))).collect();
-    if let Some((n, _)) = columns.iter().find(|(n, _)| key(n)) {
-        return Err(Error::invalid_arg(format!(
-            "{n} is the name of a key column: give the expression another alias"
-        )));
-    }
-    Ok(plan.push(NodeOp::Select { columns, keep: false }, vec![node]))
 }

@@ -5,9 +5,12 @@
 //! widens stores and repartition topics. Reading a dropped column records a [`Demand`] and fails,
 //! and the query is lowered again with that copy in place.
 
+use crate::agg::aggregate_in;
 use crate::expr::{Expr, call, col};
 use crate::headers;
 use crate::plan::{WINDOW_END, WINDOW_START};
+use crate::sql::extensions::PROCTIME;
+pub(super) use crate::sql::extensions::rewrite;
 use crate::sql::{QueryPositions, names};
 use crate::types::{Schema, nearest};
 use std::cell::RefCell;
@@ -54,6 +57,8 @@ pub(super) struct Column {
     pub listed_as: Option<usize>,
     /// For the merged key of a FULL JOIN: the left and the right key.
     pub merges: Option<[usize; 2]>,
+    /// For the event time of a stream: by how much a joined row's event time can exceed it.
+    pub time_lag_ms: Option<i64>,
 }
 
 impl Column {
@@ -68,6 +73,7 @@ impl Column {
             secondary: false,
             listed_as: None,
             merges: None,
+            time_lag_ms: None,
         }
     }
 }
@@ -76,6 +82,10 @@ pub(super) struct Scope<'a> {
     pub columns: Vec<Column>,
     pub places: &'a QueryPositions,
     pub demands: &'a RefCell<BTreeSet<Demand>>,
+    /// In a subquery, whose columns are named as in standard SQL.
+    pub nested: bool,
+    /// The field that holds the value of PROCTIME().
+    pub proctime: Option<String>,
 }
 
 impl Scope<'_> {
@@ -97,12 +107,30 @@ impl Scope<'_> {
     pub fn resolve_among(&self, e: &Expr, among: &Range<usize>) -> Result<Expr> {
         rewrite(e, &mut |e| match e {
             Expr::Col(name) => self.find(name, among)?.map(|c| self.read(c)).transpose(),
+            Expr::Call { name, .. } if name == PROCTIME => Ok(self.proctime.as_ref().map(col)),
             // The key of a FULL JOIN has this value already.
             Expr::Call { name, args } if name == "coalesce" => {
                 let key = self.merged_key(args).map(|c| self.read(c)).transpose()?;
                 Ok(key.map(|key| call("coalesce", [key.clone(), key])))
             }
             _ => Ok(None),
+        })
+    }
+
+    /// Resolves an expression that may use the select list's aliases. An input column hides an
+    /// alias of the same name.
+    pub fn resolve_with_aliases(&self, e: &Expr, items: &[(String, Expr)]) -> Result<Expr> {
+        let alias = |name: &str| {
+            let (alias, value) = &items[names::find(name, items.iter().map(|(n, _)| n.as_str()))?];
+            let input = self.column_of(&col(name)).map(|c| &self.columns[c].name);
+            input.is_none_or(|input| input != name && alias == name).then_some(value)
+        };
+        rewrite(e, &mut |part| {
+            let aggregate = aggregate_in(part) == Some(part);
+            if aggregate || part.columns().iter().all(|c| alias(c).is_none()) {
+                return self.resolve(part).map(Some);
+            }
+            Ok(if let Expr::Col(name) = part { alias(name).cloned() } else { None })
         })
     }
 
@@ -216,24 +244,4 @@ pub(super) fn without_coalesce(e: &Expr) -> &Expr {
         }
         _ => e,
     }
-}
-
-/// Copies an expression with the replacements that `f` returns. Replacements are not visited.
-pub(super) fn rewrite(e: &Expr, f: &mut dyn FnMut(&Expr) -> Result<Option<Expr>>) -> Result<Expr> {
-    if let Some(new) = f(e)? {
-        return Ok(new);
-    }
-    let mut many = |list: &[Expr]| list.iter().map(|x| rewrite(x, f)).collect::<Result<Vec<_>>>();
-    Ok(match e {
-        Expr::Col(_) | Expr::Lit(_) => e.clone(),
-        Expr::Call { name, args } => Expr::Call { name: name.clone(), args: many(args)? },
-        Expr::Cast { expr, to } => Expr::Cast { expr: Box::new(rewrite(expr, f)?), to: to.clone() },
-        Expr::Case { when, otherwise } => Expr::Case {
-            when: when
-                .iter()
-                .map(|(c, t)| Ok((rewrite(c, f)?, rewrite(t, f)?)))
-                .collect::<Result<_>>()?,
-            otherwise: otherwise.as_deref().map(|x| rewrite(x, f)).transpose()?.map(Box::new),
-        },
-    })
 }

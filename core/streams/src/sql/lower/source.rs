@@ -1,10 +1,10 @@
 //! The columns of a stream or table in FROM or JOIN, with those of its records' metadata.
 
 use super::scope::{Binding, Column, Scope, Step};
-use super::{Relation, output, upstream};
+use super::{Relation, checked, output};
 use crate::expr::{PSEUDO, col};
 use crate::headers;
-use crate::plan::{Kind, NodeId, NodeKind, NodeOp, Plan};
+use crate::plan::{Kind, NodeId, NodeKind, NodeOp, Plan, TimeAttribute};
 use wellhead_base::{Error, Result};
 
 /// The metadata that a row loses in a store.
@@ -18,7 +18,14 @@ pub(super) fn enter(
     scope: &mut Scope<'_>,
 ) -> Result<Relation> {
     let (first, schema) = (scope.columns.is_empty(), relation.schema.clone());
-    scope.columns.extend(schema.fields().iter().map(|f| Column::new(alias, &f.name)));
+    let times = relation.time_fields(plan, TimeAttribute::Event)?;
+    for (name, field) in relation.columns() {
+        scope.columns.push(Column {
+            time_lag_ms: times.contains(&field).then_some(0),
+            binding: Binding::Field(field),
+            ..Column::new(alias, &name)
+        });
+    }
     let has_origin = has_origin(plan, relation.node)?;
     let mut copies = Vec::new();
     let metadata = PSEUDO.iter().map(|(name, _)| *name).chain([headers::COLUMN]);
@@ -27,6 +34,7 @@ pub(super) fn enter(
         scope.columns.push(Column {
             metadata: true,
             secondary: !first,
+            time_lag_ms: (name == "_timestamp").then_some(0),
             ..Column::new(alias, name)
         });
         match scope.drop_or_keep(column, Step::Source, &schema) {
@@ -64,15 +72,20 @@ pub(super) fn enter(
 
 /// Whether a node's rows still have the topic, partition and offset of their records.
 pub(super) fn has_origin(plan: &Plan, node: NodeId) -> Result<bool> {
-    let (plan, node) = upstream(plan, node);
-    let checked = plan.check()?;
-    let mut node = &checked.nodes[checked.of_plan[node]];
+    let (checked, at) = checked(plan, node)?;
+    let mut node = &checked.nodes[at];
     while let Some(input) = node.inputs.first() {
         match &node.kind {
             // A lookup passes the stream's rows through.
             NodeKind::Plan(NodeOp::Join(_))
                 if node.shape == Kind::Stream && node.store.is_none() => {}
-            NodeKind::Plan(NodeOp::Join(_) | NodeOp::Aggregate(_))
+            NodeKind::Plan(
+                NodeOp::Join(_)
+                | NodeOp::Aggregate(_)
+                | NodeOp::UnboundedJoin(_)
+                | NodeOp::Rank(_)
+                | NodeOp::Over(_),
+            )
             | NodeKind::ForeignResolve { .. } => return Ok(false),
             // Late rows bypass the operator that rejected them.
             NodeKind::Plan(NodeOp::Late) => return Ok(true),

@@ -1,16 +1,17 @@
-//! Parses CREATE STREAM and CREATE TABLE, with their columns and options.
+//! Parses CREATE STREAM, TABLE and VIEW, with their columns and options.
 
-use super::super::{Column, Kind, Options, Statement};
-use super::cursor::TokenCursor;
-use crate::expr::Expr;
+use super::super::extensions::{PROCTIME, arguments, calls, option};
+use super::super::{Column, Kind, Options, Statement, names};
+use super::cursor::{TokenCursor, quoted};
 use crate::expr::text::{DefaultResolver, ExprConverter, nested_type, type_of};
+use crate::expr::{Expr, Scalar, col};
 use crate::types::Type;
-use sqlparser::tokenizer::Token;
+use sqlparser::tokenizer::{Location, Token};
 use wellhead_base::Result;
 
 /// Object types of other databases, each with a hint.
 const UNSUPPORTED_OBJECTS: [(&str, &str); 8] = [
-    ("VIEW", "CREATE STREAM or TABLE name AS SELECT ... is kept up to date like a view"),
+    ("SINK", super::STORED_ONLY),
     ("MATERIALIZED", "CREATE TABLE name AS SELECT ... is kept up to date like a materialized view"),
     ("DATABASE", "the cluster is the only database: select it with --bootstrap"),
     ("SCHEMA", "there are no schemas, but topic names may contain dots"),
@@ -39,7 +40,23 @@ const CONSTRAINTS: [&str; 9] = [
     "CONSTRAINT",
 ];
 
+/// The list in parentheses after the name of a stream or table.
+#[derive(Default)]
+struct ColumnList {
+    /// The columns of its records.
+    stored: Vec<Column>,
+    /// All names in order, with the expression and text of each computed column.
+    all: Vec<(String, Option<(Expr, String)>)>,
+    /// The column, delay and position of WATERMARK FOR.
+    watermark: Option<(String, i64, Location)>,
+    text: String,
+}
+
 impl TokenCursor<'_> {
+    pub fn accept_view(&mut self) -> bool {
+        self.accept("VIEW") || self.accept_all(&["TEMPORARY", "VIEW"])
+    }
+
     pub fn kind(&mut self, after: &str) -> Result<Kind> {
         if self.accept("STREAM") {
             return Ok(Kind::Stream);
@@ -67,15 +84,33 @@ impl TokenCursor<'_> {
         self.create_body()
     }
     fn create_body(&mut self) -> Result<Statement> {
-        let kind = self.kind("CREATE")?;
+        let view = self.accept_view();
+        let mut kind = if view { Kind::Stream } else { self.kind("CREATE")? };
         let if_not_exists = self.accept("IF");
         if if_not_exists {
             self.expect("NOT")?;
             self.expect("EXISTS")?;
         }
         let name = self.name(if kind == Kind::Stream { "a stream" } else { "a table" })?;
+        if view {
+            self.expect("AS")?;
+            let start = self.location();
+            self.query()?;
+            let with =
+                vec![(option::QUERY.to_owned(), Scalar::String(self.text_since(start).to_owned()))];
+            return Ok(Statement::Create { kind, name, if_not_exists, columns: Vec::new(), with });
+        }
         let columns = if self.accept_token(&Token::LParen) { Some(self.columns()?) } else { None };
-        let with = self.options()?;
+        let (at, mut with) = (self.location(), self.options()?);
+        let connector =
+            with.extract_if(.., |(name, _)| name == "connector").next().map(|(_, value)| value);
+        if let Some(other) =
+            connector.as_ref().filter(|c| !["kafka", "upsert-kafka"].map(Scalar::from).contains(c))
+        {
+            return Err(self
+                .source
+                .error(at, format!("the connector {other} is not supported: declare a topic")));
+        }
         if self.accept("AS") {
             if columns.is_some() {
                 return Err(self.unexpected(
@@ -97,7 +132,15 @@ impl TokenCursor<'_> {
         }
         // A format with a schema can supply the columns.
         let columns = match columns {
-            Some(c) => c,
+            Some(list) => {
+                // In Flink's DDL, a table without a primary key is append-only.
+                let as_in_flink = connector.is_some() || list.watermark.is_some();
+                if as_in_flink && kind == Kind::Table && !list.stored.iter().any(|c| c.key) {
+                    kind = Kind::Stream;
+                }
+                with.extend(self.column_options(&name, &list)?);
+                list.stored
+            }
             None if with.iter().any(|(n, _)| n == "format") => Vec::new(),
             None => {
                 return Err(self.unexpected(format!(
@@ -113,26 +156,107 @@ impl TokenCursor<'_> {
         Ok(Statement::Create { kind, name, if_not_exists, columns, with })
     }
 
-    fn columns(&mut self) -> Result<Vec<Column>> {
-        let mut columns: Vec<Column> = Vec::new();
+    /// The options that carry computed columns and the watermark.
+    fn column_options(&self, name: &str, list: &ColumnList) -> Result<Options> {
+        let mut options = Vec::new();
+        if list.all.len() > list.stored.len() {
+            let items = list.all.iter().map(|(name, computed)| match computed {
+                Some((_, text)) => format!("{text} AS {}", quoted(name)),
+                None => quoted(name),
+            });
+            let items = items.collect::<Vec<_>>().join(", ");
+            options.push((option::QUERY, format!("SELECT {items} FROM {}", quoted(name)).into()));
+        }
+        if let Some((column, delay_ms, at)) = &list.watermark {
+            let found = names::find(column, list.all.iter().map(|(name, _)| name.as_str()));
+            let time = match found.map(|i| &list.all[i]) {
+                None => return Err(self.source.error(*at, format!("there is no column {column}"))),
+                Some((name, None) | (_, Some((Expr::Col(name), _)))) => name.clone(),
+                Some((_, Some((e, _)))) if calls(e, PROCTIME) => {
+                    return Err(self.source.error(*at, "processing time needs no WATERMARK"));
+                }
+                Some((_, Some((e, _)))) => e.to_string(),
+            };
+            options.push((option::EVENT_TIME, time.into()));
+            options.push((option::WATERMARK_DELAY_MS, Scalar::Int(*delay_ms)));
+        }
+        if !options.is_empty() {
+            options.push((option::COLUMNS, list.text.as_str().into()));
+        }
+        Ok(options.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
+    }
+
+    fn expression(&mut self) -> Result<Expr> {
+        let e = self.parse_expr()?;
+        ExprConverter::new(self.source, &DefaultResolver).expr(&e)
+    }
+
+    /// Parses `column AS column [- delay]`, which follows WATERMARK FOR.
+    fn watermark(&mut self) -> Result<(String, i64, Location)> {
+        let (at, column) = (self.location(), self.word("a column")?);
+        self.expect("AS")?;
+        let (start, e) = (self.location(), self.expression()?);
+        match arguments(&e, "-").unwrap_or(&[e.clone(), 0.into()]) {
+            [Expr::Col(c), Expr::Lit(Scalar::Int(ms @ 0..))] if c.eq_ignore_ascii_case(&column) => {
+                Ok((column, *ms, at))
+            }
+            _ => Err(self.source.error(
+                start,
+                format!("this WATERMARK is not supported: write {column} - INTERVAL '5' SECOND"),
+            )),
+        }
+    }
+
+    /// Parses what follows a column's name. Returns its expression if records do not store it.
+    fn column(&mut self, name: &str, stored: &mut Vec<Column>) -> Result<Option<(Expr, String)>> {
+        if self.accept("AS") {
+            let start = self.location();
+            return Ok(Some((self.expression()?, self.text_since(start).to_owned())));
+        }
+        let (ty, at) = (self.data_type()?, self.location());
+        if self.accept("METADATA") {
+            let key = if self.accept("FROM") { self.option_name()? } else { name.to_lowercase() };
+            self.accept("VIRTUAL");
+            let Some((column, own)) = crate::expr::PSEUDO.into_iter().find(|(n, _)| n[1..] == key)
+            else {
+                let why = "METADATA can be FROM 'timestamp', 'topic', 'partition' or 'offset'";
+                return Err(self.source.error(at, why));
+            };
+            let e = if own == ty { col(column) } else { col(column).cast(ty) };
+            return Ok(Some((e.clone(), e.to_string())));
+        }
+        let primary = self.accept("PRIMARY");
+        let key = self.accept("KEY");
+        if primary && !key {
+            return Err(self.unexpected("expected KEY"));
+        }
+        if primary {
+            self.accept_all(&["NOT", "ENFORCED"]);
+        }
+        stored.push(Column { name: name.to_owned(), ty, key });
+        Ok(None)
+    }
+
+    fn columns(&mut self) -> Result<ColumnList> {
+        let (mut list, start) = (ColumnList::default(), self.location());
         loop {
             let at = self.location();
             if self.accept_all(&["PRIMARY", "KEY"]) {
-                self.primary_key(&mut columns)?;
+                self.primary_key(&mut list.stored)?;
+                self.accept_all(&["NOT", "ENFORCED"]);
+            } else if self.accept_all(&["WATERMARK", "FOR"]) {
+                if list.watermark.replace(self.watermark()?).is_some() {
+                    return Err(self.source.error(at, "there can be only one WATERMARK"));
+                }
             } else {
                 let name = self.word("a column")?;
-                if columns.iter().any(|c| c.name == name) {
+                if list.all.iter().any(|(n, _)| *n == name) {
                     return Err(self
                         .source
                         .error(at, format!("there are two columns named \"{name}\"")));
                 }
-                let ty = self.data_type()?;
-                let primary = self.accept("PRIMARY");
-                let key = self.accept("KEY");
-                if primary && !key {
-                    return Err(self.unexpected("expected KEY"));
-                }
-                columns.push(Column { name, ty, key });
+                let computed = self.column(&name, &mut list.stored)?;
+                list.all.push((name, computed));
             }
             if let Some(word) = CONSTRAINTS.iter().find(|w| self.at_word(w)) {
                 return Err(self.unexpected(format!(
@@ -141,8 +265,11 @@ impl TokenCursor<'_> {
                 )));
             }
             if !self.accept_token(&Token::Comma) {
+                if list.watermark.is_some() || list.all.len() > list.stored.len() {
+                    self.text_since(start).clone_into(&mut list.text);
+                }
                 self.expect_token(&Token::RParen)?;
-                return Ok(columns);
+                return Ok(list);
             }
         }
     }
@@ -180,6 +307,15 @@ impl TokenCursor<'_> {
         type_of(&self.parsed(t)?).map_err(|e| self.source.error(at, e.message()))
     }
 
+    /// A word, or a string as in Flink.
+    fn option_name(&mut self) -> Result<String> {
+        let Token::SingleQuotedString(name) = self.peek().clone() else {
+            return Ok(self.word("an option")?.to_ascii_lowercase());
+        };
+        self.p.advance_token();
+        Ok(name.to_ascii_lowercase())
+    }
+
     pub fn options(&mut self) -> Result<Options> {
         let mut found = Options::new();
         if !self.accept("WITH") {
@@ -191,14 +327,21 @@ impl TokenCursor<'_> {
                 self.expect_token(&Token::Comma)?;
             }
             let at = self.location();
-            let name = self.word("an option")?.to_ascii_lowercase();
+            let name = self.option_name()?;
             self.expect_token(&Token::Eq)?;
-            let e = self.parse_expr()?;
-            let e = ExprConverter::new(self.source, &DefaultResolver).expr(&e)?;
+            let e = self.expression()?;
             let Expr::Lit(value) = e else {
                 return Err(self
                     .source
                     .error(at, format!("the option {name} must be a constant, not {e}")));
+            };
+            let (name, value) = match (name.as_str(), value) {
+                ("scan.startup.mode", Scalar::String(mode)) => {
+                    ("from".to_owned(), mode.trim_end_matches("-offset").into())
+                }
+                ("key.format", value) => ("key_format".to_owned(), value),
+                ("value.format", value) => ("format".to_owned(), value),
+                (_, value) => (name, value),
             };
             if found.iter().any(|(n, _)| *n == name) {
                 return Err(self.source.error(at, format!("the option {name} is given twice")));

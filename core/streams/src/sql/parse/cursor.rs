@@ -34,6 +34,24 @@ impl<'a> TokenCursor<'a> {
     pub fn location(&self) -> Location {
         self.p.peek_token_ref().span.start
     }
+    /// The text between two locations.
+    pub fn text(&self, start: Location, end: Location) -> &'a str {
+        let text = self.source.0;
+        text.get(offset(text, start)..offset(text, end)).unwrap_or(text)
+    }
+    /// The text from `start` to the end of the last token that was consumed.
+    pub fn text_since(&mut self, start: Location) -> &'a str {
+        self.p.prev_token();
+        let end = self.p.next_token().span.end;
+        self.text(start, end)
+    }
+    /// Whether these words are next, followed by a duration. Otherwise they may be names.
+    pub fn at_duration_after(&self, words: &[&str]) -> bool {
+        let next = &self.p.peek_nth_token_ref(words.len()).token;
+        self.at_words(words)
+            && (matches!(next, Token::SingleQuotedString(_) | Token::Number(..))
+                || is_word(next, "INTERVAL"))
+    }
     pub fn position(&self) -> Position {
         to_position(self.location())
     }
@@ -161,4 +179,22 @@ pub fn not_a_file(file: &str, wanted: &str) -> String {
         "a file is read by a SELECT without EMIT, and the name of {wanted} is required here: \
          `wellhead load {file}` loads it into a topic, and with --dry-run shows its columns"
     )
+}
+
+pub fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Converts a line and column to a byte offset.
+pub fn offset(text: &str, at: Location) -> usize {
+    let line = text
+        .split_inclusive('\n')
+        .take(at.line.saturating_sub(1) as usize)
+        .map(str::len)
+        .sum::<usize>();
+    let rest = &text[line.min(text.len())..];
+    line + rest
+        .char_indices()
+        .nth(at.column.saturating_sub(1) as usize)
+        .map_or(rest.len(), |(i, _)| i)
 }

@@ -1,18 +1,23 @@
 //! Parses a script into statements. `cursor` reads tokens and `create` parses CREATE. `streaming`
-//! parses the queries of both engines, and `query` and `scope` convert the continuous ones.
-//! Expressions are in `expr::text`.
+//! parses the queries of both engines, and `query`, `from`, `subquery` and `scope` convert the
+//! continuous ones. Expressions are in `expr::text`.
 
 mod aggregate;
 mod create;
 mod cursor;
+mod from;
+mod over;
 mod query;
 mod scope;
 pub mod stored;
 mod streaming;
+mod subquery;
 #[cfg(test)]
 mod tests;
+mod window_table;
 
 pub(super) use cursor::{TokenCursor, is_clause_keyword, is_word};
+pub use from::table_position;
 
 use super::{Position, Show, Statement, one_off};
 use crate::expr::text::{DefaultResolver, ExprConverter, Sql};
@@ -77,8 +82,12 @@ pub fn is_complete(text: &str) -> bool {
 const STATEMENTS: [&str; 8] =
     ["CREATE", "SELECT", "INSERT", "SHOW", "DESCRIBE", "DROP", "EXPLAIN", "TERMINATE"];
 
+const STORED_ONLY: &str = "it needs the cluster's catalog; use `wellhead sql --server`";
+
 /// Statements of other databases, each with a hint.
-const UNSUPPORTED_STATEMENTS: [(&str, &str); 17] = [
+const UNSUPPORTED_STATEMENTS: [(&str, &str); 19] = [
+    ("PAUSE", STORED_ONLY),
+    ("RESUME", STORED_ONLY),
     ("UPDATE", "records are immutable; INSERT a row with the same key into the table"),
     ("DELETE", "records are immutable; write a tombstone with INSERT INTO name (key) VALUES (...)"),
     ("MERGE", "INSERT into a table replaces the row with the same key"),
@@ -133,7 +142,9 @@ impl TokenCursor<'_> {
         if self.accept("INSERT") {
             self.expect("INTO")?;
             let into = self.name("a stream")?;
-            if *self.peek() == Token::LParen || self.at_word("VALUES") {
+            let in_parentheses = is_word(self.peek_second(), "SELECT")
+                && !matches!(self.p.peek_nth_token_ref(2).token, Token::Comma | Token::RParen);
+            if (*self.peek() == Token::LParen && !in_parentheses) || self.at_word("VALUES") {
                 return self.values(into);
             }
             return Ok(Statement::Insert { into, query: self.query()? });
@@ -164,7 +175,7 @@ impl TokenCursor<'_> {
             return Ok(Statement::Terminate(self.name("a query")?));
         }
         if self.accept("DROP") {
-            let kind = self.kind("DROP")?;
+            let kind = if self.accept_view() { super::Kind::Stream } else { self.kind("DROP")? };
             let if_exists = self.accept("IF");
             if if_exists {
                 self.expect("EXISTS")?;

@@ -1,17 +1,20 @@
 //! Converts the tree of a continuous query into a [`Query`], once `clauses` has accepted it.
 
 use super::super::clauses::{Checked, Engine::Continuous, scalar_function};
-use super::super::{From, Item, Join, Position, Query, QueryPositions, Windowed};
-use super::cursor::{TokenCursor, not_a_file, to_position};
+use super::super::extensions::{
+    Input, OVER, PROCTIME, PROCTIME_COLUMN, TableRef, UNNEST, arguments, calls,
+    check_relation_count,
+};
+use super::super::{From, Item, Position, Query, QueryPositions, Windowed};
+use super::cursor::{TokenCursor, to_position};
 use super::scope::Scope;
-use super::streaming::{Clause, JoinBounds, StreamingClauses};
+use super::streaming::{Clause, StreamingClauses};
 use crate::agg::aggregate_in;
-use crate::expr::text::{ExprConverter, ParsedExpr};
-use crate::expr::{DEPTH_MAX, Expr, Scalar, col};
-use crate::plan::How;
-use sqlparser::ast::{self, JoinConstraint, JoinOperator, SelectItem};
+use crate::expr::text::{DefaultResolver, ExprConverter, ParsedExpr, SourceText};
+use crate::expr::{DEPTH_MAX, Expr, Scalar};
+use sqlparser::ast::{self, SelectItem, SetExpr, SetQuantifier};
 use sqlparser::tokenizer::{Location, Token};
-use std::cell::RefCell;
+use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
 /// The nesting levels that the parser counts for the statement around an expression.
@@ -28,122 +31,186 @@ impl TokenCursor<'_> {
         }
         let start = self.location();
         let (tree, streaming) = self.query_tree(Vec::new(), DEPTH_MAX + STATEMENT_DEPTH)?;
-        let ast::Statement::Query(query) = tree else { return Err(unsupported(&tree)) };
-        check(&query).map_err(|refusal| streaming.keywords.locate(&refusal))?;
-        let ast::SetExpr::Select(select) = *query.body else { return Err(unsupported(&query)) };
-        let mut places = QueryPositions::default();
-        let sources = sources(&select, &streaming, &mut places)?;
-        let scope =
-            Scope { sources: &sources.iter().collect::<Vec<_>>(), seen: RefCell::default() };
-        let reader = ExprConverter::new(self.source, &scope);
-        let mut converter = Converter { reader, streaming: &streaming, start, places };
-        let mut converted = converter.select(*select, &sources)?;
-        if let Some(ast::LimitClause::LimitOffset { limit: Some(n), .. }) = query.limit_clause {
-            let at = self.source.start(&n).map(to_position).unwrap_or_default();
-            converted.limit = Some(match converter.expr(Clause::Limit, 0, n)?.0 {
-                Expr::Lit(Scalar::Int(n)) if n >= 0 => n.unsigned_abs(),
-                _ => return Err(error(at, "LIMIT takes a whole number")),
-            });
+        let ast::Statement::Query(mut query) = tree else { return Err(unsupported(&tree)) };
+        let mut statement =
+            StatementConverter { source: self.source, streaming: &streaming, ctes: Vec::new() };
+        statement.check(Continuous.query(&query))?;
+        let limit = query.limit_clause.take();
+        let mut q = statement.query(*query, &[])?;
+        if let Some(join) = streaming.joins.iter().find(|join| join.is_lost()) {
+            let why = "WITHIN, GRACE, TTL and FOR SYSTEM_TIME need a name or a SELECT after JOIN";
+            return Err(error(join.position, why));
         }
-        converted.places.names.extend(scope.seen.take());
-        Ok(converted)
+        q.emit = streaming.emit;
+        q.places.extensions.state_ttl_ms = streaming.state_ttl_ms;
+        if let Some(ast::LimitClause::LimitOffset { limit: Some(n), .. }) = limit {
+            q.limit =
+                Some(match ExprConverter::new(self.source, &DefaultResolver).subexpr(&n)? {
+                    Expr::Lit(Scalar::Int(n)) if n >= 0 => n.unsigned_abs(),
+                    _ => return Err(error(statement.position(&n), "LIMIT takes a whole number")),
+                });
+        }
+        if is_extended(&q) {
+            q.places.extensions.text = Some(self.text_since(start).to_owned());
+        }
+        Ok(q)
     }
 }
 
-fn check(query: &ast::Query) -> Checked {
-    Continuous.query(query)?;
-    let Some(select) = query.body.as_select() else { return Ok(()) };
-    tables(select).try_for_each(|table| Continuous.table(table))?;
-    Continuous.select(select)
+fn is_extended(q: &Query) -> bool {
+    let more = q.extensions();
+    more.distinct
+        || more.qualify.is_some()
+        || more.partition_by.is_some()
+        || more.state_ttl_ms.is_some()
+        || more.tables.iter().any(|table| *table != TableRef::default())
+        || q.joins.iter().any(|j| j.on.is_empty())
+        || q.results().any(|e| calls(e, OVER))
 }
 
-fn tables(select: &ast::Select) -> impl Iterator<Item = &ast::TableFactor> {
-    select.from.iter().flat_map(|from| {
-        std::iter::once(&from.relation).chain(from.joins.iter().map(|j| &j.relation))
-    })
+/// Converts the queries of one statement.
+pub(super) struct StatementConverter<'a> {
+    pub source: SourceText<'a>,
+    pub streaming: &'a StreamingClauses,
+    /// The WITH queries in scope, innermost last.
+    pub ctes: Vec<(String, TableRef)>,
 }
 
-/// The streams and tables of FROM and of each JOIN: at least one.
-fn sources(
-    select: &ast::Select,
-    streaming: &StreamingClauses,
-    places: &mut QueryPositions,
-) -> Result<Vec<From>> {
-    let mut sources: Vec<From> = Vec::new();
-    for table in tables(select) {
-        let ast::TableFactor::Table { name, alias, .. } = table else {
-            return Err(unsupported(table));
+impl StatementConverter<'_> {
+    pub fn check(&self, checked: Checked) -> Result<()> {
+        checked.map_err(|refusal| self.streaming.keywords.locate(&refusal))
+    }
+
+    pub fn position(&self, e: &ast::Expr) -> Position {
+        self.source.start(e).map(to_position).unwrap_or_default()
+    }
+
+    /// `outer` has the qualifiers of the query around a correlated subquery.
+    pub fn query(&mut self, query: ast::Query, outer: &[String]) -> Result<Query> {
+        self.check(Continuous.subquery(&query))?;
+        let visible = self.ctes.len();
+        for cte in query.with.into_iter().flat_map(|with| with.cte_tables) {
+            let name = cte.alias.name;
+            if self.ctes[visible..].iter().any(|(n, _)| *n == name.value) {
+                return Err(error(
+                    to_position(name.span.start),
+                    format!("two WITH queries are called {name}"),
+                ));
+            }
+            let columns = cte.alias.columns.into_iter().map(|c| c.name.value).collect();
+            let input = Input::Subquery(Arc::new(self.query(*cte.query, &[])?));
+            self.ctes.push((name.value, TableRef { input, columns, ..TableRef::default() }));
+        }
+        let converted = self.body(*query.body, outer);
+        self.ctes.truncate(visible);
+        converted
+    }
+
+    fn body(&mut self, body: SetExpr, outer: &[String]) -> Result<Query> {
+        let q = match body {
+            SetExpr::Select(select) => self.select(*select, outer),
+            SetExpr::Query(query) => self.query(*query, outer),
+            SetExpr::SetOperation { .. } => self.union(body),
+            other => Err(unsupported(&other)),
+        }?;
+        let mut relations = 0;
+        q.walk_tables(&mut |_, _| relations += 1);
+        check_relation_count(relations)?;
+        Ok(q)
+    }
+
+    /// Flattens a chain of UNION. The last one without ALL deduplicates everything before it.
+    fn union(&mut self, mut body: SetExpr) -> Result<Query> {
+        let mut rest = Vec::new();
+        while let SetExpr::SetOperation { left, set_quantifier, right, .. } = body {
+            rest.push((set_quantifier != SetQuantifier::All, right));
+            body = *left;
+        }
+        let merge = |branches, distinct| {
+            let table = TableRef { input: Input::UnionAll(branches), ..TableRef::default() };
+            let mut q = Query::all_of(From { name: "UNION".to_owned(), alias: None }, table);
+            q.places.extensions.distinct = distinct;
+            q
         };
-        let name = identifier(name)?;
-        let at = to_position(name.span.start);
-        if name.quote_style == Some('\'') {
-            // sqlparser keeps no position for a name in apostrophes.
-            let clause = sources.len().checked_sub(1).map_or(Clause::From, Clause::Join);
-            let at = streaming.start_of(clause, 0).map_or(at, to_position);
-            return Err(error(at, not_a_file(&name.value, "a stream or table")));
+        let mut branches = vec![self.body(body, &[])?];
+        while let Some((distinct, right)) = rest.pop() {
+            branches.push(self.body(*right, &[])?);
+            if rest.is_empty() || (distinct && rest.iter().all(|(distinct, _)| !distinct)) {
+                branches = vec![merge(branches, distinct)];
+            }
         }
-        let alias = alias.as_ref().map(|a| a.name.value.clone());
-        let from = From { name: name.value.clone(), alias };
-        let shown = from.qualifier();
-        if sources.iter().any(|s| s.qualifier() == shown) {
-            let why = format!("two streams of the query are called {shown}: give one an alias");
-            return Err(error(at, why));
+        Ok(branches.remove(0))
+    }
+
+    fn select(&mut self, mut select: ast::Select, outer: &[String]) -> Result<Query> {
+        self.check(Continuous.select(&select))?;
+        let start = select.select_token.0.span.start;
+        let tables = self.tables(std::mem::take(&mut select.from), to_position(start))?;
+        let own: Vec<String> = tables.iter().map(|t| t.from.qualifier().to_owned()).collect();
+        let subqueries = self.take_subqueries(&mut select.selection, &own)?;
+        let windows = std::mem::take(&mut select.named_window);
+        let scope =
+            Scope { qualifiers: [&own, outer].concat(), windows: &windows, ..Scope::default() };
+        let reader = ExprConverter::new(self.source, &scope);
+        let places = QueryPositions::default();
+        let mut converter = Converter { reader, statement: self, start, places };
+        let mut q = Query::all_of(tables[0].from.clone(), TableRef::default());
+        converter.select(select, &mut q)?;
+        for table in tables {
+            q.joins.extend(converter.table(table)?);
         }
-        places.names.push((from.name.clone(), at));
-        sources.push(from);
+        for subquery in subqueries {
+            q.joins.push(converter.semi_join(subquery, &own)?);
+        }
+        q.places = converter.places;
+        q.places.names.extend(scope.seen.take());
+        Ok(q)
     }
-    if sources.is_empty() {
-        return Err(Error::invalid_arg(
-            "expected FROM: a continuous query reads a stream or table",
-        ));
-    }
-    Ok(sources)
 }
 
-struct Converter<'a> {
-    reader: ExprConverter<'a>,
-    streaming: &'a StreamingClauses,
-    /// The start of the query.
+/// Converts the expressions of one SELECT.
+pub(super) struct Converter<'a> {
+    pub reader: ExprConverter<'a>,
+    pub statement: &'a StatementConverter<'a>,
+    /// The position of the SELECT.
     start: Location,
-    places: QueryPositions,
+    pub places: QueryPositions,
 }
 
 impl Converter<'_> {
-    fn select(&mut self, select: ast::Select, sources: &[From]) -> Result<Query> {
-        let mut items: Vec<Item> =
-            select.projection.into_iter().map(|item| self.item(item)).collect::<Result<_>>()?;
-        if items.is_empty() {
-            items.push(Item::All(None));
+    fn select(&mut self, select: ast::Select, q: &mut Query) -> Result<()> {
+        if !select.projection.is_empty() {
+            q.items =
+                select.projection.into_iter().map(|item| self.item(item)).collect::<Result<_>>()?;
         }
-        let joins = select.from.into_iter().flat_map(|from| from.joins).zip(&sources[1..]);
-        let joins = joins.map(|(join, with)| self.join(join, with)).collect::<Result<_>>()?;
-        let (mut filter, mut having) = (None, None);
         if let Some(e) = select.selection {
             let (e, at) = self.expr(Clause::Where, 0, e)?;
             if let Some(e) = aggregate_in(&e) {
                 return Err(error(at, format!("{e} is an aggregate: use HAVING, not WHERE")));
             }
-            (filter, self.places.filter) = (Some(e), at);
+            (q.filter, self.places.filter) = (Some(e), at);
         }
-        let (group_by, window) = self.groups(select.group_by)?;
+        (q.group_by, q.window) = self.groups(select.group_by)?;
         if let Some(e) = select.having {
             let (e, at) = self.expr(Clause::Having, 0, e)?;
-            (having, self.places.having) = (Some(e), at);
+            (q.having, self.places.having) = (Some(e), at);
         }
-        let (from, emit) = (sources[0].clone(), self.streaming.emit);
-        let places = std::mem::take(&mut self.places);
-        Ok(Query {
-            items,
-            from,
-            joins,
-            filter,
-            group_by,
-            window,
-            having,
-            emit,
-            limit: None,
-            places,
-        })
+        if let Some(e) = select.qualify {
+            self.places.extensions.qualify =
+                Some((self.reader.subexpr(&e)?, self.statement.position(&e)));
+        }
+        if let Some(first) = select.distribute_by.first() {
+            let keys =
+                select.distribute_by.iter().map(|e| self.scalar(e)).collect::<Result<_>>()?;
+            self.places.extensions.partition_by = Some((keys, self.statement.position(first)));
+        }
+        self.places.extensions.distinct = select.distinct == Some(ast::Distinct::Distinct);
+        Ok(())
+    }
+
+    /// Converts an expression outside the select list.
+    pub fn scalar(&self, e: &ast::Expr) -> Result<Expr> {
+        check_scalar(self.reader.subexpr(e)?).map_err(|x| self.statement.position(e).annotate(&x))
     }
 
     fn item(&mut self, item: SelectItem) -> Result<Item> {
@@ -164,46 +231,16 @@ impl Converter<'_> {
         Ok(Item::Expr { expr: self.expr(Clause::Select, nth, e)?.0, name })
     }
 
-    fn join(&mut self, join: ast::Join, with: &From) -> Result<Join> {
-        let nth = self.places.joins.len();
-        let position = self.places.names[nth + 1].1;
-        self.places.joins.push(position);
-        let (how, constraint) = match join.join_operator {
-            JoinOperator::Join(on) | JoinOperator::Inner(on) => (How::Inner, on),
-            JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => (How::Left, on),
-            JoinOperator::FullOuter(on) => (How::Outer, on),
-            _ => return Err(unsupported(&join)),
-        };
-        let mut on = Vec::new();
-        match constraint {
-            JoinConstraint::On(e) => {
-                let (e, at) = self.expr(Clause::On, nth, e)?;
-                equalities(&e, with.qualifier(), &mut on).map_err(|e| at.annotate(&e))?;
-            }
-            JoinConstraint::Using(names) => {
-                for name in &names {
-                    let name = &identifier(name)?.value;
-                    on.push((col(name), Expr::Col(format!("{}.{name}", with.qualifier()))));
-                }
-            }
-            JoinConstraint::Natural | JoinConstraint::None => {
-                return Err(unsupported(&"JOIN without ON"));
-            }
-        }
-        let bounds = self.streaming.joins.iter().find(|bounds| bounds.position == position);
-        let &JoinBounds { within, grace_ms, .. } =
-            bounds.ok_or_else(|| unsupported(&"JOIN with a name in parentheses"))?;
-        Ok(Join { how, with: with.clone(), within, grace_ms, on })
-    }
-
     fn groups(&mut self, group_by: ast::GroupByExpr) -> Result<(Vec<Expr>, Option<Windowed>)> {
         let ast::GroupByExpr::Expressions(written, _) = group_by else {
             return Err(unsupported(&group_by));
         };
         let (mut groups, mut window) = (Vec::new(), None);
         for e in written {
-            if let (ast::Expr::Function(call), Some((at, windowed))) = (&e, &self.streaming.window)
-                && identifier(&call.name).is_ok_and(|name| to_position(name.span.start) == *at)
+            if let ast::Expr::Function(call) = &e
+                && let Ok(start) = identifier(&call.name).map(|name| to_position(name.span.start))
+                && let Some((at, windowed)) =
+                    self.statement.streaming.windows.iter().find(|w| w.0 == start)
             {
                 self.places.window = *at;
                 let time = self.window_time(call).map_err(|e| at.annotate(&e))?;
@@ -232,6 +269,7 @@ impl Converter<'_> {
             ast::Expr::Value(v) if matches!(v.value, ast::Value::Number(..)) => Ok(None),
             time => match self.reader.subexpr(time)? {
                 Expr::Col(name) => Ok(Some(name)),
+                e if arguments(&e, PROCTIME).is_some() => Ok(Some(PROCTIME_COLUMN.to_owned())),
                 other => Err(Error::invalid_arg(format!(
                     "a continuous window uses the event time, not the expression {other}: name \
                      the stream's timestamp column, or omit the argument"
@@ -243,47 +281,45 @@ impl Converter<'_> {
     /// Converts the `nth` expression of a clause.
     fn expr(&self, clause: Clause, nth: usize, e: ast::Expr) -> Result<(Expr, Position)> {
         let at = self.start_of(clause, nth);
-        Ok((self.reader.expr(&ParsedExpr { e, at })?, to_position(at)))
+        let (e, at) = (self.reader.expr(&ParsedExpr { e, at })?, to_position(at));
+        let e = if clause == Clause::Select {
+            e
+        } else {
+            check_scalar(e).map_err(|e| at.annotate(&e))?
+        };
+        Ok((e, at))
     }
 
     fn start_of(&self, clause: Clause, nth: usize) -> Location {
-        self.streaming.start_of(clause, nth).unwrap_or(self.start)
+        self.statement
+            .streaming
+            .start_of(to_position(self.start), clause, nth)
+            .unwrap_or(self.start)
     }
 }
 
-/// Splits `a.x = b.y AND ...` into pairs. An operand that is qualified by `right` comes second;
-/// unqualified columns are assigned to their sides when the schemas are known.
-fn equalities(on: &Expr, right: &str, pairs: &mut Vec<(Expr, Expr)>) -> Result<()> {
-    let of_right = |c: &&str| c.strip_prefix(right).is_some_and(|rest| rest.starts_with('.'));
-    let ordered =
-        |l: &Expr, r: &Expr| !l.columns().iter().any(of_right) && r.columns().iter().all(of_right);
-    match on {
-        Expr::Call { name, args } if name == "and" => {
-            args.iter().try_for_each(|e| equalities(e, right, pairs))
-        }
-        Expr::Call { name, args } if name == "=" && args.len() == 2 => {
-            let (a, b) = (args[0].clone(), args[1].clone());
-            pairs.push(if !ordered(&a, &b) && ordered(&b, &a) { (b, a) } else { (a, b) });
-            Ok(())
-        }
-        other => Err(Error::invalid_arg(format!(
-            "{other} is not supported in ON: in a continuous query a join is ON a.x = b.y, with \
-             AND between several; use WITHIN for a time range and WHERE for other conditions"
-        ))),
-    }
+fn check_scalar(e: Expr) -> Result<Expr> {
+    let why = if calls(&e, OVER) {
+        "OVER is only allowed in the select list and in QUALIFY"
+    } else if calls(&e, UNNEST) {
+        "unnest() is only allowed in the select list and in FROM"
+    } else {
+        return Ok(e);
+    };
+    Err(Error::invalid_arg(why))
 }
 
-fn identifier(name: &ast::ObjectName) -> Result<&ast::Ident> {
+pub(super) fn identifier(name: &ast::ObjectName) -> Result<&ast::Ident> {
     match name.0.as_slice() {
         [ast::ObjectNamePart::Identifier(name)] => Ok(name),
         _ => Err(Error::invalid_arg(format!("a name with dots needs quotes: \"{name}\""))),
     }
 }
 
-fn unsupported(what: &dyn std::fmt::Display) -> Error {
+pub(super) fn unsupported(what: &dyn std::fmt::Display) -> Error {
     Error::invalid_arg(format!("{what} is not supported in a continuous query"))
 }
 
-fn error(at: Position, message: impl Into<String>) -> Error {
+pub(super) fn error(at: Position, message: impl Into<String>) -> Error {
     at.annotate(&Error::invalid_arg(message.into()))
 }

@@ -1,8 +1,8 @@
 //! Parses scripts for the cluster's catalog, which has statements that an application lacks: sinks,
 //! PAUSE, RESUME and pull queries.
 
-use super::super::one_off::offset;
 use super::super::{Options, Position, Statement};
+use super::cursor::offset;
 use super::cursor::{TokenCursor, is_word};
 use crate::expr::Expr;
 use crate::expr::text::{DefaultResolver, ExprConverter};

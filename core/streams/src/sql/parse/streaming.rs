@@ -1,14 +1,15 @@
 //! The query parser of both engines.
 //!
-//! One pass over the tokens extracts the streaming clauses (EMIT, WITHIN, GRACE, WINDOW), and
-//! sqlparser parses the standard SQL that remains. In the tree a window is a call in GROUP BY,
-//! `TUMBLE([time,] milliseconds)`; the other streaming clauses are returned beside the tree.
+//! One pass over the tokens extracts the streaming clauses (EMIT, WITHIN, GRACE, WINDOW, TTL, FOR
+//! SYSTEM_TIME), and sqlparser parses the standard SQL that remains. In the tree a window is a call
+//! in GROUP BY, `TUMBLE([time,] milliseconds)`, PARTITION BY is DISTRIBUTE BY, and a window table
+//! function is a subquery (see `window_table`). The other clauses are returned beside the tree.
 
 use super::super::clauses::{Keywords, Refusal};
 use super::super::{Position, Windowed};
 use super::cursor::{TokenCursor, is_word, to_position};
-use crate::expr::text::Sql;
-use crate::plan::{Emit, Window};
+use crate::expr::text::{ParsedExpr, Sql};
+use crate::plan::{Emit, WINDOW_END, WINDOW_START, Window};
 use sqlparser::ast;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
@@ -31,25 +32,39 @@ pub struct StreamingClauses {
     pub escape_formulas: bool,
     /// Every JOIN, in the order of the text.
     pub joins: Vec<JoinBounds>,
-    /// The outermost query's window. Its time column is in the tree.
-    pub window: Option<(Position, Windowed)>,
-    /// Where each expression of the outermost query starts.
-    starts: Vec<(Clause, Location)>,
+    pub state_ttl_ms: Option<(i64, Position)>,
+    /// The window of each GROUP BY, by the position of its call. Its time column is in the tree.
+    pub windows: Vec<(Position, Windowed)>,
+    /// Where each expression starts, after the position of its SELECT.
+    starts: Vec<(Position, Clause, Location)>,
     pub(in crate::sql) keywords: Keywords,
 }
 
 impl StreamingClauses {
-    pub fn start_of(&self, clause: Clause, nth: usize) -> Option<Location> {
-        self.starts.iter().filter(|(c, _)| *c == clause).nth(nth).map(|(_, at)| *at)
+    pub fn start_of(&self, select: Position, clause: Clause, nth: usize) -> Option<Location> {
+        self.starts.iter().filter(|(s, c, _)| (*s, *c) == (select, clause)).nth(nth).map(|s| s.2)
     }
 }
 
 #[derive(Default)]
 pub struct JoinBounds {
-    /// The position of the right side's name.
+    /// The position of the right side: see `table_position`.
     pub position: Position,
     pub within: Option<(i64, i64)>,
     pub grace_ms: Option<i64>,
+    pub ttl_ms: Option<i64>,
+    pub as_of: Option<ParsedExpr>,
+    pub applied: std::cell::Cell<bool>,
+}
+
+impl JoinBounds {
+    /// Whether it has a clause that no join of the converted query has taken.
+    pub fn is_lost(&self) -> bool {
+        !self.applied.get()
+            && (self.within.is_some()
+                || self.grace_ms.or(self.ttl_ms).is_some()
+                || self.as_of.is_some())
+    }
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -71,17 +86,23 @@ pub enum Clause {
 #[derive(Default)]
 struct Level {
     clause: Clause,
+    /// The position of the current SELECT.
+    select: Position,
     has_window: bool,
     /// The call of a WINDOW clause, until the pass reaches the position of GROUP BY.
     pending_window: Vec<TokenWithSpan>,
 }
 
-struct Pass<'t, 'a> {
-    text: &'t mut TokenCursor<'a>,
-    standard: Vec<TokenWithSpan>,
+pub(super) struct Pass<'t, 'a> {
+    pub text: &'t mut TokenCursor<'a>,
+    pub standard: Vec<TokenWithSpan>,
     found: StreamingClauses,
     level: Level,
     outer: Vec<Level>,
+    /// By the position of their SELECT: the windows of GROUP BY, and those of TUMBLE_START and
+    /// the like.
+    grouped: Vec<(Position, Window)>,
+    referenced: Vec<(Position, Window, Location)>,
 }
 
 impl TokenCursor<'_> {
@@ -91,12 +112,20 @@ impl TokenCursor<'_> {
         prefix: Vec<TokenWithSpan>,
         depth_max: usize,
     ) -> Result<(ast::Statement, StreamingClauses)> {
-        let (found, level) = Default::default();
-        let mut pass = Pass { text: self, standard: prefix, found, level, outer: Vec::new() };
+        let (found, level, outer, grouped, referenced) = Default::default();
+        let mut pass =
+            Pass { text: self, standard: prefix, found, level, outer, grouped, referenced };
         while !pass.text.at_end() {
             pass.step()?;
         }
         pass.flush_window();
+        if let Some((.., at)) = pass.referenced.iter().find(|r| !pass.grouped.contains(&(r.0, r.1)))
+        {
+            return Err(pass
+                .text
+                .source
+                .error(*at, "this function needs the same window in GROUP BY"));
+        }
         let Pass { mut standard, mut found, level, .. } = pass;
         found.escape_formulas = take_copy_flag(&mut standard, "ESCAPE_FORMULAS");
         let may_be_deep = standard.len().min(depth_max) > SHALLOW_DEPTH;
@@ -155,7 +184,12 @@ fn take_copy_flag(tokens: &mut Vec<TokenWithSpan>, name: &str) -> bool {
 }
 
 impl Pass<'_, '_> {
-    fn step(&mut self) -> Result<()> {
+    /// The number of open brackets.
+    pub fn depth(&self) -> usize {
+        self.outer.len()
+    }
+
+    pub fn step(&mut self) -> Result<()> {
         if self.at_reserved_column() {
             let TokenWithSpan { token, span } = self.text.p.next_token();
             let token = Token::make_word(&token.to_string(), Some('"'));
@@ -166,7 +200,7 @@ impl Pass<'_, '_> {
             || *self.text.peek_second() == Token::Period
             || (self.follows("AS") && !self.text.at_word("SELECT"));
         if !is_name {
-            self.refuse_foreign_syntax()?;
+            self.refuse_match_recognize()?;
             if self.streaming_clause()? || self.standard_clause()? {
                 return Ok(());
             }
@@ -221,41 +255,27 @@ impl Pass<'_, '_> {
         ends_operand || ["WHERE", "AND", "OR"].iter().any(|word| self.follows(word))
     }
 
-    /// Streaming syntax of other engines that sqlparser would only report as a syntax error.
-    fn refuse_foreign_syntax(&self) -> Result<()> {
-        let t = &*self.text;
-        let refusal = if t.at_word_then("MATCH_RECOGNIZE", &Token::LParen) {
-            Refusal::new(
-                "MATCH_RECOGNIZE",
-                "match two events with a self-join (JOIN ... WITHIN), and longer patterns with \
-                 process() of the streams API",
-            )
-        } else if t.at_words(&["PARTITION", "BY"])
-            && (self.outer.is_empty() || self.level.clause != Clause::Other)
-        {
-            Refusal::new(
-                "PARTITION BY",
-                "JOIN and GROUP BY repartition automatically; to write another key, declare a \
-                 stream with that KEY column and INSERT INTO it, or use select_key() of the \
-                 streams API",
-            )
-        } else if t.at_words(&["FOR", "SYSTEM_TIME"]) {
-            Refusal::new(
-                "FOR SYSTEM_TIME AS OF",
-                "in a continuous query, JOIN table GRACE '10s' ON ... reads the table as of each \
-                 row's event time",
-            )
-        } else if t.at_word_then("CUMULATE", &Token::LParen) {
-            Refusal::new("CUMULATE", "GROUP BY TUMBLE(...) EMIT CHANGES emits running results")
-        } else {
+    /// sqlparser would only report a syntax error.
+    fn refuse_match_recognize(&self) -> Result<()> {
+        if !self.text.at_word_then("MATCH_RECOGNIZE", &Token::LParen) {
             return Ok(());
-        };
-        Err(t.unexpected(refusal))
+        }
+        Err(self.text.unexpected(Refusal::new(
+            "MATCH_RECOGNIZE",
+            "compare consecutive rows with lag() OVER, match two events with a self-join, and \
+             longer patterns with process() of the streams API",
+        )))
     }
 
     /// Consumes a streaming clause, if one is next.
     fn streaming_clause(&mut self) -> Result<bool> {
-        let names_table = self.follows("FROM") || self.follows("JOIN");
+        let in_from = matches!(self.level.clause, Clause::From | Clause::Join(_) | Clause::On);
+        let names_table = self.follows("FROM")
+            || self.follows("JOIN")
+            || (in_from && self.standard.last().is_some_and(|t| t.token == Token::Comma));
+        if (names_table && self.window_table()?) || self.window_bound()? {
+            return Ok(true);
+        }
         let t = &mut *self.text;
         if let Some(name) = window_name(t, 0) {
             if self.level.clause == Clause::GroupBy {
@@ -269,8 +289,8 @@ impl Pass<'_, '_> {
             {
                 let lengths = if name == "HOP" { "'1 minute', '10 seconds'" } else { "'1 minute'" };
                 return Err(t.unexpected(format!(
-                    "{name}(...) is not supported as a table function or in an expression: write \
-                     SELECT window_start, window_end, count(*) FROM name GROUP BY {name}({lengths})"
+                    "{name}(...) is not supported here: write SELECT window_start, window_end, \
+                     count(*) FROM name GROUP BY {name}({lengths})"
                 )));
             }
         } else if let Some(name) = window_name(t, 1).filter(|_| t.accept("WINDOW")) {
@@ -286,7 +306,37 @@ impl Pass<'_, '_> {
             }
             return Ok(true);
         }
+        if t.at_duration_after(&["STATE", "TTL"]) {
+            let at = t.position();
+            t.accept_all(&["STATE", "TTL"]);
+            self.found.state_ttl_ms = Some((positive(t, "STATE TTL")?, at));
+            if !(t.at_end() || t.at_word("EMIT") || t.at_word("LIMIT")) {
+                return Err(t.unexpected("STATE TTL ends a statement: only EMIT may follow it"));
+            }
+            return Ok(true);
+        }
+        if t.at_words(&["PARTITION", "BY"]) && self.level.clause != Clause::Other {
+            let span = t.p.next_token().span;
+            self.flush_window();
+            self.standard.push(TokenWithSpan { token: Token::make_keyword("DISTRIBUTE"), span });
+            self.level.clause = Clause::Other;
+            return Ok(true);
+        }
+        let as_of = ["FOR", "SYSTEM_TIME", "AS", "OF"];
         match self.level.clause {
+            Clause::Join(join) if t.accept_all(&as_of) => {
+                self.found.joins[join].as_of = Some(t.parse_expr()?);
+                Ok(true)
+            }
+            _ if t.at_words(&as_of[..2]) => Err(t.unexpected(Refusal::new(
+                "FOR SYSTEM_TIME outside a join",
+                "write FROM orders o JOIN rates FOR SYSTEM_TIME AS OF o.time r ON ...",
+            ))),
+            Clause::Join(join) if t.at_duration_after(&["TTL"]) => {
+                t.accept("TTL");
+                self.found.joins[join].ttl_ms = Some(positive(t, "TTL")?);
+                Ok(true)
+            }
             // sqlparser would take the word for an alias.
             Clause::From if t.at_word("EMIT") => Err(t.unexpected(NO_EMIT_MODE)),
             Clause::Join(join) if t.at_word("WITHIN") || t.at_word("GRACE") => {
@@ -334,14 +384,18 @@ impl Pass<'_, '_> {
         if matches!(clause, Clause::Having | Clause::Limit | Clause::Other) {
             self.flush_window();
         }
+        let position = self.text.position();
         self.copy();
         match clause {
-            Clause::Select => self.level.has_window = false,
+            Clause::Select => (self.level.select, self.level.has_window) = (position, false),
             Clause::From if self.text.at_end() => {
                 return Err(self.text.unexpected("expected the name of a stream or table"));
             }
             Clause::Join(_) => {
-                let position = self.text.position();
+                let first = (0..usize::MAX)
+                    .map(|i| self.text.p.peek_nth_token_ref(i))
+                    .find(|t| t.token != Token::LParen);
+                let position = first.map_or(position, |t| to_position(t.span.start));
                 self.found.joins.push(JoinBounds { position, ..JoinBounds::default() });
             }
             Clause::GroupBy => {
@@ -360,10 +414,53 @@ impl Pass<'_, '_> {
 
     /// Consumes a window and its GRACE, and returns the call that replaces them.
     fn window(&mut self, name: &str) -> Result<Vec<TokenWithSpan>> {
-        let t = &mut *self.text;
         if std::mem::replace(&mut self.level.has_window, true) {
-            return Err(t.unexpected("a query can have only one window"));
+            return Err(self.text.unexpected("a query can have only one window"));
         }
+        let position = self.text.position();
+        let (call, windowed) = self.window_call(name)?;
+        self.grouped.push((self.level.select, windowed.window));
+        self.found.windows.push((position, windowed));
+        Ok(call)
+    }
+
+    /// Replaces Flink's `TUMBLE_START(time, size)` and the like with the bound that they name.
+    fn window_bound(&mut self) -> Result<bool> {
+        let (Token::Word(word), Token::LParen) = (self.text.peek(), self.text.peek_second()) else {
+            return Ok(false);
+        };
+        let (word, span) = (word.value.to_ascii_uppercase(), self.text.p.peek_token_ref().span);
+        let Some((name @ ("TUMBLE" | "HOP" | "SESSION"), bound @ ("START" | "END" | "ROWTIME"))) =
+            word.split_once('_')
+        else {
+            return Ok(false);
+        };
+        let mut levels = std::iter::once(&self.level).chain(self.outer.iter().rev());
+        // Outside a SELECT, this is the name of a WITH query.
+        let Some(select) = levels.find(|l| l.select.line > 0).map(|l| l.select) else {
+            return Ok(false);
+        };
+        let window = self.window_call(name)?.1.window;
+        self.referenced.push((select, window, span.start));
+        // Flink's session ends a gap after its last row.
+        let gap_ms = if let Window::Session { gap_ms } = window { gap_ms } else { 0 };
+        let (column, shift_ms) = match bound {
+            "START" => (WINDOW_START, 0),
+            "END" => (WINDOW_END, gap_ms),
+            _ => (WINDOW_END, gap_ms - 1),
+        };
+        let column = Token::make_word(column, None);
+        let sign = if shift_ms < 0 { Token::Minus } else { Token::Plus };
+        let tokens = match shift_ms {
+            0 => vec![column],
+            ms => vec![Token::LParen, column, sign, number(ms.abs()), Token::RParen],
+        };
+        self.standard.extend(tokens.into_iter().map(|token| TokenWithSpan { token, span }));
+        Ok(true)
+    }
+
+    fn window_call(&mut self, name: &str) -> Result<(Vec<TokenWithSpan>, Windowed)> {
+        let t = &mut *self.text;
         let span = t.p.next_token().span;
         let mut call =
             vec![TokenWithSpan { token: Token::make_word(name, None), span }, t.p.next_token()];
@@ -380,30 +477,28 @@ impl Pass<'_, '_> {
             }
             call.push(t.p.next_token());
         }
-        let size_ms = length(t, name, &mut call)?;
+        let as_in_flink = call.len() > 2 && t.at_word("INTERVAL");
+        let mut size_ms = positive(t, name)?;
         let window = match name {
             "TUMBLE" => Window::Tumbling { size_ms },
             "SESSION" => Window::Session { gap_ms: size_ms },
             "SLIDE" => Window::Sliding { size_ms },
-            _ if *t.peek() == Token::Comma => {
-                call.push(t.p.next_token());
-                Window::Hopping { size_ms, advance_ms: length(t, name, &mut call)? }
+            _ if t.accept_token(&Token::Comma) => {
+                let mut advance_ms = positive(t, name)?;
+                // Flink writes the advance first.
+                if as_in_flink && advance_ms > size_ms {
+                    std::mem::swap(&mut size_ms, &mut advance_ms);
+                }
+                Window::Hopping { size_ms, advance_ms }
             }
             _ => return Err(t.unexpected("HOP('10s', '2s') has two lengths: size and advance")),
         };
-        if *t.peek() == Token::Comma {
-            return Err(t.unexpected(format!(
-                "{name} has no offset, RETENTION or other further argument; GRACE follows the \
-                 closing parenthesis"
-            )));
+        call.push(TokenWithSpan::wrap(number(size_ms)));
+        if let Window::Hopping { advance_ms, .. } = window {
+            call.extend([Token::Comma, number(advance_ms)].map(TokenWithSpan::wrap));
         }
-        t.expect_token(&Token::RParen)?;
         call.push(TokenWithSpan::wrap(Token::RParen));
-        let windowed = Windowed { window, time: None, grace_ms: grace(t)? };
-        if self.outer.is_empty() {
-            self.found.window = Some((to_position(span.start), windowed));
-        }
-        Ok(call)
+        Ok((call, Windowed { window, time: None, grace_ms: window_options(t, name, size_ms)? }))
     }
 
     /// A WINDOW clause without GROUP BY groups by the window alone.
@@ -438,8 +533,8 @@ impl Pass<'_, '_> {
     }
 
     fn mark_start(&mut self) {
-        if self.outer.is_empty() && window_name(self.text, 0).is_none() {
-            self.found.starts.push((self.level.clause, self.text.location()));
+        if self.level.clause != Clause::Other && window_name(self.text, 0).is_none() {
+            self.found.starts.push((self.level.select, self.level.clause, self.text.location()));
         }
     }
 
@@ -459,15 +554,47 @@ fn window_name(t: &TokenCursor<'_>, ahead: usize) -> Option<&'static str> {
     SPELLINGS.iter().find(|names| names.iter().any(|n| is_word(token, n))).map(|names| names[0])
 }
 
-/// Consumes a window's length and appends it to `call` in milliseconds.
-fn length(t: &mut TokenCursor<'_>, name: &str, call: &mut Vec<TokenWithSpan>) -> Result<i64> {
+/// Consumes the rest of a window, and returns its grace period. ksqlDB's RETENTION is a lower
+/// bound, which a result's topic meets: it keeps every window.
+fn window_options(t: &mut TokenCursor<'_>, name: &str, size_ms: i64) -> Result<Option<i64>> {
+    let (mut grace_ms, mut retention) = (None, None);
+    while t.accept_token(&Token::Comma) {
+        let at = t.location();
+        if retention.is_none() && t.accept("RETENTION") {
+            retention = Some((at, t.duration("RETENTION")?));
+        } else if grace_ms.is_none() && t.at_word("GRACE") {
+            grace_ms = grace(t)?;
+        } else {
+            return Err(t.unexpected(format!(
+                "{name} has no offset: only RETENTION and GRACE PERIOD may follow its length"
+            )));
+        }
+    }
+    t.expect_token(&Token::RParen)?;
+    if grace_ms.is_none() {
+        grace_ms = grace(t)?;
+    }
+    match retention {
+        Some((at, ms)) if ms < size_ms.saturating_add(grace_ms.unwrap_or(0)) => {
+            Err(t.source.error(at, "RETENTION must cover the window and its grace period"))
+        }
+        _ => Ok(grace_ms),
+    }
+}
+
+pub(super) fn number(n: i64) -> Token {
+    Token::Number(n.to_string(), false)
+}
+
+/// Consumes a duration that is not zero.
+pub(super) fn positive(t: &mut TokenCursor<'_>, name: &str) -> Result<i64> {
     let at = t.position();
     let ms = t.duration(name)?;
     if ms == 0 {
         let why = format!("{name} takes a duration that is not zero");
         return Err(at.annotate(&Error::invalid_arg(why)));
     }
-    call.push(TokenWithSpan::wrap(Token::Number(ms.to_string(), false)));
+
     Ok(ms)
 }
 
