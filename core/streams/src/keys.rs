@@ -24,7 +24,7 @@ use wellhead_base::{Error, Result};
 /// are optional inclusive bounds, each a prefix of the key's columns. `after` is the complete last
 /// key of the previous page. Timestamps are milliseconds, bytes are base64, and decimals are
 /// numbers or strings.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, serde::Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Keys {
     pub from: Option<Vec<Value>>,

@@ -20,6 +20,7 @@ mod progress;
 mod repartition;
 mod schedule;
 mod source_progress;
+mod standby;
 mod task;
 mod task_id;
 #[cfg(test)]
@@ -609,6 +610,15 @@ impl Engine {
     }
     /// Like `view`, for the selected keys.
     pub fn find(&mut self, node: usize, keys: &Keys) -> Result<Chunk> {
+        self.find_in(node, keys, |_| true)
+    }
+    /// Like `find`, in the selected partitions.
+    pub(crate) fn find_in(
+        &mut self,
+        node: usize,
+        keys: &Keys,
+        selected: impl Fn(i32) -> bool,
+    ) -> Result<Chunk> {
         let at = *self
             .shared
             .plan
@@ -631,7 +641,8 @@ impl Engine {
             );
         }
         let mut parts = Vec::new();
-        for (_, t) in self.tasks.iter_mut().filter(|(id, _)| id.subtopology == n.subtopology) {
+        let tasks = self.tasks.range_mut(TaskId::all(n.subtopology));
+        for (_, t) in tasks.filter(|(id, _)| selected(id.partition)) {
             parts.push(t.find(&shared, &self.globals, at, &range)?.ok_or_else(not_queryable)?);
         }
         let all = Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&n.schema));

@@ -212,6 +212,10 @@ pub trait Operator: Send {
     fn advance(&mut self, _time: i64, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
     }
+    /// Like `advance`, on a standby task whose store has a retention. The output is discarded.
+    fn advance_standby(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
+        self.advance(time, cx)
+    }
     /// Fires the wall-clock timers that are due.
     fn wall(&mut self, _now_ms: i64, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())

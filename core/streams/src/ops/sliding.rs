@@ -325,15 +325,7 @@ impl SlidingWindows {
             self.accumulators.take_old(slot);
             self.closed_windows.insert((p.group, p.start, self.end(p.start)), slot);
         }
-        while let Some((end, slot)) = self.closed_windows.oldest() {
-            let SlidingWindow { group, start, .. } = self.windows[slot as usize];
-            if !self.expired(start) && !self.closed_windows.retention.over_capacity() {
-                break;
-            }
-            self.closed_windows.remove((group, start, end), slot);
-            self.accumulators.release(slot);
-            self.remove_group_if_empty(group);
-        }
+        self.evict_closed(false);
         while let Some((time, seq, group)) =
             self.times.first().copied().filter(|(t, _, _)| self.row_expired(*t))
         {
@@ -343,6 +335,18 @@ impl SlidingWindows {
             self.remove_group_if_empty(group);
         }
         Ok(())
+    }
+    /// Drops the closed windows that are past their retention, or all of them.
+    fn evict_closed(&mut self, all: bool) {
+        while let Some((end, slot)) = self.closed_windows.oldest() {
+            let SlidingWindow { group, start, .. } = self.windows[slot as usize];
+            if !all && !self.expired(start) && !self.closed_windows.retention.over_capacity() {
+                break;
+            }
+            self.closed_windows.remove((group, start, end), slot);
+            self.accumulators.release(slot);
+            self.remove_group_if_empty(group);
+        }
     }
     /// Open windows need no check: a window closes before its last row expires.
     fn remove_group_if_empty(&mut self, group: u32) {
@@ -392,6 +396,12 @@ impl Operator for SlidingWindows {
     fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
         self.set_time(time);
         self.round(cx)
+    }
+    fn advance_standby(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
+        self.advance(time, cx)?;
+        // A row that expires before its commit is not logged, so closed windows may be incomplete.
+        self.evict_closed(true);
+        Ok(())
     }
 
     fn store(&mut self) -> Option<&mut dyn Store> {

@@ -1,6 +1,7 @@
 //! Lists, describes and resets the streams applications of a cluster.
 
 use super::client_config::ClientConfig;
+use super::lookup::endpoints_topic;
 use super::manifest::{self, CommittedOffsets, ManifestHistory, TOPIC_SUFFIX, checkpoint};
 use super::port::{Cluster, KafkaCluster};
 use super::ranges::Connection;
@@ -70,6 +71,7 @@ struct ApplicationResources {
     /// With their partitions. The plan topic is not among them.
     internal: BTreeMap<String, i32>,
     has_plan: bool,
+    endpoints: Option<String>,
 }
 
 fn find(connection: Connection<'_>, application: &str) -> Result<ApplicationResources> {
@@ -78,6 +80,7 @@ fn find(connection: Connection<'_>, application: &str) -> Result<ApplicationReso
     let committed: CommittedOffsets =
         offsets.filter(|o| internal.contains_key(&*o.topic)).map(|o| (o.tp(), o)).collect();
     let has_plan = internal.contains_key(&*manifest::partition(application).topic);
+    let endpoints = Some(endpoints_topic(application)).filter(|t| internal.contains_key(t));
     let history = if has_plan {
         ManifestHistory::read(connection, application)
     } else {
@@ -88,7 +91,7 @@ fn find(connection: Connection<'_>, application: &str) -> Result<ApplicationReso
     let mut own: BTreeSet<String> = entries.flat_map(|e| e.manifest.topics(application)).collect();
     own.extend(committed.keys().map(|tp| tp.topic.to_string()));
     internal.retain(|topic, _| own.contains(topic) && internal_name(application, topic).is_some());
-    Ok(ApplicationResources { committed, history, internal, has_plan })
+    Ok(ApplicationResources { committed, history, internal, has_plan, endpoints })
 }
 
 /// Deletes an application's group and internal topics. Returns the topics.
@@ -102,7 +105,8 @@ pub(super) fn reset(connection: Connection<'_>, application: &str) -> Result<Vec
     cluster.delete_group(application)?;
     // The plan goes last, so that an interrupted reset can be repeated.
     let plan = found.has_plan.then(|| manifest::partition(application).topic.to_string());
-    let topics: Vec<String> = found.internal.into_keys().chain(plan).collect();
+    let topics: Vec<String> =
+        found.internal.into_keys().chain(found.endpoints).chain(plan).collect();
     topics.iter().try_for_each(|topic| cluster.delete_topic(topic))?;
     Ok(topics)
 }

@@ -1,6 +1,6 @@
 //! An async wrapper for the blocking calls of [`App`]. It works on any runtime.
 
-use super::{App, DroppedRecords, Metrics, State};
+use super::{App, DroppedRecords, ExtendedMetrics, Metrics, State};
 use crate::chunk::Chunk;
 use crate::keys::Keys;
 use std::sync::Arc;
@@ -42,6 +42,10 @@ impl AsyncApp {
     /// As [`App::metrics`].
     pub async fn metrics(&self, timeout: Duration) -> Result<Metrics> {
         self.call(move |app| app.metrics(timeout)).await
+    }
+    /// As [`App::extended_metrics`].
+    pub async fn extended_metrics(&self, timeout: Duration) -> Result<ExtendedMetrics> {
+        self.call(move |app| app.extended_metrics(timeout)).await
     }
     /// As [`App::dropped_records`].
     pub async fn dropped_records(&self, timeout: Duration) -> Result<DroppedRecords> {

@@ -127,6 +127,10 @@ impl ClientConfig {
             }
         }
     }
+    /// A standby takes over when the owner's session expires, and the default of 45 s is too late.
+    pub fn shorten_default_session(&mut self) {
+        self.properties.insert(0, ("session.timeout.ms".to_owned(), "10000".to_owned()));
+    }
     /// Validates the configuration without connecting.
     pub fn check(&self, application: &str) -> Result<()> {
         if self.get("bootstrap.servers").is_none_or(|v| v.trim().is_empty()) {

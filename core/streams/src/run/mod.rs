@@ -8,11 +8,14 @@
 
 pub mod admin;
 mod aio;
+mod assignor;
 mod client_config;
 mod dead_members;
 mod deploy;
 mod fragments;
+mod handle;
 mod input;
+mod lookup;
 mod manifest;
 mod placement;
 mod port;
@@ -27,6 +30,7 @@ mod shutdown_tests;
 mod sim;
 mod sink_ownership;
 mod snapshot;
+mod standby;
 mod topics;
 mod transactional_id;
 mod transactions;
@@ -45,12 +49,15 @@ use crate::keys::Keys;
 use crate::ops::{self, Counters, Functions};
 use crate::plan::{Checked, NodeOp, Plan, SourceKind};
 use client_config::ClientConfig;
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
+use crossbeam_channel::{Receiver, Sender, bounded};
+use handle::WorkerHandle;
+use lookup::{PartialRows, Router, Scope};
 use settings::Settings;
 use shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::{JoinHandle, ThreadId};
 use std::time::{Duration, Instant};
 use wellhead_base::env::SystemClock;
@@ -252,6 +259,25 @@ pub struct Metrics {
     pub watermarks: BTreeMap<String, i64>,
 }
 
+/// [`Metrics`] with those of standby tasks and routed queries. Its JSON form is one flat object.
+#[derive(Clone, Debug, Default, serde::Serialize)]
+#[non_exhaustive]
+pub struct ExtendedMetrics {
+    #[serde(flatten)]
+    pub base: Metrics,
+    pub standby_tasks: usize,
+    /// The committed changelog offsets that the standby tasks are known to lack.
+    pub standby_lag: u64,
+    /// Their estimated memory usage, which is not part of `state_bytes`.
+    pub standby_bytes: usize,
+    /// The tasks that became active from a standby.
+    pub standby_promotions: u64,
+    /// The queries that other processes answered for this one.
+    pub remote_queries: u64,
+    /// The queries that needed a standby task.
+    pub standby_queries: u64,
+}
+
 fn prefixed<S: serde::Serializer>(
     watermarks: &BTreeMap<String, i64>,
     to: S,
@@ -260,8 +286,8 @@ fn prefixed<S: serde::Serializer>(
 }
 
 pub(crate) enum WorkerRequest {
-    Find(usize, Keys, Sender<Result<Chunk>>),
-    Metrics(Sender<Metrics>),
+    Find(usize, Keys, Scope, Sender<Result<PartialRows>>),
+    Metrics(Sender<ExtendedMetrics>),
     DroppedRecords(Sender<DroppedRecords>),
     Commit(Sender<Result<()>>),
     CatchUp(Sender<Result<()>>),
@@ -332,10 +358,9 @@ impl SharedStatus {
 /// once with STATE, except for `state`.
 pub struct App {
     plan: Arc<Checked>,
-    requests: Sender<WorkerRequest>,
+    handle: WorkerHandle,
+    router: Router,
     shutdown: ShutdownTrigger,
-    /// Signals that the worker thread has exited.
-    terminated: ShutdownSignal,
     status: Arc<SharedStatus>,
     worker: ThreadId,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -348,6 +373,9 @@ impl App {
         let settings = Settings::parse(&config.client)?;
         let mut clients = ClientConfig::new(&config.client)?;
         clients.fit_transaction_timeout(config.commit_interval_ms)?;
+        if settings.standby_replicas > 0 {
+            clients.shorten_default_session();
+        }
         clients.check(&config.application)?;
         let mut plan = plan.clone();
         if clients.starts_from_latest() {
@@ -365,6 +393,9 @@ impl App {
         let status = SharedStatus::new(shutdown.clone());
         let (thread_status, worker_status, checked) =
             (status.clone(), status.clone(), plan.clone());
+        let handle = WorkerHandle { requests, status: status.clone(), terminated };
+        let router = Router::new(plan.clone(), &config, &settings, &clients, handle.clone());
+        let peers = router.peers.clone();
         let thread = std::thread::Builder::new()
             .name("wellhead-streams".to_owned())
             .spawn(move || {
@@ -378,7 +409,7 @@ impl App {
                         .as_ref()
                         .filter(|_| !settings.fixed_identity)
                         .and_then(|dir| cluster.adopt_state_dir(dir, &config.application));
-                    Worker::new(
+                    let mut worker = Worker::new(
                         Box::new(cluster),
                         Arc::new(SystemClock::default()),
                         checked,
@@ -386,8 +417,9 @@ impl App {
                         config,
                         inbox,
                         worker_status,
-                    )
-                    .run()
+                    );
+                    worker.peers = peers;
+                    worker.run()
                 };
                 // A panic must set the state to `Failed`.
                 thread_status.set(match ops::catch_panic(run) {
@@ -400,9 +432,9 @@ impl App {
             })?;
         Ok(App {
             plan,
-            requests,
+            handle,
+            router,
             shutdown: trigger,
-            terminated,
             status,
             worker: thread.thread().id(),
             thread: Mutex::new(Some(thread)),
@@ -464,28 +496,7 @@ impl App {
         timeout: Duration,
     ) -> Result<T> {
         self.check_not_in_callback()?;
-        let (to, from) = bounded(1);
-        let ended = || {
-            // The worker drops its request queue shortly before it publishes its final state.
-            let _ = self.wait_ended(Duration::from_secs(1));
-            match self.state() {
-                State::Failed(e) => e,
-                _ => Error::new(Code::STATE, "the application is stopped"),
-            }
-        };
-        let timed_out = || {
-            Error::new(
-                Code::TIMED_OUT,
-                format!("the application did not respond in time: {:?}", self.state()),
-            )
-        };
-        self.requests
-            .send_timeout(make(to), timeout)
-            .map_err(|e| if e.is_timeout() { timed_out() } else { ended() })?;
-        self.status.wake_worker();
-        self.terminated
-            .recv_timeout(&from, timeout)
-            .map_err(|e| if e == RecvTimeoutError::Timeout { timed_out() } else { ended() })
+        self.handle.request(make, timeout)
     }
     /// The rows of a table in this process, sorted by key. Blocks until the current batch is done.
     pub fn table(&self, node: usize, timeout: Duration) -> Result<Chunk> {
@@ -493,13 +504,25 @@ impl App {
     }
     /// An interactive query for a key, a range or a page of a table, sorted by key.
     ///
-    /// Each call reads a consistent snapshot between two batches, including uncommitted updates.
+    /// A selection with `from` or `to` covers the whole table: it is routed to the processes that
+    /// own the other partitions, and fails with TIMED_OUT while one is unavailable. Without a bound
+    /// it covers the tasks of this process.
+    ///
+    /// Each process reads a consistent snapshot between two batches, including uncommitted updates.
     /// Processing pauses meanwhile, so read large tables in pages.
     pub fn find(&self, node: usize, keys: Keys, timeout: Duration) -> Result<Chunk> {
-        self.request(|to| WorkerRequest::Find(node, keys, to), timeout)?
+        self.check_not_in_callback()?;
+        self.router.find(node, &keys, timeout)
     }
     pub fn metrics(&self, timeout: Duration) -> Result<Metrics> {
-        self.request(WorkerRequest::Metrics, timeout)
+        Ok(self.extended_metrics(timeout)?.base)
+    }
+    pub fn extended_metrics(&self, timeout: Duration) -> Result<ExtendedMetrics> {
+        Ok(ExtendedMetrics {
+            remote_queries: self.router.remote_queries.load(Ordering::Relaxed),
+            standby_queries: self.router.standby_queries.load(Ordering::Relaxed),
+            ..self.request(WorkerRequest::Metrics, timeout)?
+        })
     }
     /// Counts and examples of the records that were unreadable, late or skipped in this process.
     /// Also available after the application has stopped.
@@ -524,7 +547,9 @@ impl App {
     /// Waits until all records that the sources hold now are processed and committed. Later queries
     /// reflect them. It also waits for the transactions that are open in the sources.
     pub fn catch_up(&self, timeout: Duration) -> Result<()> {
-        self.request(WorkerRequest::CatchUp, timeout)?
+        self.request(WorkerRequest::CatchUp, timeout)??;
+        self.router.catch_ups.fetch_add(1, Ordering::Relaxed);
+        Ok(())
     }
     /// Commits, leaves the group and stops. Returns the application's error if it failed.
     ///

@@ -3,12 +3,14 @@
 //! Blocking calls have timeouts and observe shutdown. The worker has no other access to the
 //! cluster, so `sim` can substitute one that injects crashes, stalls and rebalances at any call.
 
+use super::assignor::StandbyAssignor;
 use super::client_config::ClientConfig;
 use super::dead_members;
 use super::shutdown::{COMMIT_GRACE, REQUEST_GRACE, ShutdownSignal, stopped, unanswered};
 use super::transactional_id::{self, IdFile};
 use super::transactions::{KafkaTransactions, Transactions};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client as client;
@@ -63,6 +65,8 @@ pub trait Cluster {
     /// Removes the member that has this process's `group.instance.id`. Returns whether there was
     /// one. Call it only while this process is not in the group.
     fn remove_predecessor(&self, group: &str) -> Result<bool>;
+    /// Removes the members whose process on this machine has died, unless membership is static.
+    fn expire_dead_members(&self, group: &str);
     fn topics(&self) -> Result<Vec<TopicInfo>>;
     /// Returns each topic's result, in request order.
     fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<(String, Result<()>)>>;
@@ -100,6 +104,7 @@ pub trait Consumer {
     fn subscribe(&self, topics: &[&str]) -> Result<()>;
     fn enforce_rebalance(&self) -> Result<()>;
     fn waker(&self) -> Waker;
+    fn set_assignor(&self, assignor: Arc<StandbyAssignor>);
     fn assign(&self, places: &[TopicPartitionOffset]) -> Result<()>;
     fn unassign(&self) -> Result<()>;
     fn incremental_unassign(&self, partitions: &[TopicPartition]) -> Result<()>;
@@ -350,6 +355,12 @@ impl Cluster for KafkaCluster {
         self.remove_dead_members(group)?;
         Ok(self.describe_members(group)?.into_iter().map(|m| m.client_id).collect())
     }
+    fn expire_dead_members(&self, group: &str) {
+        if self.clients.instance_id().is_none() {
+            // It fails only during shutdown.
+            let _ = self.remove_dead_members(group);
+        }
+    }
     fn fence_predecessor(&self) {
         self.fence(self.clients.fixed_transactional_id.iter().cloned().collect());
     }
@@ -460,6 +471,9 @@ impl Consumer for InterruptibleConsumer {
     }
     fn waker(&self) -> Waker {
         self.consumer.waker()
+    }
+    fn set_assignor(&self, assignor: Arc<StandbyAssignor>) {
+        self.consumer.set_custom_assignor(assignor);
     }
     fn assign(&self, offsets: &[TopicPartitionOffset]) -> Result<()> {
         self.consumer.assign(offsets)

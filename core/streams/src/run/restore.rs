@@ -6,6 +6,7 @@
 
 use super::fragments::{FragmentAssembler, entry_key};
 use super::input::with_input_batch;
+use super::manifest::{CommittedOffsets, checkpoint};
 use super::port::{Cluster, is_fatal};
 use super::shutdown::{ShutdownSignal, stopped};
 use super::snapshot;
@@ -22,7 +23,7 @@ use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, RecordSet, TopicPartition, TopicPartitionOffset};
 
 /// A restore fails after this time without any event from the consumer.
-const STALL_TIMEOUT_MS: i64 = 60_000;
+pub const STALL_TIMEOUT_MS: i64 = 60_000;
 
 /// The commit metadata of a store's changelog.
 pub fn store_checkpoint(engine: &mut Engine, task: TaskId, store: &str) -> Checkpoint {
@@ -67,6 +68,24 @@ impl StoreToRestore {
     pub fn changelog(&self) -> TopicPartition {
         TopicPartition::new(self.topic.clone(), self.task.partition)
     }
+
+    /// Sets the offset and the stream time to which the store is restored.
+    pub fn locate(&mut self, engine: &Engine, committed: &CommittedOffsets) {
+        let commit = committed.get(&self.changelog()).filter(|o| o.offset >= 0);
+        let checkpoint = commit.map(checkpoint).unwrap_or_default();
+        // When the grace period changes, closed windows stay closed and open ones open.
+        // Earlier releases recorded none, and added nothing for upstream operators.
+        let shift = engine.grace(&self.spec.name).map_or(0, |(grace, held)| {
+            checkpoint.get("grace").map_or(held, |old| grace.saturating_sub(old))
+        });
+        self.committed = commit.map(|o| o.offset);
+        self.time = checkpoint.get("time").map(|time| time.saturating_add(shift));
+        self.since = checkpoint.get("since");
+    }
+
+    pub fn restore_time(&self, engine: &mut Engine) -> Result<()> {
+        self.time.map_or(Ok(()), |t| engine.set_time(self.task, &self.spec.name, t, self.since))
+    }
 }
 
 #[derive(Debug, Default)]
@@ -86,8 +105,7 @@ pub struct StateRestorer<'a> {
     pub state_dir: Option<&'a Path>,
     /// Topic ids, as text.
     pub topic_ids: &'a BTreeMap<String, String>,
-    /// Whether to collect the keys of unfinished commits.
-    pub repair_uncommitted: bool,
+
     pub shutdown: &'a ShutdownSignal,
 }
 
@@ -115,15 +133,9 @@ impl StateRestorer<'_> {
             let (start, end) = (starts[i], ends[i]);
             let is_source = w.spec.source.is_some();
             let committed = w.committed.unwrap_or(0).min(end);
-            if let Some(t) = w.time {
-                engine.set_time(w.task, &w.spec.name, t, w.since)?;
-            }
+            w.restore_time(engine)?;
             let trimmed = start > 0 && committed > 0 && w.spec.retention_ms.is_none();
-            if !is_source
-                && !w.in_memory
-                && self.repair_uncommitted
-                && (trimmed || w.committed > Some(end))
-            {
+            if !is_source && !w.in_memory && (trimmed || w.committed > Some(end)) {
                 tracing::warn!(
                     "{} has lost records, so the store {} may be incomplete. Stop the \
                      application and delete that topic to rebuild the store from its sources",
@@ -141,7 +153,7 @@ impl StateRestorer<'_> {
                 from = offset;
             }
             // A table's source is its own changelog. Its uncommitted records will be read as input.
-            let end = if is_source || !self.repair_uncommitted { committed } else { end };
+            let end = if is_source { committed } else { end };
             if !is_source {
                 outcome.ends.push((w.topic.clone(), w.task.partition, end));
             }
@@ -159,7 +171,7 @@ impl StateRestorer<'_> {
     }
 
     /// Loads the store's snapshot if it matches. Returns the changelog offset to continue from.
-    fn load_snapshot(
+    pub fn load_snapshot(
         &self,
         engine: &mut Engine,
         w: &StoreToRestore,
@@ -293,7 +305,7 @@ impl StateRestorer<'_> {
 }
 
 /// Applies committed changelog records to a store. Returns the number of records with a key.
-fn replay(
+pub fn replay(
     records: &RecordSet,
     assembler: &mut FragmentAssembler,
     store: &mut dyn Store,

@@ -4,28 +4,32 @@ mod commit;
 mod exactly_once;
 mod idle_member;
 mod inputs;
+mod queries;
 mod rebalance;
+mod replicas;
 
 use super::deploy::{Deployer, Deployment, StartOutcome};
 use super::input::{pause_waiting, with_input_batch};
+use super::lookup::Peers;
 use super::manifest::{CommittedOffsets, MisplacedRecord};
 use super::placement::{PlacementMonitor, without_self_joins};
 use super::port::{Cluster, Consumer, is_fatal};
 use super::ranges::{Connection, partitions_of};
 use super::settings::Settings;
 use super::shutdown::stopped;
+use super::standby::StandbyTasks;
 use super::transactions::{is_group_error, is_permanent};
 use super::writer::RecordWriter;
 use super::{
-    Config, DroppedRecords, ExistingOutput, Metrics, SharedStatus, State, WorkerRequest,
-    sink_ownership, topics,
+    Config, DroppedRecords, ExistingOutput, ExtendedMetrics, Metrics, SharedStatus, State,
+    WorkerRequest, sink_ownership, topics,
 };
 use crate::engine::{Engine, EngineOptions, TaskId};
 use crate::ops::{self, Functions};
 use crate::plan::{Checked, Kind, NodeKind};
 use crossbeam_channel::{Receiver, Sender};
 use exactly_once::TransactionState;
-use idle_member::StandbyState;
+use replicas::ReplicaState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,9 +64,13 @@ pub struct Worker {
     waiting_since: Option<i64>,
     /// An earlier deployment of this process became outdated.
     restarted: bool,
-    /// A planted bug, which the simulation must find.
+    /// None if the process does not serve the queries of others.
+    pub peers: Option<Arc<Peers>>,
+    /// Planted bugs, which the simulation must find.
     #[cfg(test)]
     pub snapshot_before_commit: bool,
+    #[cfg(test)]
+    pub standby_reads_past_commit: bool,
 }
 
 /// A pending `catch_up` call.
@@ -131,10 +139,11 @@ pub struct WorkerState {
     /// The next assignment may be that of a predecessor with other topics or fewer partitions,
     /// because replacing a static member causes no rebalance.
     inherits_assignment: bool,
-    warned_of_partial_table: bool,
+    /// When a `catch_up` call last returned.
+    caught_up_ms: i64,
     /// The group assigned no partitions to this member.
     is_idle_member: bool,
-    standby: Option<StandbyState>,
+    replicas: ReplicaState,
     /// When the group's committed offsets were last fetched.
     offsets_fetched_ms: i64,
     /// The dropped records that have been logged.
@@ -162,6 +171,25 @@ impl WorkerState {
     #[cfg(test)]
     pub fn is_idle_member(&self) -> bool {
         self.is_idle_member
+    }
+    pub fn metrics(&mut self) -> ExtendedMetrics {
+        let mut m = self.metrics.clone();
+        m.counters = self.engine.counters();
+        m.tasks = self.engine.tasks().count();
+        m.watermarks = self.engine.watermarks();
+        m.state_bytes = self.engine.state_bytes();
+
+        let mut all = ExtendedMetrics {
+            base: m,
+            standby_promotions: self.replicas.promotions,
+            ..ExtendedMetrics::default()
+        };
+        if let Some(standbys) = &mut self.replicas.tasks {
+            all.standby_tasks = standbys.engine.tasks().count();
+            all.standby_lag = standbys.engine.tasks().map(|id| standbys.lag(id)).sum();
+            all.standby_bytes = standbys.engine.state_bytes();
+        }
+        all
     }
     /// Leaves the group.
     pub fn close(&self) -> Result<()> {
@@ -205,8 +233,11 @@ impl Worker {
             suspects,
             waiting_since,
             restarted: false,
+            peers: None,
             #[cfg(test)]
             snapshot_before_commit: false,
+            #[cfg(test)]
+            standby_reads_past_commit: false,
         }
     }
 
@@ -353,6 +384,8 @@ impl Worker {
             all_partitions.extend(partitions_of(&topic, count));
         }
         let now = self.clock.mono_ms();
+        let stateful = self.plan.nodes.iter().any(|n| n.store.is_some() && n.shape != Kind::Global);
+        let replicas = ReplicaState::new(if stateful { self.settings.standby_replicas } else { 0 });
         let mut running = WorkerState {
             engine,
             consumer: self.cluster.group_consumer(&self.config.application)?,
@@ -391,9 +424,9 @@ impl Worker {
             probed_ms: now,
             probe_failed: false,
             inherits_assignment: self.settings.fixed_identity,
-            warned_of_partial_table: false,
+            caught_up_ms: i64::MIN,
             is_idle_member: false,
-            standby: None,
+            replicas,
             offsets_fetched_ms: now,
             logged_drops: DroppedRecords::default(),
         };
@@ -401,6 +434,9 @@ impl Worker {
         let topics: BTreeSet<String> =
             running.all_partitions.iter().map(|t| t.topic.to_string()).collect();
         let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
+        if let Some(assignor) = &running.replicas.assignor {
+            running.consumer.set_assignor(assignor.clone());
+        }
         running.consumer.subscribe(&topics)?;
         *self.status.waker.lock() = Some(running.consumer.waker());
         Ok(Some(running))
@@ -502,18 +538,16 @@ impl Worker {
         self.finish_draining(r)?;
         self.complete_catch_ups(r)?;
         self.commit_if_due(r)?;
-        while let Ok(request) = self.inbox.try_recv() {
+        self.update_standbys(r);
+        // Only those that wait now, so that a stream of queries cannot starve processing.
+        for _ in 0..self.inbox.len() {
+            let Ok(request) = self.inbox.try_recv() else { break };
             match request {
-                WorkerRequest::Find(node, keys, reply) => {
-                    let _ = reply.send(self.find(r, node, &keys));
+                WorkerRequest::Find(node, keys, scope, reply) => {
+                    let _ = reply.send(self.find(r, node, &keys, scope));
                 }
                 WorkerRequest::Metrics(reply) => {
-                    let mut m = r.metrics.clone();
-                    m.counters = r.engine.counters();
-                    m.tasks = r.engine.tasks().count();
-                    m.watermarks = r.engine.watermarks();
-                    m.state_bytes = r.engine.state_bytes();
-                    let _ = reply.send(m);
+                    let _ = reply.send(r.metrics());
                 }
                 WorkerRequest::DroppedRecords(reply) => {
                     let _ = reply.send(r.engine.dropped_records());
@@ -548,6 +582,7 @@ impl Worker {
             || r.probe_failed
             || r.draining.is_some()
             || r.globals.is_some()
+            || r.replicas.tasks.as_ref().is_some_and(StandbyTasks::is_behind)
             || r.writer.in_transaction()
             || !r.catch_up_waiters.is_empty()
             || !r.engine.is_idle()
@@ -557,7 +592,7 @@ impl Worker {
             || self.clock.mono_ms() - r.fed_ms < IDLE_POLL_TIMEOUT.as_millis() as i64;
         if has_work {
             POLL_TIMEOUT
-        } else if r.engine.peer_interval_ms().is_some() {
+        } else if r.engine.peer_interval_ms().is_some() || r.replicas.is_in_use() {
             Duration::from_millis(inputs::IDLE_INTERVAL_MS as u64)
         } else {
             IDLE_POLL_TIMEOUT
@@ -672,6 +707,7 @@ impl Worker {
             Ok(None) => Ok(()),
             Err(e) => Err(e),
         };
+        r.caught_up_ms = self.clock.mono_ms();
         for b in ready {
             let _ = b.reply.send(outcome.clone());
         }

@@ -237,6 +237,10 @@ impl Operator for TemporalJoin {
         self.emit_results(out, cx)
     }
 
+    /// The changelog has a record for every row and version that expires.
+    fn advance_standby(&mut self, _: i64, _: &mut Cx<'_>) -> Result<()> {
+        Ok(())
+    }
     fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
         self.stream_time = self.stream_time.max(time);
         let mut out = JoinOutput::default();

@@ -5,6 +5,7 @@ use super::Id;
 use super::coordinator::{Coordinator, Transaction};
 use super::group::{Group, Next};
 use super::log::{Log, SimRecord};
+use crate::run::assignor::StandbyAssignor;
 use crate::run::port::{Cluster, Consumer, Producer, TopicInfo, TransactionalProducer, Waker};
 use crate::run::transactions::Transactions;
 use bytes::Bytes;
@@ -41,7 +42,9 @@ pub struct World {
     pub topics: RefCell<BTreeMap<TopicPartition, Log>>,
     pub group: RefCell<Group>,
     pub coordinator: RefCell<Coordinator>,
-    dead: RefCell<BTreeSet<Id>>,
+    pub dead: RefCell<BTreeSet<Id>>,
+    /// The processes that share one `transactional.id` and `group.instance.id`.
+    pub same_identity: RefCell<BTreeSet<Id>>,
     /// Records of the dead that are still on their way.
     late: RefCell<VecDeque<(TopicPartition, SimRecord)>>,
     /// Gives a turn to a process that is in none.
@@ -60,6 +63,7 @@ impl World {
             group: RefCell::default(),
             coordinator: RefCell::default(),
             dead: RefCell::default(),
+            same_identity: RefCell::default(),
             late: RefCell::default(),
             other: RefCell::default(),
             trace: RefCell::default(),
@@ -151,6 +155,10 @@ impl World {
             .filter(|(_, t)| filter(t))
             .map(|(id, _)| *id)
             .collect()
+    }
+    fn others_with_identity_of(&self, id: Id) -> Vec<Id> {
+        let all = self.same_identity.borrow();
+        all.iter().copied().filter(|other| *other != id && all.contains(&id)).collect()
     }
     pub fn is_dead(&self, id: Id) -> bool {
         self.dead.borrow().contains(&id)
@@ -285,6 +293,7 @@ impl Cluster for SimCluster {
     fn transactional_producer(&self, _: &str, partitioner: &str) -> Result<TransactionalProducer> {
         let (world, id) = (self.world.clone(), self.id);
         let producer = self.new_producer(partitioner, true)?;
+        self.fence_predecessor();
         world.complete_transaction(id);
         world.coordinator.borrow_mut().fenced.remove(&id);
         world.coordinator.borrow_mut().commit_results.remove(&id);
@@ -295,10 +304,20 @@ impl Cluster for SimCluster {
         self.world.await_stable_offsets(partitions);
         Ok(())
     }
-    fn fence_predecessor(&self) {}
-    fn remove_predecessor(&self, _: &str) -> Result<bool> {
-        Ok(false)
+    fn fence_predecessor(&self) {
+        for other in self.world.others_with_identity_of(self.id) {
+            self.world.coordinator.borrow_mut().fence(other);
+            self.world.complete_transaction(other);
+        }
     }
+    fn remove_predecessor(&self, _: &str) -> Result<bool> {
+        let mut group = self.world.group.borrow_mut();
+        let members = group.members();
+        self.world.others_with_identity_of(self.id).into_iter().for_each(|id| group.remove(id));
+        Ok(group.members() < members)
+    }
+    /// `rebalance_event` ends the sessions of the dead.
+    fn expire_dead_members(&self, _: &str) {}
     fn topics(&self) -> Result<Vec<TopicInfo>> {
         self.world.inject_faults(self.id)?;
         Ok(counts(&self.world)
@@ -518,6 +537,9 @@ impl SimConsumer {
 impl Consumer for SimConsumer {
     fn subscribe(&self, topics: &[&str]) -> Result<()> {
         self.world.inject_faults(self.id)?;
+        for other in self.world.others_with_identity_of(self.id) {
+            self.world.group.borrow_mut().replace(other, self.id);
+        }
         self.at.borrow_mut().topics = topics.iter().map(|t| (*t).to_owned()).collect();
         Ok(())
     }
@@ -525,6 +547,9 @@ impl Consumer for SimConsumer {
         self.world.inject_faults(self.id)?;
         self.world.group.borrow_mut().rebalance();
         Ok(())
+    }
+    fn set_assignor(&self, assignor: Arc<StandbyAssignor>) {
+        self.world.group.borrow_mut().assignors.insert(self.id, assignor);
     }
     fn waker(&self) -> Waker {
         Box::new(|| {})

@@ -4,9 +4,13 @@
 //! rejoin, and slow ones are evicted. Commits from an earlier generation are rejected.
 
 use super::Id;
+use crate::run::assignor::StandbyAssignor;
+use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
+use wellhead_client::assignor::{CustomAssignor, Member};
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
 
 #[derive(Debug, Default)]
@@ -15,6 +19,8 @@ pub struct Group {
     /// Members to the partitions they have; None: they joined the round that is under way.
     members: BTreeMap<Id, Option<BTreeSet<TopicPartition>>>,
     rebalancing: bool,
+    /// Of the members that keep standbys.
+    pub assignors: BTreeMap<Id, Arc<StandbyAssignor>>,
     pub offsets: BTreeMap<TopicPartition, TopicPartitionOffset>,
 }
 
@@ -45,6 +51,12 @@ impl Group {
         self.rebalancing = true;
     }
 
+    /// A static member takes its predecessor's assignment without a rebalance.
+    pub fn replace(&mut self, old: Id, new: Id) {
+        if let Some(has) = self.members.remove(&old) {
+            self.members.insert(new, has);
+        }
+    }
     /// The member left, or its session timed out.
     pub fn remove(&mut self, id: Id) {
         if self.members.remove(&id).is_some() {
@@ -93,7 +105,19 @@ impl Group {
         self.rebalancing = false;
         let ids: Vec<Id> = self.members.keys().copied().collect();
         let first = rng.below(ids.len() as u64) as usize;
+        if let Some(leader) = self.assignors.get(&ids[first]) {
+            let data =
+                |id| self.assignors.get(id).map(|a| a.subscription_data()).unwrap_or_default();
+            let members: Vec<_> = ids.iter().map(|id| (Member::default(), data(id))).collect();
+            for (id, (has, data)) in ids.iter().zip(leader.assign(&members, topics)) {
+                self.assignors.get(id).inspect(|assignor| assignor.on_assignment(data));
+                let has = has.into_iter().map(|(topic, p)| TopicPartition::new(topic, p));
+                self.members.insert(*id, Some(has.collect()));
+            }
+            return;
+        }
         for (i, id) in ids.iter().enumerate() {
+            self.assignors.get(id).inspect(|assignor| assignor.on_assignment(Bytes::new()));
             let mine = |p: &i32| (*p as usize + first) % ids.len() == i;
             let has = topics.iter().flat_map(|(t, n)| {
                 (0..*n).filter(mine).map(|p| TopicPartition::new(t.as_str(), p))

@@ -6,12 +6,14 @@
 
 mod cluster;
 mod coordinator;
+mod failover;
 mod group;
 mod log;
 mod panics;
 mod statements;
 mod transactions;
 
+use super::lookup::Scope;
 use super::shutdown::{ShutdownTrigger, shutdown_channel};
 use super::worker::{Worker, WorkerState};
 use super::{Config, SharedStatus, WorkerRequest};
@@ -27,7 +29,7 @@ use cluster::{Faults, SimCluster, World};
 use crossbeam_channel::{Sender, bounded};
 use log::SimRecord;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_base::Code;
@@ -66,6 +68,21 @@ struct SimApplication {
 }
 
 impl Process {
+    /// Queries standby tasks until they answer.
+    fn standby_rows(&mut self, world: &World, table: usize, partitions: BTreeSet<i32>) -> Chunk {
+        let (running, started_ms) = (self.running.as_mut().unwrap(), world.clock.mono_ms());
+        for _ in 0..1000 {
+            let waited_ms = world.clock.mono_ms() - started_ms;
+            let scope = Scope::Standby { partitions: partitions.clone(), waited_ms };
+            let found = self.worker.find(running, table, &Keys::all(), scope).expect("a table");
+            if found.missing.is_empty() {
+                return found.rows;
+            }
+            self.worker.run_once(running).expect("a turn");
+        }
+        panic!("the standbys do not catch up");
+    }
+
     /// Returns whether the process is still running.
     fn turn(&mut self) -> wellhead_base::Result<bool> {
         let Some(running) = &mut self.running else {
@@ -119,6 +136,10 @@ impl SimApplication {
         {
             config.client.push(("processing.guarantee".into(), "exactly_once_v2".into()));
         }
+        // Some members stand for an earlier release.
+        if self.kind.standbys > 0 && (self.kind.faults.crashes == 0 || self.world.below(8) > 0) {
+            config.client.push(("num.standby.replicas".into(), self.kind.standbys.to_string()));
+        }
         let mut worker = Worker::new(
             Box::new(SimCluster { world: self.world.clone(), id }),
             self.world.clock.clone(),
@@ -129,6 +150,7 @@ impl SimApplication {
             SharedStatus::new(signal),
         );
         worker.snapshot_before_commit = self.kind.snapshot_before_commit;
+        worker.standby_reads_past_commit = self.kind.standby_reads_past_commit;
         Process { requests, worker, running: None, shutdown, stopping: Cell::new(false) }
     }
 
@@ -315,7 +337,7 @@ impl SimApplication {
                 caught_up,
                 "the group has worked on everything, and a member without a partition waits"
             );
-            let rows = p.worker.find(running, self.table, &Keys::all()).expect("the table answers");
+            let rows = p.standby_rows(&self.world, self.table, (0..PARTITIONS).collect());
             assert_eq!(&counts_of(&rows), want, "of a member without a partition");
             n += 1;
         }
@@ -359,8 +381,10 @@ struct Scenario {
     guarantee: Guarantee,
     /// Most input is written in transactions, some of which abort.
     transactional_input: bool,
-    /// A planted bug.
+    standbys: usize,
+    /// Planted bugs.
     snapshot_before_commit: bool,
+    standby_reads_past_commit: bool,
 }
 
 const SCENARIO: Scenario = Scenario {
@@ -369,7 +393,9 @@ const SCENARIO: Scenario = Scenario {
     faults: ALL,
     guarantee: Guarantee::AtLeastOnce,
     transactional_input: false,
+    standbys: 0,
     snapshot_before_commit: false,
+    standby_reads_past_commit: false,
 };
 
 #[derive(Clone, Copy, PartialEq, Debug)]

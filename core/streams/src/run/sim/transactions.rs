@@ -68,7 +68,7 @@ fn metrics(program: &SimApplication) -> Metrics {
         process.requests.send(WorkerRequest::Metrics(reply.clone())).unwrap();
     }
     program.turn();
-    response.try_recv().unwrap()
+    response.try_recv().unwrap().base
 }
 
 /// KIP-892: Kafka Streams wipes its stores here. KAFKA-16017: a task that is closed after a restore

@@ -37,7 +37,7 @@ impl Worker {
             r.close_tasks(|_| false);
         }
         r.assigned.clear();
-        (r.is_idle_member, r.standby) = (false, None);
+        r.is_idle_member = false;
         r.positions.clear();
         r.first_offsets.clear();
         r.taking_over = false;
@@ -47,6 +47,7 @@ impl Worker {
         r.repair.clear();
         r.dirty = false;
         r.writer.untrack_changelogs();
+        self.publish_ownership(r);
         Ok(())
     }
 
@@ -58,12 +59,12 @@ impl Worker {
         self.status.set(State::Restoring);
         let started_ms = self.clock.mono_ms();
         r.assigned = partitions;
-        (r.is_idle_member, r.standby) = (r.assigned.is_empty(), None);
+        r.is_idle_member = r.assigned.is_empty();
         let tasks = Self::assigned_tasks(r);
         r.close_tasks(|id| tasks.contains(&id));
         let mut stores = self.stores_to_restore(&r.engine, &tasks);
         let committed = Self::fetch_committed(r, &stores)?;
-        Self::locate_stores(r, &mut stores, &committed);
+        stores.iter_mut().for_each(|store| store.locate(&r.engine, &committed));
         if self.sources_grew(r)? || committed_generation(&committed) > r.deployment.generation {
             r.assigned.clear();
             r.needs_restart = true;
@@ -87,11 +88,13 @@ impl Worker {
                 .filter(|tp| !same(tp))
                 .filter_map(|t| r.engine.task_of(&t.topic, t.partition)),
         );
+        let tasks_kept = tasks.len() - to_restore.len();
+        let replayed = self.promote_standbys(r, &mut to_restore, &stores, &committed)?;
         for id in &to_restore {
             r.engine.close(*id);
             r.engine.open(*id)?;
         }
-        let tasks_kept = tasks.len() - to_restore.len();
+
         stores.iter_mut().for_each(|w| w.in_memory = !to_restore.contains(&w.task));
         let restored = self.restorer(&r.topic_ids).run(&mut r.engine, &stores)?;
         for (topic, partition, next) in &restored.ends {
@@ -102,7 +105,7 @@ impl Worker {
         r.metrics.restore_ms = self.clock.mono_ms() - started_ms;
         r.metrics.kept_tasks = tasks_kept;
         r.metrics.restored_snapshot = restored.from_snapshot;
-        r.metrics.restored_changelog = restored.from_changelog;
+        r.metrics.restored_changelog = restored.from_changelog + replayed;
         self.resume(r, &committed)?;
         if r.needs_restart {
             r.assigned.clear();
@@ -110,6 +113,8 @@ impl Worker {
         }
         r.last_commit = committed;
         self.choose_repartition_mode(r)?;
+        self.accept_standby_assignment(r);
+        self.publish_ownership(r);
         self.status.set(State::Running);
         Ok(())
     }
@@ -285,26 +290,6 @@ impl Worker {
         }
         Ok(committed)
     }
-    /// Sets the offset and the stream time to which each store is restored.
-    pub(super) fn locate_stores(
-        r: &WorkerState,
-        stores: &mut [StoreToRestore],
-        committed: &CommittedOffsets,
-    ) {
-        for w in stores {
-            if let Some(o) = committed.get(&w.changelog()).filter(|o| o.offset >= 0) {
-                w.committed = Some(o.offset);
-                let checkpoint = checkpoint(o);
-                // When the grace period changes, closed windows stay closed and open ones open.
-                // Earlier releases recorded none, and added nothing for upstream operators.
-                let shift = r.engine.grace(&w.spec.name).map_or(0, |(grace, held)| {
-                    checkpoint.get("grace").map_or(held, |old| grace.saturating_sub(old))
-                });
-                w.time = checkpoint.get("time").map(|time| time.saturating_add(shift));
-                w.since = checkpoint.get("since");
-            }
-        }
-    }
     pub(super) fn restorer<'a>(
         &'a self,
         topic_ids: &'a BTreeMap<String, String>,
@@ -315,7 +300,7 @@ impl Worker {
             application: &self.config.application,
             state_dir: self.config.state_dir.as_deref(),
             topic_ids,
-            repair_uncommitted: true,
+
             shutdown: &self.status.shutdown,
         }
     }
