@@ -325,7 +325,7 @@ pub unsafe extern "C" fn wh_streams_metrics(
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c).
         let result = unsafe { BatchOut::new(batch, view)? };
-        let metrics = handle::program(program)?.metrics(timeout(timeout_ms))?;
+        let metrics = handle::program(program)?.extended_metrics(timeout(timeout_ms))?;
         result.put(Batch::text(json(&metrics)?))
     })
 }

@@ -58,6 +58,18 @@ type Metrics struct {
 	RestoreMs         int64  `json:"restore_ms"`
 	RestoredSnapshot  uint64 `json:"restored_snapshot"`
 	RestoredChangelog uint64 `json:"restored_changelog"`
+	// StandbyTasks is the number of other processes' tasks whose state this one copies.
+	StandbyTasks int `json:"standby_tasks"`
+	// StandbyLag counts the committed changelog offsets that they lack.
+	StandbyLag uint64 `json:"standby_lag"`
+	// StandbyBytes estimates their memory, which is not part of StateBytes.
+	StandbyBytes uint64 `json:"standby_bytes"`
+	// StandbyPromotions counts the tasks that became active from a standby.
+	StandbyPromotions uint64 `json:"standby_promotions"`
+	// RemoteQueries counts the queries that other processes answered for this one.
+	RemoteQueries uint64 `json:"remote_queries"`
+	// StandbyQueries counts the queries that needed a standby task.
+	StandbyQueries uint64 `json:"standby_queries"`
 }
 
 // App is a running streams application. Call Stop to release it. It is safe for concurrent use, but

@@ -337,7 +337,7 @@ impl App {
     /// As JSON.
     fn metrics(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<String> {
         let timeout = wait::seconds(timeout);
-        let m = self.request(py, move |a| a.metrics(timeout))?;
+        let m = self.request(py, move |a| a.extended_metrics(timeout))?;
         serde_json::to_string(&m).map_err(|e| PyValueError::new_err(e.to_string()))
     }
     /// The dropped records, as JSON.

@@ -2,7 +2,7 @@
 //!
 //! A compacted topic maps each partition number to its owner's address and secret, so the topic's
 //! ACLs decide who may query. The first query for a remote key creates the topic. Until then no
-//! process opens a port. An entry is only a hint: each response names the partitions that it covers.
+//! process opens a port. An entry is only a hint: a response names the partitions that it covers.
 
 use super::channel::{Channel, SILENCE_MAX, Secret, Side, random_secret};
 use super::server::{Handler, IDLE_TIMEOUT, QueryServer};
@@ -193,16 +193,8 @@ impl Peers {
                 outdated
                     .retain(|p| self.owners.lock().get(p).is_none_or(|o| o.endpoint != endpoint));
                 for key in outdated.iter().map(i32::to_string) {
-                    let (key, value) = (Some(key.as_bytes()), Some(&entry[..]));
-                    producer.send(&ProducerRecord {
-                        topic,
-                        partition: 0,
-                        key,
-                        value,
-                        headers: &[],
-                        timestamp_ms: 0,
-                        token: 0,
-                    })?;
+                    let record = ProducerRecord::to(topic).partition(0).key(key.as_bytes());
+                    producer.send(&record.value(&entry))?;
                     (in_flight, due) = (in_flight + 1, Instant::now() + CHECK_INTERVAL);
                 }
             }

@@ -218,7 +218,7 @@ impl Router {
                     "no process answers queries for the partitions {:?}, so this one copies their \
                      committed state. If their owner is running, check its query.listener",
                     found.missing
-                )
+                );
             });
         }
         waits
