@@ -53,6 +53,7 @@ pub struct LocalNode {
     endpoints: Mutex<Vec<AdvertisedEndpoint>>,
     /// The bound address of the first schema registry listener.
     pub(crate) registry_address: OnceLock<std::net::SocketAddr>,
+    pub(crate) ingest_address: OnceLock<std::net::SocketAddr>,
     /// When this process last stopped accepting an old cluster secret.
     pub(crate) secret_retired: OnceLock<Mutex<std::time::Instant>>,
 }
@@ -103,6 +104,7 @@ impl LocalNode {
             embedded_name: OnceLock::new(),
             endpoints: Mutex::default(),
             registry_address: OnceLock::new(),
+            ingest_address: OnceLock::new(),
             secret_retired: OnceLock::new(),
         }
     }

@@ -116,6 +116,9 @@ pub struct Serve {
     /// Serve a Confluent-compatible schema registry at this address [default: nowhere]
     #[arg(long, value_name = "HOST:PORT")]
     pub registry: Option<String>,
+    /// Accept JSON lines over HTTP at this address: POST /topics/NAME [default: nowhere]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub ingest: Option<String>,
     /// The format of the log on standard error; WELLHEAD_LOG sets the filter (a level, or
     /// target=level,...) [default: text]
     #[arg(long, value_enum)]
@@ -278,6 +281,7 @@ impl Doctor {
             sasl: false,
             login: false,
             admin: None,
+            ingest: None,
             registry: None,
             log_format: None,
             property,

@@ -44,6 +44,9 @@ pub fn run(args: &Serve) -> CommandResult {
     if let Some(url) = broker.registry_url() {
         let _ = out.line(&format!("{url} is a schema registry"));
     }
+    if let Some(url) = broker.ingest_url() {
+        let _ = out.line(&format!("{url}/topics/NAME accepts JSON lines"));
+    }
     if std::io::stdout().is_terminal() {
         let at = if listens.ends_with(":9092") && plan.listen.starts_with("127.0.0.1") {
             String::new()
@@ -142,6 +145,8 @@ pub fn plan(args: &Serve) -> Result<Plan> {
     let ca_file = security::provide_certificate(args, &data, &mut properties)?;
     properties.extend(args.admin.iter().map(|a| ("wellhead.admin.listener".to_owned(), a.clone())));
     properties.extend(args.registry.iter().map(|r| ("registry.listeners".to_owned(), r.clone())));
+    properties
+        .extend(args.ingest.iter().map(|a| ("wellhead.ingest.listeners".to_owned(), a.clone())));
     let name = "wellhead.durability";
     let durability = last(&properties, &[name])
         .or_else(|| props::find(broker::TABLE, name).map(|p| p.default.to_owned()))
@@ -293,6 +298,7 @@ mod tests {
             sasl: false,
             login: false,
             admin: None,
+            ingest: None,
             registry: None,
             property: Vec::new(),
             config: None,

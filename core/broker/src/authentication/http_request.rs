@@ -9,16 +9,13 @@ use crate::network::http::HttpClient;
 use crate::network::listeners::Listener;
 use crate::node::Node;
 use crate::security::ListenerSecurity;
-use crate::security::authorizer::{RequestAuthorizer, RequiredPermission};
+use crate::security::authorizer::{ANY_PERMISSION, RequestAuthorizer};
 use hyper::Request;
-use hyper::header::AUTHORIZATION;
+use hyper::header::{AUTHORIZATION, HeaderMap, WWW_AUTHENTICATE};
 use std::sync::Arc;
-use wellhead_auth::acl::{Kind, Operation};
+
 use wellhead_auth::{Principal, Secret, basic, host};
 use wellhead_net::tls;
-
-const PERMISSIONS: &[RequiredPermission] =
-    &[(Operation::Read, Kind::Topic), (Operation::Write, Kind::Topic)];
 
 /// Returns the current certificate.
 type TlsProvider = Box<dyn Fn() -> Option<tls::Server> + Send + Sync>;
@@ -33,13 +30,13 @@ impl Node {
     }
 }
 
-/// Returns the client's authorizer. Unless credentials are `required`, a request without any is
-/// anonymous.
+/// Returns the client's principal and authorizer. Unless credentials are `required`, a request
+/// without any is anonymous.
 pub(crate) async fn authenticate<B>(
     node: &Arc<Node>,
     request: &Request<B>,
     required: bool,
-) -> Result<RequestAuthorizer, AuthError> {
+) -> Result<(Principal, RequestAuthorizer), AuthError> {
     let client = request.extensions().get::<HttpClient>();
     let (from, subject) = (client.map(|c| c.address), client.and_then(|c| c.subject.as_deref()));
     let header = request.headers().get(AUTHORIZATION).map(|h| h.to_str().unwrap_or_default());
@@ -66,7 +63,19 @@ pub(crate) async fn authenticate<B>(
     if !authorizer.is_exempt(&principal) {
         node.catch_up().await?;
     }
-    Ok(authorizer.for_principal(&node.metadata, principal, from, PERMISSIONS))
+    Ok((
+        principal.clone(),
+        authorizer.for_principal(&node.metadata, principal, from, ANY_PERMISSION),
+    ))
+}
+
+/// Adds the challenges of a 401 response.
+pub(crate) fn challenge(node: &Node, realm: &str, headers: &mut HeaderMap) {
+    let mut schemes = vec![format!("Basic realm=\"{realm}\", charset=\"UTF-8\"")];
+    if node.config.listener_security.iter().any(|security| security.bearer.is_some()) {
+        schemes.push(format!("Bearer realm=\"{realm}\""));
+    }
+    headers.extend(schemes.iter().filter_map(|s| Some((WWW_AUTHENTICATE, s.parse().ok()?))));
 }
 
 async fn identify(

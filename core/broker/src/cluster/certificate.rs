@@ -98,7 +98,8 @@ pub(crate) fn refresh(local: &LocalNode, dir: &Path) -> Result<()> {
     if needs_ca(dir) && (!local.dirs.is_member() || !config.kafka_controllers.is_empty()) {
         Ca::install(dir, None)?;
     }
-    let listeners = config.listeners.iter().chain(&config.registry).chain(&config.admin);
+    let listeners =
+        config.listeners.iter().chain(&config.registry).chain(&config.ingest).chain(&config.admin);
     let mut names: Vec<String> = listeners
         .filter(|l| l.protocol.tls)
         .flat_map(|l| [l.advertised_hosts(), l.bound_hosts()].concat())

@@ -62,6 +62,8 @@ pub struct Config {
     pub admin: Option<Listener>,
     /// `registry.listeners`.
     pub registry: Vec<Listener>,
+    /// `wellhead.ingest.listeners`.
+    pub ingest: Vec<Listener>,
     /// The `wellhead.connection.*` properties. They hold secrets, and are never described.
     pub connections: Vec<(String, String)>,
     /// The current connection limits.
@@ -182,12 +184,18 @@ impl Config {
             }
             Ok(all)
         };
-        // The registry is as protected as the Kafka listeners.
+        // The registry and ingest are as protected as the Kafka listeners.
         let secured = SecurityProtocol {
             tls: listeners.iter().any(|l| l.protocol.tls),
             sasl: listeners.iter().any(|l| l.protocol.sasl),
         };
         let registry = by_http("registry.listeners", secured)?;
+        let ingest = by_http("wellhead.ingest.listeners", secured)?;
+        if !ingest.is_empty() && !cfg!(feature = "ingest") {
+            return Err(Error::invalid_arg(
+                "wellhead.ingest.listeners needs a build with the Cargo feature `ingest`",
+            ));
+        }
         let mut admin = by_http("wellhead.admin.listener", SecurityProtocol::default())?;
         if admin.len() > 1 {
             return Err(Error::invalid_arg("wellhead.admin.listener takes one address"));
@@ -225,6 +233,7 @@ impl Config {
             metadata_log_dir: given("metadata.log.dir").map(PathBuf::from),
             admin: admin.pop(),
             registry,
+            ingest,
             connections: Vec::new(),
             admission: RwLock::new(Arc::new(admission)),
             throttles: ReplicationThrottles::default(),

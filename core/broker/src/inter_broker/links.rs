@@ -132,6 +132,7 @@ pub enum Lane {
     /// A connection that has at most one request in flight.
     Exclusive(u64),
     /// Records from HTTP ingest, by a hash of their topic.
+    #[cfg(feature = "ingest")]
     Ingest(u8),
 }
 

@@ -1,5 +1,7 @@
 //! Request latency histograms (Kafka's `RequestMetrics`).
 
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -17,12 +19,15 @@ const KEYS: usize = 96;
 pub struct RequestMetrics {
     by_api: Box<[Histogram]>,
     pub failed_authentications: AtomicU64,
+    /// HTTP ingest's responses, by status.
+    pub(crate) ingest_responses: Mutex<BTreeMap<String, u64>>,
 }
 impl Default for RequestMetrics {
     fn default() -> Self {
         RequestMetrics {
             by_api: (0..KEYS).map(|_| Histogram::default()).collect(),
             failed_authentications: AtomicU64::new(0),
+            ingest_responses: Mutex::default(),
         }
     }
 }

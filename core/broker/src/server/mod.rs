@@ -5,5 +5,7 @@ mod admission;
 mod background;
 pub mod broker;
 mod hanging_transactions;
+#[cfg(feature = "ingest")]
+mod ingest;
 pub mod lifecycle;
 mod registry;

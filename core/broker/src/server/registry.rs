@@ -9,7 +9,7 @@ use crate::network::http::{self, HttpService, response};
 use crate::node::{Node, StaleMetadata};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
+use hyper::header::{ALLOW, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode, body::Incoming};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -53,12 +53,7 @@ fn to_http_response(answer: RestResponse) -> Response<Full<Bytes>> {
 
 /// Prevents CSRF: a web page can send other content types without a CORS preflight.
 fn is_json(request: &Request<Incoming>) -> bool {
-    let given = request
-        .headers()
-        .get(CONTENT_TYPE)
-        .and_then(|t| t.to_str().ok())
-        .unwrap_or("")
-        .to_ascii_lowercase();
+    let given = http::media_type(request.headers());
     given.is_empty() && request.method() != Method::POST
         || given.contains("json")
         || given.starts_with("application/octet-stream")
@@ -70,20 +65,13 @@ async fn handle(
     request: Request<Incoming>,
 ) -> Response<Full<Bytes>> {
     let authorizer = match http_request::authenticate(&node, &request, requires_auth).await {
-        Ok(authorizer) => authorizer,
+        Ok((_, authorizer)) => authorizer,
         Err(AuthError::Stale) => {
             return to_http_response(error_response(503, StaleMetadata::MESSAGE));
         }
         Err(AuthError::Rejected { message, .. }) => {
             let mut response = to_http_response(error_response(401, message));
-            response.headers_mut().insert(
-                WWW_AUTHENTICATE,
-                HeaderValue::from_static("Basic realm=\"schema registry\", charset=\"UTF-8\""),
-            );
-            if node.config.listener_security.iter().any(|service| service.bearer.is_some()) {
-                let bearer = HeaderValue::from_static("Bearer realm=\"schema registry\"");
-                response.headers_mut().append(WWW_AUTHENTICATE, bearer);
-            }
+            http_request::challenge(&node, "schema registry", response.headers_mut());
             return response;
         }
     };

@@ -1,4 +1,4 @@
-//! The HTTP server for the admin listener and the schema registry, built on `hyper`.
+//! The HTTP server for the admin listener, the schema registry and ingest, built on `hyper`.
 //!
 //! To prevent DNS rebinding, a request over loopback is rejected if its `Host` is an external
 //! domain.
@@ -9,7 +9,7 @@ use crate::network::listeners::Listener;
 use bytes::Bytes;
 use connections::{Activity, Connections};
 use http_body_util::Full;
-use hyper::header::{CONTENT_TYPE, HOST, HeaderValue};
+use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
 use hyper::{
     Request, Response, StatusCode, body::Incoming, server::conn::http1, service::service_fn,
 };
@@ -194,6 +194,13 @@ pub fn response(
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     response
+}
+
+/// The content type in lower case, or "". Browsers ignore its parameters when they decide on a CORS
+/// preflight, so `text/plain; json` must not count as JSON.
+pub fn media_type(headers: &HeaderMap) -> String {
+    let value = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("");
+    value.split(';').next().unwrap_or("").trim().to_ascii_lowercase()
 }
 
 /// An IP address or a name without dots, with an optional port. Neither can be a public domain.

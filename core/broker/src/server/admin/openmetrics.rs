@@ -145,6 +145,16 @@ impl MetricsSnapshot {
                 rows: unlabeled(Value::Gauge(self.connections as i64)),
             },
             MetricFamily {
+                name: "wellhead_ingest_requests",
+                help: "HTTP ingest requests",
+                unit: None,
+                rows: self
+                    .ingest_responses
+                    .iter()
+                    .map(|(status, n)| (vec![("status", &**status)], Value::Counter(*n)))
+                    .collect(),
+            },
+            MetricFamily {
                 name: "wellhead_logins_failed",
                 help: "Failed authentication attempts",
                 unit: None,

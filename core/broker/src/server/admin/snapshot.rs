@@ -19,6 +19,7 @@ pub struct MetricsSnapshot {
     pub uptime_seconds: f64,
     pub connections: usize,
     pub failed_authentications: u64,
+    pub ingest_responses: Vec<(String, u64)>,
     pub requests: Vec<(ApiKey, HistogramSnapshot)>,
     pub commits: HistogramSnapshot,
     pub online: bool,
@@ -108,6 +109,7 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Met
             .failed_authentications
             .load(std::sync::atomic::Ordering::Relaxed),
         requests: node.meters.read(),
+        ingest_responses: node.meters.ingest_responses.lock().clone().into_iter().collect(),
         extension: node.extension.get().map(|e| e.hooks.metrics()).unwrap_or_default(),
         commits: node.dirs.commits(),
         online: node.dirs.offline().is_none(),

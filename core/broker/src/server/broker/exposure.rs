@@ -31,16 +31,19 @@ pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
         .find(|security| security.tls().is_some())
         .is_some_and(ListenerSecurity::requires_certificate);
     let is_open = |l: &&Listener| l.is_exposed() && !(l.protocol.tls && mutual_tls);
-    for listener in config.registry.iter().filter(is_open) {
+    let registry =
+        config.registry.iter().map(|l| (l, "the schema registry", "change and delete schemas"));
+    let ingest = config.ingest.iter().map(|l| (l, "HTTP ingest", "write to every topic"));
+    for (listener, service, damage) in registry.chain(ingest).filter(|(l, ..)| is_open(l)) {
         let at = &listener.text;
         if !listener.protocol.sasl {
             warnings.push(format!(
-                "the schema registry at {at} {OPEN}. Unless ACLs restrict User:ANONYMOUS, anybody \
-                 can change and delete schemas: add --tls --sasl"
+                "{service} at {at} {OPEN}. Unless ACLs restrict User:ANONYMOUS, anybody \
+                 can {damage}: add --tls --sasl"
             ));
         } else if !listener.protocol.tls {
             warnings.push(format!(
-                "the schema registry at {at} receives passwords from other hosts unencrypted: add \
+                "{service} at {at} receives passwords from other hosts unencrypted: add \
                  --tls, and use https"
             ));
         }

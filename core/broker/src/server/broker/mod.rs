@@ -143,6 +143,7 @@ impl<E: Extension> ExtendedBroker<E> {
             runtime.clone(),
         );
         node.start_probation();
+        let mut tasks = Vec::new();
         let opened = (|| {
             node.config.authorizer.audit.start(&node.clock)?;
             certificate::refresh(&node, dir)?;
@@ -162,27 +163,33 @@ impl<E: Extension> ExtendedBroker<E> {
             if node.cluster().is_none_or(|c| c.quorum.is_kafka()) {
                 address_file::write(&node);
             }
-            let admin = node
-                .config
-                .admin
-                .as_ref()
-                .map(|l| admin::listen(&node, l, server.watch_connections()))
-                .transpose()?;
-            let registries = node
-                .config
-                .registry
-                .iter()
-                .map(|l| registry::listen(&node, l))
-                .collect::<Result<Vec<_>>>()?;
-            Ok((name, listening, admin, registries, serve_controller_listeners(&node)?))
+            let mut keep = |(address, task)| {
+                tasks.push(task);
+                address
+            };
+            let admin = node.config.admin.as_ref();
+            let admin = admin.map(|l| admin::listen(&node, l, server.watch_connections()));
+            let admin = admin.transpose()?.map(&mut keep);
+            for listener in &node.config.registry {
+                let _ = node.registry_address.set(keep(registry::listen(&node, listener)?));
+            }
+            #[cfg(feature = "ingest")]
+            for listener in &node.config.ingest {
+                let _ = node.ingest_address.set(keep(super::ingest::listen(&node, listener)?));
+            }
+            Ok((name, listening, admin, serve_controller_listeners(&node)?))
         })();
-        let (name, listening, admin, registries, controller_server) = match opened {
+        let (name, listening, admin, controller_server) = match opened {
             Ok(parts) => parts,
             Err(e) => {
                 // Release the embedded name, the ports and the directory.
                 let (closing, stop) =
                     (node.clone(), async move { server.stop(Duration::ZERO).await });
                 let _ = block_on(&runtime, async move {
+                    for task in tasks {
+                        task.abort();
+                        let _ = task.await;
+                    }
                     stop.await;
                     if let Some(cluster) = closing.cluster() {
                         cluster.close().await;
@@ -196,14 +203,7 @@ impl<E: Extension> ExtendedBroker<E> {
         if is_first_open(&name) {
             node.coordinator.evict_embedded_members_on_load();
         }
-        let mut tasks = node.start();
-        let (admin, answering) = admin.unzip();
-        tasks.extend(answering);
-        let (registries, answering): (Vec<_>, Vec<_>) = registries.into_iter().unzip();
-        tasks.extend(answering);
-        if let Some(at) = registries.first() {
-            node.registry_address.get_or_init(|| *at);
-        }
+        tasks.extend(node.start());
         let notifier = extension::notify_of_changes(&node);
         owner::publish(dir, &node);
         let running =
@@ -354,6 +354,10 @@ impl<E: Extension> ExtendedBroker<E> {
     /// The value for a client's `schema.registry.url`, if `registry.listeners` is set.
     pub fn registry_url(&self) -> Option<String> {
         self.node.registry_url()
+    }
+    /// The base URL of HTTP ingest, if `wellhead.ingest.listeners` is set.
+    pub fn ingest_url(&self) -> Option<String> {
+        Some(self.node.config.ingest.first()?.http_url(*self.node.ingest_address.get()?))
     }
     /// The cluster's id, as clients see it.
     pub fn cluster_id(&self) -> String {

@@ -1,0 +1,303 @@
+//! HTTP ingest of JSON lines. The receiving node authenticates, authorizes and throttles a request,
+//! validates all its lines, and only then produces them, with its own credentials.
+
+mod error;
+mod lines;
+mod params;
+mod writer;
+
+use crate::authentication::{AuthError, http_request};
+use crate::config::Listener;
+use crate::network::http::{self, HttpClient, HttpService};
+use crate::node::{Node, StaleMetadata};
+use crate::security::authorizer::RequestAuthorizer;
+use crate::security::quotas::{Quota, QuotaType};
+use bytes::Bytes;
+use error::{IngestError, IngestResult};
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Body, Incoming};
+use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER};
+use hyper::{Request, Response, StatusCode};
+use lines::{Batches, TopicLayout};
+use params::Params;
+use serde_json::{Value, json};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+use wellhead_auth::acl::{CLUSTER, Kind, Operation};
+use wellhead_base::env::Rng;
+use wellhead_base::ids::topic_name_valid;
+use wellhead_base::{Code, Result};
+use wellhead_net::{Endpoint, Peer};
+use wellhead_state::image::{Topic, is_internal};
+use writer::Writer;
+
+const CONNECTIONS_MAX: usize = 512;
+/// Also the idle timeout of keep-alive connections.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(120);
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the body of a rejected request is read and discarded.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// The bodies and batches in memory, as a multiple of `wellhead.ingest.max.bytes`.
+const BUFFERED_BODIES_MAX: usize = 16;
+const BUFFER_BYTES_MIN: usize = 16 << 20;
+/// Requests that are decompressed and parsed at once.
+const PARSERS_MAX: usize = 4;
+const THROTTLE_MAX: Duration = Duration::from_secs(5);
+/// The client id that quotas match.
+const CLIENT_ID: &str = "http-ingest";
+
+/// Serves the listener until the task is aborted.
+pub fn listen(node: &Arc<Node>, listener: &Listener) -> Result<(SocketAddr, JoinHandle<()>)> {
+    let body_bytes_max = node.config.int("wellhead.ingest.max.bytes") as usize;
+    let ingest = Arc::new(Ingest {
+        node: node.clone(),
+        requires_auth: listener.protocol.sasl,
+        body_bytes_max,
+        buffer_bytes: Semaphore::new(BUFFER_BYTES_MIN.max(BUFFERED_BODIES_MAX * body_bytes_max)),
+        parsers: Arc::new(Semaphore::new(PARSERS_MAX)),
+        writer: Writer::default(),
+    });
+    let service = HttpService {
+        name: "HTTP ingest",
+        connections_max: CONNECTIONS_MAX,
+        header_timeout: HEADER_TIMEOUT,
+        connection_lifetime: CONNECTION_LIFETIME,
+        tls: node.certificate_of(listener),
+        handler: Box::new(move |request| Box::pin(ingest.clone().respond(request))),
+    };
+    http::listen(&node.runtime, listener, service)
+}
+
+/// One listener's state.
+struct Ingest {
+    node: Arc<Node>,
+    requires_auth: bool,
+    body_bytes_max: usize,
+    buffer_bytes: Semaphore,
+    parsers: Arc<Semaphore>,
+    writer: Writer,
+}
+
+/// An authenticated client.
+struct Client {
+    authorizer: RequestAuthorizer,
+    byte_quota: Option<Quota>,
+    time_quota: Option<Quota>,
+}
+
+impl Ingest {
+    async fn respond(self: Arc<Self>, mut request: Request<Incoming>) -> Response<Full<Bytes>> {
+        let (status, body) = match self.handle(&mut request).await {
+            Ok(body) => (StatusCode::OK, body),
+            Err(error) => (error.status, error.to_json()),
+        };
+        // Closing a socket with unread bytes resets it, and the client would miss the response.
+        let drain = async { while let Some(Ok(_)) = request.body_mut().frame().await {} };
+        let _ = timeout(DRAIN_TIMEOUT, drain).await;
+        *self.node.meters.ingest_responses.lock().entry(status.as_str().into()).or_default() += 1;
+        let mut response = http::response(status, format!("{body}\n"), "application/json");
+        let headers = response.headers_mut();
+        match status {
+            StatusCode::UNAUTHORIZED => http_request::challenge(&self.node, "ingest", headers),
+            StatusCode::METHOD_NOT_ALLOWED => {
+                headers.insert(ALLOW, HeaderValue::from_static("POST"));
+            }
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
+                headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
+            }
+            _ => {}
+        }
+        response
+    }
+
+    async fn handle(&self, request: &mut Request<Incoming>) -> IngestResult<Value> {
+        params::check_request(request)?;
+        let (node, client) = (&self.node, self.authenticate(request).await?);
+        throttle(client.time_quota.as_ref(), 0).await?;
+        let params = Params::read(request, node.dirs.cluster_id())?;
+        let path = request.uri().path().to_owned();
+        if let Some(topic) = path.strip_prefix("/topics/") {
+            return self.produce(&client, topic, &params, request.body_mut()).await;
+        }
+        if path != "/producers" {
+            let reason = "use POST /topics/NAME or POST /producers";
+            return Err(IngestError::invalid(reason).with_status(StatusCode::NOT_FOUND));
+        }
+        if !client.authorizer.permits_any_topic(Operation::Write) {
+            return Err(denied("Write on a topic"));
+        }
+        let id = node.transactions.next_producer_id().await?;
+        Ok(json!({ "producer": params::producer_token(id, node.dirs.cluster_id()) }))
+    }
+
+    async fn authenticate(&self, request: &Request<Incoming>) -> IngestResult<Client> {
+        let node = &self.node;
+        let authenticated = http_request::authenticate(node, request, self.requires_auth).await;
+        let (principal, authorizer) = authenticated.map_err(|error| match error {
+            AuthError::Stale => unavailable(StaleMetadata::MESSAGE),
+            AuthError::Rejected { message, .. } => {
+                IngestError::new(Code::SASL_AUTHENTICATION_FAILED, message)
+            }
+        })?;
+        let host = request.extensions().get::<HttpClient>().map(|client| client.address);
+        let endpoint = Endpoint::Tcp((host.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), 0).into());
+        let peer = Peer::new(0, endpoint.clone(), endpoint, 0);
+        peer.set_principal(principal);
+        while let Some(pause) = node.probation_delay(&peer) {
+            sleep(pause).await;
+        }
+        if node.stopping() || !node.is_current(&node.metadata.image()) {
+            return Err(unavailable("this node is starting or stopping; retry on any node"));
+        }
+        let quota = |kind| node.quota(&peer, CLIENT_ID, kind);
+        Ok(Client {
+            authorizer,
+            byte_quota: quota(QuotaType::Produce),
+            time_quota: quota(QuotaType::Request),
+        })
+    }
+
+    async fn produce(
+        &self,
+        client: &Client,
+        name: &str,
+        params: &Params,
+        body: &mut Incoming,
+    ) -> IngestResult<Value> {
+        let existing = self.writable_topic(client, name)?;
+        let (body, body_memory) =
+            timeout(BODY_TIMEOUT, self.read_body(body)).await.map_err(|_| {
+                let reason = format!("the body did not arrive within {} s", BODY_TIMEOUT.as_secs());
+                IngestError::new(Code::REQUEST_TIMED_OUT, reason)
+                    .with_status(StatusCode::REQUEST_TIMEOUT)
+            })??;
+        let topic = if let Some(topic) = existing {
+            topic
+        } else {
+            // A bad request must not create the topic.
+            self.encode(client, None, params, body.clone()).await?;
+            self.create_topic(name).await?
+        };
+        let batches = self.encode(client, Some(&topic), params, body).await?;
+        let bytes = batches.values().flatten().map(|batch| batch.bytes.len()).sum();
+        drop(body_memory);
+        let _batch_memory = self.reserve(bytes)?;
+        throttle(client.byte_quota.as_ref(), bytes).await?;
+        let offsets = self.writer.write(&self.node, &topic, batches, params.producer).await?;
+        let records: i32 = offsets.iter().map(|range| range.records).sum();
+        Ok(json!({ "records": records, "offsets": offsets }))
+    }
+
+    /// None if the topic is missing and the client may create it.
+    fn writable_topic(&self, client: &Client, name: &str) -> IngestResult<Option<Arc<Topic>>> {
+        if !topic_name_valid(name) || is_internal(name) {
+            let reason = format!("{name:?} is an internal topic, or not a valid topic name");
+            return Err(IngestError::new(Code::INVALID_TOPIC_EXCEPTION, reason));
+        }
+        let authorize = |operation: Operation| {
+            let allowed = client.authorizer.topic(operation, name);
+            allowed.map_err(|_| denied(&format!("{} on the topic {name}", operation.name())))
+        };
+        authorize(Operation::Write)?;
+        if let Some(topic) = self.node.topic(name) {
+            return Ok(Some(topic));
+        }
+        if !self.node.config.auto_create_topics {
+            let reason = format!("the topic {name} does not exist: create it first");
+            return Err(IngestError::new(Code::UNKNOWN_TOPIC_OR_PARTITION, reason));
+        }
+        if !client.authorizer.permits(Operation::Create, Kind::Cluster, CLUSTER) {
+            authorize(Operation::Create)?;
+        }
+        Ok(None)
+    }
+
+    async fn create_topic(&self, name: &str) -> IngestResult<Arc<Topic>> {
+        let created = self.node.create_missing(vec![name.to_owned()]).await?.pop();
+        self.node.topic(name).ok_or_else(|| match created.and_then(|topic| topic.result.err()) {
+            Some(error) => error.into(),
+            None => unavailable("the topic was deleted just now; retry"),
+        })
+    }
+
+    /// Reserves memory as bytes arrive, so that a stalled client holds only what it has sent.
+    async fn read_body(&self, body: &mut Incoming) -> IngestResult<(Bytes, SemaphorePermit<'_>)> {
+        let (mut bytes, mut memory) = (Vec::new(), self.reserve(0)?);
+        while body.size_hint().lower().saturating_add(bytes.len() as u64)
+            <= self.body_bytes_max as u64
+        {
+            let Some(frame) = body.frame().await else { return Ok((bytes.into(), memory)) };
+            let frame = frame.map_err(|e| IngestError::invalid(format!("incomplete body: {e}")))?;
+            if let Some(data) = frame.data_ref() {
+                memory.merge(self.reserve(data.len())?);
+                bytes.extend_from_slice(data);
+            }
+        }
+        Err(lines::body_too_large(self.body_bytes_max))
+    }
+
+    /// Does not wait: requests that each hold a part of the buffer would deadlock.
+    fn reserve(&self, bytes: usize) -> IngestResult<SemaphorePermit<'_>> {
+        let reserved = self.buffer_bytes.try_acquire_many(u32::try_from(bytes).unwrap_or(u32::MAX));
+        reserved
+            .map_err(|_| unavailable("the ingest buffer is full, and nothing was written; retry"))
+    }
+
+    /// Without a topic, it applies the defaults of a new one.
+    async fn encode(
+        &self,
+        client: &Client,
+        topic: Option<&Topic>,
+        params: &Params,
+        body: Bytes,
+    ) -> IngestResult<Batches> {
+        let node = &self.node;
+        let config = crate::config::log_config(&node.config, &node.metadata.image(), topic);
+        let layout = TopicLayout {
+            partitions: topic.map_or_else(
+                || node.config.int("num.partitions") as u32,
+                |t| t.partitions.len() as u32,
+            ),
+            batch_bytes_max: config.max_message_bytes.min(config.segment_bytes) as usize,
+            compacted: config.cleanup.compact,
+        };
+        let (params, quota, bytes_max) =
+            (params.clone(), client.time_quota.clone(), self.body_bytes_max);
+        let (clock, mut rng) = (node.clock.clone(), Rng::seeded(node.rng.lock().next_u64()));
+        let permit = self.parsers.clone().acquire_owned().await;
+        let encoded = node.spawn_blocking(move || {
+            let (_permit, start_us) = (permit, clock.mono_us());
+            let text = if params.gzip { lines::decompress(&body, bytes_max) } else { Ok(body) };
+            let batches = text
+                .and_then(|text| lines::encode(&text, &params, layout, clock.wall_ms(), &mut rng));
+            if let Some(quota) = quota {
+                quota.charge((clock.mono_us() - start_us) as f64);
+            }
+            batches
+        });
+        encoded.await.map_err(|e| unavailable(&e.to_string()))?
+    }
+}
+
+/// Charges the quota, and waits until earlier requests are paid for.
+async fn throttle(quota: Option<&Quota>, amount: usize) -> IngestResult<()> {
+    let Some(quota) = quota else { return Ok(()) };
+    let reason = "the user's quota is exhausted, and nothing was written; retry later";
+    let wait = quota.reserve(amount as f64, THROTTLE_MAX);
+    sleep(wait.ok_or_else(|| IngestError::new(Code::THROTTLING_QUOTA_EXCEEDED, reason))?).await;
+    Ok(())
+}
+
+fn denied(permission: &str) -> IngestError {
+    let reason = format!("the user needs an ACL that allows {permission}");
+    IngestError::new(Code::TOPIC_AUTHORIZATION_FAILED, reason)
+}
+
+fn unavailable(reason: &str) -> IngestError {
+    IngestError::new(Code::BROKER_NOT_AVAILABLE, reason)
+}
