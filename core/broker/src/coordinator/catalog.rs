@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::{Code, Error, Result};
+use wellhead_log::AppendOrigin;
 use wellhead_state::group::{KeyValue, Now};
 use wellhead_state::image::CATALOG_TOPIC;
 
@@ -27,7 +28,9 @@ pub(crate) struct Catalog {
 
 impl Catalog {
     pub fn new(membership: &Arc<Membership>) -> Catalog {
-        let runtime = CoordinatorRuntime::new(membership, (), RuntimeConfig::default());
+        // This origin applies the topic's `max.message.bytes`.
+        let config = RuntimeConfig { origin: AppendOrigin::Client, ..RuntimeConfig::default() };
+        let runtime = CoordinatorRuntime::new(membership, (), config);
         Catalog { membership: membership.clone(), runtime }
     }
 

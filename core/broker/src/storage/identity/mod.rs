@@ -14,7 +14,7 @@ pub const DATA_FORMAT: u32 = 1;
 const FORMAT_MAX: u32 = 4;
 
 /// What a release must support to open a directory. Formats 2 and 4 are those of a member, and 3
-/// and 4 have transactions.
+/// and 4 have transactions or stored queries.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct DataFormat {
     /// The node is, or is about to be, a member of a cluster.
