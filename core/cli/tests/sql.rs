@@ -203,10 +203,10 @@ fn errors_have_positions_and_suggestions() {
         ),
         ("SELECT customer SIMILAR TO 'a%' AS x FROM orders EMIT CHANGES", "line 2, column 8"),
         ("SELECT (SELECT 1) AS x FROM orders EMIT CHANGES", "line 2, column 8"),
-        ("SELECT [1, 2] AS x FROM orders EMIT CHANGES", "line 2, column 8"),
+        ("SELECT (1, 2) AS x FROM orders EMIT CHANGES", "line 2, column 8"),
         (
-            "SELECT customer FROM orders WHERE _timestamp > now() EMIT CHANGES",
-            "use _timestamp for the row's event time",
+            "SELECT customer FROM orders WHERE random() > 0.5 EMIT CHANGES",
+            "use hash() of the columns",
         ),
     ] {
         let output = s.fails(&format!("{declared}{text}"));

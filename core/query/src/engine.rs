@@ -8,7 +8,7 @@ use crate::columns::{columns, to_stream_types};
 use crate::copy::{self, TextExport};
 use crate::errors::{execution_error, message_of, missing, user_error};
 use crate::files::{self, FileTable};
-use crate::functions::{self, StreamSemantics, chain};
+use crate::functions::{self, StreamSemantics, chain, lambda};
 use crate::json_order;
 use crate::limits::{MemoryLimit, STACK_BYTES};
 use crate::parquet::{self, is_parquet};
@@ -141,7 +141,9 @@ impl Engine {
     ) -> Result<QueryResult> {
         let context = self.context(true);
         context.register_table(TableReference::bare(name), table).map_err(|e| user_error(&e, q))?;
-        let parsed = Parsed::Statement(Box::new(tree::rewrite(q, &|_| None)?.tree));
+        let mut tree = tree::rewrite(q, &|_| None)?.tree;
+        lambda::extract(&mut tree, &q.text)?;
+        let parsed = Parsed::Statement(Box::new(tree));
         let begun = self.runtime.block_on(self.runtime.spawn(async move {
             let plan = json_order::accept_json(context.state())?.statement_to_plan(parsed).await?;
             let plan = sums::exact(json_order::rewrite(plan)?)?;
@@ -216,6 +218,7 @@ impl Engine {
                 .register_table(TableReference::bare(name), table)
                 .map_err(|e| user_error(&e, q))?;
         }
+        lambda::extract(&mut tree, &q.text)?;
         let mut flatten = true;
         loop {
             let state = context.state();

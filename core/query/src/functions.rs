@@ -3,11 +3,12 @@
 //! boolean logic and the functions that streams lack.
 
 pub mod chain;
+pub mod lambda;
 
 use crate::columns::{cast_exact, exact_type, is_date, type_of_field};
 use crate::errors::external;
 use crate::scan::normal;
-use crate::tree::CAST;
+use crate::tree::{CAST, NATIVE};
 use datafusion::arrow::array::{Array, ArrayRef};
 use datafusion::arrow::datatypes::{
     DataType, Field as ArrowField, FieldRef, IntervalMonthDayNano, TimeUnit,
@@ -42,15 +43,18 @@ pub fn call(name: &'static str, args: Vec<Expr>) -> Expr {
 
 /// All functions that a query can call by name. An operator may have a name too, as in `mod(a, b)`.
 pub fn all() -> Vec<Arc<ScalarUDF>> {
-    let word = |n: &&str| n.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let named = functions::all().filter_map(|f| {
-        let name = if word(&f.name) { f.name } else { f.aliases.iter().copied().find(word)? };
+        let name = [f.name].iter().chain(f.aliases).copied().find(|n| is_registered(n))?;
         Some(StreamFunction::new(name, f.aliases))
     });
     named
-        .chain([StreamFunction::new(CAST, &[])])
+        .chain([CAST, lambda::APPLY].map(|name| StreamFunction::new(name, &[])))
         .map(|f| Arc::new(ScalarUDF::new_from_impl(f)))
         .collect()
+}
+
+fn is_registered(name: &str) -> bool {
+    name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') && !NATIVE.contains(&name)
 }
 
 fn constant(v: &ScalarValue, ty: &Type) -> Option<Scalar> {
@@ -78,10 +82,8 @@ struct Prepared {
 
 impl StreamFunction {
     fn new(name: &'static str, aliases: &[&str]) -> StreamFunction {
-        let aliases = aliases
-            .iter()
-            .filter(|a| **a != name && a.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))
-            .map(|a| (*a).to_owned());
+        let aliases =
+            aliases.iter().filter(|a| **a != name && is_registered(a)).map(|a| (*a).to_owned());
         // The function that TRIM(BOTH ...) resolves to.
         let more = (name == "trim").then(|| "btrim".to_owned());
         let any = TypeSignature::OneOf(vec![TypeSignature::VariadicAny, TypeSignature::Nullary]);
@@ -96,6 +98,9 @@ impl StreamFunction {
         let mut args: Vec<ours::Expr> = Vec::new();
         let mut named = Vec::new();
         for (i, f) in fields.iter().enumerate() {
+            // A template reads constants as columns too.
+            let is_operand = self.name == lambda::APPLY && i + 1 < fields.len();
+            let constants = if is_operand { &[] } else { constants };
             if *f.data_type() == DataType::Null {
                 args.push(ours::Expr::Lit(Scalar::Null));
                 continue;
@@ -132,6 +137,9 @@ impl StreamFunction {
         let e = match (self.name, args.as_slice()) {
             (CAST, [of, ours::Expr::Lit(Scalar::String(to))]) => {
                 of.clone().cast(Type::parse(to).map_err(external)?)
+            }
+            (lambda::APPLY, [.., ours::Expr::Lit(Scalar::String(template))]) => {
+                ours::Expr::parse(template).map_err(external)?
             }
             _ => ours::call(self.name, args),
         };

@@ -66,9 +66,16 @@ fn asked(engine: &Engine, rows: &Chunk, e: &str) -> Result<Vec<String>, String> 
 
 #[test]
 fn expressions_match_the_semantics_table() {
-    let lines = include_str!("../../streams/vectors/meaning.tsv")
-        .lines()
-        .filter(|l| !l.is_empty() && !l.starts_with('#'));
+    check(include_str!("../../streams/vectors/meaning.tsv"));
+}
+
+#[test]
+fn functions_match_the_vectors() {
+    check(include_str!("../../streams/vectors/functions.tsv"));
+}
+
+fn check(vectors: &str) {
+    let lines = vectors.lines().filter(|l| !l.is_empty() && !l.starts_with('#'));
     let mut lines = lines.map(|l| l.split('\t').collect::<Vec<_>>());
     let columns = lines.next().unwrap();
     let fields = columns[1..].iter().map(|c| {

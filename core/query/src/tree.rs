@@ -13,18 +13,19 @@ mod window;
 pub use clauses::check_clauses;
 pub use from::RelationInfo;
 pub use lookup::{match_ignoring_case, named, position_of, relations_of, rename};
+pub use names::NATIVE;
 pub use window::WINDOW;
 
 use crate::dialects;
-use crate::nodes::{binary, call, called, number, text};
+use crate::nodes::{args, binary, call, called, number, text, text_of};
 use crate::using;
 use crate::walk::{AstVisitor, ExprVisitor, walk, walk_expr, walk_items};
 use from::{Relation, relation, relations};
 use names::names;
 use sqlparser::ast::{
-    BinaryOperator, DataType, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, OrderBy,
-    OrderByExpr, OrderByKind, OrderByOptions, Query, Select, SelectItem, SetExpr, Statement,
-    TableWithJoins, UnaryOperator,
+    BinaryOperator, CeilFloorKind, DataType, DateTimeField, Expr, GroupByExpr, Ident,
+    JoinConstraint, JoinOperator, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, Query, Select,
+    SelectItem, SetExpr, Statement, TableWithJoins, UnaryOperator,
 };
 use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
@@ -334,6 +335,18 @@ impl QueryRewriter<'_> {
                 if let Some(by) = escape_char.take() {
                     **pattern = text(&like_pattern(pattern, &by)?);
                 }
+            }
+            Expr::Floor { expr, field: CeilFloorKind::DateTimeField(unit) }
+                if *unit != DateTimeField::NoDateTime =>
+            {
+                *e = call("date_trunc", vec![text(&unit.to_string()), (**expr).clone()]);
+            }
+            // DataFusion's has no Java patterns or zones.
+            Expr::Function(f)
+                if called(f).is_some_and(|name| name == "date_format")
+                    && !matches!(args(f)[..], [_, p] if text_of(p).is_some_and(|p| p.contains('%'))) =>
+            {
+                f.name = vec![Ident::new("format_timestamp")].into();
             }
             Expr::Function(_) => {
                 self.pseudo |= aggregates::rewrite(e, self.times.last().and_then(Option::as_ref))?;

@@ -129,6 +129,13 @@ impl Builder {
         let rows = made.map(|id| self.rows(id)).transpose()?;
         Ok(SqlResult { answers, rows })
     }
+    /// Declares a scalar function for later SQL statements. `Functions::with_scalar` implements it.
+    pub fn declare_function(&self, name: &str, args: &[Type], returns: Type) -> Result<()> {
+        self.0
+            .borrow_mut()
+            .catalog
+            .declare_function(crate::expr::Signature::new(name, args, returns))
+    }
     /// Registers a stream or table under a name for SQL.
     pub fn name(&self, name: &str, rows: &impl HasNode) -> Result<()> {
         let mut inner = self.0.borrow_mut();

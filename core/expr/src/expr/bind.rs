@@ -6,7 +6,7 @@
 use super::eval::{self, BoundNode, Value, eval_case};
 use super::functions::{self, Function};
 use super::typed::{Args, BoundCall, TypedNode, coerce, constant, convert, name, node};
-use super::{DEPTH_MAX, Expr, PSEUDO, Scalar};
+use super::{DEPTH_MAX, Expr, PROCTIME, PSEUDO, Scalar, lambda, udf};
 use crate::chunk::Chunk;
 use crate::headers;
 use crate::types::{Schema, Type};
@@ -94,12 +94,15 @@ fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<TypedNode> {
     match expr {
         Expr::Col(name) => column(name, schema),
         Expr::Lit(s) => Ok(constant(s)),
-        Expr::Call { name, args } => {
-            let f = functions::find(name)?;
-            let bound =
-                args.iter().map(|a| bind(a, schema, depth + 1)).collect::<Result<Vec<_>>>()?;
-            call(f, bound, args)
-        }
+        Expr::Call { name, args } => match (name.as_str(), lambda::parameter(expr)) {
+            (_, Some(parameter)) => column(&lambda::field_name(parameter), schema),
+            (udf::CALL, _) => udf::bind(args, &|e| bind(e, schema, depth + 1)),
+            (PROCTIME, _) => Err(Error::invalid_arg(
+                "now() and proctime() are not available here: select the processing time in a SQL \
+                 query over a stream, or use _timestamp for the row's event time",
+            )),
+            _ => call(functions::find(name)?, args, schema, depth),
+        },
         Expr::Case { when, otherwise } => {
             if when.is_empty() {
                 return Err(Error::invalid_arg("a CASE needs at least one WHEN"));
@@ -154,9 +157,10 @@ fn column(name: &str, schema: &Schema) -> Result<TypedNode> {
     Ok(TypedNode { node, ty })
 }
 
-/// Binds a function call whose arguments are already bound.
-fn call(f: &'static Function, list: Vec<TypedNode>, source: &[Expr]) -> Result<TypedNode> {
-    if list.len() < f.args.0 || list.len() > f.args.1 {
+fn call(f: &'static Function, source: &[Expr], schema: &Schema, depth: usize) -> Result<TypedNode> {
+    let values = source.iter().take(lambda::position(f.name).unwrap_or(usize::MAX));
+    let list = values.map(|a| bind(a, schema, depth + 1)).collect::<Result<Vec<_>>>()?;
+    if source.len() < f.args.0 || source.len() > f.args.1 {
         let want = match f.args {
             (a, b) if a == b => format!("{a}"),
             (a, usize::MAX) => format!("at least {a}"),
@@ -165,9 +169,14 @@ fn call(f: &'static Function, list: Vec<TypedNode>, source: &[Expr]) -> Result<T
         return Err(Error::invalid_arg(format!(
             "{} takes {want} arguments, not {}: {}",
             f.name,
-            list.len(),
+            source.len(),
             f.doc
         )));
+    }
+    if let lambdas @ [_, ..] = &source[list.len()..] {
+        // Each level of lambdas multiplies the work, so few of them reach the depth limit.
+        let body = |e: &Expr, schema: &Schema| bind(e, schema, depth + DEPTH_MAX / 6);
+        return lambda::bind(f.name, list, lambdas, schema, &body);
     }
     let mut args = Args { function: f.name, list, source };
     match (f.bind)(&mut args)? {

@@ -10,6 +10,8 @@
 
 mod nested;
 
+pub(crate) use nested::write_json;
+
 use super::eval::{Kernel, NumberArg, decimal_column, int_column, strict};
 use super::{datetime, json};
 use crate::chunk::kernel as arrow_error;

@@ -86,7 +86,7 @@ fn parse_parts(text: &str, calendar: bool) -> Result<(i64, f64)> {
     Ok((months, total))
 }
 /// The number of months in a calendar unit.
-fn unit_months(unit: &str) -> Option<i64> {
+pub(crate) fn unit_months(unit: &str) -> Option<i64> {
     Some(match unit.to_ascii_lowercase().as_str() {
         "month" | "months" | "mon" | "mons" => 1,
         "quarter" | "quarters" => 3,

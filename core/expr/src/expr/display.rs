@@ -3,7 +3,7 @@
 //! Store and topic names are derived from it, so it must not change; golden tests pin it.
 //! `Expr::parse` reads it back to the same expression, with function aliases resolved.
 
-use super::{Expr, Scalar, format_millis, functions};
+use super::{Expr, Scalar, format_millis, functions, lambda};
 use crate::types::Type;
 use std::fmt::{self, Display, Formatter};
 
@@ -130,6 +130,14 @@ impl Display for Expr {
                     args.first().and_then(super::modifiers::Modifiers::parse)
                 {
                     return modifiers.write_call(name, value, &args[1..], f);
+                }
+                if let Some(parameter) = lambda::parameter(self) {
+                    return ident(parameter, f);
+                }
+                if let Some((parameters, body)) = lambda::parts(self) {
+                    f.write_str("(")?;
+                    list(&parameters.into_iter().map(super::col).collect::<Vec<_>>(), ", ", f)?;
+                    return write!(f, ") -> {body}");
                 }
                 let name = functions::canonical(name);
                 match (infix(name), args.len()) {

@@ -3,7 +3,7 @@
 
 use crate::chunk::{Chunk, kernel};
 use crate::decimal::fits;
-use crate::types::Type;
+use crate::types::{Type, nested};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{ArrowPrimitiveType, Int64Type, TimestampMillisecondType};
 use arrow_array::{
@@ -11,8 +11,13 @@ use arrow_array::{
     new_null_array,
 };
 use arrow_buffer::{ArrowNativeType, BooleanBuffer, NullBuffer};
+use arrow_schema::DataType;
+use std::ops::Range;
 use std::sync::Arc;
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
+
+/// Bounds the result for one chunk of a function whose output can be much larger than its input.
+pub(crate) const RESULT_BYTES_MAX: usize = 256 << 20;
 
 /// The result of evaluating an expression over a chunk.
 #[derive(Clone, Debug)]
@@ -62,9 +67,32 @@ impl Value {
             Value::Array(a) => Ok(a),
             Value::Scalar(a) if a.is_null(0) => Ok(new_null_array(a.data_type(), rows)),
             Value::Scalar(a) => {
+                check_size("a constant", data_bytes(&a, 0..1) * rows)?;
                 arrow_select::take::take(&a, &UInt32Array::from(vec![0; rows]), None)
                     .map_err(kernel)
             }
+        }
+    }
+    /// The position of a row in the array.
+    pub(crate) fn index(&self, row: usize) -> usize {
+        row * self.step()
+    }
+    pub(crate) fn is_valid(&self, row: usize) -> bool {
+        self.array().is_valid(self.index(row))
+    }
+    /// The positions of a row's list elements or map entries. None: the row is null.
+    pub(crate) fn elements(&self, row: usize) -> Option<Range<usize>> {
+        let offsets = match self.array().as_list_opt::<i32>() {
+            Some(list) => list.value_offsets(),
+            None => self.array().as_map().value_offsets(),
+        };
+        self.is_valid(row).then(|| nested::range(offsets, self.index(row)))
+    }
+    pub(crate) fn take(&self, rows: &[u32]) -> Result<ArrayRef> {
+        if self.is_scalar() {
+            self.clone().into_array(rows.len())
+        } else {
+            take(self.array(), rows)
         }
     }
     fn step(&self) -> usize {
@@ -155,6 +183,63 @@ pub(crate) fn strict(
         }
         f(args, rows, nulls(args))
     })
+}
+/// A strict kernel that computes an array of type `A` row by row.
+pub(crate) fn per_row<A: Array + FromIterator<Option<T>> + 'static, T>(
+    f: impl Fn(&[Value], usize) -> Option<T> + Send + Sync + 'static,
+) -> Kernel {
+    Arc::new(move |args, rows| {
+        let one = |row| if args.iter().all(|a| a.is_valid(row)) { f(args, row) } else { None };
+        Ok(Arc::new((0..rows).map(one).collect::<A>()))
+    })
+}
+pub(crate) fn take(array: &ArrayRef, positions: &[u32]) -> Result<ArrayRef> {
+    if !array.data_type().is_primitive() {
+        let bytes = positions.iter().map(|i| data_bytes(array, *i as usize..*i as usize + 1));
+        check_size("a list function", bytes.sum())?;
+    }
+    arrow_select::take::take(array, &UInt32Array::from(positions.to_vec()), None).map_err(kernel)
+}
+pub(crate) fn concat(arrays: &[ArrayRef]) -> Result<ArrayRef> {
+    check_size("a list function", arrays.iter().map(|a| data_bytes(a, 0..a.len())).sum())?;
+    let arrays: Vec<&dyn Array> = arrays.iter().map(AsRef::as_ref).collect();
+    arrow_select::concat::concat(&arrays).map_err(kernel)
+}
+/// The approximate size of some rows, whatever the size of the buffers that they are part of.
+pub(crate) fn data_bytes(array: &dyn Array, rows: Range<usize>) -> usize {
+    let span = |offsets: &[i32]| offsets[rows.start] as usize..offsets[rows.end] as usize;
+    let inner = match array.data_type() {
+        DataType::Utf8 => span(array.as_string().value_offsets()).len(),
+        DataType::Binary => span(array.as_binary().value_offsets()).len(),
+        DataType::List(_) => {
+            data_bytes(array.as_list::<i32>().values(), span(array.as_list().value_offsets()))
+        }
+        DataType::Map(..) => {
+            data_bytes(array.as_map().entries(), span(array.as_map().value_offsets()))
+        }
+        DataType::Struct(_) => {
+            array.as_struct().columns().iter().map(|c| data_bytes(c, rows.clone())).sum()
+        }
+        _ => 0,
+    };
+    inner + rows.len() * 8
+}
+/// Checks the size of a result that contains all arguments.
+pub(crate) fn check_rows(function: &str, args: &[Value], rows: usize) -> Result<()> {
+    let bytes = |value: &Value| match value {
+        Value::Array(a) => data_bytes(a, 0..rows),
+        Value::Scalar(a) => data_bytes(a, 0..1) * rows,
+    };
+    check_size(function, args.iter().map(bytes).sum())
+}
+pub(crate) fn check_size(function: &str, bytes: usize) -> Result<()> {
+    if bytes <= RESULT_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Error::invalid_arg(format!(
+        "{function} produces more than {} MiB for one batch of rows: use shorter strings or lists",
+        RESULT_BYTES_MAX >> 20
+    )))
 }
 /// The rows in which an argument is null.
 pub(crate) fn nulls(args: &[Value]) -> Option<NullBuffer> {

@@ -131,6 +131,20 @@ pub(crate) fn length(json: &str) -> Option<i64> {
     }
 }
 
+/// Visits the keys of an object in valid JSON. Returns None for other values.
+pub(crate) fn keys(json: &str, visit: &mut dyn FnMut(&str)) -> Option<()> {
+    let members = json.trim_start().strip_prefix('{')?;
+    let b = members.as_bytes();
+    let after_delimiter = |i| skip_whitespace(b, skip_whitespace(b, i) + 1);
+    let mut i = skip_whitespace(b, 0);
+    while b.get(i) == Some(&b'"') {
+        let end = skip_string(b, i)?;
+        visit(&text(&members[i..end])?);
+        i = after_delimiter(skip(b, after_delimiter(end))?);
+    }
+    Some(())
+}
+
 fn skip_whitespace(b: &[u8], mut i: usize) -> usize {
     while b.get(i).is_some_and(|c| matches!(c, b' ' | b'\n' | b'\r' | b'\t')) {
         i += 1;

@@ -16,12 +16,17 @@ pub mod functions;
 pub(crate) mod json;
 pub mod json_order;
 #[doc(hidden)]
+pub mod lambda;
+#[doc(hidden)]
 pub mod modifiers;
 #[cfg(test)]
 mod tests;
 #[doc(hidden)]
 pub mod text;
 mod typed;
+#[doc(hidden)]
+pub mod udf;
+mod zone;
 
 pub use bind::Bound;
 pub use build::{CaseBuilder, call, case, col, lit};
@@ -31,6 +36,8 @@ pub use display::ident;
 pub use eval::Value;
 #[doc(hidden)]
 pub use eval::decimal_column;
+#[doc(inline)]
+pub use udf::Signature;
 
 use crate::decimal::Decimal;
 use crate::types::{Schema, Type};
@@ -87,6 +94,10 @@ pub const PSEUDO: [(&str, Type); 4] = [
     ("_partition", Type::Int),
     ("_offset", Type::Int),
 ];
+
+/// The call that `now()` and its synonyms parse to. The planner of a continuous query replaces it.
+#[doc(hidden)]
+pub const PROCTIME: &str = "proctime";
 
 /// The maximum nesting depth. Expressions come from users, and all traversals are recursive.
 pub const DEPTH_MAX: usize = 64;

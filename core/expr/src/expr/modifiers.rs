@@ -68,7 +68,7 @@ impl Modifiers {
         let positional = list || matches!(function, "first" | "last" | "any_value");
         let refused = if !self.order_by.is_empty() && !positional {
             "ORDER BY"
-        } else if self.ignore_nulls && !positional {
+        } else if self.ignore_nulls && !positional && function != "collect_set" {
             "IGNORE NULLS"
         } else if self.limit.is_some() && !list {
             "LIMIT"

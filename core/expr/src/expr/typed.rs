@@ -9,11 +9,13 @@
 //! - An int literal combined with a timestamp is epoch milliseconds.
 //! - An int or a fractional literal combined with a decimal becomes an exact decimal.
 //! - A decimal combined with a float column becomes a float.
+//! - Numbers inside lists, maps and structs are widened in the same way, and a constant list
+//!   without values, such as `[]`, takes any list type.
 
 use super::eval::{BoundNode, Kernel, Value, apply};
 use super::{Expr, Scalar, cast};
 use crate::decimal::{DIGITS_MAX, Decimal};
-use crate::types::{Type, nearest};
+use crate::types::{Field, Type, nearest};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type};
 use arrow_array::{
@@ -33,6 +35,11 @@ pub(crate) struct TypedNode {
 impl TypedNode {
     pub fn constant(&self) -> Option<&ArrayRef> {
         if let BoundNode::Const(a) = &self.node { Some(a) } else { None }
+    }
+    /// Whether this is a constant list whose element type is only the default for nulls.
+    fn is_untyped_list(&self) -> bool {
+        let values = self.constant().and_then(|c| c.as_list_opt::<i32>()).map(|list| list.values());
+        values.is_some_and(|v| v.as_string_opt::<i32>().is_some() && v.null_count() == v.len())
     }
     fn constant_of(&self, ty: &Type) -> bool {
         self.constant().is_some() && self.ty.as_ref() == Some(ty)
@@ -114,7 +121,8 @@ pub(super) fn coerce(from: TypedNode, to: &Type, source: &Expr) -> Result<TypedN
         | (Type::String, Type::Bytes) => true,
         (Type::Int | Type::Decimal { .. }, Type::Decimal { .. }) => ty.fits(to),
         (Type::Int, Type::Timestamp) | (Type::String, _) => from.constant().is_some(),
-        _ => false,
+        (_, Type::List(_)) if from.is_untyped_list() => true,
+        _ => ty.is_nested() && supertype(to, ty).as_ref() == Some(to),
     };
     if !allowed {
         return Err(Error::invalid_arg(format!(
@@ -133,6 +141,39 @@ pub(super) fn coerce(from: TypedNode, to: &Type, source: &Expr) -> Result<TypedN
         return Err(Error::invalid_arg(format!("'{text}' is not a {to}")));
     }
     Ok(typed)
+}
+
+/// The narrowest type that holds both, if they differ only in their numeric types.
+pub(super) fn supertype(a: &Type, b: &Type) -> Option<Type> {
+    Some(match (a, b) {
+        _ if a == b => a.clone(),
+        (Type::List(a), Type::List(b)) => Type::List(Box::new(supertype(a, b)?)),
+        (Type::Map(key, a), Type::Map(other, b)) if key == other => {
+            Type::Map(key.clone(), Box::new(supertype(a, b)?))
+        }
+        (Type::Struct(a), Type::Struct(b)) if a.len() == b.len() => {
+            let field = |f: &Field| {
+                let other = b.iter().find(|other| other.name == f.name)?;
+                Some(Field::new(&f.name, supertype(&f.ty, &other.ty)?))
+            };
+            Type::Struct(a.iter().map(field).collect::<Option<_>>()?)
+        }
+        _ if !a.numeric() || !b.numeric() => return None,
+        (Type::Float, _) | (_, Type::Float) => Type::Float,
+        _ => {
+            let (before, behind) = common_digits(a, b);
+            Type::decimal(before + behind, behind).ok()?
+        }
+    })
+}
+
+/// The digits before and after the point that hold two int or decimal types.
+fn common_digits(a: &Type, b: &Type) -> (u8, u8) {
+    let [a, b] = [a, b].map(|ty| match ty {
+        Type::Decimal { precision, scale } => (precision - scale, *scale),
+        _ => (20, 0),
+    });
+    (a.0.max(b.0), a.1.max(b.1))
 }
 
 /// The result of binding a function call.
@@ -224,8 +265,11 @@ impl Args<'_> {
         // Operands that adapt to the others do not influence the common type.
         let others = any(&|i| self.ty(i).is_some() && !is(i, &Type::String));
         let times = any(&|i| is(i, &Type::Timestamp));
+        let lists =
+            any(&|i| matches!(self.ty(i), Some(Type::List(_))) && !self.list[i].is_untyped_list());
         let yields = |i: usize| {
-            (others && self.list[i].constant_of(&Type::String))
+            (lists && self.list[i].is_untyped_list())
+                || (others && self.list[i].constant_of(&Type::String))
                 || (times && self.list[i].constant_of(&Type::Int))
                 || is(i, &Type::Json)
         };
@@ -249,7 +293,11 @@ impl Args<'_> {
                 {
                     (j, Type::Bytes)
                 }
-                Some((j, _)) => {
+                Some((j, t)) => {
+                    if let Some(wider) = supertype(&t, ty) {
+                        found = Some((j, wider));
+                        continue;
+                    }
                     return Err(self.error(format!(
                         "{} and {} have no type in common; cast one of them",
                         self.describe(j),
@@ -271,15 +319,7 @@ impl Args<'_> {
     }
     /// The narrowest decimal type that holds both types, at least one of which is a decimal.
     fn wider(&self, a: &Type, b: &Type, i: usize, j: usize) -> Result<Type> {
-        let digits = |t: &Type| {
-            if let Type::Decimal { precision, scale } = t {
-                (precision - scale, *scale)
-            } else {
-                (20, 0)
-            }
-        };
-        let ((before_a, behind_a), (before_b, behind_b)) = (digits(a), digits(b));
-        let (before, behind) = (before_a.max(before_b), behind_a.max(behind_b));
+        let (before, behind) = common_digits(a, b);
         if before + behind > DIGITS_MAX {
             // For example an int and a literal with 20 decimal places. A double is precise enough,
             // and released programs use one.

@@ -320,7 +320,7 @@ impl Engine {
             parameters,
             args,
             within_group,
-            filter,
+            filter: _,
             null_treatment: _,
             over,
         } = function;
@@ -330,7 +330,7 @@ impl Engine {
             scalar_function(function)?;
         }
         let case = "aggregate CASE WHEN condition THEN value END";
-        self.one_off(filter.is_some(), "FILTER", case)?;
+
         let twice = !matches!(parameters, FunctionArguments::None);
         never(twice, format_args!("{name}(...)(...)"), "pass all arguments in one list")?;
         sort_keys(within_group)?;

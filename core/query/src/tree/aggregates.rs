@@ -19,6 +19,14 @@ pub(super) fn rewrite(e: &mut Expr, stream: Option<&Ident>) -> Result<bool> {
     if let Some(descending) = agg::arg_extreme(&name) {
         return arg_extreme(f, descending).map(|()| false);
     }
+    agg::expand_top_k(f)?;
+    if let "collect_set" | "histogram" = name.as_str() {
+        rename(f, "collect");
+        let uses_metadata = rewrite(e, stream)?;
+        let of_list = if name == "histogram" { "array_histogram" } else { "array_distinct" };
+        *e = call(of_list, vec![e.clone()]);
+        return Ok(uses_metadata);
+    }
     let (Some(known), FunctionArguments::List(list)) = (agg::resolve_name(&name), &mut f.args)
     else {
         return Ok(false);
@@ -70,7 +78,9 @@ pub(super) fn rewrite(e: &mut Expr, stream: Option<&Ident>) -> Result<bool> {
         "reduce" => {
             return Err(Error::invalid_arg("reduce() needs a continuous query: add EMIT CHANGES"));
         }
-        "count_distinct" => list.duplicate_treatment = Some(DuplicateTreatment::Distinct),
+        "count_distinct" | "sum_distinct" | "mean_distinct" => {
+            list.duplicate_treatment = Some(DuplicateTreatment::Distinct);
+        }
         "string_agg" if list.args.len() == 1 => list.args.push(argument(text(","))),
         _ => {}
     }
@@ -85,7 +95,8 @@ pub(super) fn rewrite(e: &mut Expr, stream: Option<&Ident>) -> Result<bool> {
 
 fn datafusion_name(family: &str) -> &str {
     match family {
-        "mean" => "avg",
+        "mean" | "mean_distinct" => "avg",
+        "sum_distinct" => "sum",
         "first" => "first_value",
         "last" => "last_value",
         "collect" => "array_agg",

@@ -6,6 +6,18 @@ use sqlparser::ast::{DuplicateTreatment, Expr, FunctionArguments, Ident, Select,
 use wellhead_streams::agg;
 use wellhead_streams::expr::functions;
 
+/// The scalar functions of streams for which one-off queries run DataFusion's implementation. It
+/// supports more types and arguments, and released queries depend on it and on its column names.
+#[rustfmt::skip]
+pub const NATIVE: &[&str] = &[
+    "array_append", "array_avg", "array_cat", "array_concat", "array_distinct", "array_except",
+    "array_intersect", "array_join", "array_length", "array_max", "array_min", "array_position",
+    "array_prepend", "array_remove_all", "array_reverse", "array_slice", "array_sort", "array_sum",
+    "array_to_string", "array_union", "arrays_overlap", "cardinality", "date_format", "flatten",
+    "generate_series", "make_array", "map", "map_entries", "map_keys", "map_values",
+    "named_struct", "row",
+];
+
 /// Gives each column a name of its own.
 pub fn names(s: &mut Select, relations: &[Relation]) {
     let mut taken: Vec<String> = Vec::new();
@@ -57,7 +69,10 @@ fn default_name(e: &Expr, place: usize, relations: &[Relation]) -> Option<String
         }
         Expr::Function(f) => {
             let name = called(f)?;
-            if agg::resolve_name(&name).is_none() && functions::lookup(&name).is_some() {
+            if agg::resolve_name(&name).is_none()
+                && functions::lookup(&name).is_some()
+                && !NATIVE.contains(&name.as_str())
+            {
                 return Some(format!("col{place}"));
             }
             let distinct = matches!(&f.args, FunctionArguments::List(l)

@@ -17,18 +17,22 @@ mod ordered;
 mod percentile;
 mod percentile_value;
 mod ranked;
+mod sets;
 mod sketch;
 #[cfg(test)]
 mod sql_tests;
 mod sums;
 #[cfg(test)]
 mod tests;
+mod top_k;
 mod variance;
 
 pub use argument::{Argument, Modifiers, SortKey};
 pub use names::{FUNCTIONS, arg_extreme, arity, family, is_percentile, resolve_name, skips_nulls};
 pub use percentile::RANK_TOLERANCE;
 pub use percentile_value::interpolate;
+#[doc(hidden)]
+pub use top_k::expand_top_k;
 
 use crate::decimal::{self, DIGITS_MAX};
 use crate::expr::{Bound, Expr, Scalar};
@@ -41,6 +45,7 @@ use arrow_schema::DataType;
 use multiset::{MultisetAggregate, MultisetOutput};
 use percentile::Percentile;
 use serde::{Deserialize, Serialize};
+use sets::{SetAggregate, SetOutput};
 use wellhead_base::{Code, Error, Result};
 
 /// A call of an aggregate function.
@@ -176,7 +181,9 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
             }
         },
         "first" | "last" => need("a column")?,
-        "collect" => Type::List(Box::new(need("a column")?)),
+        "histogram" => Type::map(need("a column")?, Type::Int)?,
+        "sum_distinct" | "mean_distinct" => result_type(&without_distinct(a), schema, table)?,
+        "collect" | "collect_set" => Type::List(Box::new(need("a column")?)),
         "count_distinct" => {
             need("a column")?;
             Type::Int
@@ -226,6 +233,10 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
     })
 }
 
+fn without_distinct(a: &Agg) -> Agg {
+    Agg { function: a.function.replace("_distinct", ""), ..a.clone() }
+}
+
 /// The input schema of a reduce expression.
 pub(crate) fn reduce_schema(t: &Type) -> Result<std::sync::Arc<Schema>> {
     use crate::types::Field;
@@ -273,6 +284,17 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
             let list = lists::Collect { ty: [t], separator: separator(a), ignore_nulls };
             if table { column(ordered::RetractableCollect(list)) } else { column(list) }
         }
+        ("collect_set", Some(t)) => {
+            column(SetAggregate { ty: [t], output: SetOutput::List, ignore_nulls })
+        }
+        ("histogram", Some(t)) => {
+            column(SetAggregate { ty: [t], output: SetOutput::Histogram, ignore_nulls: true })
+        }
+        ("sum_distinct" | "mean_distinct", Some(t)) => {
+            let (plain, schema) = (without_distinct(a), schema.clone());
+            let output = SetOutput::Fold(Box::new(move || accumulator(&plain, &schema, false)));
+            column(SetAggregate { ty: [t], output, ignore_nulls: true })
+        }
         ("min", Some(t)) if table || sorted => multiset(t, MultisetOutput::Least),
         ("max", Some(t)) if table || sorted => multiset(t, MultisetOutput::Greatest),
         ("min" | "max", Some(t)) => basic::min_max(&t, a.function == "max"),
@@ -317,6 +339,7 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
 pub(crate) fn has_unbounded_state(function: &str, table: bool) -> bool {
     match family(function) {
         "collect" | "string_agg" | "median" | "quantile_disc" => true,
+        "collect_set" | "histogram" | "sum_distinct" | "mean_distinct" => true,
         "count_distinct" | "quantile" => table || !function.starts_with("approx_"),
         "min" | "max" | "first" | "last" => table,
         _ => false,

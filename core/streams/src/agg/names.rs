@@ -30,6 +30,10 @@ pub const FUNCTIONS: &[&str] = &[
     "bool_and",
     "bool_or",
     "string_agg",
+    "collect_set",
+    "histogram",
+    "sum_distinct",
+    "mean_distinct",
 ];
 
 /// Resolves a name or an alias, ignoring case. An alias has exactly its function's meaning.
@@ -37,7 +41,9 @@ pub fn resolve_name(name: &str) -> Option<&'static str> {
     let lower = name.to_ascii_lowercase();
     let name = match lower.as_str() {
         "avg" => "mean",
-        "array_agg" | "list" => "collect",
+        // See `expand_top_k`.
+        "topk" | "topkdistinct" => "collect",
+        "array_agg" | "list" | "collect_list" => "collect",
         "first_value" => "first",
         "last_value" => "last",
         "approx_distinct" => "approx_count_distinct",

@@ -73,6 +73,23 @@ fn names_and_modifiers_follow_sql() {
         (None, Some(2), 6),
     ];
     for (call, expected) in [
+        ("count(*) FILTER (WHERE v > 1)", json!(3)),
+        ("count(DISTINCT v % 2) FILTER (WHERE v > 2)", json!(1)),
+        ("sum(v) FILTER (WHERE v > 9)", json!(null)),
+        ("first_value(who ORDER BY v) FILTER (WHERE v > 1)", json!(null)),
+        ("last_value(who) FILTER (WHERE v > 2)", json!("ann")),
+        ("array_agg(who ORDER BY v) FILTER (WHERE v > 1)", json!([null, "ann", "bob"])),
+        ("array_agg(v) FILTER (WHERE v > 9)", json!(null)),
+        ("arg_max(who, v) FILTER (WHERE v < 9)", json!("ann")),
+        ("sum(DISTINCT v % 4)", json!(3)),
+        ("avg(DISTINCT v % 4)", json!(1.5)),
+        ("collect_set(v % 4)", json!([1, null, 2])),
+        ("array_agg(DISTINCT v % 4 ORDER BY v % 4)", json!([1, 2, null])),
+        ("string_agg(DISTINCT who, '-' ORDER BY who DESC)", json!("cy-bob-ann")),
+        ("topk(v % 4, 3)", json!([2, 1, 1])),
+        ("topkdistinct(v % 4, 3)", json!([2, 1])),
+        ("histogram(v % 4)", json!({"1":3,"2":1})),
+        ("transform(topk(v, 2), x -> x - min(v))", json!([8, 4])),
         ("earliest_by_offset(who)", json!("ann")),
         ("latest_by_offset(who)", json!("bob")),
         ("any_value(who)", json!("cy")),
@@ -103,6 +120,17 @@ fn names_and_modifiers_follow_sql() {
             assert_eq!(last, expected, "{call} over a {kind}{window}");
         }
     }
+}
+
+#[test]
+fn a_distinct_value_leaves_with_its_last_row() {
+    let call = "STRUCT(s := collect_set(v), h := histogram(v), n := sum(DISTINCT v))";
+    let mut d = start(&plan("TABLE", call, "").unwrap());
+    let mut put = |key, v: i64| pipe(&mut d, [(key, json!({"g": 0, "v": v}), 0)].into_iter());
+    put(1, 7);
+    assert_eq!(put(2, 7), json!({"s": [7], "h": {"7": 2}, "n": 7}));
+    assert_eq!(put(1, 3), json!({"s": [7, 3], "h": {"3": 1, "7": 1}, "n": 10}));
+    assert_eq!(put(2, 3), json!({"s": [3], "h": {"3": 2}, "n": 3}));
 }
 
 #[test]
@@ -162,6 +190,7 @@ fn a_busy_key_logs_its_changes_and_is_restored_in_any_order() {
         ("STREAM", "string_agg(who ORDER BY v DESC)", ""),
         ("TABLE", "collect(v)", ""),
         ("TABLE", "last(v)", ""),
+        ("TABLE", "collect_set(v)", ""),
     ] {
         let plan = plan(kind, call, window).unwrap();
         let (mut d, mut log) = (start(&plan), Vec::new());

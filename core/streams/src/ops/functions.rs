@@ -2,7 +2,7 @@
 
 use super::process::{ProcessFn, Processor};
 use crate::chunk::Chunk;
-use arrow_array::RecordBatch;
+use arrow_array::{ArrayRef, RecordBatch};
 use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
@@ -50,6 +50,21 @@ impl Functions {
     ) -> Functions {
         self.map.insert(name.to_owned(), Arc::new(move |rows| f(rows).map_err(into_error)));
         self
+    }
+    /// Implements a scalar function that `Builder::declare_function` declares for SQL. `f` gets a
+    /// column per argument, nulls included, and the row count, and returns a value per row.
+    ///
+    /// It must be deterministic, because a table calls it again to retract a row. Inside CASE it is
+    /// called for the rows of every branch. An error or a panic fails the application.
+    #[must_use]
+    pub fn with_scalar(
+        self,
+        name: &str,
+        f: impl Fn(&[ArrayRef], usize) -> Result<ArrayRef, AnyError> + Send + Sync + 'static,
+    ) -> Functions {
+        self.with_map(name, move |args| {
+            Ok(RecordBatch::try_from_iter([("value", f(args.columns(), args.num_rows())?)])?)
+        })
     }
     /// Registers a function for `foreach`.
     #[must_use]

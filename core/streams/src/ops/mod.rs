@@ -273,6 +273,7 @@ pub(crate) fn build_operator(
     functions: &Functions,
     readers: Readers,
 ) -> Result<Box<dyn Operator>> {
+    let _linked = udf::link(functions);
     let node = &plan.nodes[at];
     let input = &plan.nodes[node.inputs[0].node];
     if let Some(op) = stateless::build(node, &input.schema, functions)? {

@@ -3,6 +3,7 @@
 //! The caller owns the plan, which may come from a builder in any language. A topic becomes a
 //! source node when a query first reads it, and an identical existing source is reused.
 
+mod functions;
 mod insert;
 mod saved;
 mod views;
@@ -100,6 +101,8 @@ pub struct Catalog {
     indexes: HashMap<String, usize>,
     /// The objects that got a source node from the current statement, for rollback.
     newly_read: Vec<usize>,
+    /// The user-defined scalar functions.
+    pub(super) functions: Vec<crate::expr::Signature>,
     /// The default schema registry URL, for formats without an inline schema.
     pub registry: Option<String>,
 }

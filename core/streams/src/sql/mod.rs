@@ -12,6 +12,8 @@ mod debezium_tests;
 mod deprecated;
 mod display;
 mod extensions;
+#[cfg(test)]
+mod function_tests;
 mod lower;
 #[doc(hidden)]
 pub mod memory;

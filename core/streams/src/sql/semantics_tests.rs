@@ -4,13 +4,14 @@
 use crate::expr::Bound;
 use crate::{Chunk, Expr, Field, Format, Schema, Type};
 use arrow_array::ArrayRef;
+use wellhead_base::env::Rng;
+
+const FUNCTIONS: &str = include_str!("../../vectors/functions.tsv");
 
 /// The file's table of four rows, and its lines: an expression, its type, what it gives for each
 /// row as JSON.
-fn vectors() -> (Chunk, Vec<Vec<&'static str>>) {
-    let lines = include_str!("../../vectors/meaning.tsv")
-        .lines()
-        .filter(|l| !l.is_empty() && !l.starts_with('#'));
+fn vectors(file: &'static str) -> (Chunk, Vec<Vec<&'static str>>) {
+    let lines = file.lines().filter(|l| !l.is_empty() && !l.starts_with('#'));
     let mut lines = lines.map(|l| l.split('\t').collect::<Vec<_>>());
     let columns = lines.next().expect("the columns");
     let fields = columns[1..].iter().map(|c| {
@@ -48,14 +49,82 @@ fn values(ty: &Type, column: &ArrayRef) -> Vec<String> {
 
 #[test]
 fn expressions_match_the_vectors() {
-    let (chunk, lines) = vectors();
+    let (chunk, lines) = vectors(include_str!("../../vectors/meaning.tsv"));
     assert!(lines.len() > 150, "{} lines", lines.len());
+    check(&chunk, &lines);
+}
+
+#[test]
+fn functions_match_the_vectors_also_over_slices() {
+    let (chunk, lines) = vectors(FUNCTIONS);
+    check(&chunk, &lines);
+    for line in lines {
+        let e = Expr::parse(line[0]).unwrap();
+        assert_eq!(Expr::parse(&e.to_string()).as_ref(), Ok(&e));
+        let bound = Bound::new(&e, &chunk.schema).unwrap();
+        for (from, len) in [(1, 3), (3, 1), (2, 0)] {
+            let column = bound.eval(&chunk.slice(from, len)).unwrap();
+            assert_eq!(values(bound.ty(), &column), line[2 + from..][..len], "{e}");
+        }
+    }
+}
+
+#[test]
+fn invalid_and_oversized_calls_are_errors() {
+    let (chunk, _) = vectors(FUNCTIONS);
+    let nested = format!("{}1{}", "transform(a, x -> ".repeat(7), ")".repeat(7));
+    for (text, message) in [
+        ("date_format(ts, 'YYYY-MM-dd')", "unsupported field YYYY"),
+        ("parse_timestamp(s, '%G-%V')", "cannot be parsed"),
+        ("from_utc_timestamp(ts, 'Berlin')", "'Berlin' is not a time zone"),
+        ("transform(m, x -> x)", "expected a lambda (x, y)"),
+        ("filter(a, x -> x)", "bool is required"),
+        ("[i, s]", "no type in common"),
+        ("MAP['a', 1, 'b']", "the last value is missing"),
+        ("transform(generate_series(1, 999), x -> repeat(repeat('x', 999), 999))", "256 MiB"),
+        (&nested, "nested more than"),
+    ] {
+        let error = evaluate(text, &chunk).unwrap_err();
+        assert!(error.message().contains(message), "{text}: {error}");
+    }
+}
+
+/// `WELLHEAD_SEEDS` sets the number of mutants.
+#[test]
+fn mutated_expressions_and_patterns_do_not_panic() {
+    let (chunk, lines) = vectors(FUNCTIONS);
+    let pieces =
+        "NULL [] a m o s j ts ż % ' -> := , ( ) ] 0 9223372036854775807 -9223372036854775808";
+    let pieces: Vec<&str> = pieces.split(' ').chain([""]).collect();
+    let same_word =
+        |a: &u8, b: &u8| [a, b].iter().all(|c| c.is_ascii_alphanumeric() || **c == b'_');
+    let seeds = std::env::var("WELLHEAD_SEEDS").map_or(1500, |n| n.parse().unwrap());
+    let mut evaluated = 0;
+    for seed in 0..seeds {
+        let mut rng = Rng::seeded(seed);
+        let mut below = |n: usize| rng.next_u64() as usize % n;
+        let mut parts: Vec<_> =
+            lines[below(lines.len())][0].as_bytes().chunk_by(same_word).collect();
+        for _ in 0..=below(2) {
+            let at = below(parts.len());
+            parts[at] = pieces[below(pieces.len())].as_bytes();
+        }
+        let text = String::from_utf8(parts.concat()).unwrap();
+        let run = std::panic::AssertUnwindSafe(|| evaluate(&text, &chunk).is_ok());
+        evaluated += u64::from(std::panic::catch_unwind(run).expect(&text));
+    }
+    assert!(evaluated > seeds / 50, "{evaluated} mutants were valid");
+}
+
+fn evaluate(text: &str, chunk: &Chunk) -> wellhead_base::Result<(Type, ArrayRef)> {
+    let bound = Bound::new(&Expr::parse(text)?, &chunk.schema)?;
+    Ok((bound.ty().clone(), bound.eval(chunk)?))
+}
+
+fn check(chunk: &Chunk, lines: &[Vec<&str>]) {
     let mut wrong = Vec::new();
     for line in lines {
-        let got = Expr::parse(line[0])
-            .and_then(|e| Bound::new(&e, &chunk.schema))
-            .and_then(|b| Ok((b.ty().clone(), b.eval(&chunk)?)));
-        let got = match got {
+        let got = match evaluate(line[0], chunk) {
             Ok((ty, column)) => std::iter::once(ty.to_string())
                 .chain(values(&ty, &column))
                 .collect::<Vec<_>>()

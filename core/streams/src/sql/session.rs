@@ -1,6 +1,7 @@
 //! A SQL session, which compiles statements into one plan, and its JSON interface for the bindings.
 
 use super::{Catalog, Entry, Kind, Position, QueryResult, Statement, parse_with_positions};
+use crate::expr::{Signature, udf};
 use crate::plan::{self, NodeId, Plan};
 use serde::{Deserialize, Serialize};
 use wellhead_base::{Code, Error, Result};
@@ -38,6 +39,10 @@ impl Session {
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
     }
+    /// See [`Catalog::declare_function`].
+    pub fn declare_function(&mut self, signature: Signature) -> Result<()> {
+        self.catalog.declare_function(signature)
+    }
     /// Executes a script and stops at the first error. Earlier statements stay in effect.
     pub fn run(&mut self, text: &str) -> Result<Vec<QueryResult>> {
         run(&mut self.catalog, &mut self.plan, text)
@@ -52,6 +57,7 @@ impl Session {
 }
 
 pub(crate) fn run(catalog: &mut Catalog, plan: &mut Plan, text: &str) -> Result<Vec<QueryResult>> {
+    let _declared = udf::declare(&catalog.functions);
     parse_with_positions(text)?
         .iter()
         .map(|(s, at): &(Statement, Position)| {
@@ -75,6 +81,8 @@ struct SavedEntry {
 struct SavedCatalog {
     entries: Vec<SavedEntry>,
     registry: Option<String>,
+    #[serde(default)]
+    functions: Vec<Signature>,
 }
 
 #[derive(Serialize)]
@@ -95,19 +103,19 @@ struct ResultWithKind<'a> {
 /// Like [`Session::run`], for bindings that keep the plan and the catalog as JSON.
 ///
 /// `catalog` is a list of entries such as `{"name":"orders","node":3}`, or an object with that list
-/// as `entries` and a schema registry URL as `registry`. Returns
+/// as `entries`, a schema registry URL as `registry` and [`Signature`]s as `functions`. Returns
 /// `{"plan":...,"catalog":[...],"answers":[...]}`.
 pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     let mut plan = Plan::from_json(plan)?;
     let wrong =
         |e: serde_json::Error| Error::invalid_arg(format!("the catalog cannot be read: {e}"));
-    let (entries, registry): (Vec<SavedEntry>, _) = match catalog.trim() {
-        "" => (Vec::new(), None),
+    let (entries, registry, functions): (Vec<SavedEntry>, _, _) = match catalog.trim() {
+        "" => (Vec::new(), None, Vec::new()),
         object if object.starts_with('{') => {
             let given: SavedCatalog = serde_json::from_str(object).map_err(wrong)?;
-            (given.entries, given.registry)
+            (given.entries, given.registry, given.functions)
         }
-        list => (serde_json::from_str(list).map_err(wrong)?, None),
+        list => (serde_json::from_str(list).map_err(wrong)?, None, Vec::new()),
     };
     let mut c = Catalog::restore(
         &plan,
@@ -115,6 +123,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     )?;
     entries.iter().filter(|e| e.queried).for_each(|e| c.mark_queried(&e.entry.name));
     c.registry = registry;
+    functions.into_iter().try_for_each(|f| c.declare_function(f))?;
     let answers = run(&mut c, &mut plan, text)?;
     let has_rows =
         answers.iter().any(|a| matches!(a, QueryResult::Query(_) | QueryResult::Made { .. }));

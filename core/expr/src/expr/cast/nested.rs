@@ -42,8 +42,14 @@ pub(super) fn kernel(from: &Type, to: &Type) -> Result<Option<Kernel>> {
             })
         }
         (Type::Struct(from), Type::Struct(to)) => {
+            // The fields of `ROW(a, b)` have no names of their own.
+            let anonymous = |(i, f): (usize, &Field)| {
+                f.name == format!("c{i}") && to.iter().all(|t| t.name != f.name)
+            };
+            let by_position = from.len() == to.len() && from.iter().enumerate().all(anonymous);
             let source = |member: &Field| {
-                let index = from.iter().position(|f| f.name == member.name);
+                let names = if by_position { &to } else { from };
+                let index = names.iter().position(|f| f.name == member.name);
                 index.map(|i| Ok((i, child(&from[i].ty, &member.ty)?))).transpose()
             };
             let sources = to.iter().map(source).collect::<Result<Vec<_>>>()?;
@@ -116,6 +122,10 @@ fn write_member(name: &str, values: &ArrayRef, ty: &Type, row: usize, out: &mut 
     }
     json::quote(name, out);
     out.push(':');
+    write_json(values, ty, row, out);
+}
+
+pub(crate) fn write_json(values: &ArrayRef, ty: &Type, row: usize, out: &mut String) {
     if *ty == Type::Bytes && values.is_valid(row) {
         json::quote(&decode::to_base64(values.as_binary::<i32>().value(row)), out);
     } else if values.is_null(row) || !write_value(values, ty, row, true, out) {

@@ -2,7 +2,7 @@
 
 use super::strings::{coerce_strings, write_text};
 use super::{BoundCall, Function, VARIADIC, row};
-use crate::expr::eval::{BytesArg, NumberArg, StringArg, int_column, strict};
+use crate::expr::eval::{BytesArg, NumberArg, StringArg, check_rows, int_column, strict};
 use crate::types::Type;
 use arrow_array::Array;
 
@@ -18,6 +18,8 @@ pub(super) const TABLE: &[Function] = &[
                 a.cast(i, &Type::String)?;
             }
             let kernel = move |args: &[crate::expr::Value], rows: usize| {
+                let separators = vec![args[0].clone(); args.len() - 2];
+                check_rows("concat_ws", &[&args[1..], &separators].concat(), rows)?;
                 let parts: Vec<StringArg<'_>> = args.iter().map(StringArg::of).collect();
                 let one = |i: usize| {
                     let between = parts[0].get(i)?;

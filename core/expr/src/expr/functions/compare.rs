@@ -10,7 +10,10 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use arrow_buffer::BooleanBuffer;
+use arrow_ord::ord::{DynComparator, make_comparator};
+use arrow_schema::SortOptions;
 use hashbrown::HashSet;
+use std::cmp::Ordering;
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -54,25 +57,46 @@ pub(crate) enum CompareOp {
     Ge,
 }
 
-pub(super) fn comparable(args: &mut Args<'_>, of: &[usize]) -> Result<Type> {
-    let ty = args.unify(of)?;
-    if ty.is_nested() {
-        let kind = if let Type::List(_) = ty { "lists" } else { "structs and maps" };
-        let first = args.describe(of[0]);
-        return Err(
-            args.error(format!("{kind} like {first} cannot be compared: cast them to json"))
-        );
-    }
-    Ok(ty)
+/// Orders the elements of two arrays of one type. Nulls are equal and come first. Nested values
+/// compare lexicographically.
+pub(super) fn comparator(a: &ArrayRef, b: &ArrayRef, ty: &Type) -> Result<DynComparator> {
+    let keys = |array: &ArrayRef| match ty {
+        Type::Json => json_order::keys(array),
+        Type::Float => {
+            let canonical = |x: f64| if x.is_nan() { f64::NAN } else { x + 0.0 };
+            Arc::new(array.as_primitive::<Float64Type>().unary::<_, Float64Type>(canonical))
+        }
+        _ => array.clone(),
+    };
+    make_comparator(&keys(a), &keys(b), SortOptions::default()).map_err(arrow_error)
+}
+
+fn nested(op: CompareOp, ty: Type) -> Kernel {
+    let holds = match op {
+        CompareOp::Eq => Ordering::is_eq,
+        CompareOp::Ne => Ordering::is_ne,
+        CompareOp::Lt => Ordering::is_lt,
+        CompareOp::Le => Ordering::is_le,
+        CompareOp::Gt => Ordering::is_gt,
+        CompareOp::Ge => Ordering::is_ge,
+    };
+    strict(Type::Bool, move |args, rows, nulls| {
+        let compare = comparator(args[0].array(), args[1].array(), &ty)?;
+        let one = |row| holds(compare(args[0].index(row), args[1].index(row)));
+        Ok(Arc::new(BooleanArray::new(BooleanBuffer::collect_bool(rows, one), nulls)))
+    })
 }
 
 fn binary(args: &mut Args<'_>, op: CompareOp) -> Result<BoundCall> {
-    let ty = comparable(args, &[0, 1])?;
+    let ty = args.unify(&[0, 1])?;
     Ok(BoundCall::Kernel(Type::Bool, kernel(op, &ty)))
 }
 
 /// Compares two values of one type.
 pub(crate) fn kernel(op: CompareOp, ty: &Type) -> Kernel {
+    if ty.is_nested() {
+        return nested(op, ty.clone());
+    }
     if *ty == Type::Json {
         return by_json_order(kernel(op, &Type::String));
     }
@@ -130,8 +154,8 @@ fn floats(f: impl Fn(f64, f64) -> bool + Send + Sync + 'static) -> Kernel {
 }
 
 fn distinct(args: &mut Args<'_>) -> Result<BoundCall> {
-    let ty = comparable(args, &[0, 1])?;
-    if ty != Type::Float {
+    let ty = args.unify(&[0, 1])?;
+    if ty != Type::Float && !ty.is_nested() {
         let f = arrow_ord::cmp::distinct;
         let differ: Kernel =
             Arc::new(move |args, _| Ok(Arc::new(f(&args[0], &args[1]).map_err(arrow_error)?)));
@@ -176,7 +200,7 @@ fn is_in(args: &mut Args<'_>) -> Result<BoundCall> {
         ));
     }
     let all: Vec<usize> = (0..args.len()).collect();
-    let ty = comparable(args, &all)?;
+    let ty = args.unify(&all)?;
     let constants: Option<Vec<ArrayRef>> =
         args.list[1..].iter().map(|a| a.constant().cloned()).collect();
     if let Some(list) = constants.filter(|l| {
@@ -234,7 +258,7 @@ fn lookup(list: &[Value], ty: &Type, has_null: bool) -> Kernel {
 }
 
 fn between(args: &mut Args<'_>) -> Result<BoundCall> {
-    let ty = comparable(args, &[0, 1, 2])?;
+    let ty = args.unify(&[0, 1, 2])?;
     let (ge, le) = (kernel(CompareOp::Ge, &ty), kernel(CompareOp::Le, &ty));
     Ok(BoundCall::Kernel(
         Type::Bool,

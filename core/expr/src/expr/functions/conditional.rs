@@ -20,6 +20,13 @@ pub(super) const TABLE: &[Function] = &[
         "coalesce(a, b, ...): the first argument that is not null",
         coalesce,
     ),
+    row(
+        "as_value",
+        &[],
+        (1, 1),
+        "as_value(key): the same value; with an alias, it copies a key column to the record's value",
+        coalesce,
+    ),
     row("nullif", &[], (2, 2), "nullif(a, b): null if a = b, otherwise a", nullif),
     row(
         "if",
@@ -88,7 +95,7 @@ fn coalesce(args: &mut Args<'_>) -> Result<BoundCall> {
 
 fn nullif(args: &mut Args<'_>) -> Result<BoundCall> {
     let kept = args.list[0].clone();
-    let ty = compare::comparable(args, &[0, 1])?;
+    let ty = args.unify(&[0, 1])?;
     let result = kept.ty.clone().unwrap_or_else(|| ty.clone());
     // a keeps its own type; only the comparison sees the common one.
     if kept.ty.is_some() {
@@ -111,7 +118,7 @@ fn nullif(args: &mut Args<'_>) -> Result<BoundCall> {
 
 fn extreme(args: &mut Args<'_>, op: CompareOp) -> Result<BoundCall> {
     let all: Vec<usize> = (0..args.len()).collect();
-    let ty = compare::comparable(args, &all)?;
+    let ty = args.unify(&all)?;
     let is_json = ty == Type::Json;
     let better = compare::kernel(op, &ty);
     Ok(BoundCall::Kernel(

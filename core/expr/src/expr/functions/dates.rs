@@ -1,12 +1,11 @@
-//! Date part functions, `date_diff` and `strftime`.
+//! Date parts, and arithmetic in named units.
 
-use super::strings::write_text;
-use super::time::{part, timestamp_kernel};
+use super::time::{add_months, part, timestamp_kernel};
 use super::{Args, BoundCall, Function, row};
-use crate::expr::datetime::{DAY_MS, date_of, unit_millis};
-use crate::expr::eval::{NumberArg, StringArg, int_column, strict};
+use crate::expr::datetime::{DAY_MS, date_of, unit_millis, unit_months};
+use crate::expr::eval::{NumberArg, Value, int_column, per_row, strict};
 use crate::types::Type;
-use std::fmt::Write;
+use arrow_array::{Int64Array, TimestampMillisecondArray};
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
@@ -51,35 +50,18 @@ pub(super) const TABLE: &[Function] = &[
         },
     ),
     row(
-        "strftime",
+        "timestampadd",
+        &["dateadd"],
+        (3, 3),
+        "timestampadd(unit, n, time): adds n units; months are added like add_months",
+        add,
+    ),
+    row(
+        "timestampdiff",
         &[],
-        (2, 2),
-        "strftime(time, pattern): formats a timestamp with a pattern such as '%Y-%m-%d %H:%M'",
-        |a| {
-            // DuckDB accepts both argument orders.
-            if a.constant_text(0).is_some() && a.constant_text(1).is_none() {
-                a.list.swap(0, 1);
-            }
-            a.coerce(0, &Type::Timestamp)?;
-            a.coerce(1, &Type::String)?;
-            if let Some(pattern) = a.constant_text(1)
-                && !write_strftime(0, pattern, &mut String::new())
-            {
-                return Err(a.error(format!(
-                    "'{pattern}' has an unknown format specifier: use {SPECIFIERS}"
-                )));
-            }
-            Ok(BoundCall::Kernel(
-                Type::String,
-                write_text(|args, row, out| {
-                    write_strftime(
-                        NumberArg::ints(&args[0]).get(row),
-                        StringArg::of(&args[1]).at(row),
-                        out,
-                    )
-                }),
-            ))
-        },
+        (3, 3),
+        "timestampdiff(unit, from, to): the number of whole units between two timestamps",
+        whole_units,
     ),
 ];
 
@@ -112,71 +94,37 @@ fn unit_index(unit: &str) -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
     }
 }
 
-pub(super) const SPECIFIERS: &str =
-    "%Y %y %m %d %H %I %M %S %p %f %g %j %a %A %b %B %u %w %V %G %%";
-const DAYS: [&str; 7] =
-    ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
-const MONTHS: [&str; 12] = [
-    "January",
-    "February",
-    "March",
-    "April",
-    "May",
-    "June",
-    "July",
-    "August",
-    "September",
-    "October",
-    "November",
-    "December",
-];
+/// The unit in the first argument: its months if it is a calendar unit, otherwise its milliseconds.
+fn unit_length(args: &Args<'_>) -> Result<(Option<i64>, i64)> {
+    let unit = args.constant_word(0, "a unit of time", &UNITS)?;
+    Ok((unit_months(&unit), unit_millis(&unit).unwrap_or(1)))
+}
 
-/// Appends a formatted timestamp. Returns false for an unknown specifier.
-fn write_strftime(t: i64, pattern: &str, out: &mut String) -> bool {
-    let of = |unit: &str| part(unit)(t);
-    let mut rest = pattern.chars();
-    while let Some(c) = rest.next() {
-        if c != '%' {
-            out.push(c);
-            continue;
+fn add(args: &mut Args<'_>) -> Result<BoundCall> {
+    let (months, ms) = unit_length(args)?;
+    args.coerce(1, &Type::Int)?;
+    args.coerce(2, &Type::Timestamp)?;
+    let one = move |args: &[Value], row| {
+        let [n, time] = [1, 2].map(|i| NumberArg::ints(&args[i]).get(row));
+        match months {
+            Some(months) => add_months(time, n.checked_mul(months)?),
+            None => time.checked_add(n.checked_mul(ms)?),
         }
-        let mut letter = rest.next();
-        let bare = letter == Some('-');
-        if bare {
-            letter = rest.next();
-        }
-        let (number, width) = match letter {
-            Some('Y') => (of("year"), 4),
-            Some('G') => (of("isoyear"), 4),
-            Some('y') => (of("year").rem_euclid(100), 2),
-            Some('m') => (of("month"), 2),
-            Some('d') => (of("day"), 2),
-            Some('H') => (of("hour"), 2),
-            Some('I') => ((of("hour") + 11) % 12 + 1, 2),
-            Some('M') => (of("minute"), 2),
-            Some('S') => (of("second"), 2),
-            Some('f') => (t.rem_euclid(1000) * 1000, 6),
-            Some('g') => (t.rem_euclid(1000), 3),
-            Some('j') => (of("doy"), 3),
-            Some('V') => (of("week"), 2),
-            Some('u') => (of("isodow"), 1),
-            Some('w') => (of("dow"), 1),
-            Some(letter) => {
-                let (day, month) = (DAYS[of("dow") as usize], MONTHS[of("month") as usize - 1]);
-                out.push_str(match letter {
-                    'a' => &day[..3],
-                    'A' => day,
-                    'b' => &month[..3],
-                    'B' => month,
-                    'p' => ["AM", "PM"][usize::from(of("hour") >= 12)],
-                    '%' => "%",
-                    _ => return false,
-                });
-                continue;
-            }
-            None => return false,
-        };
-        let _ = write!(out, "{number:0width$}", width = if bare { 1 } else { width });
-    }
-    true
+    };
+    Ok(BoundCall::Kernel(Type::Timestamp, per_row::<TimestampMillisecondArray, _>(one)))
+}
+
+fn whole_units(args: &mut Args<'_>) -> Result<BoundCall> {
+    let (months, ms) = unit_length(args)?;
+    (1..3).try_for_each(|i| args.coerce(i, &Type::Timestamp))?;
+    let month_of = unit_index("month");
+    let one = move |args: &[Value], row| {
+        let [from, to] = [1, 2].map(|i| NumberArg::ints(&args[i]).get(row));
+        let Some(months) = months else { return Some(to.checked_sub(from)? / ms) };
+        let (early, late) = (from.min(to), from.max(to));
+        let begun = month_of(late) - month_of(early);
+        let whole = (begun - i64::from(add_months(early, begun)? > late)) / months;
+        Some(if to < from { -whole } else { whole })
+    };
+    Ok(BoundCall::Kernel(Type::Int, per_row::<Int64Array, _>(one)))
 }

@@ -3,8 +3,9 @@
 
 use super::arith::{float, floats2};
 use super::{Args, BoundCall, Function, row};
-use crate::expr::eval::{Kernel, NumberArg, int_column, strict};
+use crate::expr::eval::{Kernel, NumberArg, Value, int_column, per_row, strict};
 use crate::types::Type;
+use arrow_array::types::Float64Type;
 use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
@@ -39,6 +40,14 @@ pub(super) const TABLE: &[Function] = &[
     row("pow", &["power"], (2, 2), "pow(a, b): a to the power of b, as a float", |a| {
         bind_float_pair(a, |a, b| (a.powf(b), true))
     }),
+    row(
+        "geo_distance",
+        &[],
+        (4, 4),
+        "geo_distance(lat1, lon1, lat2, lon2): the great-circle distance in kilometers; null for \
+         invalid degrees",
+        haversine,
+    ),
     row("pi", &[], (0, 0), "pi(): the constant pi", |_| {
         Ok(BoundCall::Done(crate::expr::typed::constant(&crate::expr::Scalar::Float(
             std::f64::consts::PI,
@@ -140,4 +149,20 @@ fn ints(f: fn(i64, i64) -> Option<i64>) -> Kernel {
             &Type::Int,
         ))
     })
+}
+
+fn haversine(args: &mut Args<'_>) -> Result<BoundCall> {
+    const EARTH_RADIUS_KM: f64 = 6371.0;
+    (0..4).try_for_each(|i| args.coerce(i, &Type::Float))?;
+    let one = |args: &[Value], row| {
+        let angle = |i: usize, max: f64| {
+            let degrees = NumberArg::of::<Float64Type>(&args[i]).get(row);
+            (degrees.abs() <= max).then_some(degrees.to_radians())
+        };
+        let (from, to) = (angle(0, 90.0)?, angle(2, 90.0)?);
+        let hav = |angle: f64| (angle / 2.0).sin().powi(2);
+        let h = hav(to - from) + from.cos() * to.cos() * hav(angle(3, 180.0)? - angle(1, 180.0)?);
+        Some(2.0 * EARTH_RADIUS_KM * h.sqrt().min(1.0).asin())
+    };
+    Ok(BoundCall::Kernel(Type::Float, per_row::<arrow_array::Float64Array, _>(one)))
 }

@@ -11,7 +11,10 @@ mod compare;
 mod conditional;
 mod dates;
 mod decimal_arith;
+mod lists;
+mod local_time;
 mod logic;
+mod maps;
 mod math;
 mod nested;
 #[cfg(test)]
@@ -19,6 +22,8 @@ mod reference_tests;
 mod strings;
 mod substrings;
 mod time;
+mod time_pattern;
+mod urls;
 
 use super::typed::{Args, BoundCall};
 use crate::types::nearest;
@@ -50,15 +55,19 @@ const fn row(
 }
 
 /// The tables by their heading in the reference.
-const TABLES: [(&str, &[&[Function]]); 9] = [
+const TABLES: [(&str, &[&[Function]]); 13] = [
     ("Comparison", &[compare::TABLE]),
     ("Logic", &[logic::TABLE]),
     ("Arithmetic", &[arith::TABLE]),
     ("Mathematics", &[math::TABLE]),
     ("Conditionals", &[conditional::TABLE]),
     ("Strings", &[strings::TABLE, characters::TABLE, substrings::TABLE]),
-    ("Dates and times", &[time::TABLE, dates::TABLE]),
-    ("JSON, lists and maps", &[nested::TABLE]),
+    ("Dates and times", &[local_time::TABLE, time::TABLE, dates::TABLE]),
+    ("JSON and element access", &[nested::TABLE]),
+    ("Lists", &[lists::TABLE]),
+    ("Maps and structs", &[maps::TABLE]),
+    ("Lambdas", &[lists::HIGHER_ORDER]),
+    ("URLs", &[urls::TABLE]),
     ("Hashes and encodings", &[bytes::TABLE]),
 ];
 

@@ -6,8 +6,8 @@ use super::{Args, BoundCall, Function, access, row};
 use crate::chunk::kernel as arrow_error;
 use crate::expr::eval::{Kernel, NumberArg, StringArg, Value, strict};
 use crate::expr::json::{self, PathStep};
-use crate::expr::json_order;
 use crate::expr::typed::convert;
+use crate::expr::{cast, json_order};
 use crate::types::Type;
 use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
@@ -26,7 +26,7 @@ pub(super) const TABLE: &[Function] = &[
     ),
     row(
         "json_value",
-        &["json_extract_string", "json_scalar"],
+        &["json_extract_string", "json_scalar", "get_json_object"],
         (2, 2),
         "json_value(json, path): the value at a path as a string, without quotes",
         |a| at_path(a, true),
@@ -58,6 +58,32 @@ pub(super) const TABLE: &[Function] = &[
                     Ok(Arc::new((0..rows).map(one).collect::<arrow_array::Int64Array>()))
                 }),
             ))
+        },
+    ),
+    row(
+        "json_keys",
+        &[],
+        (1, 1),
+        "json_keys(json): the keys of an object; null for other values",
+        |a| {
+            a.cast(0, &Type::Json)?;
+            Ok(super::strings::write_strings(|(): &mut (), args, row, out| {
+                json::keys(StringArg::of(&args[0]).at(row), &mut |key| out.append_value(key))
+            }))
+        },
+    ),
+    row(
+        "to_json_string",
+        &["json_string"],
+        (1, 1),
+        "to_json_string(value): the JSON text of any value",
+        |a| {
+            let ty = a.ty(0).cloned().unwrap_or(Type::String);
+            let write = move |args: &[Value], row, out: &mut String| {
+                cast::write_json(args[0].array(), &ty, row, out);
+                true
+            };
+            Ok(BoundCall::Kernel(Type::String, super::strings::write_text(write)))
         },
     ),
     row(
@@ -194,13 +220,10 @@ fn lists(v: &Value) -> (&ListArray, usize) {
     (v.array().as_list::<i32>(), usize::from(!v.is_scalar()))
 }
 
-fn list_contains(args: &mut Args<'_>) -> Result<BoundCall> {
+pub(super) fn list_contains(args: &mut Args<'_>) -> Result<BoundCall> {
     let Some(Type::List(of)) = args.ty(0).cloned() else {
         return Err(args.error(format!("{} is not a list", args.describe(0))));
     };
-    if of.is_nested() {
-        return Err(args.error("lists of lists, structs or maps cannot be compared"));
-    }
     if let Type::Decimal { .. } = *of {
         args.literal_to_decimal(1);
     }

@@ -1,6 +1,6 @@
 //! Generates `docs/reference/functions.md` from the function table, and checks that it is current.
 
-use super::{TABLES, dates, time};
+use super::{TABLES, dates, time, time_pattern};
 use std::fmt::Write;
 
 const INTRODUCTION: &str = "# SQL functions
@@ -9,7 +9,7 @@ const INTRODUCTION: &str = "# SQL functions
 
 These scalar functions and operators are available in continuous queries, one-off queries and the
 expressions of the streams APIs. See also [aggregates](aggregates.md) and [casts](types.md#casts).
-One-off queries have further functions from DataFusion, such as `now()` and `random()`.
+One-off queries have further functions from DataFusion, such as `random()`.
 
 - Names are case-insensitive. Arguments in brackets are optional.
 - A null argument gives null, unless the description says otherwise.
@@ -18,6 +18,11 @@ One-off queries have further functions from DataFusion, such as `now()` and `ran
   count from the end. A JSON path looks like `'$.items[0].price'`.
 - Timestamps are UTC with millisecond precision. A duration is an int of milliseconds, and can be
   written as `INTERVAL '10' SECOND`.
+- `now()`, `current_timestamp` and `current_date` use the start of a one-off query, and the
+  processing time of a row in a continuous query.
+- A lambda is `x -> expression` or `x => expression`, and can use the row's columns. Over a map it
+  takes the key and the value: `(k, v) -> v > 0`. Lambdas nest at most 6 deep.
+- A function that produces more than 256 MiB for one batch of rows fails the query.
 - Regular expressions have the syntax of Rust's `regex` crate. The flags are `i` (ignore case), `s`
   (`.` matches a newline) and `x` (ignore whitespace).
 ";
@@ -45,7 +50,8 @@ fn render() -> String {
         ("date_trunc", code_list(time::TRUNC)),
         ("date_part", code_list(time::PARTS)),
         ("date_diff", code_list(dates::UNITS)),
-        ("strftime", code_list(dates::SPECIFIERS.split(' '))),
+        ("strftime", code_list(time_pattern::SPECIFIERS.split(' '))),
+        ("format_timestamp", code_list(time_pattern::LETTERS.split(' '))),
     ] {
         writeln!(page, "| `{function}` | {values} |").unwrap();
     }
@@ -53,6 +59,18 @@ fn render() -> String {
 A unit is a constant string, singular or plural. The parts `millisecond` and `microsecond` count
 from the start of the minute, and `epoch` is in seconds. Specifiers are as in C, except that `%f` is
 microseconds and `%g` is milliseconds. A minus sign, as in `%-d`, removes the zero padding.
+`date_diff`, `timestampadd` and `timestampdiff` have the same units, and accept them without quotes.
+
+A pattern without `%` is a Java pattern, in which literal letters are quoted:
+`'yyyy-MM-dd''T''HH:mm:ssXXX'`. `YYYY` and `DD` are rejected, because Java reads them as the
+week-based year and the day of the year. Names are English. Text that does not match gives null.
+
+## Time zones
+
+A zone is an IANA name such as `'Europe/Berlin'` or an offset such as `'+02:00'`. The rules are
+built in, and have daylight saving time up to 2099. A local time that is repeated or skipped takes
+the offset from before the change. Abbreviations such as `PDT` can be formatted, but not parsed.
+Group by `date_trunc('day', time, zone)` for local days; windows are aligned to UTC.
 "
 }
 

@@ -2,9 +2,9 @@
 
 use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::chunk::kernel as arrow_error;
-use crate::expr::eval::{Kernel, StringArg, Value, int_column, strict};
+use crate::expr::eval::{Kernel, StringArg, Value, check_size, int_column, strict};
 use crate::types::Type;
-use arrow_array::builder::StringBuilder;
+use arrow_array::builder::{ArrayBuilder, ListBuilder, StringBuilder};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BooleanArray, Datum, StringArray};
 use arrow_buffer::NullBuffer;
@@ -61,7 +61,8 @@ pub(super) const TABLE: &[Function] = &[
 pub(super) fn coerce_strings(args: &mut Args<'_>, n: usize) -> Result<()> {
     (0..n.min(args.len())).try_for_each(|i| args.coerce(i, &Type::String))
 }
-/// A strict kernel that writes one string per row. `f` returns false for a null result.
+/// A strict kernel that writes one string per row. `f` returns false for a null result. A loop in `f`
+/// may stop once its string exceeds `RESULT_BYTES_MAX`, since the kernel then fails.
 pub(super) fn write_text(
     f: impl Fn(&[Value], usize, &mut String) -> bool + Send + Sync + 'static,
 ) -> Kernel {
@@ -79,6 +80,7 @@ pub(super) fn write_text_with<S: Default>(
             text.clear();
             if nulls.as_ref().is_none_or(|n| n.is_valid(row)) && f(&mut state, args, row, &mut text)
             {
+                check_size("a string function", out.values_slice().len() + text.len())?;
                 out.append_value(&text);
             } else {
                 out.append_null();
@@ -86,6 +88,29 @@ pub(super) fn write_text_with<S: Default>(
         }
         Ok(Arc::new(out.finish()))
     })
+}
+
+/// A function that returns a list of strings. `f` appends a row's strings, or returns None for null.
+pub(super) fn write_strings<S: Default>(
+    f: impl Fn(&mut S, &[Value], usize, &mut StringBuilder) -> Option<()> + Send + Sync + 'static,
+) -> BoundCall {
+    let ty = Type::List(Box::new(Type::String));
+    BoundCall::Kernel(
+        ty.clone(),
+        strict(ty, move |args, rows, nulls| {
+            let (mut state, mut out) = (S::default(), ListBuilder::new(StringBuilder::new()));
+            for row in 0..rows {
+                let valid = nulls.as_ref().is_none_or(|n| n.is_valid(row))
+                    && f(&mut state, args, row, out.values()).is_some();
+                out.append(valid);
+                check_size(
+                    "a string function",
+                    out.values().values_slice().len() + out.values().len() * 4,
+                )?;
+            }
+            Ok(Arc::new(out.finish()))
+        }),
+    )
 }
 
 fn predicate(
@@ -123,7 +148,7 @@ fn recase(
     ))
 }
 
-fn length(args: &mut Args<'_>) -> Result<BoundCall> {
+pub(super) fn length(args: &mut Args<'_>) -> Result<BoundCall> {
     if !matches!(args.ty(0), Some(Type::Bytes | Type::List(_) | Type::Map(..))) {
         coerce_strings(args, 1)?;
     }
@@ -168,10 +193,12 @@ fn join(args: &mut Args<'_>, propagate_null: bool) -> Result<BoundCall> {
             let bytes = args
                 .iter()
                 .map(|a| {
-                    a.array().as_string::<i32>().value_data().len()
+                    let offsets = a.array().as_string::<i32>().value_offsets();
+                    (offsets[offsets.len() - 1] - offsets[0]) as usize
                         * if a.is_scalar() { rows } else { 1 }
                 })
                 .sum();
+            check_size("concatenation", bytes)?;
             let mut data: Vec<u8> = Vec::with_capacity(bytes);
             let mut lengths = Vec::with_capacity(rows);
             for row in 0..rows {

@@ -1,12 +1,11 @@
 //! Substrings, trimming, padding and regular expressions. Positions count characters from 1, and
 //! negative ones count from the end.
 
-use super::strings::{coerce_strings, write_text, write_text_with};
+use super::strings::{coerce_strings, write_strings, write_text, write_text_with};
 use super::{Args, BoundCall, Function, row};
-use crate::expr::eval::{NumberArg, StringArg, Value, int_column, strict};
+use crate::expr::eval::{NumberArg, RESULT_BYTES_MAX, StringArg, Value, int_column, strict};
 use crate::types::Type;
 use arrow_array::BooleanArray;
-use arrow_array::builder::{ListBuilder, StringBuilder};
 use arrow_buffer::BooleanBuffer;
 use regex::Regex;
 use std::sync::Arc;
@@ -85,7 +84,11 @@ pub(super) const TABLE: &[Function] = &[
                     StringArg::of(&args[2]).at(row),
                 );
                 let mut rest = s;
-                while let Some(i) = if part.is_empty() { None } else { rest.find(part) } {
+                while let Some(i) = if part.is_empty() || out.len() > RESULT_BYTES_MAX {
+                    None
+                } else {
+                    rest.find(part)
+                } {
                     out.push_str(&rest[..i]);
                     out.push_str(by);
                     rest = &rest[i + part.len()..];
@@ -180,6 +183,22 @@ pub(super) const TABLE: &[Function] = &[
         },
     ),
     row(
+        "split_index",
+        &[],
+        (3, 3),
+        "split_index(text, separator, n): the part at index n, counted from 0, or null",
+        |a| {
+            coerce_strings(a, 2)?;
+            a.coerce(2, &Type::Int)?;
+            Ok(text(|args, row, out| {
+                let [s, separator] = [0, 1].map(|i| StringArg::of(&args[i]).at(row));
+                let n = usize::try_from(NumberArg::ints(&args[2]).get(row)).ok();
+                let n = n.filter(|_| !s.is_empty() && !separator.is_empty());
+                n.and_then(|n| s.split(separator).nth(n)).map(|part| out.push_str(part)).is_some()
+            }))
+        },
+    ),
+    row(
         "split",
         &["string_split", "str_split", "string_to_array"],
         (2, 2),
@@ -231,30 +250,28 @@ pub(super) const TABLE: &[Function] = &[
         (2, 3),
         "regexp_extract(text, pattern[, group]): the first match or its capture group, or an \
          empty string",
-        |a| {
-            let fixed = pattern(a, "")?;
-            if a.len() == 3 {
-                a.coerce(2, &Type::Int)?;
-            }
-            Ok(BoundCall::Kernel(
-                Type::String,
-                write_text_with(move |cache: &mut RegexCache, args, row, out| {
-                    let group = args.get(2).map_or(0, |g| NumberArg::ints(g).get(row));
-                    let Some(r) = cache.get(fixed.as_ref(), "", StringArg::of(&args[1]).at(row))
-                    else {
-                        return false;
-                    };
-                    let s = StringArg::of(&args[0]).at(row);
-                    let found = if group == 0 {
-                        r.find(s)
-                    } else {
-                        usize::try_from(group).ok().and_then(|g| r.captures(s)?.get(g))
-                    };
-                    out.push_str(found.map_or("", |m| m.as_str()));
-                    true
-                }),
-            ))
-        },
+        |a| extract(a, true),
+    ),
+    row(
+        "regexp_substr",
+        &[],
+        (2, 3),
+        "regexp_substr(text, pattern[, group]): the first match or its capture group, or null",
+        |a| extract(a, false),
+    ),
+    row(
+        "regexp_extract_all",
+        &[],
+        (2, 3),
+        "regexp_extract_all(text, pattern[, group]): every match or its capture group, as a list",
+        extract_all,
+    ),
+    row(
+        "regexp_split_to_array",
+        &[],
+        (2, 2),
+        "regexp_split_to_array(text, pattern): splits at every match",
+        split_by_pattern,
     ),
     row(
         "regexp_replace",
@@ -275,11 +292,18 @@ pub(super) const TABLE: &[Function] = &[
                         return false;
                     };
                     let by = translate_backreferences(StringArg::of(&args[2]).at(row));
-                    out.push_str(&r.replacen(
-                        StringArg::of(&args[0]).at(row),
-                        usize::from(!all),
-                        by.as_str(),
-                    ));
+                    let s = StringArg::of(&args[0]).at(row);
+                    // Each match inserts `by`, and each `$` in it at most the match.
+                    let matches = if all { s.len() + 1 } else { 1 };
+                    let groups = by.matches("${").count();
+                    let inserted = |m: regex::Match<'_>| by.len() + groups * m.len();
+                    if matches * by.len() + groups * s.len() > RESULT_BYTES_MAX
+                        && r.find_iter(s).take(matches).map(inserted).sum::<usize>()
+                            > RESULT_BYTES_MAX
+                    {
+                        return false;
+                    }
+                    out.push_str(&r.replacen(s, usize::from(!all), by.as_str()));
                     out.len() as i64 <= BYTES_MAX
                 }),
             ))
@@ -373,27 +397,60 @@ fn pad(args: &mut Args<'_>, left: bool) -> Result<BoundCall> {
 
 fn split(args: &mut Args<'_>) -> Result<BoundCall> {
     coerce_strings(args, 2)?;
-    let ty = Type::List(Box::new(Type::String));
-    Ok(BoundCall::Kernel(
-        ty.clone(),
-        strict(ty, |args, rows, nulls| {
-            let (s, sep) = (StringArg::of(&args[0]), StringArg::of(&args[1]));
-            let mut out = ListBuilder::new(StringBuilder::new());
-            let mut buffer = [0; 4];
-            for i in 0..rows {
-                let good = nulls.as_ref().is_none_or(|n| n.is_valid(i));
-                if good && sep.at(i).is_empty() {
-                    s.at(i)
-                        .chars()
-                        .for_each(|c| out.values().append_value(c.encode_utf8(&mut buffer)));
-                } else if good {
-                    s.at(i).split(sep.at(i)).for_each(|p| out.values().append_value(p));
-                }
-                out.append(good);
+    Ok(write_strings(|(): &mut (), args, row, out| {
+        match [0, 1].map(|i| StringArg::of(&args[i]).at(row)) {
+            [s, ""] => s.chars().for_each(|c| out.append_value(c.encode_utf8(&mut [0; 4]))),
+            [s, separator] => s.split(separator).for_each(|part| out.append_value(part)),
+        }
+        Some(())
+    }))
+}
+
+/// The first match. Without one the result is an empty string if `or_empty` is set, or else null.
+fn extract(args: &mut Args<'_>, or_empty: bool) -> Result<BoundCall> {
+    let fixed = pattern(args, "")?;
+    (2..args.len()).try_for_each(|i| args.coerce(i, &Type::Int))?;
+    let write = move |cache: &mut RegexCache, args: &[Value], row, out: &mut String| {
+        let [s, pattern] = [0, 1].map(|i| StringArg::of(&args[i]).at(row));
+        let Some(regex) = cache.get(fixed.as_ref(), "", pattern) else { return false };
+        let found = match args.get(2).map_or(0, |g| NumberArg::ints(g).get(row)) {
+            0 => regex.find(s),
+            group => usize::try_from(group).ok().and_then(|g| regex.captures(s)?.get(g)),
+        };
+        out.push_str(found.map_or("", |m| m.as_str()));
+        found.is_some() || or_empty
+    };
+    Ok(BoundCall::Kernel(Type::String, write_text_with(write)))
+}
+
+fn extract_all(args: &mut Args<'_>) -> Result<BoundCall> {
+    let fixed = pattern(args, "")?;
+    (2..args.len()).try_for_each(|i| args.coerce(i, &Type::Int))?;
+    Ok(write_strings(move |cache: &mut RegexCache, args, row, out| {
+        let [s, pattern] = [0, 1].map(|i| StringArg::of(&args[i]).at(row));
+        let regex = cache.get(fixed.as_ref(), "", pattern)?;
+        let group = args.get(2).map_or(0, |g| NumberArg::ints(g).get(row));
+        let group = usize::try_from(group).ok().filter(|g| *g < regex.captures_len())?;
+        regex.captures_iter(s).for_each(|c| out.append_option(c.get(group).map(|m| m.as_str())));
+        Some(())
+    }))
+}
+
+fn split_by_pattern(args: &mut Args<'_>) -> Result<BoundCall> {
+    let fixed = pattern(args, "")?;
+    Ok(write_strings(move |cache: &mut RegexCache, args, row, out| {
+        let [s, pattern] = [0, 1].map(|i| StringArg::of(&args[i]).at(row));
+        let mut start = 0;
+        for found in cache.get(fixed.as_ref(), "", pattern)?.find_iter(s) {
+            // As in PostgreSQL, an empty match at either end does not split.
+            if found.end() > 0 && found.start() < s.len() {
+                out.append_value(&s[start..found.start()]);
+                start = found.end();
             }
-            Ok(Arc::new(out.finish()))
-        }),
-    ))
+        }
+        out.append_value(&s[start..]);
+        Some(())
+    }))
 }
 
 /// Compiles the pattern at bind time if it is constant.

@@ -13,17 +13,6 @@ use wellhead_base::Result;
 
 pub(super) const TABLE: &[Function] = &[
     row(
-        "date_trunc",
-        &["trunc_time"],
-        (2, 2),
-        "date_trunc(unit, time): truncates to the start of a unit; weeks start on Monday",
-        |a| {
-            let unit = a.constant_word(0, "a unit of time", &TRUNC)?;
-            let f = truncation(&unit);
-            bind_unit_function(a, Type::Timestamp, f)
-        },
-    ),
-    row(
         "date_part",
         &["datepart"],
         (2, 2),
@@ -60,16 +49,6 @@ pub(super) const TABLE: &[Function] = &[
                     Ok(times((0..rows).map(floor).collect(), nulls))
                 }),
             ))
-        },
-    ),
-    row(
-        "to_timestamp",
-        &["timestamp"],
-        (1, 1),
-        "to_timestamp(text or milliseconds): converts to a timestamp; null if text is not ISO 8601",
-        |a| {
-            a.cast(0, &Type::Timestamp)?;
-            Ok(BoundCall::Done(a.list.swap_remove(0)))
         },
     ),
     row(
@@ -172,18 +151,7 @@ pub(super) const TABLE: &[Function] = &[
                 Type::Timestamp,
                 strict(Type::Timestamp, |args, rows, nulls| {
                     let (t, n) = (NumberArg::ints(&args[0]), NumberArg::ints(&args[1]));
-                    let one = |i: usize| {
-                        let t = t.get(i);
-                        let (year, month, day) = date_of(t.div_euclid(DAY_MS));
-                        let months = (year * 12 + month - 1)
-                            .checked_add(n.get(i))
-                            .filter(|m| (-3_000_000..3_000_000).contains(m))?;
-                        let (year, month) = (months.div_euclid(12), months.rem_euclid(12) + 1);
-                        Some(
-                            days_of(year, month, day.min(days_in(year, month))) * DAY_MS
-                                + t.rem_euclid(DAY_MS),
-                        )
-                    };
+                    let one = |i: usize| add_months(t.get(i), n.get(i));
                     Ok(times((0..rows).map(one).collect(), nulls))
                 }),
             ))
@@ -196,7 +164,14 @@ pub(super) const TABLE: &[Function] = &[
     }),
 ];
 
-fn midnight(year: i64, month: i64, day: i64) -> Option<i64> {
+pub(super) fn add_months(t: i64, n: i64) -> Option<i64> {
+    let (year, month, day) = date_of(t.div_euclid(DAY_MS));
+    let months =
+        (year * 12 + month - 1).checked_add(n).filter(|m| (-3_000_000..3_000_000).contains(m))?;
+    let (year, month) = (months.div_euclid(12), months.rem_euclid(12) + 1);
+    Some(days_of(year, month, day.min(days_in(year, month))) * DAY_MS + t.rem_euclid(DAY_MS))
+}
+pub(super) fn midnight(year: i64, month: i64, day: i64) -> Option<i64> {
     let valid = (-250_000..250_000).contains(&year)
         && (1..=12).contains(&month)
         && (1..=days_in(year, month)).contains(&day);
@@ -209,7 +184,7 @@ fn times(values: Vec<Option<i64>>, nulls: Option<NullBuffer>) -> ArrayRef {
 }
 
 /// Binds a function of a unit and a timestamp. `f` already incorporates the constant unit.
-fn bind_unit_function(
+pub(super) fn bind_unit_function(
     args: &mut Args<'_>,
     result: Type,
     f: Box<dyn Fn(i64) -> i64 + Send + Sync>,
@@ -268,7 +243,7 @@ pub(super) const PARTS: [&str; 17] = [
     "dayofyear",
 ];
 
-fn truncation(unit: &str) -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
+pub(super) fn truncation(unit: &str) -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
     let of_date = |f: fn(i64, i64) -> (i64, i64)| -> Box<dyn Fn(i64) -> i64 + Send + Sync> {
         Box::new(move |t| {
             let (year, month, _) = date_of(t.div_euclid(DAY_MS));

@@ -462,7 +462,7 @@ fn wrong_types_are_named() {
         ("a + p", &["argument 2 (p: bool) is not a number"]),
         ("ts * 2", &["argument 1 (ts: timestamp) is not a number"]),
         ("ts + ts", &["+", "cannot be applied to"]),
-        ("l = l", &["lists"]),
+        ("l = a", &["no type in common"]),
         ("a AND p", &["and", "a is int"]),
         ("date_trunc('fortnight', ts)", &["'fortnight'", "second, minute"]),
         ("date_trunc('hours', a)", &["a is int"]),

@@ -1,7 +1,9 @@
 //! Converts sqlparser's AST to [`Expr`], and rejects unsupported syntax.
 
 use super::{NameResolver, SourceText};
-use crate::expr::{DEPTH_MAX, Expr, Scalar, call, datetime, functions, json};
+use crate::expr::{
+    DEPTH_MAX, Expr, PROCTIME, Scalar, call, datetime, functions, json, lambda, udf,
+};
 use crate::types::Type;
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
@@ -189,6 +191,11 @@ impl<'a> ExprConverter<'a> {
                 let field = field.to_string().trim_matches('\'').to_ascii_lowercase();
                 self.scalar_call(e, "date_part", vec![field.into(), sub(expr)?])?
             }
+            ast::Expr::Floor { expr, field: ast::CeilFloorKind::DateTimeField(unit) }
+                if *unit != ast::DateTimeField::NoDateTime =>
+            {
+                call("date_trunc", [unit.to_string().to_ascii_lowercase().into(), sub(expr)?])
+            }
             ast::Expr::Ceil { expr, .. } | ast::Expr::Floor { expr, .. } => {
                 let name = if matches!(e, ast::Expr::Ceil { .. }) { "ceil" } else { "floor" };
                 let (ast::Expr::Ceil { field, .. } | ast::Expr::Floor { field, .. }) = e else {
@@ -234,8 +241,45 @@ impl<'a> ExprConverter<'a> {
                 args.extend(overlay_for.as_deref().map(sub).transpose()?);
                 self.scalar_call(e, "splice", args)?
             }
-            _ => return Err(self.error_at(e, unsupported_reason(e))),
+            _ => self.constructor(e, depth)?,
         })
+    }
+
+    /// Converts the literals of lists, maps and structs.
+    fn constructor(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
+        let sub = |e: &ast::Expr| self.convert(e, depth + 1);
+        let (name, args): (_, Result<Vec<Expr>>) = match e {
+            ast::Expr::Array(list) => ("make_array", list.elem.iter().map(sub).collect()),
+            ast::Expr::Map(map) => {
+                ("map_of", map.entries.iter().flat_map(|x| [sub(&x.key), sub(&x.value)]).collect())
+            }
+            ast::Expr::Dictionary(fields) => {
+                let field =
+                    |f: &ast::DictionaryField| [Ok(f.key.value.as_str().into()), sub(&f.value)];
+                ("named_struct", fields.iter().flat_map(field).collect())
+            }
+            ast::Expr::Struct { values, fields } if fields.is_empty() => {
+                let field = |(i, value): (usize, &ast::Expr)| match value {
+                    ast::Expr::Named { expr, name } => [Ok(name.value.as_str().into()), sub(expr)],
+                    _ => [Ok(format!("c{i}").into()), sub(value)],
+                };
+                ("named_struct", values.iter().enumerate().flat_map(field).collect())
+            }
+            _ => return Err(self.error_at(e, unsupported_reason(e))),
+        };
+        Ok(call(name, args?))
+    }
+
+    /// Converts `_lambda('x', body)`.
+    fn lambda(&self, e: &ast::Expr, args: &[&ast::Expr], depth: usize) -> Result<Expr> {
+        let invalid = || self.error_at(e, "write a lambda as x -> expression");
+        let (body, head) = args.split_last().ok_or_else(invalid)?;
+        let names =
+            head.iter().map(|p| if let ast::Expr::Value(v) = p { string(&v.value) } else { None });
+        let parameters = names.collect::<Option<Vec<_>>>().ok_or_else(invalid)?;
+        let scope = LambdaScope { parameters: &parameters, outer: self.names };
+        let body = ExprConverter { names: &scope, ..*self }.convert(body, depth + 1)?;
+        Ok(call(lambda::LAMBDA, parameters.into_iter().map(Expr::from).chain([body])))
     }
 
     fn binary(
@@ -295,6 +339,12 @@ impl<'a> ExprConverter<'a> {
             _ => return Err(self.error_at(e, format!("the operator {op} is not supported"))),
         };
         // Months have no fixed length, so they need calendar arithmetic.
+        if let (B::Plus, ast::Expr::Interval(i)) = (op, left)
+            && !matches!(right, ast::Expr::Interval(_))
+            && self.interval_parts(left, i, true)?.0 != 0
+        {
+            return self.binary(e, right, op, left, depth);
+        }
         if let (B::Plus | B::Minus, ast::Expr::Interval(i)) = (op, right) {
             let (months, ms) = self.interval_parts(right, i, true)?;
             if months != 0 {
@@ -376,7 +426,7 @@ impl<'a> ExprConverter<'a> {
                 ast::AccessExpr::Subscript(s) => {
                     return Err(self.error_at(
                         e,
-                        format!("the slice [{s}] is not supported: use a single index, as in [0]"),
+                        format!("the slice [{s}] is not supported: use array_slice"),
                     ));
                 }
             };
@@ -452,6 +502,9 @@ impl<'a> ExprConverter<'a> {
         if let Some(found) = self.names.function(self, &name.value, f) {
             return found.map_err(|x| self.locate(e, x));
         }
+        if let Some(time) = clock(f) {
+            return Ok(time);
+        }
         if let Some(instead) = functions::deterministic_alternative(&name.value) {
             return Err(self.error_at(
                 e,
@@ -475,9 +528,15 @@ impl<'a> ExprConverter<'a> {
             ));
         }
         let args = self.args(e, f)?;
+        if name.value == lambda::LAMBDA {
+            return self.lambda(e, &args, depth);
+        }
         let args =
             args.into_iter().map(|a| self.convert(a, depth + 1)).collect::<Result<Vec<_>>>()?;
-        self.scalar_call(e, &name.value, args)
+        match udf::declared(&name.value) {
+            Some(signature) => signature.call(args).map_err(|x| self.locate(e, x)),
+            None => self.scalar_call(e, &name.value, args),
+        }
     }
     /// A call's arguments, which must be plain expressions.
     fn args<'e>(&self, e: &ast::Expr, f: &'e ast::Function) -> Result<Vec<&'e ast::Expr>> {
@@ -509,6 +568,42 @@ impl<'a> ExprConverter<'a> {
     }
 }
 
+/// Inside a lambda, its parameters hide columns and streams of the same name.
+struct LambdaScope<'a> {
+    parameters: &'a [&'a str],
+    outer: &'a dyn NameResolver,
+}
+
+impl NameResolver for LambdaScope<'_> {
+    fn column(&self, parts: &[&str], at: Location) -> Result<(usize, Expr)> {
+        let mut matches = self.parameters.iter().filter(|p| p.eq_ignore_ascii_case(parts[0]));
+        match matches.clone().find(|p| **p == parts[0]).or(matches.next()) {
+            Some(name) => Ok((1, call(lambda::PARAMETER, [(*name).into()]))),
+            None => self.outer.column(parts, at),
+        }
+    }
+    fn function(
+        &self,
+        reader: &ExprConverter<'_>,
+        name: &str,
+        f: &ast::Function,
+    ) -> Option<Result<Expr>> {
+        self.outer.function(reader, name, f)
+    }
+}
+
+/// `now()` and its synonyms.
+fn clock(f: &ast::Function) -> Option<Expr> {
+    if matches!(&f.args, ast::FunctionArguments::List(list) if !list.args.is_empty()) {
+        return None;
+    }
+    match f.to_string().to_ascii_lowercase().trim_end_matches("()") {
+        PROCTIME | "now" | "current_timestamp" | "localtimestamp" => Some(call(PROCTIME, [])),
+        "current_date" | "today" => Some(call("date_trunc", ["day".into(), call(PROCTIME, [])])),
+        _ => None,
+    }
+}
+
 /// The error message for an unsupported kind of expression.
 fn unsupported_reason(e: &ast::Expr) -> &'static str {
     match e {
@@ -522,12 +617,13 @@ fn unsupported_reason(e: &ast::Expr) -> &'static str {
             "a subquery inside an expression is not supported over a stream; use a join instead"
         }
         ast::Expr::AtTimeZone { .. } => {
-            "AT TIME ZONE is not supported: timestamps are UTC; add an INTERVAL to shift them"
+            "AT TIME ZONE is not supported, because its direction differs between databases: write \
+             from_utc_timestamp(time, zone) or to_utc_timestamp(local_time, zone)"
         }
         ast::Expr::SimilarTo { .. } => {
             "SIMILAR TO is not supported: write regexp_matches(text, 'pattern')"
         }
-        ast::Expr::Array(_) => "list literals are not supported here",
+
         _ => "this expression is not supported here",
     }
 }

@@ -8,6 +8,7 @@ mod convert;
 mod dialect;
 pub mod nested_type;
 mod source;
+mod sugar;
 mod unicode;
 
 pub use convert::{ExprConverter, ParsedExpr, like_pattern, type_of};
@@ -53,7 +54,7 @@ pub fn parser<'a>(text: &'a str, dialect: &'a Sql) -> Result<Parser<'a>> {
     }
     let tokens = unicode::fold_escapes(tokens)
         .map_err(|at| source.error(at, "a backslash in U& quotes needs four hex digits"))?;
-    let tokens = nested_type::fold_casts(tokens);
+    let tokens = sugar::desugar(nested_type::fold_casts(tokens));
     Ok(Parser::new(dialect).with_recursion_limit(DEPTH_MAX).with_tokens_with_locations(tokens))
 }
 

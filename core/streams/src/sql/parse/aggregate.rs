@@ -2,22 +2,29 @@
 
 use crate::agg::{self, Modifiers, SortKey, aggregate_in};
 use crate::expr::text::ExprConverter;
-use crate::expr::{Expr, Scalar, call, case};
+use crate::expr::{Expr, Scalar, call, case, lit};
 use sqlparser::ast::{self, FunctionArg, FunctionArgExpr, FunctionArgumentClause, NullTreatment};
 use wellhead_base::{Error, Result};
 
-/// `name` is the function's canonical name.
+/// `name` is the function's canonical name. The result may be scalar calls around an aggregate.
 pub(super) fn aggregate(reader: &ExprConverter<'_>, name: &str, f: &ast::Function) -> Result<Expr> {
     let refuse = |why: &str| Err(Error::invalid_arg(format!("{f}: {why}")));
-    if f.over.is_some() || f.filter.is_some() {
-        return refuse("OVER and FILTER are not supported here; put a window in GROUP BY");
+    if f.over.is_some() {
+        return refuse("OVER is not supported here; put a window in GROUP BY");
     }
+    let f = &mut f.clone();
+    agg::expand_top_k(f)?;
     let ast::FunctionArguments::List(list) = &f.args else { return refuse("expected arguments") };
     let distinct = matches!(list.duplicate_treatment, Some(ast::DuplicateTreatment::Distinct));
-    let name = if distinct && name == "count" { "count_distinct" } else { name };
-    if distinct && !matches!(agg::family(name), "min" | "max" | "count_distinct") {
-        return refuse("DISTINCT is only supported with count, min and max");
-    }
+    let name = match name {
+        _ if !distinct => name,
+        "count" => "count_distinct",
+        "sum" => "sum_distinct",
+        "mean" => "mean_distinct",
+        "min" | "max" | "collect" | "string_agg" => name,
+        _ if agg::family(name) == "count_distinct" => name,
+        _ => return refuse("DISTINCT is only supported with count, sum, avg, min, max and lists"),
+    };
     let mut args = Vec::new();
     for a in &list.args {
         match a {
@@ -35,7 +42,10 @@ pub(super) fn aggregate(reader: &ExprConverter<'_>, name: &str, f: &ast::Functio
             _ => return refuse("a percentile takes a fraction and one ascending ORDER BY column"),
         }
     }
-    if !matches!(agg::family(name), "first" | "last" | "collect" | "string_agg" | "reduce") {
+    if !matches!(
+        agg::family(name),
+        "first" | "last" | "collect" | "collect_set" | "string_agg" | "reduce"
+    ) {
         // The result is the same in every order.
         modifiers.order_by.clear();
     }
@@ -52,12 +62,63 @@ pub(super) fn aggregate(reader: &ExprConverter<'_>, name: &str, f: &ast::Functio
     {
         return refuse("the fraction must be a constant from 0 to 1");
     }
+    let filter = f.filter.as_deref().map(|e| reader.subexpr(e)).transpose()?;
+    let keys = modifiers.order_by.iter().map(|key| &key.expr);
+    if let Some(inner) = args.iter().chain(keys).chain(&filter).find_map(aggregate_in) {
+        return refuse(&format!("{inner} is an aggregate inside an aggregate"));
+    }
+    if !distinct || !matches!(name, "collect" | "string_agg") {
+        return Ok(filtered(name, args, modifiers, filter));
+    }
+    let separator = args.get(1).cloned().unwrap_or(lit(","));
+    let ignore_nulls = modifiers.ignore_nulls || name == "string_agg";
+    let unordered = Modifiers { ignore_nulls, ..Modifiers::default() };
+    let mut list = filtered("collect_set", args[..1].to_vec(), unordered, filter);
+    match &modifiers.order_by[..] {
+        [] => {}
+        [key] if key.expr == args[0] => {
+            let order = if key.descending { "desc" } else { "asc" };
+            let nulls = if key.nulls_first { "nulls first" } else { "nulls last" };
+            list = call("array_sort", [list, lit(order), lit(nulls)]);
+        }
+        _ => return refuse("with DISTINCT, ORDER BY must be the aggregated value"),
+    }
+    if let Some(limit) = modifiers.limit {
+        list = call("array_slice", [list, lit(1), lit(limit)]);
+    }
+    Ok(if name == "collect" { list } else { call("array_to_string", [non_empty(list), separator]) })
+}
+
+fn keeps_nulls(name: &str) -> bool {
+    matches!(name, "first" | "last" | "collect" | "collect_set")
+}
+
+fn non_empty(list: Expr) -> Expr {
+    call("nullif", [list, call("make_array", [])])
+}
+
+/// The call, with FILTER as a null argument in the rows that do not match.
+fn filtered(
+    name: &str,
+    mut args: Vec<Expr>,
+    mut modifiers: Modifiers,
+    filter: Option<Expr>,
+) -> Expr {
+    // Inside a list, a null value differs from a row that does not match.
+    let boxed = filter.is_some() && keeps_nulls(name) && !modifiers.ignore_nulls;
+    if let Some(condition) = filter {
+        let value = if args.is_empty() { lit(1) } else { args.remove(0) };
+        let value = if boxed { call("make_array", [value]) } else { value };
+        args.insert(0, case().when(condition, value).end());
+    }
+    modifiers.ignore_nulls |= boxed;
     if let Some(value) = args.first_mut() {
         *value = modifiers.wrap(value.clone());
     }
-    match args.iter().find_map(aggregate_in) {
-        Some(inner) => refuse(&format!("{inner} is an aggregate inside an aggregate")),
-        None => Ok(call(name, args)),
+    match call(name, args) {
+        plain if !boxed => plain,
+        lists if name.starts_with("collect") => non_empty(call("flatten", [lists])),
+        list => call("list_get", [list, lit(0)]),
     }
 }
 
@@ -77,13 +138,16 @@ pub(super) fn arg_extreme(
     else {
         return Err(wrong());
     };
-    if f.to_string() != format!("{}({value}, {key})", f.name) {
+    if (ast::Function { filter: None, ..f.clone() }).to_string()
+        != format!("{}({value}, {key})", f.name)
+    {
         return Err(wrong());
     }
     let key = reader.subexpr(key)?;
     let value = case().when(key.clone().is_not_null(), reader.subexpr(value)?).end();
     let order_by = vec![SortKey { expr: key, descending, nulls_first: false }];
-    Ok(call("any_value", [Modifiers { order_by, ..Modifiers::default() }.wrap(value)]))
+    let filter = f.filter.as_deref().map(|e| reader.subexpr(e)).transpose()?;
+    Ok(filtered("any_value", vec![value], Modifiers { order_by, ..Modifiers::default() }, filter))
 }
 
 fn modifiers(
@@ -106,7 +170,7 @@ fn modifiers(
             _ => return Err(unsupported(clause)),
         }
     }
-    let keeps_nulls = matches!(name, "first" | "last" | "collect");
+    let keeps_nulls = keeps_nulls(name);
     if !keeps_nulls && nulls == Some(NullTreatment::RespectNulls) {
         return Err(unsupported(&"RESPECT NULLS"));
     }
