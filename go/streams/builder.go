@@ -185,6 +185,8 @@ type Builder struct {
 	functions map[string]cabi.Function
 	// catalog holds the SQL names, in the library's format.
 	catalog []json.RawMessage
+	// signatures declares the SQL functions among functions.
+	signatures []object
 	// tables caches a *tableInfo by node ID.
 	tables sync.Map
 	err    error

@@ -31,6 +31,16 @@ func Session(gap time.Duration) Window {
 	return Window{object{"session": object{"gap_ms": planDuration(gap)}}}
 }
 
+// AssignWindows adds window_start and window_end. Hopping windows repeat the row for each window.
+func (s *Stream) AssignWindows(w Window) *Stream {
+	return &Stream{s.ref.then(object{"assign_windows": object{"window": w.spec}})}
+}
+
+// ProcessingTime sets each row's time to the wall clock, which then also closes later windows.
+func (s *Stream) ProcessingTime() *Stream {
+	return &Stream{s.ref.then(object{"processing_time": object{"column": nil}})}
+}
+
 // Emit determines when an aggregation emits results.
 type Emit string
 
@@ -51,6 +61,21 @@ type Agg struct {
 }
 
 func agg(name, function, of string) Agg { return Agg{name: name, function: function, arg: &of} }
+
+func (c Agg) spec(b *Builder) object {
+	spec := object{"function": c.function}
+	part := func(name string, text *string) {
+		if text != nil {
+			spec[name] = json.RawMessage(b.expr(*text))
+		}
+	}
+	part("arg", c.arg)
+	part("reduce", c.reduce)
+	if c.param != nil {
+		spec["param"] = *c.param
+	}
+	return spec
+}
 
 // Count counts rows.
 func Count(name string) Agg { return Agg{name: name, function: "count"} }
@@ -171,18 +196,7 @@ func (g *Grouped) Agg(columns ...Agg) *Table {
 	b := g.ref.b
 	list := make([][2]any, 0, len(columns))
 	for _, c := range columns {
-		spec := object{"function": c.function}
-		part := func(name string, text *string) {
-			if text != nil {
-				spec[name] = json.RawMessage(b.expr(*text))
-			}
-		}
-		part("arg", c.arg)
-		part("reduce", c.reduce)
-		if c.param != nil {
-			spec["param"] = *c.param
-		}
-		list = append(list, [2]any{c.name, spec})
+		list = append(list, [2]any{c.name, c.spec(b)})
 	}
 	spec := object{"by": g.by, "grace_ms": truncateToMillis(g.grace), "columns": list, "emit": g.emit}
 	if g.window != nil {

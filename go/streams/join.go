@@ -99,3 +99,24 @@ func (t *Table) LeftJoin(right *Table, opts ...JoinOption) *Table {
 func (t *Table) OuterJoin(right *Table, opts ...JoinOption) *Table {
 	return &Table{t.ref.join("outer", right, opts)}
 }
+
+func (s *Stream) joinUnbounded(how string, right *Stream, ttl time.Duration) nodeRef {
+	spec := withTTL(object{"how": how}, ttl)
+	return s.ref.b.push(object{"unbounded_join": spec}, s.ref, right.ref)
+}
+
+// JoinUnbounded joins all rows with equal keys, without a window. Rows stay in the state for ttl of
+// event time, or for ever if ttl is 0.
+func (s *Stream) JoinUnbounded(right *Stream, ttl time.Duration) *Stream {
+	return &Stream{s.joinUnbounded("inner", right, ttl)}
+}
+
+// LeftJoinUnbounded is like JoinUnbounded, but also has each left row until it finds a match.
+func (s *Stream) LeftJoinUnbounded(right *Stream, ttl time.Duration) *Table {
+	return &Table{s.joinUnbounded("left", right, ttl)}
+}
+
+// OuterJoinUnbounded is like LeftJoinUnbounded, for the rows of both sides.
+func (s *Stream) OuterJoinUnbounded(right *Stream, ttl time.Duration) *Table {
+	return &Table{s.joinUnbounded("outer", right, ttl)}
+}

@@ -82,6 +82,26 @@ func (b *Builder) Name(name string, rows Rows) error {
 	return nil
 }
 
+// RegisterFunction makes f a scalar function of later SQL statements. It receives a batch with the
+// columns arg0, arg1 and so on, nulls included, and returns a batch of one column and as many rows.
+// It must be deterministic, because a row is evaluated again when it is retracted or reprocessed.
+// An error or a panic fails the application.
+func (b *Builder) RegisterFunction(name string, args []Type, returns Type,
+	f func(args *Batch) (*Batch, error)) error {
+	if _, taken := b.functions[name]; taken {
+		return kafka.NewError(kafka.ErrInvalidArg, "there is already a function "+name, false)
+	}
+	before := b.signatures
+	b.signatures = append(before,
+		object{"name": name, "args": append([]Type{}, args...), "returns": returns})
+	if _, err := b.SQL(""); err != nil {
+		b.signatures = before
+		return err
+	}
+	b.function(name, mapCall(f))
+	return nil
+}
+
 // Named returns the stream or table with the given SQL name.
 func (b *Builder) Named(name string) (Rows, error) {
 	quoted := ""
@@ -113,12 +133,13 @@ func (b *Builder) SQLContext(ctx context.Context, statements string) (*Result, e
 	if err != nil {
 		return nil, err
 	}
-	catalog := []byte("[]")
-	if len(b.catalog) > 0 {
-		if catalog, err = json.Marshal(b.catalog); err != nil {
-			return nil, kafka.NewError(kafka.ErrInvalidArg,
-				fmt.Sprintf("the catalog cannot be written: %v", err), false)
-		}
+	catalog, err := json.Marshal(object{
+		"entries":   append([]json.RawMessage{}, b.catalog...),
+		"functions": append([]object{}, b.signatures...),
+	})
+	if err != nil {
+		return nil, kafka.NewError(kafka.ErrInvalidArg,
+			fmt.Sprintf("the catalog cannot be written: %v", err), false)
 	}
 	text, err := callContext(ctx, func(int) ([]byte, error) {
 		text, e := cabi.StreamsSQL(plan, catalog, statements)

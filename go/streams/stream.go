@@ -48,7 +48,18 @@ func (s *Stream) Explode(column string) *Stream {
 // must also return the key columns and _timestamp. See the package documentation for error
 // handling.
 func (s *Stream) MapBatch(name string, columns ColumnSet, f func(in *Batch) (*Batch, error)) *Stream {
-	s.ref.b.function(name, func(in []*cabi.Column, rows int) ([]*cabi.Column, int, error) {
+	s.ref.b.function(name, mapCall(f))
+	fields := []Field{}
+	if columns != nil {
+		fields = columns.fields()
+	}
+	return &Stream{s.ref.then(object{"map": object{"function": name, "fields": fields}})}
+}
+
+func mapCall(
+	f func(*Batch) (*Batch, error),
+) func([]*cabi.Column, int) ([]*cabi.Column, int, error) {
+	return func(in []*cabi.Column, rows int) ([]*cabi.Column, int, error) {
 		out, err := f(&Batch{columns: in, rows: rows})
 		if err != nil {
 			return nil, 0, err
@@ -60,12 +71,7 @@ func (s *Stream) MapBatch(name string, columns ColumnSet, f func(in *Batch) (*Ba
 			return nil, 0, err
 		}
 		return out.columns, out.rows, nil
-	})
-	fields := []Field{}
-	if columns != nil {
-		fields = columns.fields()
 	}
-	return &Stream{s.ref.then(object{"map": object{"function": name, "fields": fields}})}
 }
 
 // Foreach calls a function for every batch, and passes the rows on unchanged.
@@ -129,7 +135,7 @@ func (s *Stream) To(topic string, opts ...SinkOption) { s.ref.to(topic, opts) }
 // value, topic, partition and offset.
 func (s *Stream) DeadLetters() *Stream { return &Stream{s.ref.then("dead_letters")} }
 
-// Late returns the rows that reached this windowed join after their window closed.
+// Late returns the rows that were too late for this windowed join or OVER window.
 func (s *Stream) Late() *Stream { return &Stream{s.ref.then("late")} }
 
 // Named gives the operator's state store and internal topics a name that survives topology changes.

@@ -34,6 +34,7 @@ from ._formats import (
 )
 from ._frame import Column, Frame
 from ._live_view import LiveView
+from ._ordered import asc, desc, lag, row_number
 from ._process import State
 from ._stream import GlobalTable, Grouped, Stream, Table
 from ._types import Type
@@ -88,6 +89,7 @@ __all__ = [
     "Window",
     "approx_count_distinct",
     "approx_quantile",
+    "asc",
     "avro",
     "bool_and",
     "bool_or",
@@ -100,12 +102,14 @@ __all__ = [
     "count_distinct",
     "csv",
     "debezium",
+    "desc",
     "earliest_by_offset",
     "expr",
     "first",
     "framed_json",
     "functions",
     "hop",
+    "lag",
     "last",
     "latest_by_offset",
     "lit",
@@ -115,6 +119,7 @@ __all__ = [
     "quantile",
     "reduce",
     "registry",
+    "row_number",
     "session",
     "sliding",
     "stddev",

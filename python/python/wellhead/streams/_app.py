@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import sys
+from collections.abc import Callable, Sequence
 from typing import Any, Dict, List, Mapping, NamedTuple, Optional, Tuple, Type, TypeVar, Union
 
 from .. import _live
@@ -19,6 +20,7 @@ from .._wellhead import (
     _plan_describe,
     _plan_diff,
 )
+from . import _udf
 from ._formats import FormatLike
 from ._frame import Frame
 from ._plan import PlanBuilder, Shape
@@ -28,6 +30,7 @@ from ._times import Duration, bound_ms
 from ._types import SchemaLike
 
 A = TypeVar("A", bound="App")
+F = TypeVar("F", bound=Callable[..., Any])
 R = TypeVar("R", bound=_Rows)
 
 
@@ -217,6 +220,42 @@ class App:
         except BaseException:
             self._plan.catalog = before
             raise
+
+    def register_function(
+        self,
+        fn: F,
+        name: Optional[str] = None,
+        *,
+        args: Optional[Sequence[Any]] = None,
+        returns: Any = None,
+        nulls: bool = False,
+        arrow: bool = False,
+    ) -> F:
+        """Makes `fn` a scalar function of this app's later SQL statements, and returns it.
+
+            @app.register_function
+            def host(url: str) -> str: ...
+
+        `name`, `args` and `returns`: its SQL name and types. They default to the function's own
+            name and annotations.
+        `nulls`: also call it if an argument is null. By default the result is then null.
+        `arrow`: call it once per batch, with a pyarrow array per argument, nulls included.
+
+        `fn` must be deterministic, because a row is evaluated again when it is retracted or
+        reprocessed. An exception stops the application.
+        """
+        plan = self._plan
+        signature = _udf.signature(fn, name, args, returns)
+        if signature["name"] in plan.map:
+            raise ValueError(f"there is already a function {signature['name']}: pass another name")
+        plan.signatures.append(signature)
+        try:
+            plan.sql("", {})
+        except BaseException:
+            plan.signatures.pop()
+            raise
+        plan.map[signature["name"]] = _udf.callback(fn, signature["returns"], nulls, arrow)
+        return fn
 
     def _mine(self, name: str, rows: Any) -> None:
         if not isinstance(rows, _Rows):

@@ -37,6 +37,8 @@ class PlanBuilder:
         self.process: Dict[str, Callable[[int, Optional[int], _Frame], Tuple[Optional[_Frame], Optional[_Frame]]]] = {}
         #: What SQL knows by name, as the engine keeps it.
         self.catalog: List[Dict[str, Any]] = []
+        #: The signatures of the user's SQL functions. Their callbacks are in `map`.
+        self.signatures: List[Dict[str, Any]] = []
         self.frozen = False
         #: Where the schema registry is.
         self.registry: Callable[[], Optional[str]] = lambda: None
@@ -72,7 +74,9 @@ class PlanBuilder:
             )
         hidden = [e for e in self.catalog if e["name"] in names]
         seen = [e for e in self.catalog if e["name"] not in names] + [{"name": n, "node": at} for n, at in names.items()]
-        catalog = json.dumps({"entries": seen, "registry": self.registry()})
+        catalog = json.dumps(
+            {"entries": seen, "registry": self.registry(), "functions": self.signatures}
+        )
         ran = json.loads(_plan_sql(self.json(), catalog, text))
         self.nodes += ran["plan"]["nodes"][len(self.nodes) :]
         plan = self.json()

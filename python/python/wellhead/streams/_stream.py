@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING, Any, Callable, Dict, Iterator, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union
 
 from .._wellhead import _Frame
-from . import _find, _process
+from . import _find, _ordered, _process
 from ._expr import Expr, call, column_expr, condition_json, lit, named
 from ._formats import FormatLike, sink_format
 from ._frame import Frame, native
@@ -135,6 +135,57 @@ class _Rows:
             rows = self._same({"select": {"columns": computed, "keep": True}})
         return Grouped(rows, [n for n, _ in by])
 
+    def top_n(
+        self,
+        n: int,
+        order_by: _ordered.OrderLike,
+        *,
+        by: _ordered.Names = (),
+        function: str = "row_number",
+        column: Optional[str] = None,
+        ttl: Optional[Duration] = None,
+        grace: Duration = "0s",
+        final: bool = False,
+        name: Optional[str] = None,
+    ) -> "Table":
+        """Returns the first `n` rows of each group: `top_n(3, desc("price"), by="item")`.
+
+        `function`: "row_number", or "rank" or "dense_rank", which keep ties.
+        `column`: the name of a column for the function's value.
+        `ttl`: a group's state expires after this much event time without a row.
+        `grace`, `final`: if `by` has `window_start` or `window_end`, the allowed lateness, and
+            whether to emit each window once, when it closes.
+        """
+        rank = _ordered.group_json(by, ttl, grace)
+        rank["order"] = _ordered.order_json(order_by, self.columns)
+        rank.update(limit=n, function=function, column=column, emit_final=final)
+        return Table(self._app, self._push({"rank": rank}, name=name))
+
+    def join_unbounded(
+        self,
+        other: Union["Stream", "Table"],
+        *,
+        how: str = "inner",
+        condition: Optional[ColumnLike] = None,
+        ttl: Optional[Duration] = None,
+        grace: Duration = "0s",
+        prefix: str = "right_",
+        name: Optional[str] = None,
+    ) -> Any:
+        """Joins all rows with equal keys that meet `condition`, without a window.
+
+        Rows stay in the state for `ttl` of event time, or for ever. An inner join of streams
+        returns a Stream. Other joins ("left", "outer") can retract rows, and return a Table.
+        """
+        join = {
+            "how": how,
+            "condition": None if condition is None else condition_json(condition, self.columns),
+            "ttl_ms": None if ttl is None else bound_ms(ttl, "ttl"),
+            "grace_ms": bound_ms(grace, "grace"),
+            "prefix": prefix,
+        }
+        return self._app._rows(self._push({"unbounded_join": join}, other, name=name))
+
     def to(
         self: R,
         topic: str,
@@ -261,6 +312,55 @@ class Stream(_Rows):
         types.append(("_timestamp", "timestamp"))
         function = plan.function(plan.process, fn, _process.called(fn, timers, types))
         return Stream(self._app, self._push({"process": {"function": function, "fields": columns}}, name=name))
+
+    def over(
+        self,
+        by: _ordered.Names = (),
+        *,
+        preceding: Union[int, Duration, None] = None,
+        grace: Duration = "0s",
+        ttl: Optional[Duration] = None,
+        name: Optional[str] = None,
+        **columns: _ordered.WindowFunction,
+    ) -> "Stream":
+        """Adds columns that are computed from a group's rows so far, in event-time order.
+
+            trades.over("symbol", preceding="1m", mean=mean("price"), previous=lag("price"))
+
+        `preceding`: the frame of the aggregates before the row: a number of rows, a duration, or
+            None for all rows.
+        `grace`: how long a row waits for earlier ones. See `late`.
+        `ttl`: a group's state expires after this much event time without a row.
+        """
+        over, frame = _ordered.group_json(by, ttl, grace), _ordered.frame_json(preceding)
+        over["order"] = [{"expr": {"col": "_timestamp"}}]
+        over["columns"] = _ordered.columns_json(columns, frame, self.columns)
+        return Stream(self._app, self._push({"over": over}, name=name))
+
+    def deduplicate(
+        self, *by: str, ttl: Optional[Duration] = None, name: Optional[str] = None
+    ) -> "Stream":
+        """Keeps the first row to arrive for each value of the columns `by`.
+
+        A value is remembered for `ttl` of event time, or for ever.
+        """
+        if not by:
+            raise ValueError("deduplicate() needs at least one column")
+        over = {**_ordered.group_json(by, ttl), "limit": 1}
+        return Stream(self._app, self._push({"over": over}, name=name))
+
+    def assign_windows(self, window: Window) -> "Stream":
+        """Adds `window_start` and `window_end`. Hopping windows repeat the row for each window."""
+        window_json(window)
+        return self._same({"assign_windows": {"window": window._json}})
+
+    def processing_time(self) -> "Stream":
+        """Sets each row's time to the wall clock, which then also closes later windows."""
+        return self._same({"processing_time": {"column": None}})
+
+    def late(self) -> "Stream":
+        """Returns the input rows that were too late for this `over` or stream join."""
+        return self._same("late")
 
     def merge(self, *others: "Stream") -> "Stream":
         """Merges streams that have the same columns."""
