@@ -6,6 +6,8 @@
 
 mod configs;
 mod groups;
+#[cfg(feature = "pipelines")]
+mod queries;
 mod security;
 mod topics;
 
@@ -139,6 +141,12 @@ pub fn call(admin: &Admin, op: &str, request: &str, timeout: Duration) -> Result
         "alter_group_offsets" => groups::alter_group_offsets(admin, &r, timeout),
         "delete_group_offsets" => groups::delete_group_offsets(admin, &r, timeout),
         "list_offsets" => topics::list_offsets(admin, &r, timeout),
+        #[cfg(feature = "pipelines")]
+        "execute_sql" => return queries::execute_sql(admin, &r, timeout),
+        #[cfg(feature = "pipelines")]
+        "pull_query" => return queries::pull_query(admin, &r, timeout),
+        #[cfg(feature = "pipelines")]
+        "catch_up_queries" => return queries::catch_up(admin, timeout),
         _ => security::call(admin, op, &r, timeout),
     };
     Ok(response?.to_string())

@@ -123,7 +123,7 @@ fn entry(e: ConfigEntry) -> ConfigEntryTuple {
 
 #[pyclass(name = "_Admin", module = "wellhead._wellhead", frozen)]
 pub struct Admin {
-    engine: ForkGuard<wellhead::Admin>,
+    pub engine: ForkGuard<wellhead::Admin>,
     /// Errors for `error_cb` that belong to no call; `None` without a callback. Errors are dropped
     /// while the channel is full.
     background_errors: Option<Mutex<Receiver<Error>>>,

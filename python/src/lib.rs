@@ -32,6 +32,8 @@ mod message;
 mod producer;
 mod push_query;
 #[cfg(feature = "full")]
+mod queries;
+#[cfg(feature = "full")]
 mod query_engine;
 mod shutdown;
 #[cfg(feature = "full")]
@@ -80,6 +82,9 @@ mod _wellhead {
     use super::producer::Producer;
     #[pymodule_export]
     use super::push_query::PushQuery;
+    #[cfg(feature = "full")]
+    #[pymodule_export]
+    use super::queries::QueryClient;
     #[pymodule_export]
     use super::shutdown::_end_clients;
     #[cfg(feature = "full")]

@@ -136,10 +136,18 @@ pub fn run<T: Send + 'static>(
     py: Python<'_>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> PyResult<T> {
+    run_with_stack(py, 512 * 1024, work)
+}
+
+pub fn run_with_stack<T: Send + 'static>(
+    py: Python<'_>,
+    stack_bytes: usize,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> PyResult<T> {
     let (tx, rx) = mpsc::sync_channel(1);
     std::thread::Builder::new()
         .name("wellhead-call".into())
-        .stack_size(512 * 1024)
+        .stack_size(stack_bytes)
         .spawn(move || {
             let _ = tx.send(work());
         })

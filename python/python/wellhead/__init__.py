@@ -51,6 +51,7 @@ from .serializing_producer import SerializingProducer
 if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
     from . import _frozen as _frozen
     from ._load import Loaded, load
+    from ._queries import QueryClient
     from ._sql import sql
     from ._table import TopicTable, table
     from .aio import AsyncConsumer, AsyncProducer
@@ -61,6 +62,7 @@ _LATER = {
     "AsyncProducer": ".aio",
     "Loaded": "._load",
     "load": "._load",
+    "QueryClient": "._queries",
     "sql": "._sql",
     "TopicTable": "._table",
     "table": "._table",
@@ -98,6 +100,7 @@ __all__ = [
     "OFFSET_INVALID",
     "OFFSET_STORED",
     "Producer",
+    "QueryClient",
     "SerializingProducer",
     "TIMESTAMP_CREATE_TIME",
     "TIMESTAMP_LOG_APPEND_TIME",

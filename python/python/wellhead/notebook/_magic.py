@@ -18,6 +18,7 @@ from IPython.core.magic import (  # type: ignore[import-not-found,unused-ignore]
 from .. import _broker
 from .._broker import EMBEDDED, Bootstrap, Broker, borrow, give_back, nearest_cluster
 from .._files import FileTable
+from .._queries import QueryClient
 from .._sql import Names
 from .._table import TopicTable
 from .._told import DroppedRecords
@@ -47,6 +48,7 @@ USAGE = """\
 %wellhead ADDRESS-or-DIRECTORY      connect to localhost:9092, ./data, or a Broker
 %wellhead                           list the topics
 %%wellhead [NAME] [OPTIONS]         run SQL; the result is the cell's value, also assigned to NAME
+%%wellhead --server                 manage the queries that the cluster stores and runs
 options with EMIT CHANGES: --seconds N, --rows N, --every N, --plot X,Y[,Y...], --kind bar"""
 
 
@@ -67,6 +69,10 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         """`%wellhead ADDRESS-or-DIRECTORY` connects; `%%wellhead [NAME]` runs a SQL query."""
         line = _uncommented(line.strip())
         try:
+            if cell is not None and line == "--server":
+                with QueryClient(self._at) as queries:
+                    result = queries.execute(cell)
+                return print(result) if isinstance(result, str) else result
             if cell is not None:
                 return self._ask(cell, line.split())
             if _QUESTION.match(line):

@@ -1,0 +1,50 @@
+//go:build cgo
+
+package kafka
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+)
+
+// SQLColumn is a column of a SQLResult.
+type SQLColumn struct {
+	Name string `json:"name"`
+	Type string `json:"type"`
+}
+
+// SQLResult is the result of one statement.
+type SQLResult struct {
+	// Message is a status line or the text of EXPLAIN.
+	Message string `json:"message"`
+	// Columns and Rows are the result of SHOW, DESCRIBE or a pull query.
+	Columns []SQLColumn `json:"columns"`
+	// Each row is a JSON object, for json.Unmarshal.
+	Rows []json.RawMessage `json:"rows"`
+}
+
+// ExecuteSQL runs statements on the queries that a Wellhead cluster stores and runs, and returns a
+// result for each. If one fails, those before it stay in effect. See docs/guides/queries.md.
+func (a *AdminClient) ExecuteSQL(ctx context.Context, script string) ([]SQLResult, error) {
+	return adminCall[[]SQLResult](ctx, a, adminOptions{}, "execute_sql", object{"script": script})
+}
+
+// PullQuery returns the committed rows of a stored table whose key equals or starts with key.
+func (a *AdminClient) PullQuery(ctx context.Context, table string, key ...any) (SQLResult, error) {
+	values := append([]any{}, key...)
+	for i, value := range values {
+		if t, ok := value.(time.Time); ok {
+			values[i] = t.UnixMilli()
+		}
+	}
+	request := object{"table": table, "key": values}
+	return adminCall[SQLResult](ctx, a, adminOptions{}, "pull_query", request)
+}
+
+// CatchUpQueries waits until the running stored queries have committed their current input. It does
+// not wait for sinks.
+func (a *AdminClient) CatchUpQueries(ctx context.Context) error {
+	_, err := adminCall[struct{}](ctx, a, adminOptions{}, "catch_up_queries", nil)
+	return err
+}

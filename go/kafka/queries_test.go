@@ -1,0 +1,35 @@
+//go:build cgo
+
+package kafka
+
+import (
+	"context"
+	"testing"
+)
+
+func TestStoredQueries(t *testing.T) {
+	a := testAdmin(t, testBroker(t))
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
+	defer cancel()
+	results, err := a.ExecuteSQL(ctx, `
+		CREATE STREAM orders (item string, n int);
+		CREATE TABLE totals AS SELECT item, sum(n) AS total FROM orders GROUP BY item;
+		INSERT INTO orders VALUES ('tea', 9007199254740992), ('tea', 1);
+		SHOW QUERIES`)
+	must(t, err)
+	if len(results) != 4 || len(results[3].Rows) != 1 || results[3].Columns[0].Name != "name" {
+		t.Errorf("%+v", results)
+	}
+	must(t, a.CatchUpQueries(ctx))
+
+	found, err := a.PullQuery(ctx, "totals", "tea")
+	must(t, err)
+	if len(found.Rows) != 1 || string(found.Rows[0]) != `{"item":"tea","total":9007199254740993}` {
+		t.Errorf("%s", found.Rows)
+	}
+	if found, err = a.PullQuery(ctx, "totals", "coffee"); err != nil || len(found.Rows) != 0 {
+		t.Errorf("%+v, %v", found, err)
+	}
+	_, err = a.ExecuteSQL(ctx, "CREATE STREAM bad AS SELECT price FROM orders")
+	wantCode(t, err, ErrInvalidArg)
+}

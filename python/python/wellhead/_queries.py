@@ -1,0 +1,90 @@
+"""`QueryClient`: continuous queries that the cluster stores and runs."""
+
+import base64
+import decimal
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from ._broker import Bootstrap, borrow, give_back, nearest_cluster
+from ._wellhead import _QueryClient
+from .admin import AdminClient
+from .streams._frame import Frame
+from .streams._times import is_moment, moment_ms
+
+
+class QueryClient:
+    """Manages stored queries and looks up rows of their tables. See docs/guides/queries.md.
+
+        with wellhead.QueryClient("embedded://./data") as queries:
+            queries.execute("CREATE TABLE totals AS SELECT item, sum(n) FROM orders GROUP BY item")
+            queries.get("totals", "tea")
+
+    `bootstrap` is `host:port`, a `Broker` or `embedded://DIR`, and has the default of
+    `wellhead.sql`. `config` is as for `AdminClient`. Timeouts are in seconds, or None for no limit.
+    An invalid statement raises ValueError, and any other failure KafkaException.
+    """
+
+    def __init__(
+        self, bootstrap: Bootstrap | None = None, config: Mapping[str, Any] | None = None
+    ) -> None:
+        config = config or {}
+        cluster = bootstrap or config.get("bootstrap.servers") or nearest_cluster()
+        address, self._broker = borrow(cluster)
+        try:
+            self._admin = AdminClient({**config, "bootstrap.servers": address})
+        except BaseException:
+            give_back(self._broker)
+            raise
+        self._client = _QueryClient(self._admin._admin)
+
+    def execute(self, script: str, timeout: float | None = 30.0) -> Any:
+        """Runs statements in order, and returns the last one's result.
+
+        That is a `Frame` for SHOW, DESCRIBE and a pull query, and otherwise a message. If a
+        statement fails, the ones before it stay in effect.
+        """
+        self._admin._check("QueryClient")
+        results = self._client.execute(script, timeout)
+        message, rows = results[-1] if results else ("", None)
+        return message if rows is None else Frame(rows)
+
+    def find(self, table: str, *key: Any, timeout: float | None = 10.0) -> list[dict[str, Any]]:
+        """Returns the committed rows whose key starts with `key`, such as a key's windows."""
+        self._admin._check("QueryClient")
+        rows = self._client.get(table, json.dumps(key, default=_key_value), timeout)
+        return [] if rows is None else Frame(rows).to_pylist()
+
+    def get(self, table: str, *key: Any, timeout: float | None = 10.0) -> dict[str, Any] | None:
+        """Returns the committed row of a key, or None. Raises ValueError if several rows match."""
+        rows = self.find(table, *key, timeout=timeout)
+        if len(rows) > 1:
+            raise ValueError(f"{len(rows)} rows of {table} match: pass a whole key, or use find()")
+        return rows[0] if rows else None
+
+    def catch_up(self, timeout: float | None = 30.0) -> None:
+        """Waits until the running queries have committed their current input, but not for sinks."""
+        self._admin._check("QueryClient")
+        self._client.catch_up(timeout)
+
+    def close(self) -> None:
+        """Closes the client, and the embedded broker if the client opened it."""
+        self._admin.close()
+        broker, self._broker = self._broker, None
+        give_back(broker)
+
+    def __enter__(self) -> "QueryClient":
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+
+def _key_value(value: Any) -> int | str:
+    if is_moment(value):
+        return moment_ms(value)
+    if isinstance(value, (bytes, bytearray)):
+        return base64.b64encode(value).decode()
+    if isinstance(value, decimal.Decimal):
+        return format(value, "f")
+    raise TypeError(f"{value!r} cannot be part of a key")

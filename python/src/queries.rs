@@ -1,0 +1,72 @@
+//! The native base of `wellhead.QueryClient`: stored queries and pull queries.
+
+use crate::admin::Admin;
+use crate::frame::Frame;
+use crate::streams::raise;
+use crate::wait::{self, ForkGuard, seconds};
+use pyo3::exceptions::PyValueError;
+use pyo3::prelude::*;
+use std::sync::Arc;
+use wellhead::pipelines::{Client, StatementResult};
+use wellhead_base::Result;
+
+/// The SQL parser is recursive, so it gets a main thread's stack.
+const STACK_BYTES: usize = 8 << 20;
+
+#[pyclass(name = "_QueryClient", module = "wellhead._wellhead", frozen)]
+pub struct QueryClient(ForkGuard<Arc<Client>>);
+
+impl QueryClient {
+    fn run<T: Send + 'static>(
+        &self,
+        py: Python<'_>,
+        work: impl FnOnce(&Client) -> Result<T> + Send + 'static,
+    ) -> PyResult<T> {
+        self.0.check("QueryClient")?;
+        let client = self.0.get().clone();
+        wait::run_with_stack(py, STACK_BYTES, move || work(&client))?.map_err(|e| raise(&e))
+    }
+}
+
+/// A statement's message, and its rows without their event time.
+fn convert(result: StatementResult) -> Result<(String, Option<Frame>)> {
+    let Some(rows) = result.rows else { return Ok((result.message, None)) };
+    let mut batch = rows.to_record_batch()?;
+    if batch.num_columns() > rows.columns.len() {
+        batch.remove_column(rows.columns.len());
+    }
+    Ok((result.message, Some(Frame::new(&batch))))
+}
+
+#[pymethods]
+impl QueryClient {
+    #[new]
+    fn new(admin: &Admin) -> Self {
+        Self(ForkGuard::new(Arc::new(Client::from_admin(admin.engine.get().clone()))))
+    }
+    fn execute(
+        &self,
+        py: Python<'_>,
+        script: String,
+        timeout: Option<f64>,
+    ) -> PyResult<Vec<(String, Option<Frame>)>> {
+        self.run(py, move |c| {
+            c.execute(&script, seconds(timeout))?.into_iter().map(convert).collect()
+        })
+    }
+    /// `key` is a JSON list.
+    fn get(
+        &self,
+        py: Python<'_>,
+        table: String,
+        key: &str,
+        timeout: Option<f64>,
+    ) -> PyResult<Option<Frame>> {
+        let key: Vec<serde_json::Value> = serde_json::from_str(key)
+            .map_err(|e| PyValueError::new_err(format!("invalid key {key}: {e}")))?;
+        self.run(py, move |c| Ok(convert(c.get(&table, &key, seconds(timeout))?)?.1))
+    }
+    fn catch_up(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<()> {
+        self.run(py, move |c| c.catch_up(seconds(timeout)))
+    }
+}
