@@ -312,6 +312,7 @@ const ENV_RIM: &[&str] = &[
     "core/client/src/",
     "core/streams/src/run/",
     "core/streams/examples/",
+    "core/sinks/src/runner.rs",
     "core/cli/src/",
     "ffi/src/",
     "python/src/",
