@@ -28,7 +28,7 @@ pub unsafe extern "C" fn wh_admin_new(
             (properties(properties_ptr, property_count)?, OutParam::new(admin, "the admin")?)
         };
         log::init();
-        out.put(handle::insert(Object::Admin(Admin::new(props)?))?);
+        out.put(handle::insert(Admin::new(props)?.into())?);
         Ok(())
     })
 }
@@ -52,7 +52,7 @@ pub unsafe extern "C" fn wh_admin_of(client: u64, admin: *mut u64, err: *mut wh_
                 ));
             }
         };
-        out.put(handle::insert(Object::Admin(created))?);
+        out.put(handle::insert(created.into())?);
         Ok(())
     })
 }
@@ -114,7 +114,7 @@ pub unsafe extern "C" fn wh_metadata(
         let m = match handle::get(client)? {
             Object::Producer(p) => p.metadata(name, wait)?,
             Object::Consumer(c) => c.metadata(name, wait)?,
-            Object::Admin(a) => a.list_topics(name, wait)?,
+            Object::Admin(a) => a.admin.list_topics(name, wait)?,
             _ => return Err(Error::new(Code::INVALID_TYPE, "the handle is not a client")),
         };
         result.put(Batch::text(json::metadata(&m).to_string()))
@@ -128,7 +128,7 @@ pub unsafe extern "C" fn wh_metadata(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_admin_close(admin: u64, err: *mut wh_error) -> i32 {
     ffi_call(err, || {
-        handle::take_admin(admin)?.close();
+        handle::take_admin(admin)?.admin.close();
         Ok(())
     })
 }

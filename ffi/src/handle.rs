@@ -25,7 +25,7 @@ pub enum Object {
     Broker(Arc<Broker>),
     Producer(Producer),
     Consumer(Consumer),
-    Admin(Admin),
+    Admin(Arc<AdminClient>),
     Batch(Arc<Batch>),
     Program(Arc<App>),
     Driver(Arc<Driver>),
@@ -148,6 +148,23 @@ fn remove(handle: u64, noun: &str, wanted: impl Fn(&Object) -> bool) -> Result<O
     Ok(taken)
 }
 
+pub struct AdminClient {
+    pub admin: Admin,
+    /// Kept between calls, because a client's first pull query of a table takes more requests.
+    #[cfg(feature = "pipelines")]
+    pub queries: wellhead::pipelines::Client,
+}
+
+impl From<Admin> for Object {
+    fn from(admin: Admin) -> Object {
+        Object::Admin(Arc::new(AdminClient {
+            #[cfg(feature = "pipelines")]
+            queries: wellhead::pipelines::Client::from_admin(admin.clone()),
+            admin,
+        }))
+    }
+}
+
 fn wrong_type(noun: &str, is: &Object) -> Error {
     Error::new(
         Code::INVALID_TYPE,
@@ -177,7 +194,7 @@ kinds! {
     broker take_broker Broker Arc<Broker>, "broker";
     producer take_producer Producer Producer, "producer";
     consumer take_consumer Consumer Consumer, "consumer";
-    admin take_admin Admin Admin, "admin";
+    admin take_admin Admin Arc<AdminClient>, "admin";
     batch take_batch Batch Arc<Batch>, "batch";
     program take_program Program Arc<App>, "streams application";
     driver take_driver Driver Arc<Driver>, "test driver";

@@ -12,12 +12,12 @@ mod security;
 mod topics;
 
 use crate::boundary::flags;
+use crate::handle::AdminClient;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use wellhead::admin::{ConfigResource, ResourceType};
 use wellhead::{
-    Admin, BrokerMetadata, GroupMetadata, Metadata, TopicMetadata, TopicPartition,
-    TopicPartitionOffset,
+    BrokerMetadata, GroupMetadata, Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset,
 };
 use wellhead_base::{Error, Result};
 
@@ -114,7 +114,7 @@ pub fn group_metadata(text: &str) -> Result<GroupMetadata> {
 }
 
 /// Runs the operation `op` with a JSON request, and returns the JSON response.
-pub fn call(admin: &Admin, op: &str, request: &str, timeout: Duration) -> Result<String> {
+pub fn call(client: &AdminClient, op: &str, request: &str, timeout: Duration) -> Result<String> {
     let parsed: Value = if request.trim().is_empty() {
         Value::Null
     } else {
@@ -122,6 +122,7 @@ pub fn call(admin: &Admin, op: &str, request: &str, timeout: Duration) -> Result
             .map_err(|e| Error::invalid_arg(format!("the request is not JSON: {e}")))?
     };
     let r = RequestField(&parsed, "request");
+    let admin = &client.admin;
     let response = match op {
         "create_topics" => topics::create_topics(admin, &r, timeout),
         "delete_topics" => topics::delete_topics(admin, &r, timeout),
@@ -142,11 +143,11 @@ pub fn call(admin: &Admin, op: &str, request: &str, timeout: Duration) -> Result
         "delete_group_offsets" => groups::delete_group_offsets(admin, &r, timeout),
         "list_offsets" => topics::list_offsets(admin, &r, timeout),
         #[cfg(feature = "pipelines")]
-        "execute_sql" => return queries::execute_sql(admin, &r, timeout),
+        "execute_sql" => return queries::execute_sql(&client.queries, &r, timeout),
         #[cfg(feature = "pipelines")]
-        "pull_query" => return queries::pull_query(admin, &r, timeout),
+        "pull_query" => return queries::pull_query(&client.queries, &r, timeout),
         #[cfg(feature = "pipelines")]
-        "catch_up_queries" => return queries::catch_up(admin, timeout),
+        "catch_up_queries" => return queries::catch_up(&client.queries, timeout),
         _ => security::call(admin, op, &r, timeout),
     };
     Ok(response?.to_string())

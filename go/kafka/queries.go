@@ -16,7 +16,7 @@ type SQLColumn struct {
 
 // SQLResult is the result of one statement.
 type SQLResult struct {
-	// Message is a status line or the text of EXPLAIN.
+	// Message is a status line, the text of EXPLAIN, or a warning about Rows.
 	Message string `json:"message"`
 	// Columns and Rows are the result of SHOW, DESCRIBE or a pull query.
 	Columns []SQLColumn `json:"columns"`

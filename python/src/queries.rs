@@ -61,10 +61,10 @@ impl QueryClient {
         table: String,
         key: &str,
         timeout: Option<f64>,
-    ) -> PyResult<Option<Frame>> {
+    ) -> PyResult<(String, Option<Frame>)> {
         let key: Vec<serde_json::Value> = serde_json::from_str(key)
             .map_err(|e| PyValueError::new_err(format!("invalid key {key}: {e}")))?;
-        self.run(py, move |c| Ok(convert(c.get(&table, &key, seconds(timeout))?)?.1))
+        self.run(py, move |c| convert(c.get(&table, &key, seconds(timeout))?))
     }
     fn catch_up(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<()> {
         self.run(py, move |c| c.catch_up(seconds(timeout)))

@@ -2,22 +2,21 @@
 
 use super::RequestField;
 use std::time::Duration;
-use wellhead::Admin;
 use wellhead::pipelines::Client;
 use wellhead_base::Result;
 
 /// Returns JSON text, because a `Value` would round decimals.
-pub fn execute_sql(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<String> {
-    let results = Client::from_admin(admin.clone()).execute(r.get("script").text()?, timeout)?;
+pub fn execute_sql(client: &Client, r: &RequestField<'_>, timeout: Duration) -> Result<String> {
+    let results = client.execute(r.get("script").text()?, timeout)?;
     let results: Vec<String> = results.iter().map(|r| r.to_json()).collect::<Result<_>>()?;
     Ok(format!("[{}]", results.join(",")))
 }
 
-pub fn pull_query(admin: &Admin, r: &RequestField<'_>, timeout: Duration) -> Result<String> {
+pub fn pull_query(client: &Client, r: &RequestField<'_>, timeout: Duration) -> Result<String> {
     let key = r.get("key").list(|value| Ok(value.0.clone()))?;
-    Client::from_admin(admin.clone()).get(r.get("table").text()?, &key, timeout)?.to_json()
+    client.get(r.get("table").text()?, &key, timeout)?.to_json()
 }
 
-pub fn catch_up(admin: &Admin, timeout: Duration) -> Result<String> {
-    Client::from_admin(admin.clone()).catch_up(timeout).map(|()| "{}".to_owned())
+pub fn catch_up(client: &Client, timeout: Duration) -> Result<String> {
+    client.catch_up(timeout).map(|()| "{}".to_owned())
 }

@@ -3,6 +3,7 @@
 import base64
 import decimal
 import json
+import warnings
 from collections.abc import Mapping
 from typing import Any
 
@@ -47,12 +48,16 @@ class QueryClient:
         self._admin._check("QueryClient")
         results = self._client.execute(script, timeout)
         message, rows = results[-1] if results else ("", None)
+        if message and rows is not None:
+            warnings.warn(message, RuntimeWarning, stacklevel=2)
         return message if rows is None else Frame(rows)
 
     def find(self, table: str, *key: Any, timeout: float | None = 10.0) -> list[dict[str, Any]]:
         """Returns the committed rows whose key starts with `key`, such as a key's windows."""
         self._admin._check("QueryClient")
-        rows = self._client.get(table, json.dumps(key, default=_key_value), timeout)
+        message, rows = self._client.get(table, json.dumps(key, default=_key_value), timeout)
+        if message:
+            warnings.warn(message, RuntimeWarning, stacklevel=2)
         return [] if rows is None else Frame(rows).to_pylist()
 
     def get(self, table: str, *key: Any, timeout: float | None = 10.0) -> dict[str, Any] | None:
