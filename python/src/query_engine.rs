@@ -75,6 +75,8 @@ impl PythonQueryEngine {
         q: &OneOffQuery,
         catalog: &Catalog,
     ) -> Result<(Py<PyAny>, Py<PyAny>)> {
+        let expanded = tree::expand_views(q, catalog)?;
+        let q = expanded.as_ref().unwrap_or(q);
         let mut sources = HashMap::new();
         for (name, place) in tree::relations_of(&q.tree) {
             match tree::named(catalog, &name) {

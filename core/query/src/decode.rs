@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::RecordSet;
-use wellhead_streams::Field;
 use wellhead_streams::arrow::arrow_array::cast::AsArray;
 use wellhead_streams::arrow::arrow_array::types::TimestampMillisecondType;
 use wellhead_streams::arrow::arrow_array::{
@@ -17,9 +16,10 @@ use wellhead_streams::arrow::arrow_array::{
 };
 use wellhead_streams::arrow::arrow_schema::SchemaRef;
 use wellhead_streams::arrow::arrow_select;
-use wellhead_streams::chunk::kernel;
-use wellhead_streams::expr::PSEUDO;
+use wellhead_streams::chunk::{Chunk, kernel};
+use wellhead_streams::expr::{Bound, Expr, PSEUDO};
 use wellhead_streams::format::{Decoder, Format, SourceDecoder};
+use wellhead_streams::{Field, Schema};
 
 /// Where a wanted column comes from.
 #[derive(Clone, Copy)]
@@ -42,6 +42,8 @@ pub struct RecordDecoder {
     value: Option<SourceDecoder>,
     /// The value's column that is the event time.
     time: Option<Origin>,
+    /// An event time that is computed, with the columns that it reads.
+    computed_time: Option<(Bound, Arc<Schema>, Vec<Origin>)>,
     early_filter: Option<FilterEvaluator>,
     warnings: QueryWarnings,
 }
@@ -142,6 +144,19 @@ impl RecordDecoder {
         let of_time = time.filter(|_| wants_time);
         let mut all: Vec<usize> =
             columns.iter().copied().filter(|c| *c < topic.declared()).chain(of_time).collect();
+        let computed = s
+            .time
+            .as_deref()
+            .filter(|_| wants_time && time.is_none())
+            .map(Expr::parse)
+            .transpose()?;
+        let operands: Vec<usize> = computed
+            .iter()
+            .flat_map(Expr::columns)
+            .filter_map(|c| topic.find(c))
+            .filter(|c| *c < topic.declared())
+            .collect();
+        all.extend(&operands);
         all.sort_unstable();
         all.dedup();
         let (keys, wanted): (Vec<usize>, Vec<usize>) = all.into_iter().partition(|c| *c < n);
@@ -166,7 +181,11 @@ impl RecordDecoder {
                 _ => Origin::Offset,
             }
         };
+        let operand_schema = Schema::new(fields(topic.fields(), &operands), 0)?;
+        let computed = computed.map(|e| Bound::new(&e, &operand_schema)).transpose()?;
         Ok(RecordDecoder {
+            computed_time: computed
+                .map(|e| (e, operand_schema, operands.into_iter().map(from).collect())),
             schema: schema(columns.iter().map(|c| &topic.fields()[*c])),
             columns: columns.iter().map(|c| from(*c)).collect(),
             time: of_time.map(from),
@@ -225,11 +244,23 @@ impl RecordDecoder {
                 _ => None,
             }
         };
+        let computed = self
+            .computed_time
+            .as_ref()
+            .map(|(time, schema, operands)| {
+                let columns = operands.iter().filter_map(|f| of(*f).cloned()).collect();
+                time.eval(&Chunk::new(
+                    schema.clone(),
+                    columns,
+                    pick(set.timestamps().to_vec(), rows),
+                ))
+            })
+            .transpose()?;
         let ints = |v: Vec<i64>| Arc::new(Int64Array::from(v)) as ArrayRef;
         let column = |f: &Origin| -> ArrayRef {
             match f {
                 Origin::Key(_) | Origin::Value(_) => normal(of(*f).expect("it was parsed")),
-                Origin::Time => match self.time.and_then(of) {
+                Origin::Time => match self.time.and_then(of).or(computed.as_ref()) {
                     Some(c) => as_time(c),
                     None => Arc::new(TimestampMillisecondArray::from(pick(
                         set.timestamps().to_vec(),

@@ -3,7 +3,7 @@
 //! chains of conditions.
 
 use crate::nodes::{args, binary, called, text_of};
-use crate::walk::{AstVisitor, ExprVisitor, walk, walk_expr, walk_items};
+use crate::walk::{AstVisitor, ExprVisitor, walk, walk_items};
 use sqlparser::ast::{
     BinaryOperator, CopyLegacyCsvOption, CopyLegacyOption, CopyOption, CopySource, Expr,
     FunctionArg, FunctionArgExpr, Ident, LimitClause, ObjectName, Query, Select, SelectItem,
@@ -118,19 +118,6 @@ impl AstVisitor for DialectRewriter {
         ControlFlow::Continue(())
     }
     fn pre_visit_table_factor(&mut self, t: &mut TableFactor) -> ControlFlow<Error> {
-        if let TableFactor::UNNEST { array_exprs, .. } = t {
-            let mut columns = false;
-            let named = |e: &mut Expr| {
-                columns |= matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
-            };
-            let mut each = ExprVisitor(named);
-            array_exprs.iter_mut().for_each(|e| drop(walk_expr(e, &mut each)));
-            if columns {
-                let why = "unnest of a column belongs in the select list: SELECT id, unnest(tags) \
-                     AS tag FROM orders";
-                return ControlFlow::Break(Error::invalid_arg(why));
-            }
-        }
         let TableFactor::Table { name, args: given, .. } = t else {
             return ControlFlow::Continue(());
         };
@@ -366,7 +353,6 @@ mod tests {
             ("SELECT to_char(at, 'YYYY') FROM t", "strftime"),
             ("SELECT * FROM read_csv('a.csv', header = true)", "only the file name"),
             ("SELECT a FROM t EXCEPT ALL SELECT a FROM u", "EXCEPT ALL is not supported"),
-            ("SELECT tag FROM t, unnest(t.tags) AS u(tag)", "belongs in the select list"),
         ] {
             assert!(settled(text).contains(part), "{text}: {}", settled(text));
         }

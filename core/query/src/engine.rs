@@ -186,6 +186,8 @@ impl Engine {
         catalog: &Catalog,
         warnings: &QueryWarnings,
     ) -> Result<(SessionContext, LogicalPlan, Option<TextExport>)> {
+        let expanded = tree::expand_views(q, catalog)?;
+        let q = expanded.as_ref().unwrap_or(q);
         let found = |name: &str| tree::named(catalog, name);
         let known = |name: &str| {
             let (_, source) = found(name)?;

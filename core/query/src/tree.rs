@@ -5,8 +5,12 @@
 mod aggregates;
 mod clauses;
 mod from;
+mod lateral;
 mod lookup;
 mod names;
+mod subqueries;
+mod table_functions;
+mod views;
 mod wildcards;
 mod window;
 
@@ -14,6 +18,7 @@ pub use clauses::check_clauses;
 pub use from::RelationInfo;
 pub use lookup::{match_ignoring_case, named, position_of, relations_of, rename};
 pub use names::NATIVE;
+pub use views::expand_views;
 pub use window::WINDOW;
 
 use crate::dialects;
@@ -28,6 +33,8 @@ use sqlparser::ast::{
     SelectItem, SetExpr, Statement, TableWithJoins, UnaryOperator,
 };
 use std::ops::ControlFlow;
+use subqueries::Ctes;
+use table_functions::FromRewriter;
 use wellhead_base::{Error, Result};
 use wellhead_streams::expr::{PSEUDO, functions};
 use wellhead_streams::sql::names::ordinal;
@@ -59,8 +66,13 @@ pub fn rewrite(
     dialects::normalize(&mut tree).map_err(|e| q.place.annotate(&e))?;
     crate::limits::check_expansion(&mut tree).map_err(|e| q.place.annotate(&e))?;
     check_clauses(q, &mut tree, &|_| false, &|_| false)?;
+    if let ControlFlow::Break(e) = walk(&mut tree, &mut FromRewriter { q, ctes: Ctes::new(known) })
+    {
+        return Err(q.place.annotate(&e));
+    }
     let mut w = QueryRewriter {
         known,
+        lineages: Ctes::new(known),
         within: q.within.clone(),
         ctes: Vec::new(),
         times: Vec::new(),
@@ -79,6 +91,7 @@ pub fn rewrite(
     }
     let (pseudo, in_order, ctes) = (w.pseudo, w.in_order, w.ctes);
     if pseudo {
+        let _ = walk(&mut tree, &mut Ctes::new(known));
         // They are among the columns now, and `*` means the others.
         let _ = walk(&mut tree, &mut WildcardExpander { known, ctes: &ctes });
     }
@@ -90,6 +103,7 @@ struct QueryRewriter<'a> {
     /// The WITHIN clauses that have not been applied yet.
     within: Vec<(Position, (i64, i64))>,
     ctes: Vec<String>,
+    lineages: Ctes<'a>,
     /// Of the queries around: the event time of what they read, where that is a stream.
     times: Vec<Option<Ident>>,
     depth: usize,
@@ -102,6 +116,7 @@ impl AstVisitor for QueryRewriter<'_> {
         if let Some(with) = &q.with {
             self.ctes.extend(with.cte_tables.iter().map(|c| c.alias.name.value.clone()));
         }
+        self.lineages.enter(q);
         let outermost = self.depth == 0;
         self.depth += 1;
         if let SetExpr::Select(s) = &mut *q.body {
@@ -122,14 +137,17 @@ impl AstVisitor for QueryRewriter<'_> {
         ControlFlow::Continue(())
     }
     fn pre_visit_select(&mut self, s: &mut Select) -> ControlFlow<Error> {
-        let first = relations(s, self.known, &self.ctes).into_iter().next();
+        let first = s.from.first().map(|from| &from.relation).filter(|table| {
+            let lineage = self.lineages.lineage(table);
+            lineage.has_metadata && lineage.is_stream
+        });
         if let Some(time) = self.times.last_mut() {
-            *time =
-                first.filter(|r| r.known.as_ref().is_some_and(|k| !k.table)).map(|r| r.qualifier);
+            *time = first.and_then(from::qualifier);
         }
         ControlFlow::Continue(())
     }
-    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
+    fn post_visit_query(&mut self, q: &mut Query) -> ControlFlow<Error> {
+        self.lineages.leave(q);
         self.times.pop();
         self.depth -= 1;
         ControlFlow::Continue(())
@@ -193,7 +211,16 @@ impl QueryRewriter<'_> {
             [at] => *at,
             _ => return Err(Error::invalid_arg("a query can have only one window")),
         };
-        window::window(s, at, times.into_iter().next().flatten(), order, relations, outermost)
+        let timed =
+            s.from.first().is_some_and(|from| self.lineages.lineage(&from.relation).has_metadata);
+        window::window(
+            s,
+            at,
+            times.into_iter().next().flatten().filter(|_| timed),
+            order,
+            relations,
+            outermost,
+        )
     }
 
     /// Adds each WITHIN to its ON as a range of event times. Returns the event time of the joined

@@ -2,7 +2,7 @@
 //! implementing type, which is slow.
 
 use sqlparser::ast::{
-    Expr, Query, Select, SelectItem, Statement, TableFactor, VisitMut, VisitorMut,
+    Expr, OrderBy, Query, Select, SelectItem, Statement, TableFactor, VisitMut, VisitorMut,
 };
 use std::ops::ControlFlow;
 use wellhead_base::Error;
@@ -70,4 +70,34 @@ impl<F: FnMut(&mut Expr)> AstVisitor for ExprVisitor<F> {
         (self.0)(e);
         ControlFlow::Continue(())
     }
+}
+
+/// Visits the expressions of a SELECT and its ORDER BY, inner ones first, but not its subqueries'.
+pub(crate) fn visit_own_expressions(
+    select: &mut Select,
+    order: &mut Option<OrderBy>,
+    visit: &mut dyn FnMut(&mut Expr),
+) {
+    struct Own<'a> {
+        depth: usize,
+        visit: &'a mut dyn FnMut(&mut Expr),
+    }
+    impl AstVisitor for Own<'_> {
+        fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
+            self.depth += 1;
+            ControlFlow::Continue(())
+        }
+        fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
+            self.depth -= 1;
+            ControlFlow::Continue(())
+        }
+        fn post_visit_expr(&mut self, e: &mut Expr) -> ControlFlow<Error> {
+            if self.depth == 0 {
+                (self.visit)(e);
+            }
+            ControlFlow::Continue(())
+        }
+    }
+    let mut own = Own { depth: 0, visit };
+    let _ = (select.visit(&mut Walk(&mut own)), order.visit(&mut Walk(&mut own)));
 }

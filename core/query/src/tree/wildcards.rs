@@ -1,6 +1,6 @@
 //! Excludes the metadata columns from `*`.
 
-use super::from::{Relation, RelationInfo, relations};
+use super::from::{RelationInfo, factors, qualifier, relations};
 use crate::walk::AstVisitor;
 use sqlparser::ast::{
     ExcludeSelectItem, Ident, ObjectName, Select, SelectItem, SelectItemQualifiedWildcardKind,
@@ -17,50 +17,60 @@ pub struct WildcardExpander<'a> {
 impl AstVisitor for WildcardExpander<'_> {
     fn pre_visit_select(&mut self, s: &mut Select) -> ControlFlow<Error> {
         let relations = relations(s, self.known, self.ctes);
-        let tables: usize = s.from.iter().map(|from| 1 + from.joins.len()).sum();
         if relations.iter().all(|r| r.known.is_none()) {
             return ControlFlow::Continue(());
         }
-        let mut items = Vec::new();
-        for item in std::mem::take(&mut s.projection) {
-            let plain = item == SelectItem::Wildcard(WildcardAdditionalOptions::default());
-            if plain && relations.len() == tables {
-                items.extend(relations.iter().map(all_of));
-            } else {
-                items.push(item);
-            }
+        expand_wildcards(s);
+        for topic in relations.iter().filter(|r| r.known.is_some()) {
+            exclude_from(s, Some(&topic.qualifier), &PSEUDO.map(|(name, _)| Ident::new(name)));
         }
-        for item in &mut items {
-            match item {
-                SelectItem::Wildcard(options) => exclude_metadata(options),
-                SelectItem::QualifiedWildcard(
-                    SelectItemQualifiedWildcardKind::ObjectName(of),
-                    options,
-                ) => {
-                    let of = of.0.last().and_then(|part| part.as_ident()).map(|i| &i.value);
-                    if relations.iter().any(|r| r.known.is_some() && Some(&r.qualifier.value) == of)
-                    {
-                        exclude_metadata(options);
-                    }
-                }
-                _ => {}
-            }
-        }
-        s.projection = items;
         ControlFlow::Continue(())
     }
 }
 
-fn all_of(relation: &Relation) -> SelectItem {
-    let name = ObjectName::from(vec![relation.qualifier.clone()]);
+/// Replaces a plain `*` with `a.*, b.*`, if every item of FROM has a name.
+pub fn expand_wildcards(s: &mut Select) {
+    let Some(names) = factors(s).map(qualifier).collect::<Option<Vec<_>>>() else { return };
+    for item in std::mem::take(&mut s.projection) {
+        if item == SelectItem::Wildcard(WildcardAdditionalOptions::default()) {
+            s.projection.extend(names.iter().map(all_of));
+        } else {
+            s.projection.push(item);
+        }
+    }
+}
+
+/// The `a` of `a.*`.
+pub fn wildcard_qualifier(item: &SelectItem) -> Option<&String> {
+    let SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(of), _) = item
+    else {
+        return None;
+    };
+    Some(&of.0.last()?.as_ident()?.value)
+}
+
+/// Excludes columns of one FROM item from the wildcards that cover it.
+pub fn exclude_from(s: &mut Select, of: Option<&Ident>, columns: &[Ident]) {
+    for item in &mut s.projection {
+        let covers =
+            wildcard_qualifier(item).is_none_or(|name| of.is_some_and(|of| of.value == *name));
+        if let (true, SelectItem::Wildcard(options) | SelectItem::QualifiedWildcard(_, options)) =
+            (covers, item)
+        {
+            exclude(options, columns);
+        }
+    }
+}
+
+fn all_of(qualifier: &Ident) -> SelectItem {
     SelectItem::QualifiedWildcard(
-        SelectItemQualifiedWildcardKind::ObjectName(name),
+        SelectItemQualifiedWildcardKind::ObjectName(ObjectName::from(vec![qualifier.clone()])),
         WildcardAdditionalOptions::default(),
     )
 }
 
-/// Adds the metadata columns to those that the query excludes itself.
-fn exclude_metadata(options: &mut WildcardAdditionalOptions) {
+/// Adds columns to those that the query excludes itself.
+fn exclude(options: &mut WildcardAdditionalOptions, columns: &[Ident]) {
     let mut names = match options.opt_exclude.take() {
         None => Vec::new(),
         Some(ExcludeSelectItem::Single(name)) => vec![name],
@@ -68,7 +78,7 @@ fn exclude_metadata(options: &mut WildcardAdditionalOptions) {
     };
     let except = options.opt_except.take().into_iter();
     let except = except.flat_map(|e| std::iter::once(e.first_element).chain(e.additional_elements));
-    for name in except.chain(PSEUDO.iter().map(|(name, _)| Ident::new(*name))) {
+    for name in except.chain(columns.iter().cloned()) {
         let name = ObjectName::from(vec![name]);
         if !names.contains(&name) {
             names.push(name);

@@ -30,14 +30,11 @@ pub fn window(
     let kind = called(&f).unwrap_or_default().to_ascii_uppercase();
     let mut given: Vec<Expr> = args(&f).into_iter().cloned().collect();
     if given.len() == if kind == "HOP" { 2 } else { 1 } {
-        let Some((first, event_time)) = relations.first().zip(event_time) else {
-            return Err(Error::invalid_arg(format!("{kind} needs a stream in FROM")));
-        };
-        if first.known.is_none() {
+        let Some(event_time) = event_time else {
             return Err(Error::invalid_arg(format!(
                 "{kind} needs a time: name its column, as {kind}(at, '10 seconds')"
             )));
-        }
+        };
         given.insert(0, event_time);
     }
     let (time, size) = (given[0].clone(), given[1].clone());

@@ -14,6 +14,7 @@ use super::extensions::option;
 use super::lower::{self, Context, Relation};
 use super::names;
 use super::options::OptionReader;
+use super::parse::quoted;
 use super::{Column, Kind, Options, Position, Query, Show, Statement};
 use crate::expr::Expr;
 use crate::format::Format;
@@ -39,6 +40,20 @@ pub struct Entry {
     /// The default grace period of queries that read it.
     #[serde(default)]
     pub grace_ms: i64,
+}
+
+/// The prefix of the value fields that repeat the key, which queries do not see.
+const KEY_COPY: &str = "_key_copy_";
+
+impl Entry {
+    /// Whether its values begin with the key columns, by position: CREATE ... AS in CSV.
+    pub(super) fn repeats_key(&self) -> bool {
+        self.sink.as_ref().is_some_and(|sink| matches!(sink.format, Format::Csv { .. }))
+            && self
+                .source
+                .as_ref()
+                .is_none_or(|s| s.fields.iter().any(|f| f.name.starts_with(KEY_COPY)))
+    }
 }
 
 /// The result of a SQL statement.
@@ -210,8 +225,17 @@ impl Catalog {
                 let named = |f: &&Field| {
                     sink.columns.as_ref().map_or(!f.name.starts_with('_'), |c| c.contains(&f.name))
                 };
-                let fields: Vec<Field> =
+                let mut fields: Vec<Field> =
                     o.schema.value_fields().iter().filter(named).cloned().collect();
+                if e.repeats_key() && key.iter().any(|f| named(&f)) {
+                    let columns: Vec<_> =
+                        key.iter().chain(&fields).map(|f| quoted(&f.name)).collect();
+                    o.definition =
+                        Some(format!("SELECT {} FROM {}", columns.join(", "), quoted(&e.name)));
+                    let copy =
+                        |f: &Field| Field::new(format!("{KEY_COPY}{}", f.name), f.ty.clone());
+                    fields.splice(..0, key.iter().filter(named).map(copy));
+                }
                 e.source = Some(Source {
                     topic: sink.topic.clone(),
                     kind: if o.kind == Kind::Stream {
@@ -323,7 +347,7 @@ impl Catalog {
                 Ok(QueryResult::Text(alone.check()?.explain()))
             }
             Statement::Show(what) => self.show(*what),
-            Statement::Describe(name) => self.describe(plan, name),
+            Statement::Describe(name) => self.describe(plan, name).map(QueryResult::Rows),
             Statement::Drop { kind, name, if_exists, delete_topic } => {
                 if *if_exists && self.index_of(name).is_none() {
                     return Ok(QueryResult::Done(format!("{name} does not exist")));
@@ -358,7 +382,7 @@ impl Catalog {
         };
         Ok(QueryResult::Rows(self.objects.iter().filter(of).map(one).collect()))
     }
-    fn describe(&self, plan: &Plan, name: &str) -> Result<QueryResult> {
+    fn describe(&self, plan: &Plan, name: &str) -> Result<Vec<(String, String)>> {
         let o = &self.objects[self.object(name)?];
         let rows = match o.definition {
             Some(_) => self.unread_columns(plan, name)?,
@@ -369,7 +393,7 @@ impl Catalog {
             let key = if at < rows.schema.key_len() { " KEY" } else { "" };
             Ok((name, format!("{}{key}", rows.schema.fields()[at].ty)))
         };
-        Ok(QueryResult::Rows(rows.columns().into_iter().map(one).collect::<Result<_>>()?))
+        rows.columns().into_iter().map(one).collect()
     }
     fn drop_object(&mut self, kind: Kind, name: &str) -> Result<QueryResult> {
         let at = self.object(name)?;
@@ -501,12 +525,14 @@ impl Catalog {
         }
         let o = &self.objects[at];
         let node = o.with_inserted_rows(plan)?;
+        let schema =
+            if o.entry.repeats_key() { lower::output(plan, node)?.0 } else { o.schema.clone() };
         Ok(Relation {
             table: o.kind != Kind::Stream,
             global: o.kind == Kind::GlobalTable,
             time: self.time_of(plan, node),
             grace_ms: o.entry.grace_ms,
-            ..Relation::stream(node, o.schema.clone())
+            ..Relation::stream(node, schema)
         })
     }
 
@@ -611,7 +637,8 @@ fn object(plan: &Plan, checked: Option<&Checked>, mut entry: Entry) -> Result<Ca
             "{name} is neither a node of the plan nor a topic"
         )));
     };
-    let schema = Schema::new([s.key.clone(), s.fields.clone()].concat(), s.key.len())?;
+    let fields = s.key.iter().chain(&s.fields).filter(|f| !f.name.starts_with(KEY_COPY));
+    let schema = Schema::new(fields.cloned().collect(), s.key.len())?;
     let kind = match s.kind {
         SourceKind::Stream => Kind::Stream,
         SourceKind::Table => Kind::Table,

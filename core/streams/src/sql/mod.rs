@@ -50,7 +50,11 @@ pub use wellhead_expr::sql::Position;
 #[doc(hidden)]
 pub use wellhead_expr::sql::{clauses, names};
 #[doc(hidden)]
-pub use {catalog::Definition, lower::SYNONYMS, parse::table_position};
+pub use {
+    catalog::Definition,
+    lower::SYNONYMS,
+    parse::{offset, table_position},
+};
 
 /// Deprecated: use [`QueryResult`].
 pub use catalog::QueryResult as Answer;

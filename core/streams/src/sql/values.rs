@@ -52,8 +52,11 @@ pub fn encode_rows(
     let (key, value) = plan::sink_columns(sink, schema)?;
     let key: Vec<usize> = if sink.key.is_none() { (0..schema.key_len()).collect() } else { key };
     // Key columns are repeated in the value only if a query's sink does the same.
-    let value: Vec<usize> =
-        if entry.source.is_some() { (schema.key_len()..schema.len()).collect() } else { value };
+    let value: Vec<usize> = if entry.source.is_some() && !entry.repeats_key() {
+        (schema.key_len()..schema.len()).collect()
+    } else {
+        value
+    };
     let fields =
         |list: &[usize]| list.iter().map(|i| schema.fields()[*i].clone()).collect::<Vec<Field>>();
     let encode = |format: &Format, list: &[usize]| -> Result<Vec<Vec<u8>>> {

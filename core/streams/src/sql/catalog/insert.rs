@@ -38,11 +38,13 @@ impl Catalog {
             r.node = plan.push(NodeOp::ToStream, vec![r.node]);
         }
         assign(plan, &mut r, into, &o.schema)?;
+        let mut columns = names(o.schema.value_fields());
+        if o.entry.repeats_key() {
+            columns = names(o.schema.fields());
+            columns.retain(|name| !name.starts_with('_'));
+        }
         let key = (o.schema.key_len() > 0).then(|| names(o.schema.key_fields()));
-        plan.push(
-            NodeOp::Sink(Sink { columns: Some(names(o.schema.value_fields())), key, ..sink }),
-            vec![r.node],
-        );
+        plan.push(NodeOp::Sink(Sink { columns: Some(columns), key, ..sink }), vec![r.node]);
         plan.check()?;
         if o.is_computed() {
             let at = self.object(into)?;

@@ -25,6 +25,17 @@ impl Catalog {
         Some(Definition { text: o.definition.as_deref()?, is_view: o.is_view() })
     }
 
+    /// The columns that queries see of a stream, table or view.
+    #[doc(hidden)]
+    pub fn column_names(&self, name: &str) -> Option<Vec<String>> {
+        // Without their plan, definitions can only be resolved in a detached catalog.
+        if self.definition_of(name).is_some() && self.entries().any(|e| e.node.is_some()) {
+            return None;
+        }
+        let columns = self.describe(&Plan::default(), name).ok()?;
+        Some(columns.into_iter().map(|(name, _)| name).collect())
+    }
+
     /// The declared names that a statement reads, including views and what those read.
     #[doc(hidden)]
     pub fn reads(&self, statement: &Statement) -> BTreeSet<String> {

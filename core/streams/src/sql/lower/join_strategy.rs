@@ -1,8 +1,8 @@
 //! Chooses the operator of a join, and splits its condition into keys, time bounds and a residual.
 
-use super::scope::{Scope, without_coalesce};
+use super::scope::{Scope, rewrite, unique, without_coalesce};
 use super::{Block, Relation, checked};
-use crate::expr::{Expr, Scalar, col};
+use crate::expr::{Expr, Scalar, call, case, col};
 use crate::plan::{How, NodeOp, Plan, TimeAttribute};
 use crate::sql::extensions::{
     JoinKind, PROCTIME, TableRef, arguments, calls, conjunction, conjuncts,
@@ -139,7 +139,7 @@ impl JoinPlanner<'_> {
         };
         // USING leaves the left column unqualified.
         let qualified = |e: &Expr, side| {
-            super::scope::rewrite(e, &mut |e| {
+            rewrite(e, &mut |e| {
                 let Expr::Col(name) = e else { return Ok(None) };
                 Ok(scope
                     .find(name, side)?
@@ -298,18 +298,29 @@ impl JoinPlanner<'_> {
         }
         self.residual = rest;
         if self.keys.len() > 1 {
-            // The operator would match a null with a null in a key of several columns.
-            let preserves_right = table.kind == JoinKind::Right;
-            let present = self
-                .keys
-                .iter()
-                .map(|k| if preserves_right { &k.left } else { &k.right }.clone().is_not_null());
-            let side = if preserves_right { &mut self.left } else { &mut self.right };
-            if join.how != How::Outer || preserves_right {
-                side.rows.push(plan, NodeOp::Filter { when: crate::expr::call("and", present) })?;
-            }
+            self.separate_null_keys(plan)?;
         }
         Ok(Strategy::Interval { before_ms, after_ms })
+    }
+
+    /// The interval join would match a null with a null in a key of several columns.
+    fn separate_null_keys(&mut self, plan: &mut Plan) -> Result<()> {
+        let has_null = |side: fn(&JoinKey) -> &Expr| {
+            call("or", self.keys.iter().map(|k| side(k).clone().is_null()))
+        };
+        let (left, right) = (has_null(|k| &k.left), has_null(|k| &k.right));
+        if self.clause.join.how != How::Outer {
+            return self.right.rows.push(plan, NodeOp::Filter { when: right.not() });
+        }
+        // Both sides keep such rows, so a further key column tells them apart.
+        let marker = |null: Expr, side: i64| case().when(null, side).otherwise(0);
+        let field = unique("_null_key".to_owned(), |n| self.right.rows.schema.index(n).is_some());
+        self.right.rows.push(
+            plan,
+            NodeOp::Select { columns: vec![(field.clone(), marker(right, 2))], keep: true },
+        )?;
+        self.keys.push(JoinKey { left: marker(left, 1), right: col(field), written: true.into() });
+        Ok(())
     }
 
     /// What a condition implies for the right row's event time minus the left row's.

@@ -106,6 +106,11 @@ pub(super) fn in_select_list(
     if lists.is_empty() {
         return Ok(());
     }
+    let position = position_of_call(q, UNNEST).unwrap_or_default();
+    if q.extensions().qualify.is_some() {
+        let why = "unnest() in the select list of a Top-N is not supported: use UNNEST in FROM";
+        return Err(position.annotate(&Error::invalid_arg(why)));
+    }
     let rest =
         |(_, e): &(String, Expr)| rewrite(e, &mut |e| Ok(arguments(e, UNNEST).map(|_| 0.into())));
     let rest = items.iter().map(rest).collect::<Result<Vec<_>>>()?;
@@ -113,8 +118,8 @@ pub(super) fn in_select_list(
     if q.extensions().partition_by.is_none() {
         kept.retain(|(field, _)| rest.iter().any(|e| e.columns().contains(field.as_str())));
     }
-    let elements = explode(plan, at, kept, &lists, Unnest::default())
-        .map_err(|e| position_of_call(q, UNNEST).unwrap_or_default().annotate(&e))?;
+    let elements =
+        explode(plan, at, kept, &lists, Unnest::default()).map_err(|e| position.annotate(&e))?;
     let element = |e: &Expr| {
         let list = arguments(e, UNNEST)?.first()?;
         Some(col(&elements[lists.iter().position(|other| other == list)?]))

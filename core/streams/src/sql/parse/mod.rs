@@ -14,9 +14,11 @@ mod streaming;
 mod subquery;
 #[cfg(test)]
 mod tests;
+mod top_n;
 mod window_table;
 
-pub(super) use cursor::{TokenCursor, is_clause_keyword, is_word};
+pub use cursor::offset;
+pub(super) use cursor::{TokenCursor, is_clause_keyword, is_word, quoted};
 pub use from::table_position;
 
 use super::{Position, Show, Statement, one_off};

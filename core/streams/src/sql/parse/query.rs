@@ -9,6 +9,7 @@ use super::super::{From, Item, Position, Query, QueryPositions, Windowed};
 use super::cursor::{TokenCursor, to_position};
 use super::scope::Scope;
 use super::streaming::{Clause, StreamingClauses};
+use super::top_n::limit_as_rank;
 use crate::agg::aggregate_in;
 use crate::expr::text::{DefaultResolver, ExprConverter, ParsedExpr, SourceText};
 use crate::expr::{DEPTH_MAX, Expr, Scalar};
@@ -34,6 +35,7 @@ impl TokenCursor<'_> {
         let ast::Statement::Query(mut query) = tree else { return Err(unsupported(&tree)) };
         let mut statement =
             StatementConverter { source: self.source, streaming: &streaming, ctes: Vec::new() };
+        limit_as_rank(&mut query);
         statement.check(Continuous.query(&query))?;
         let limit = query.limit_clause.take();
         let mut q = statement.query(*query, &[])?;
@@ -86,7 +88,8 @@ impl StatementConverter<'_> {
     }
 
     /// `outer` has the qualifiers of the query around a correlated subquery.
-    pub fn query(&mut self, query: ast::Query, outer: &[String]) -> Result<Query> {
+    pub fn query(&mut self, mut query: ast::Query, outer: &[String]) -> Result<Query> {
+        limit_as_rank(&mut query);
         self.check(Continuous.subquery(&query))?;
         let visible = self.ctes.len();
         for cte in query.with.into_iter().flat_map(|with| with.cte_tables) {

@@ -17,7 +17,7 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use wellhead_base::{Code, Error, Result};
 
 /// sqlparser's frames are large. A query that may nest deeper than this gets its own stack.
-const SHALLOW_DEPTH: usize = 70;
+const SHALLOW_DEPTH: usize = 16;
 const PARSER_STACK_BYTES: usize = 64 << 20;
 
 const EMIT_MODES: [(&str, Emit); 3] =

@@ -88,7 +88,8 @@ impl Pass<'_, '_> {
         };
         next(t, "TIMECOL")?;
         let described = t.accept("DESCRIPTOR") && t.accept_token(&Token::LParen);
-        let time = t.word("the time column")?;
+        let time = t.p.peek_token();
+        t.word("the time column")?;
         if described {
             t.expect_token(&Token::RParen)?;
         }
@@ -111,12 +112,13 @@ impl Pass<'_, '_> {
             Token::LParen,
             word(name),
         ];
-        let args = [word(&time), number(size_ms), number(step_ms)];
+        let args = [time.token.clone(), number(size_ms), number(step_ms)];
         let args = args.into_iter().chain(partition_by.iter().map(|c| word(c)));
         head.extend(args.flat_map(|arg| [Token::Comma, arg]));
         head.extend([Token::RParen, Token::make_keyword("FROM")]);
-        self.standard
-            .splice(start..start, head.into_iter().map(|token| TokenWithSpan { token, span }));
+        let located =
+            |token| if token == time.token { time.clone() } else { TokenWithSpan { token, span } };
+        self.standard.splice(start..start, head.into_iter().map(located));
         self.standard.push(TokenWithSpan { token: Token::RParen, span });
         Ok(true)
     }
@@ -138,6 +140,9 @@ impl Pass<'_, '_> {
         self.step()?;
         while self.depth() > depth && !self.text.at_end() {
             self.step()?;
+        }
+        if self.text.at_word("AS") {
+            self.standard.extend([(); 2].map(|()| self.text.p.next_token()));
         }
         Ok(())
     }
