@@ -446,6 +446,9 @@ pub struct Sql {
     /// Run the statements of a file; "-" reads standard input, as does a pipe
     #[arg(short = 'f', long, value_name = "FILE")]
     pub file: Option<PathBuf>,
+    /// Use the cluster's catalog: it stores streams, tables and sinks, and runs their queries
+    #[arg(long, conflicts_with_all = ["state_dir", "processing_guarantee", "replication_factor"])]
+    pub server: bool,
     /// Keep the continuous queries running until SIGINT or SIGTERM
     #[arg(short = 'k', long)]
     pub keep_running: bool,

@@ -9,6 +9,7 @@ mod print;
 mod prompt;
 mod queries;
 mod select;
+mod server;
 mod session;
 mod signals;
 
@@ -19,6 +20,7 @@ use crate::connect::Cluster;
 use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
 use crate::stderr::print_status;
+use server::ServerSession;
 use session::Session;
 use signals::Signals;
 use std::io::{IsTerminal, Read, stdin, stdout};
@@ -33,6 +35,10 @@ const SCRIPT_BYTES_MAX: u64 = 16_000_000;
 
 pub fn run(global: &Global, args: &Sql) -> CommandResult {
     let memory_limit = args.memory_limit.as_deref().map(MemoryLimit::parse).transpose()?;
+    if args.server && args.keep_running && args.data.is_none() {
+        return Err(Failure::new("With --server, the cluster keeps the queries running")
+            .hint("Remove --keep-running."));
+    }
     let script = script(args)?;
     let ours =
         ["listeners", "registry.listeners"].map(|name| (name.to_owned(), "127.0.0.1:0".to_owned()));
@@ -46,7 +52,9 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     let registry = cluster
         .registry(args.registry.as_ref())?
         .or_else(|| embedded.as_ref().and_then(Broker::registry_url));
+    let server = args.server.then(|| ServerSession::new(cluster.clone(), registry.clone(), json));
     let mut session = Session::new(cluster, json, signals.clone(), args.state_dir.clone())?;
+    session.server = server.transpose()?;
     session.catalog.registry = registry;
     session.selects.memory_limit = memory_limit;
     session.queries.replicas = args.replication_factor.unwrap_or(-1);
@@ -61,7 +69,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
         }
         Some(text) => {
             session.quiet = args.execute.is_empty() && args.file.is_none() || json;
-            session.script(&text).and_then(|()| finish(&mut session, args.keep_running, &signals))
+            session.script(&text).and_then(|()| finish(&mut session, args, &signals))
         }
     };
     // Queries are always stopped, and the first error is returned.
@@ -103,15 +111,18 @@ fn read_file(path: &Path) -> Result<String> {
 }
 
 /// Waits until the script's queries have caught up or, with `keep_running`, for a signal.
-fn finish(session: &mut Session, keep_running: bool, signals: &Signals) -> CommandResult {
-    if !keep_running {
+fn finish(session: &mut Session, args: &Sql, signals: &Signals) -> CommandResult {
+    if !args.keep_running {
         return if signals.shutdown_requested() || signals.interrupts() > 0 {
             Ok(())
         } else {
+            if let Some(server) = session.server.as_ref().filter(|_| args.data.is_some()) {
+                server.catch_up();
+            }
             session.queries.catch_up()
         };
     }
-    if session.queries.count() == 0 {
+    if session.queries.count() == 0 && !args.server {
         return Err(Failure::new("There is no query to keep running")
             .hint("CREATE STREAM or TABLE ... AS SELECT, and INSERT INTO ... SELECT, begin one."));
     }

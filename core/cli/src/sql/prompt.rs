@@ -34,10 +34,21 @@ timestamp = 'column')
   SHOW TOPICS | STREAMS | TABLES | QUERIES   DESCRIBE name   EXPLAIN SELECT ...
   TERMINATE query   DROP STREAM | TABLE name [DELETE TOPIC]   CREATE OR REPLACE ...
 \\d lists streams and tables, \\d name the columns of one, \\i FILE runs a file. help shows \
-this, exit ends the session and its queries.";
+this, exit ends the session and its queries.
+With `wellhead sql --server`, the cluster stores and runs them.";
+
+const SERVER_HELP: &str = "Statements end with ; and the cluster stores what they create.
+  CREATE [OR REPLACE] STREAM | TABLE name (column type [KEY], ...) WITH (topic = '...')
+  CREATE [OR REPLACE] STREAM | TABLE name AS SELECT ...
+  CREATE [OR REPLACE] SINK name FROM name WITH (connection = '...')
+  INSERT INTO name SELECT ... | VALUES (...)
+  SELECT ... FROM table WHERE key = ...   a pull query; any other SELECT runs in this command
+  SHOW TOPICS | STREAMS | TABLES | SINKS | QUERIES   DESCRIBE name   EXPLAIN name | CREATE ...
+  PAUSE name   RESUME name   TERMINATE query   DROP STREAM | TABLE | SINK name
+exit ends the session, and the queries keep running.";
 
 /// Words after which a name or an expression stands, for the tab key.
-const WORDS: [&str; 38] = [
+const WORDS: [&str; 42] = [
     "CREATE",
     "STREAM",
     "TABLE",
@@ -64,6 +75,10 @@ const WORDS: [&str; 38] = [
     "DESCRIBE",
     "EXPLAIN",
     "TERMINATE",
+    "SINK",
+    "SINKS",
+    "PAUSE",
+    "RESUME",
     "DROP",
     "DELETE",
     "TOPIC",
@@ -215,7 +230,7 @@ pub fn run(session: &mut Session) -> CommandResult {
                 let done = match parse_meta_command(&text) {
                     Some(MetaCommand::Exit) => break,
                     Some(MetaCommand::Help) => {
-                        print_line(HELP);
+                        print_line(if session.server.is_some() { SERVER_HELP } else { HELP });
                         Ok(())
                     }
                     Some(MetaCommand::Statements(same)) => session.script(&same),

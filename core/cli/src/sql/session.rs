@@ -3,6 +3,7 @@
 use super::error::{Outcome, StatementError};
 use super::queries::{ContinuousQueries, PREFIX};
 use super::select::SelectRunner;
+use super::server::ServerSession;
 use super::signals::Signals;
 use super::{insert, print};
 use crate::connect::Cluster;
@@ -12,8 +13,8 @@ use std::path::PathBuf;
 use wellhead::admin::NewTopic;
 use wellhead::streams::plan::{Plan, SourceKind};
 use wellhead::streams::run::{ExistingOutput, default_topic_config};
-use wellhead::streams::sql::{self, Catalog, Kind, QueryResult, Show, Statement};
-use wellhead::{Admin, Code, Error};
+use wellhead::streams::sql::{self, Catalog, Kind, Position, QueryResult, Show, Statement};
+use wellhead::{Admin, Code, Error, pipelines};
 use wellhead_base::props::nearest;
 
 pub struct Session {
@@ -22,6 +23,8 @@ pub struct Session {
     pub catalog: Catalog,
     pub queries: ContinuousQueries,
     pub selects: SelectRunner,
+    /// With it, the session runs only reads itself.
+    pub server: Option<ServerSession>,
     json: bool,
     /// Suppresses status messages.
     pub quiet: bool,
@@ -48,6 +51,7 @@ impl Session {
             queries,
             selects,
             json,
+            server: None,
             quiet: false,
             signals,
             reached: false,
@@ -65,6 +69,9 @@ impl Session {
         &self.cluster.bootstrap
     }
     pub fn names(&self) -> Vec<String> {
+        if let Some(server) = &self.server {
+            return server.names();
+        }
         self.catalog.entries().map(|e| e.name.clone()).chain(self.queries.ids().cloned()).collect()
     }
     pub fn shutdown_requested(&self) -> bool {
@@ -80,16 +87,37 @@ impl Session {
     /// fails ends it.
     pub fn script(&mut self, text: &str) -> CommandResult {
         let go_on = self.signals.not_interrupted();
-        for (statement, place) in sql::parse_script(text)? {
-            if !go_on() {
-                break;
-            }
-            self.run(&statement).map_err(|e| match e {
-                StatementError::Sql(e) => Failure::new(place.annotate(&e).message()),
-                StatementError::Other(f) => f,
+        if self.server.is_some() {
+            return pipelines::parse_script(text)?
+                .iter()
+                .take_while(|_| go_on())
+                .try_for_each(|s| self.run_on_server(s));
+        }
+        let statements =
+            sql::parse_script(text).map_err(|e| match pipelines::parse_script(text) {
+                Ok(_) => Failure::from(e).hint("This statement needs `wellhead sql --server`."),
+                Err(_) => e.into(),
             })?;
+        statements.iter().take_while(|_| go_on()).try_for_each(|(s, at)| self.run_at(s, *at))
+    }
+
+    fn run_on_server(&mut self, statement: &pipelines::ScriptStatement) -> CommandResult {
+        self.check_reachable()?;
+        if let Some(server) = &self.server
+            && let Some(catalog) = server.execute(statement, self.quiet)?
+            && let Some(read) = statement.standard()
+        {
+            self.catalog = catalog;
+            return self.run_at(read, statement.position);
         }
         Ok(())
+    }
+
+    fn run_at(&mut self, statement: &Statement, position: Position) -> CommandResult {
+        self.run(statement).map_err(|e| match e {
+            StatementError::Sql(e) => Failure::new(position.annotate(&e).message()),
+            StatementError::Other(f) => f,
+        })
     }
 
     fn run(&mut self, s: &Statement) -> Outcome {
@@ -200,8 +228,10 @@ impl Session {
             .metadata(None, self.cluster.timeout)
             .map_err(|e| self.cluster.failure(&e))?
             .topics;
-        // Hide the internal topics of session queries.
-        topics.retain(|t| !t.internal && !t.name.starts_with(PREFIX));
+        // Hide the internal topics of queries.
+        topics.retain(|t| {
+            !t.internal && ![PREFIX, pipelines::PREFIX].iter().any(|p| t.name.starts_with(p))
+        });
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         let rows: Vec<Vec<String>> = topics
             .iter()
