@@ -39,6 +39,7 @@ pub type Headed = RecordWithHeaders;
 /// Runs a plan synchronously, without a broker.
 pub struct TestDriver {
     engine: Engine,
+    options: EngineOptions,
     partition_counts: BTreeMap<String, i32>,
     offsets: HashMap<(String, i32), i64>,
     written: HashMap<String, VecDeque<RecordWithHeaders>>,
@@ -57,14 +58,15 @@ impl TestDriver {
         functions: Functions,
         partitions: &BTreeMap<String, i32>,
     ) -> Result<TestDriver> {
-        let driver = Self::open(plan, functions, partitions)?;
+        let driver = Self::open(plan, functions, partitions, EngineOptions::new("test"))?;
         partitions.keys().try_for_each(|t| driver.check_source_topic(t))?;
         Ok(driver)
     }
-    fn open(
+    pub(crate) fn open(
         plan: &Plan,
         functions: Functions,
         partitions: &BTreeMap<String, i32>,
+        options: EngineOptions,
     ) -> Result<TestDriver> {
         let checked = Arc::new(plan.check()?);
         checked.log_warnings();
@@ -75,13 +77,14 @@ impl TestDriver {
         let mut engine = Engine::new(
             checked,
             functions,
-            EngineOptions::new("test"),
+            options.clone(),
             &partition_counts,
             RepartitionMode::Local,
         )?;
         engine.open_all()?;
         Ok(TestDriver {
             engine,
+            options,
             partition_counts,
             offsets: HashMap::new(),
             written: HashMap::new(),
@@ -273,7 +276,8 @@ impl TestDriver {
     /// state is migrated. The driver keeps no input, so an edit that needs a rebuild is an error; a
     /// store that is only added starts empty, with a warning.
     pub fn restart(&mut self, plan: &Plan, functions: Functions) -> Result<()> {
-        let mut next = TestDriver::open(plan, functions, &self.partition_counts)?;
+        let mut next =
+            TestDriver::open(plan, functions, &self.partition_counts, self.options.clone())?;
         self.engine.drain(&mut |_, _, _, _| {});
         let changes = evolve::compare_plans(self.engine.plan(), next.engine.plan());
         let continued =

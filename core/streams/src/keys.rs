@@ -2,11 +2,12 @@
 //!
 //! Keys compare column by column, nulls first and strings bytewise. A bound may be a prefix of the
 //! key's columns. Queries run on the worker thread: a point lookup costs one hash lookup, and a
-//! range or page scans all keys.
+//! range or page scans all keys in memory and seeks to its first key on disk.
 
 use crate::chunk::Chunk;
 use crate::decimal;
 use crate::state::rows::{self, Layout, Rows};
+use crate::state::table::{Entry, TableStore};
 use crate::types::{Field, Schema, Type};
 use arrow_array::{
     ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, StringArray,
@@ -14,6 +15,7 @@ use arrow_array::{
 };
 use serde::Deserialize;
 use serde_json::Value;
+use std::borrow::Cow;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
@@ -98,13 +100,12 @@ impl Keys {
                 encode(fields, self.from.as_ref().map_or(&[][..], |f| &f[..n])).map(|b| b.len())
             })
             .collect::<Result<_>>()?;
-        Ok(KeyRange {
-            lo: bytes(&self.from, false)?,
-            hi,
-            after: bytes(&self.after, true)?,
-            limit: self.limit.unwrap_or(usize::MAX),
-            ends,
-        })
+        let (lo, after) = (bytes(&self.from, false)?, bytes(&self.after, true)?);
+        let first =
+            if after > lo { &self.after } else { &self.from }.as_deref().unwrap_or_default();
+        let starts =
+            (0..=first.len()).map(|n| encode(fields, &first[..n])).collect::<Result<_>>()?;
+        Ok(KeyRange { lo, hi, after, starts, limit: self.limit.unwrap_or(usize::MAX), ends })
     }
 }
 
@@ -176,6 +177,8 @@ pub struct KeyRange {
     pub limit: usize,
     /// 0, then the end position of each leading column that all selected keys share.
     ends: Vec<usize>,
+    /// The greater lower bound, cut to 0, 1, 2... columns.
+    starts: Vec<Vec<u8>>,
 }
 impl KeyRange {
     pub fn contains(&self, key: &[u8]) -> bool {
@@ -190,6 +193,53 @@ impl KeyRange {
         }
         let end = *self.ends.get(columns)?;
         Some(&self.lo.as_ref()?[..end])
+    }
+    /// A lower bound for the first `columns` columns of the selected keys.
+    pub(crate) fn start(&self, columns: usize) -> &[u8] {
+        &self.starts[columns.min(self.starts.len() - 1)]
+    }
+    /// Whether all selected keys are below this key or prefix.
+    pub(crate) fn ends_before(&self, key: &[u8]) -> bool {
+        self.hi.as_deref().is_some_and(|hi| key >= hi)
+    }
+    /// Continues after the last row of a page.
+    pub(crate) fn skip_page(&mut self, page: &Chunk) {
+        let last = page.slice(page.len() - 1, 1);
+        let types: Vec<Type> = last.schema.key_fields().iter().map(|f| f.ty.clone()).collect();
+        let prefix = |n: usize| {
+            let mut key = Rows::default();
+            rows::encode(&types[..n], &last.columns[..n], 1, Layout::Ordered, &mut key);
+            key.bytes
+        };
+        self.starts = (0..=types.len()).map(prefix).collect();
+        self.after = self.starts.last().cloned();
+    }
+    /// The selected entries of a table that pass `filter`, from both tiers, sorted by key.
+    pub(crate) fn select<'a>(
+        &self,
+        table: &'a TableStore,
+        key_columns: usize,
+        filter: impl Fn(&[u8]) -> Result<bool>,
+    ) -> Result<Vec<SelectedEntry<'a>>> {
+        let (mut smallest, mut from_disk) = (Smallest::new(self), 0);
+        let mut offer = |key: &[u8], e: Entry<'a>| {
+            if filter(e.row)? {
+                smallest.offer(key, (Cow::Borrowed(e.row), e.time));
+            }
+            Ok::<(), Error>(())
+        };
+        match self.prefix(key_columns) {
+            Some(key) => table.get(key).map_or(Ok(()), |e| offer(key, e))?,
+            None => table.iter().try_for_each(|(key, e)| offer(key, e))?,
+        }
+        table.scan_cold(self.start(key_columns), |key, e| {
+            if self.contains(key) && filter(e.row)? {
+                smallest.offer(key, (Cow::Owned(e.row.to_vec()), e.time));
+                from_disk += 1;
+            }
+            Ok(from_disk < self.limit && !self.ends_before(key))
+        })?;
+        Ok(smallest.sorted())
     }
     pub fn without_limit(&self) -> KeyRange {
         KeyRange { limit: usize::MAX, ..self.clone() }
@@ -210,6 +260,9 @@ impl KeyRange {
         chunk.take(&picked)
     }
 }
+
+/// A key with its row and time.
+type SelectedEntry<'a> = (Vec<u8>, (Cow<'a, [u8]>, i64));
 
 /// A top-k heap of the smallest selected keys.
 pub struct Smallest<'a, T> {

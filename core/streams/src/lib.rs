@@ -68,5 +68,7 @@ pub use wellhead_expr::{calendar, chunk, expr, headers, types};
 #[doc(inline)]
 pub use wellhead_formats::{format, registry};
 
+#[cfg(all(test, feature = "spill"))]
+mod spill_tests;
 #[cfg(test)]
 mod tests;

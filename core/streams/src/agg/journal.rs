@@ -32,7 +32,7 @@ pub const SESSION_JOURNAL_AGE_MS_MAX: i64 = 3_600_000;
 /// Begins the key of every segment; no window starts then. Alone, it is the id counter's key.
 pub const JOURNAL_PREFIX: [u8; 8] = i64::MIN.to_be_bytes();
 /// Begins a reference to a journal. No inline state does: it is an overlong encoding of zero.
-const REFERENCE: [u8; 2] = [0x80, 0];
+pub const REFERENCE: [u8; 2] = [0x80, 0];
 
 const RETRACT: u8 = 0;
 const ADD: u8 = 1;
@@ -123,6 +123,11 @@ impl Journals {
             Some(value) => segments.insert(key.index, value.to_vec()),
             None => segments.remove(&key.index),
         };
+        // A restore would otherwise keep an empty journal for each one that was ever replaced.
+        let id = (key.journal, key.column);
+        if segments.is_empty() && Arc::strong_count(&self.all[&id].lease) == 1 {
+            self.all.remove(&id);
+        }
         Ok(())
     }
 
@@ -135,6 +140,12 @@ impl Journals {
                 each(&SegmentKey { journal, column, index }.encode(), bytes);
             }
         }
+    }
+
+    /// Reserves the ids of journals that are not in memory. Returns the last id in use.
+    pub fn raise_last_id(&mut self, at_least: u64) -> u64 {
+        self.last_id = self.last_id.max(at_least);
+        self.last_id
     }
 
     pub fn clear(&mut self) {
@@ -182,7 +193,7 @@ enum JournalTail {
 }
 
 /// Reads a reference (journal id, segment count), if the state is one.
-pub(super) fn take_reference(from: &mut &[u8]) -> Result<Option<(u64, usize)>> {
+pub fn take_reference(from: &mut &[u8]) -> Result<Option<(u64, usize)>> {
     let Some(rest) = from.strip_prefix(&REFERENCE) else { return Ok(None) };
     *from = rest;
     Ok(Some((take_u64(from)?, take_len(from)?)))

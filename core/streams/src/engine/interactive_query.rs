@@ -7,7 +7,7 @@
 use super::ExecutionPlan;
 use super::task::Task;
 use crate::chunk::Chunk;
-use crate::keys::{KeyRange, Smallest};
+use crate::keys::KeyRange;
 use crate::ops::{self, Cx, Readers, TableCodec};
 use crate::plan::{How, Kind, NodeKind, NodeOp};
 use crate::state::TableStore;
@@ -17,6 +17,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::Result;
 
+/// How many input rows a filter or join evaluates at a time, once state has spilled.
+const PAGE_ROWS: usize = 1024;
+
 /// The selected rows of a materialized table, sorted by key.
 pub(super) fn query_table(
     schema: &Arc<Schema>,
@@ -24,14 +27,9 @@ pub(super) fn query_table(
     keys: &KeyRange,
 ) -> Result<Chunk> {
     let codec = TableCodec::new(schema);
-    let mut smallest = Smallest::new(keys);
-    match keys.prefix(schema.key_len()) {
-        Some(key) => table.get(key).into_iter().for_each(|e| smallest.offer(key, (e.row, e.time))),
-        None => table.iter().for_each(|(k, e)| smallest.offer(k, (e.row, e.time))),
-    }
-    let found = smallest.sorted();
+    let found = keys.select(table, schema.key_len(), |_| Ok(true))?;
     let mut columns = codec.decode_keys(found.iter().map(|(k, _)| Some(k.as_slice())))?;
-    columns.extend(codec.decode_values(found.iter().map(|(_, (row, _))| Some(*row)))?);
+    columns.extend(codec.decode_values(found.iter().map(|(_, (row, _))| Some(&**row)))?);
     Ok(Chunk::new(schema.clone(), columns, found.iter().map(|(_, (_, t))| *t).collect::<Vec<_>>()))
 }
 
@@ -60,64 +58,73 @@ impl Task {
             }
             // A SelectKey that keeps the partitioning has the same key values as its input.
             NodeKind::Plan(NodeOp::SelectKey { .. }) if n.located.is_none() => Ok(None),
-            NodeKind::Plan(
-                NodeOp::Filter { .. } | NodeOp::Select { .. } | NodeOp::SelectKey { .. },
-            ) => {
-                let all = keys.without_limit();
-                let Some(rows) = self.find(
-                    shared,
-                    globals,
-                    input(0),
-                    if matches!(n.kind, NodeKind::Plan(NodeOp::Select { .. })) {
-                        keys
-                    } else {
-                        &all
-                    },
-                )?
-                else {
+            NodeKind::Plan(NodeOp::Select { .. }) => {
+                let Some(rows) = self.find(shared, globals, input(0), keys)? else {
                     return Ok(None);
                 };
                 let output = self.evaluate(shared, globals, at, 0, rows)?;
                 Ok(Some(keys.cut(&output.unwrap_or_else(|| Chunk::empty(&n.schema)))?))
             }
+            NodeKind::Plan(NodeOp::Filter { .. } | NodeOp::SelectKey { .. }) => {
+                self.derive(shared, globals, at, 1, keys)
+            }
             // Rows go through as they are.
             NodeKind::Plan(NodeOp::Foreach { .. }) => self.find(shared, globals, input(0), keys),
             NodeKind::Plan(NodeOp::Join(j)) => {
-                let all = keys.without_limit();
-                let Some(left) = self.find(shared, globals, input(0), &all)? else {
-                    return Ok(None);
-                };
-                let mut parts: Vec<Chunk> =
-                    self.evaluate(shared, globals, at, 0, left)?.into_iter().collect();
-                if j.how == How::Outer {
-                    // Add the unmatched right rows. The matched ones were produced from the left
-                    // side.
-                    let Some(right) = self.find(shared, globals, input(1), &all)? else {
-                        return Ok(None);
-                    };
-                    let codec = TableCodec::new(&shared.plan.nodes[input(1)].schema);
-                    let known = codec.keys(right.key_columns(), right.len());
-                    let other = self.tables.get(&input(0));
-                    let unmatched: Vec<u32> = (0..right.len())
-                        .filter(|i| other.is_none_or(|t| t.get(known.get(*i)).is_none()))
-                        .map(|i| i as u32)
-                        .collect();
-                    parts.extend(self.evaluate(shared, globals, at, 1, right.take(&unmatched)?)?);
-                }
-                Ok(Some(
-                    keys.cut(&Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&n.schema)))?,
-                ))
+                self.derive(shared, globals, at, if j.how == How::Outer { 2 } else { 1 }, keys)
             }
             NodeKind::ForeignResolve { left, .. } => {
                 let Some(table) = self.tables.get(left) else {
                     return Ok(Some(Chunk::empty(&n.schema)));
                 };
-                let all = keys.without_limit();
-                let found = self.operators.get(&at).map_or(Ok(None), |o| o.find_in(table, &all))?;
-                found.map(|c| keys.cut(&c)).transpose()
+                self.operators.get(&at).map_or(Ok(None), |o| o.find_in(table, keys))
             }
             _ => Ok(None),
         }
+    }
+
+    /// Evaluates a filter or join on the selected rows of its first `ports` inputs.
+    fn derive(
+        &mut self,
+        shared: &Arc<ExecutionPlan>,
+        globals: &HashMap<usize, TableStore>,
+        at: usize,
+        ports: usize,
+        keys: &KeyRange,
+    ) -> Result<Option<Chunk>> {
+        let (n, mut parts) = (&shared.plan.nodes[at], Vec::new());
+        for port in 0..ports {
+            let (mut page, mut found) = (keys.without_limit(), 0);
+            if shared.budget.as_ref().is_some_and(|budget| budget.has_spilled()) {
+                page.limit = PAGE_ROWS;
+            }
+            loop {
+                let Some(mut rows) = self.find(shared, globals, n.inputs[port].node, &page)? else {
+                    return Ok(None);
+                };
+                let more = rows.len() == page.limit;
+                if more {
+                    page.skip_page(&rows);
+                }
+                // The matched right rows were produced from the left side.
+                if port == 1
+                    && let Some(left) = self.tables.get(&n.inputs[0].node)
+                {
+                    let known = TableCodec::new(&rows.schema).keys(rows.key_columns(), rows.len());
+                    let unmatched =
+                        known.iter().map(|key| Ok(Some(left.lookup(key, &mut None)?.is_none())));
+                    rows = rows.filter(&unmatched.collect::<Result<BooleanArray>>()?)?;
+                }
+                parts.extend(
+                    self.evaluate(shared, globals, at, port, rows)?
+                        .inspect(|rows| found += rows.len()),
+                );
+                if !more || found >= keys.limit {
+                    break;
+                }
+            }
+        }
+        keys.cut(&Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&n.schema))).map(Some)
     }
 
     /// Runs table rows through a fresh instance of an operator, without changing any state.

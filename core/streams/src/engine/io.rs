@@ -1,12 +1,13 @@
 //! Sources decode records into chunks, and sinks encode chunks into records.
 
 use super::future_timestamps::FutureBound;
+use super::outputs::{OutputBatch, Outputs};
 use crate::chunk::{Chunk, Op, Origin};
 use crate::expr::Bound;
 use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder};
 use crate::headers::{self, Headers};
 use crate::plan::{self, CheckedNode};
-use crate::state::rows::{self, Rows};
+use crate::state::rows;
 use crate::types::{Schema, Type};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int64Type, TimestampMillisecondType};
@@ -32,61 +33,6 @@ impl InputBatch<'_> {
     }
     pub fn is_empty(&self) -> bool {
         self.times.is_empty()
-    }
-}
-
-/// Records to be written to one topic, in order.
-#[derive(Clone, Debug)]
-pub struct OutputBatch {
-    pub topic: Arc<str>,
-    /// -1: the producer partitions by key.
-    pub partition: i32,
-    pub keys: Rows,
-    pub null_keys: Vec<bool>,
-    pub values: Rows,
-    pub null_values: Vec<bool>,
-    pub times: Vec<i64>,
-    /// None: no record has any.
-    pub headers: Option<Headers>,
-}
-impl OutputBatch {
-    pub(super) fn new(topic: &Arc<str>, partition: i32) -> OutputBatch {
-        OutputBatch {
-            topic: topic.clone(),
-            partition,
-            keys: Rows::default(),
-            null_keys: Vec::new(),
-            values: Rows::default(),
-            null_values: Vec::new(),
-            times: Vec::new(),
-            headers: None,
-        }
-    }
-    pub fn len(&self) -> usize {
-        self.times.len()
-    }
-    pub fn is_empty(&self) -> bool {
-        self.times.is_empty()
-    }
-    pub fn key(&self, i: usize) -> Option<&[u8]> {
-        (!self.null_keys[i]).then(|| self.keys.get(i))
-    }
-    pub fn value(&self, i: usize) -> Option<&[u8]> {
-        (!self.null_values[i]).then(|| self.values.get(i))
-    }
-}
-
-/// Output batches in emission order.
-#[derive(Default)]
-pub struct Outputs(Vec<OutputBatch>);
-impl Outputs {
-    pub fn push(&mut self, b: OutputBatch) {
-        if !b.is_empty() {
-            self.0.push(b);
-        }
-    }
-    pub fn take(&mut self) -> Vec<OutputBatch> {
-        std::mem::take(&mut self.0)
     }
 }
 

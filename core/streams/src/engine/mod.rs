@@ -15,6 +15,7 @@ mod inbox;
 mod interactive_query;
 mod io;
 mod keying;
+mod outputs;
 mod processing_time;
 mod progress;
 mod repartition;
@@ -29,8 +30,9 @@ mod timing;
 mod watermark;
 
 pub use checkpoint::Checkpoint;
-pub use io::{InputBatch, OutputBatch, Outputs};
+pub use io::InputBatch;
 pub(crate) use keying::{KeyEncoding, KeyGroup, key_groups};
+pub use outputs::{OutputBatch, Outputs};
 pub(crate) use repartition::{MARKER, partition_of};
 pub use task_id::TaskId;
 pub(crate) use timing::upstream_subtopologies;
@@ -41,6 +43,8 @@ use crate::keys::Keys;
 use crate::limits::PAST_RESULTS_MAX;
 use crate::ops::{self, Counters, Functions, Materialize, NO_KEY, SkippedRows};
 use crate::plan::{self, Checked, Kind, NodeKind, NodeOp, StoreSpec};
+use crate::state::sorted::SortedStore;
+use crate::state::spill::MemoryBudget;
 use crate::state::{Store, TableStore};
 use future_timestamps::FutureBound;
 use inbox::{NEVER, QueueId, QueueItem};
@@ -80,6 +84,8 @@ pub struct EngineOptions {
     pub timestamp_ahead_ms: Option<i64>,
     /// How many closed-window results each table retains for queries. 0 disables retention.
     pub closed_results_max: usize,
+    /// Engines with clones of these options share it.
+    pub(crate) budget: Option<Arc<MemoryBudget>>,
 }
 impl EngineOptions {
     pub fn new(application: impl Into<String>) -> EngineOptions {
@@ -90,6 +96,7 @@ impl EngineOptions {
             generations: BTreeMap::new(),
             timestamp_ahead_ms: None,
             closed_results_max: PAST_RESULTS_MAX,
+            budget: None,
         }
     }
     pub fn repartition_topic(&self, name: &str) -> String {
@@ -130,9 +137,18 @@ pub(crate) struct ExecutionPlan {
     pub has_timers: Vec<bool>,
     /// Per subtopology: how many results of closed windows a table keeps in one task.
     pub closed_results_max: Vec<usize>,
+    pub budget: Option<Arc<MemoryBudget>>,
 }
 
 impl ExecutionPlan {
+    fn new_store<S: Store + Default>(&self, name: &str) -> S {
+        let mut store = S::default();
+        if let Some(budget) = &self.budget {
+            store.set_budget(budget, name);
+        }
+        store
+    }
+
     fn task_of(&self, node: usize, partition: i32) -> TaskId {
         TaskId { subtopology: self.plan.nodes[node].subtopology, partition }
     }
@@ -248,6 +264,7 @@ impl Engine {
             source_partitions: counts.clone(),
             timestamp_ahead_ms: options.timestamp_ahead_ms,
             has_timers: timers,
+            budget: options.budget.clone(),
             closed_results_max,
         });
         Ok(Engine {
@@ -258,7 +275,7 @@ impl Engine {
             global_readers,
             topic_by_node: node_by_topic.iter().map(|(topic, at)| (*at, topic.clone())).collect(),
             node_by_topic,
-            outputs: Outputs::default(),
+            outputs: Outputs::new(options.budget),
             queued: BTreeSet::new(),
             lagging: BTreeSet::new(),
             stamps: HybridClock::default(),
@@ -430,7 +447,8 @@ impl Engine {
             .map(|(n, _)| *n)
             .find(|n| matches!(self.shared.plan.nodes[*n].kind, NodeKind::Materialize));
         let materialized = materialized.expect("a global source is materialized");
-        let table = self.globals.entry(materialized).or_default();
+        let table =
+            self.globals.entry(materialized).or_insert_with(|| self.shared.new_store(topic));
         let mut skipped = SkippedRows::default();
         Materialize::new(materialized, &self.shared.plan.nodes[materialized].schema).apply(
             table,
@@ -484,7 +502,16 @@ impl Engine {
 
     /// Takes the records to produce, in order.
     pub fn take_outputs(&mut self) -> Vec<OutputBatch> {
-        self.outputs.take()
+        std::iter::from_fn(|| self.next_output()).collect()
+    }
+    /// Like `take_outputs`, one batch at a time. Together they may exceed the memory budget.
+    pub(crate) fn next_output(&mut self) -> Option<OutputBatch> {
+        self.outputs.pop()
+    }
+    /// Fails if spilling has failed. The outputs and drained changes may then be incomplete, so
+    /// call it before they are committed.
+    pub(crate) fn check_state(&self) -> Result<()> {
+        self.shared.budget.as_ref().map_or(Ok(()), |budget| budget.check())
     }
     /// Reports every state change since the last call, for the changelogs.
     pub fn drain(&mut self, each: &mut OnTaskChange<'_>) {
@@ -492,6 +519,10 @@ impl Engine {
         for (id, task) in &mut self.tasks {
             task.drain(&shared, &mut |spec, key, value| each(*id, spec, key, value));
         }
+    }
+    /// A store without a changelog that shares the memory budget. Fill it with `apply`.
+    pub(crate) fn scratch_store(&self, name: &str) -> SortedStore {
+        self.shared.new_store(name)
     }
     /// The stores of a task.
     pub fn stores(&self, id: TaskId) -> Vec<StoreSpec> {
@@ -588,7 +619,7 @@ impl Engine {
         each: &mut dyn FnMut(&[u8], &[u8]),
     ) -> Result<()> {
         self.store(id, store)?.scan(each);
-        Ok(())
+        self.check_state()
     }
     /// Restores a table from its source topic, which serves as its changelog. Emits nothing.
     pub fn restore_source(

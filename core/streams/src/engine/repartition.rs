@@ -3,8 +3,8 @@
 
 use super::EngineOptions;
 use super::inbox::{NEVER, QueueItem};
-use super::io::{OutputBatch, Outputs};
 use super::keying::KeyEncoding;
+use super::outputs::{OutputBatch, Outputs};
 use crate::chunk::{Chunk, Op, Origin};
 use crate::format::Encoder;
 use crate::headers::SparseHeaders;

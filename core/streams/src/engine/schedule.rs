@@ -212,6 +212,7 @@ impl Engine {
             now_ms: self.now_ms,
         };
         let result = act(self.tasks.get_mut(&id).expect("the task is open"), &mut env)?;
+        self.check_state()?;
         self.deliver(id)?;
         Ok(result)
     }

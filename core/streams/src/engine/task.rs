@@ -4,11 +4,13 @@ use super::ExecutionPlan;
 use super::exchange_state::{RepartitionSender, UncommittedRows};
 use super::future_timestamps::FutureBound;
 use super::inbox::{Inbox, NEVER, QueueId, QueueItem};
-use super::io::{InputBatch, Outputs, SinkWriter, SourceReader};
+use super::io::{InputBatch, SinkWriter, SourceReader};
+use super::outputs::Outputs;
 use super::source_progress::SourceProgress;
 use super::task_id::TaskId;
 use crate::chunk::Chunk;
 use crate::dropped::{DropReason, DroppedRecords, Example};
+use crate::ops::paging::PagedOperator;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Readers, SkippedRows};
 use crate::plan::{NodeKind, NodeOp, StoreSpec};
 use crate::state::{Store, TableStore};
@@ -104,6 +106,7 @@ impl Task {
                 t.watermarks.insert(at, NEVER);
             }
             let n = &shared.plan.nodes[at];
+            let store = n.store.as_ref().map_or("", |store| &store.name);
             match &n.kind {
                 NodeKind::Plan(NodeOp::Source(s)) => {
                     t.readers.insert(at, SourceReader::new(s, &n.schema)?);
@@ -114,21 +117,15 @@ impl Task {
                 }
                 NodeKind::Materialize => {
                     t.operators.insert(at, Box::new(Materialize::new(at, &n.schema)));
-                    t.tables.insert(at, TableStore::default());
+                    t.tables.insert(at, shared.new_store(store));
                 }
                 NodeKind::ForeignLeft { .. } => {
                     // The task owns this table, because two operators share it.
-                    t.operators.insert(
-                        at,
-                        ops::build_operator(at, &shared.timing.plan, &shared.functions, readers)?,
-                    );
-                    t.tables.insert(at, TableStore::default());
+                    t.operators.insert(at, build_operator(shared, at, store, readers)?);
+                    t.tables.insert(at, shared.new_store(store));
                 }
                 _ => {
-                    t.operators.insert(
-                        at,
-                        ops::build_operator(at, &shared.timing.plan, &shared.functions, readers)?,
-                    );
+                    t.operators.insert(at, build_operator(shared, at, store, readers)?);
                 }
             }
         }
@@ -233,21 +230,27 @@ impl Task {
         node: usize,
         act: impl FnOnce(&mut dyn Operator, &mut Cx<'_>) -> Result<()>,
     ) -> Result<()> {
-        let Some(op) = self.operators.get_mut(&node) else { return Ok(()) };
-        let mut cx = Cx {
-            tables: &mut self.tables,
-            globals: env.globals,
-            out: Vec::new(),
-            counters: &mut self.counters,
-            told: &mut self.dropped_records,
-            at: (&env.shared.plan, node),
-        };
-        act(&mut **op, &mut cx)?;
-        for (port, chunk) in cx.out {
-            if port == 0 && env.shared.timing.nodes[node].restamps {
-                self.emit_timed(env, node, chunk, NEVER, &[])?;
-            } else {
-                self.forward(env, node, port, chunk)?;
+        let mut act = Some(act);
+        while let Some(op) = self.operators.get_mut(&node) {
+            let mut cx = Cx {
+                tables: &mut self.tables,
+                globals: env.globals,
+                out: Vec::new(),
+                counters: &mut self.counters,
+                told: &mut self.dropped_records,
+                at: (&env.shared.plan, node),
+            };
+            act.take().map_or(Ok(()), |act| act(&mut **op, &mut cx))?;
+            let unfinished = op.resume(&mut cx)?;
+            for (port, chunk) in cx.out {
+                if port == 0 && env.shared.timing.nodes[node].restamps {
+                    self.emit_timed(env, node, chunk, NEVER, &[])?;
+                } else {
+                    self.forward(env, node, port, chunk)?;
+                }
+            }
+            if !unfinished {
+                break;
             }
         }
         Ok(())
@@ -320,4 +323,23 @@ impl Task {
         }
         n
     }
+}
+
+/// Builds an operator, and puts its store under the memory budget if there is one.
+fn build_operator(
+    shared: &ExecutionPlan,
+    at: usize,
+    store: &str,
+    readers: Readers,
+) -> Result<Box<dyn Operator>> {
+    let build = || ops::build_operator(at, &shared.timing.plan, &shared.functions, readers);
+    let mut operator = build()?;
+    let Some(budget) = &shared.budget else { return Ok(operator) };
+    if operator.store().is_none_or(|own| own.set_budget(budget, store)) {
+        return Ok(operator);
+    }
+    let instances =
+        [operator, build()?].map(|op| op.into_pageable().expect("every other store can be paged"));
+    let input = &shared.plan.nodes[shared.plan.nodes[at].inputs[0].node];
+    Ok(Box::new(PagedOperator::new(instances, input.schema.key_len(), budget, store)))
 }

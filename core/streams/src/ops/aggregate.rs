@@ -8,6 +8,7 @@
 //! the oldest windows are evicted sooner, but only whole and after they reach the changelog.
 
 use super::grouping::{AggregateColumns, LatestHeaders, emit_late_rows, with_keys};
+use super::paging::{EntryInfo, Pageable, push_group};
 use super::retention::WindowRetention;
 use super::{Cx, NO_KEY, Operator, Readers, SkippedRows, table::null_key};
 use crate::agg::Accumulator;
@@ -553,6 +554,10 @@ impl Operator for GroupBy {
         Some(self)
     }
 
+    fn into_pageable(self: Box<Self>) -> Option<Box<dyn Pageable>> {
+        Some(self)
+    }
+
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
         let group = keys.prefix(self.key_types.len());
         // If the key includes the window start, only one window can match.
@@ -696,12 +701,17 @@ impl Store for GroupBy {
     fn bytes(&self) -> usize {
         let one = |s: &WindowState| {
             s.keys.bytes()
-                + s.times.capacity() * 24
+                + size_of::<WindowState>()
+                + s.columns.len() * 128
+                + s.times.capacity() * 17
+                + s.dirty.bytes()
+                + s.pending.bytes()
                 + s.headers.bytes()
                 + s.columns.iter().map(|c| c.bytes()).sum::<usize>()
         };
         self.all_windows().map(|(_, s)| one(s)).sum::<usize>()
             + self.columns.journals.lock().bytes()
+            + self.old_values.values().chain(&self.tombstones).map(|v| v.len() + 80).sum::<usize>()
     }
     fn time(&self) -> Option<i64> {
         (self.spec.window.is_some() && self.stream_time != NEVER).then_some(self.stream_time)
@@ -733,5 +743,36 @@ impl WindowState {
         value.clear();
         value.extend_from_slice(&self.times[slot as usize].to_be_bytes());
         value.extend_from_slice(&self.rows[slot as usize].to_be_bytes());
+    }
+}
+
+impl Pageable for GroupBy {
+    fn header_bytes(&self) -> usize {
+        8
+    }
+    fn groups_by_key(&self) -> bool {
+        false
+    }
+    fn groups_of_row(&self, key: &[u8], time: i64, out: &mut Rows) {
+        let mut starts = Vec::new();
+        self.windows(time, &mut starts);
+        starts.iter().for_each(|start| push_group(out, 8, key, &start.to_be_bytes()));
+    }
+    fn describe(&self, mut key: &[u8], value: &[u8]) -> Result<EntryInfo> {
+        if let Some(key) = key.strip_prefix(&JOURNAL_PREFIX) {
+            return EntryInfo::of_journal(key, value);
+        }
+        let start = rows::take_u64(&mut key)? as i64;
+        let closes = start.saturating_add(self.size()).saturating_add(self.spec.grace_ms);
+        let waits =
+            self.spec.window.is_some() && self.spec.emit == Emit::Final && !self.closed(start);
+        let expired = self.expired(start) || self.closed(start) && start < self.retention.since;
+        Ok(EntryInfo { deadlines: Vec::from_iter(waits.then_some(closes)), expired, sequence: 0 })
+    }
+    fn dependencies(&self, key: &[u8], value: &[u8]) -> Result<Rows> {
+        self.columns.journal_groups(key, value.get(16..).unwrap_or_default())
+    }
+    fn raise_sequence(&mut self, at_least: u64) -> u64 {
+        self.columns.journals.lock().raise_last_id(at_least)
     }
 }

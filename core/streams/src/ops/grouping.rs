@@ -1,14 +1,16 @@
 //! Shared parts of all aggregations: input filtering, late rows, accumulators and result headers.
 
+use super::paging::journal_group;
 use super::{Cx, NO_KEY, SkippedRows, table::null_key, with_values};
 use crate::agg::journal::{
-    JournaledAccumulator, JournaledColumn, Journals, SESSION_JOURNAL_AGE_MS_MAX,
+    JOURNAL_PREFIX, JournaledAccumulator, JournaledColumn, Journals, REFERENCE,
+    SESSION_JOURNAL_AGE_MS_MAX, take_reference,
 };
 use crate::agg::{self, Accumulator, Argument};
 use crate::chunk::Chunk;
 use crate::headers::{Headers, is_well_formed};
 use crate::plan::{Agg, Aggregate, CheckedNode, Window};
-use crate::state::rows;
+use crate::state::rows::{self, Rows};
 use crate::types::{Schema, Type};
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use parking_lot::Mutex;
@@ -91,6 +93,29 @@ impl AggregateColumns {
         let column =
             JournaledColumn { index, name: name.clone(), input: [arg.ty()], timed, age_ms_max };
         Ok(Box::new(JournaledAccumulator::new(inner, column, self.journals.clone())))
+    }
+    /// The key groups of the journals to which an entry's accumulators refer.
+    pub fn journal_groups(&self, key: &[u8], mut states: &[u8]) -> Result<Rows> {
+        let mut groups = Rows::default();
+        let journaled = |a: &Agg| agg::has_unbounded_state(&a.function, self.table);
+        if key.starts_with(&JOURNAL_PREFIX)
+            || !self.specs.iter().any(|(_, a)| journaled(a))
+            || !states.windows(REFERENCE.len()).any(|bytes| bytes == REFERENCE)
+        {
+            return Ok(groups);
+        }
+        for (_, a) in &self.specs {
+            if journaled(a)
+                && let Some((journal, _)) = take_reference(&mut states)?
+            {
+                journal_group(&mut groups, journal);
+            } else {
+                let mut skipped = agg::accumulator(a, &self.input, self.table)?;
+                skipped.resize(1);
+                skipped.read(0, &mut states)?;
+            }
+        }
+        Ok(groups)
     }
     /// The arguments' columns for a chunk.
     pub fn eval(&self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {

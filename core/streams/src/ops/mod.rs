@@ -14,6 +14,7 @@ mod headers_tests;
 mod join;
 #[cfg(test)]
 mod join_tests;
+pub(crate) mod paging;
 #[cfg(test)]
 mod plan_tests;
 mod process;
@@ -219,6 +220,15 @@ pub trait Operator: Send {
     /// Fires the wall-clock timers that are due.
     fn wall(&mut self, _now_ms: i64, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
+    }
+    /// Continues the work of the last call in a bounded step. The task calls it, and forwards the
+    /// output, until it returns false.
+    fn resume(&mut self, _cx: &mut Cx<'_>) -> Result<bool> {
+        Ok(false)
+    }
+    /// The operator as one whose state can be paged to disk.
+    fn into_pageable(self: Box<Self>) -> Option<Box<dyn paging::Pageable>> {
+        None
     }
     /// The operator's own state store.
     fn store(&mut self) -> Option<&mut dyn Store> {

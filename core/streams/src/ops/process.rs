@@ -7,10 +7,11 @@ use super::{Cx, Operator, TableCodec, udf};
 use crate::chunk::Chunk;
 use crate::plan::CheckedNode;
 use crate::state::rows::{self, Rows};
+use crate::state::sorted::SortedStore;
+use crate::state::spill::MemoryBudget;
 use crate::state::{Store, TableStore};
 use crate::types::Schema;
 use arrow_array::RecordBatch;
-use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -47,26 +48,18 @@ pub enum Clock {
     Wall,
 }
 
-/// The clock, the time in milliseconds since the Unix epoch, the encoded key.
-type Timer = (Clock, i64, Vec<u8>);
+/// The length of the clock and time with which a timer begins.
+const TIMER_HEADER_BYTES: usize = 9;
+
+/// Sorts by clock, time and key.
+fn timer(clock: Clock, time: i64, key: &[u8]) -> Vec<u8> {
+    [&[clock as u8][..], &rows::sortable_time(time), key].concat()
+}
 
 #[derive(Default)]
 struct ProcessorStore {
     values: TableStore,
-    timers: BTreeSet<Timer>,
-    changed: HashSet<Timer>,
-}
-impl ProcessorStore {
-    fn set(&mut self, timer: Timer) {
-        if self.timers.insert(timer.clone()) {
-            self.changed.insert(timer);
-        }
-    }
-    fn cancel(&mut self, timer: Timer) {
-        if self.timers.remove(&timer) {
-            self.changed.insert(timer);
-        }
-    }
+    timers: SortedStore,
 }
 
 /// The state and timers of a batch's keys, addressed by row. Rows with equal keys share them.
@@ -91,10 +84,13 @@ impl State<'_> {
     }
     /// Sets a timer for this row's key. Timers with the same key, clock and time fire once.
     pub fn set_timer(&mut self, row: usize, clock: Clock, time: i64) {
-        self.store.set((clock, time, self.keys.get(row).to_vec()));
+        let timer = timer(clock, time, self.keys.get(row));
+        if !matches!(self.store.timers.get(&timer), Ok(Some(_))) {
+            self.store.timers.put(&timer, &[]);
+        }
     }
     pub fn cancel_timer(&mut self, row: usize, clock: Clock, time: i64) {
-        self.store.cancel((clock, time, self.keys.get(row).to_vec()));
+        self.store.timers.remove(&timer(clock, time, self.keys.get(row)));
     }
     /// None before the first row.
     pub fn event_time(&self) -> Option<i64> {
@@ -118,6 +114,10 @@ pub struct Process {
     processor: Box<dyn Processor>,
     store: ProcessorStore,
     event_time: Option<i64>,
+    /// How many timers one callback gets. Only a memory budget limits it.
+    timer_batch_max: usize,
+    /// The first and the last of the due timers that have not fired yet.
+    firing: Option<(Clock, Vec<u8>, Vec<u8>)>,
 }
 
 impl Process {
@@ -132,37 +132,59 @@ impl Process {
             processor: make(),
             store: ProcessorStore::default(),
             event_time: None,
+            timer_batch_max: usize::MAX,
+            firing: None,
         })
     }
     /// Fires the due timers. Timers that the callback sets wait for the next call.
     fn fire(&mut self, clock: Clock, now: i64, cx: &mut Cx<'_>) -> Result<()> {
-        let from = (clock, i64::MIN, Vec::new());
-        let due: Vec<Timer> = self
-            .store
-            .timers
-            .range(from..)
-            .take_while(|(c, t, _)| *c == clock && *t <= now)
-            .cloned()
-            .collect();
-        if due.is_empty() {
-            return Ok(());
-        }
-        let mut keys = Rows::default();
-        for (_, _, key) in &due {
-            keys.push(key);
+        let mut last = Vec::new();
+        self.store.timers.scan_from(&[clock as u8], &[], &mut |timer, _| {
+            let due = rows::sortable_time_of(&timer[1..]) <= now;
+            if due {
+                timer.clone_into(&mut last);
+            }
+            Ok(due)
+        })?;
+        self.firing = (!last.is_empty()).then_some((clock, Vec::new(), last));
+        self.fire_batch(cx)
+    }
+    fn fire_batch(&mut self, cx: &mut Cx<'_>) -> Result<()> {
+        let Some((clock, from, last)) = self.firing.take() else { return Ok(()) };
+        let mut due = Rows::default();
+        self.store.timers.scan_from(&[clock as u8], &from, &mut |timer, _| {
+            if *timer <= *last {
+                due.push(timer);
+            }
+            Ok(*timer < *last && due.len() < self.timer_batch_max)
+        })?;
+        let count =
+            self.store.values.load((0..due.len()).map(|i| &due.get(i)[TIMER_HEADER_BYTES..]))?;
+        let Some(end) = count.checked_sub(1).map(|i| due.get(i)) else { return Ok(()) };
+        self.firing = (*end < *last).then(|| (clock, [end, &[0]].concat(), last));
+        let (mut keys, mut times) = (Rows::default(), Vec::with_capacity(count));
+        for timer in due.iter().take(count) {
+            keys.push(&timer[TIMER_HEADER_BYTES..]);
+            times.push(rows::sortable_time_of(&timer[1..]));
+            self.store.timers.remove(timer);
         }
         let columns = self.codec.decode_keys(keys.iter().map(Some))?;
-        let times: Vec<i64> = due.iter().map(|t| t.1).collect();
-        for t in due {
-            self.store.cancel(t);
-        }
         let chunk = Chunk::new(self.timer_schema.clone(), columns, times);
         let mut state = State { keys: &keys, store: &mut self.store, event_time: self.event_time };
         let (rows, processor) = (chunk.to_record_batch()?, &mut self.processor);
         if let Some(out) = udf::invoke(&self.name, || processor.timers(&rows, clock, &mut state))? {
             cx.emit(udf::output_chunk(&self.name, &self.schema, &chunk, &out)?);
         }
-        Ok(())
+        self.store.values.enforce_budget()
+    }
+    /// Calls the processor with rows whose state is in memory.
+    fn process_batch(&mut self, chunk: &Chunk, keys: &Rows, cx: &mut Cx<'_>) -> Result<()> {
+        let mut state = State { keys, store: &mut self.store, event_time: self.event_time };
+        let (rows, processor) = (chunk.to_record_batch()?, &mut self.processor);
+        if let Some(out) = udf::invoke(&self.name, || processor.process(&rows, &mut state))? {
+            cx.emit(udf::output_chunk(&self.name, &self.schema, chunk, &out)?);
+        }
+        self.store.values.enforce_budget()
     }
 }
 
@@ -174,12 +196,21 @@ impl Operator for Process {
         let keys = self.codec.keys(chunk.key_columns(), chunk.len());
         let latest = chunk.times.iter().copied().max();
         self.event_time = self.event_time.max(latest);
-        let mut state = State { keys: &keys, store: &mut self.store, event_time: self.event_time };
-        let (rows, processor) = (chunk.to_record_batch()?, &mut self.processor);
-        if let Some(out) = udf::invoke(&self.name, || processor.process(&rows, &mut state))? {
-            cx.emit(udf::output_chunk(&self.name, &self.schema, &chunk, &out)?);
+        let mut from = 0;
+        while from < chunk.len() {
+            let count = self.store.values.load((from..chunk.len()).map(|i| keys.get(i)))?;
+            if count == chunk.len() {
+                self.process_batch(&chunk, &keys, cx)?;
+            } else {
+                let part = chunk.slice(from, count);
+                self.process_batch(&part, &self.codec.keys(part.key_columns(), count), cx)?;
+            }
+            from += count;
         }
         self.round(cx)
+    }
+    fn resume(&mut self, cx: &mut Cx<'_>) -> Result<bool> {
+        self.fire_batch(cx).map(|()| self.firing.is_some())
     }
     fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         self.event_time.map_or(Ok(()), |now| self.fire(Clock::Event, now, cx))
@@ -198,8 +229,9 @@ impl Operator for Process {
 
 /// Key 0 and the row's key: its value, as a table has it. Key 1, clock (a byte), time (8 bytes,
 /// big-endian) and the row's key: a timer.
-fn timer_key(t: &Timer) -> Vec<u8> {
-    [&[1, t.0 as u8][..], &t.1.to_be_bytes(), &t.2].concat()
+fn timer_key(timer: &[u8]) -> Vec<u8> {
+    let time = rows::sortable_time_of(&timer[1..]);
+    [&[1, timer[0]][..], &time.to_be_bytes(), &timer[TIMER_HEADER_BYTES..]].concat()
 }
 fn value_key(key: &[u8]) -> Vec<u8> {
     [&[0][..], key].concat()
@@ -207,9 +239,7 @@ fn value_key(key: &[u8]) -> Vec<u8> {
 impl Store for Process {
     fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
         self.store.values.drain(&mut |k, v| each(&value_key(k), v));
-        for t in std::mem::take(&mut self.store.changed) {
-            each(&timer_key(&t), self.store.timers.contains(&t).then_some(&[][..]));
-        }
+        self.store.timers.drain(&mut |k, v| each(&timer_key(k), v));
     }
     fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
         let mut key = key;
@@ -221,24 +251,24 @@ impl Store for Process {
             1 => Clock::Wall,
             _ => return Err(rows::corrupt_row()),
         };
-        let timer = (clock, rows::take_u64(&mut key)? as i64, key.to_vec());
-        if value.is_some() {
-            self.store.timers.insert(timer)
-        } else {
-            self.store.timers.remove(&timer)
-        };
-        Ok(())
+        let time = rows::take_u64(&mut key)? as i64;
+        self.store.timers.apply(&timer(clock, time, key), value)
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
         self.store.values.scan(&mut |k, v| each(&value_key(k), v));
-        self.store.timers.iter().for_each(|t| each(&timer_key(t), &[]));
+        self.store.timers.scan(&mut |k, v| each(&timer_key(k), v));
     }
     fn clear(&mut self) {
-        self.store = ProcessorStore::default();
+        self.store.values.clear();
+        self.store.timers.clear();
         self.event_time = None;
     }
     fn bytes(&self) -> usize {
-        self.store.values.bytes() + self.store.timers.iter().map(|t| t.2.len() + 64).sum::<usize>()
+        self.store.values.bytes() + self.store.timers.bytes()
+    }
+    fn set_budget(&mut self, budget: &Arc<MemoryBudget>, name: &str) -> bool {
+        self.timer_batch_max = 1 + budget.batch_bytes() / 256;
+        self.store.values.set_budget(budget, name) && self.store.timers.set_budget(budget, name)
     }
     fn time(&self) -> Option<i64> {
         self.event_time

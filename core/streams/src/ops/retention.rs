@@ -70,7 +70,7 @@ impl ClosedWindows {
         self.slots.range(all).map(|(_, slot)| *slot)
     }
     pub fn bytes(&self) -> usize {
-        self.slots.len() * 60
+        self.slots.len() * 88
     }
     pub fn clear(&mut self) {
         self.slots.clear();

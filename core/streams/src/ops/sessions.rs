@@ -12,6 +12,7 @@
 //! A closed session stays queryable for a day. A row visits only its neighboring sessions.
 
 use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
+use super::paging::{EntryInfo, Pageable};
 use super::retention::ClosedWindows;
 use super::window_slots::{ResultValue, WindowResult, WindowSlots};
 use super::{Cx, Operator, Readers};
@@ -20,7 +21,7 @@ use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
 use crate::plan::{Aggregate, CheckedNode, Emit, Window};
 use crate::search_steps::record;
-use crate::state::rows;
+use crate::state::rows::{self, Rows};
 use crate::state::{DirtySlots, KeyIndex, Store};
 use crate::types::Schema;
 use arrow_array::ArrayRef;
@@ -475,6 +476,10 @@ impl Operator for SessionWindows {
         Some(self)
     }
 
+    fn into_pageable(self: Box<Self>) -> Option<Box<dyn Pageable>> {
+        Some(self)
+    }
+
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
         let windows_of = |group: u32| {
             let open = self.lists[group as usize].open.iter().copied();
@@ -565,8 +570,7 @@ impl Store for SessionWindows {
     fn clear(&mut self) {
         self.accumulators.clear().expect("these accumulators were created before");
         (self.groups, self.lists, self.sessions) = (KeyIndex::default(), Vec::new(), Vec::new());
-        self.ends.clear();
-        self.events.clear();
+        (self.ends, self.events) = Default::default();
         self.tombstones.clear();
         self.merged.clear();
         self.shut.clear();
@@ -581,7 +585,11 @@ impl Store for SessionWindows {
             + self.groups.bytes()
             + lists
             + self.sessions.capacity() * size_of::<Session>()
-            + self.ends.len() * 24
+            + self.ends.capacity() * 24
+            + self.events.capacity() * size_of::<SessionEvent>()
+            + self.tombstones.len() * 80
+            + self.pending.bytes()
+            + self.dirty.bytes()
             + self.closed_windows.bytes()
     }
     fn time(&self) -> Option<i64> {
@@ -597,6 +605,29 @@ impl Store for SessionWindows {
         // An earlier release kept no closed session, and did not write its last changes.
         self.closed_windows.retention.since =
             since.unwrap_or(self.stream_time.saturating_sub(self.gap).saturating_sub(self.grace));
+    }
+}
+
+impl Pageable for SessionWindows {
+    fn header_bytes(&self) -> usize {
+        16
+    }
+    fn describe(&self, mut key: &[u8], value: &[u8]) -> Result<EntryInfo> {
+        if rows::take(&mut key, 8)? == JOURNAL_PREFIX {
+            return EntryInfo::of_journal(key, value);
+        }
+        let end = rows::take_u64(&mut key)? as i64;
+        let closes = end.saturating_add(self.gap).saturating_add(self.grace).saturating_add(1);
+        let waits = self.emit == Emit::Final && !self.closed(end);
+        let expired =
+            self.expired(end) || self.closed(end) && end < self.closed_windows.retention.since;
+        Ok(EntryInfo { deadlines: Vec::from_iter(waits.then_some(closes)), expired, sequence: 0 })
+    }
+    fn dependencies(&self, key: &[u8], value: &[u8]) -> Result<Rows> {
+        self.accumulators.args.journal_groups(key, value)
+    }
+    fn raise_sequence(&mut self, at_least: u64) -> u64 {
+        self.accumulators.args.journals.lock().raise_last_id(at_least)
     }
 }
 

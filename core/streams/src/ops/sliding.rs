@@ -12,6 +12,7 @@
 //! rebuilt. A closed window stays queryable for a day, in memory only.
 
 use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
+use super::paging::{EntryInfo, Pageable};
 use super::retention::ClosedWindows;
 use super::window_slots::{ResultValue, WindowResult, WindowSlots};
 use super::{Cx, Operator, Readers};
@@ -408,6 +409,10 @@ impl Operator for SlidingWindows {
         Some(self)
     }
 
+    fn into_pageable(self: Box<Self>) -> Option<Box<dyn Pageable>> {
+        Some(self)
+    }
+
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
         if !self.outdated.is_empty() {
             // A query directly after a restore is answered by a copy with current windows.
@@ -526,11 +531,13 @@ impl Store for SlidingWindows {
             .group_states
             .iter()
             .flat_map(|g| g.rows.values())
-            .map(|r| r.capacity() + 120)
+            .map(|r| r.capacity() + 160)
             .sum();
         self.accumulators.bytes()
             + self.groups.bytes()
             + rows
+// The first nodes of each group's two B-trees.
++ self.groups.len() * 700 + self.dirty.len() * 48 + self.closed_windows.bytes()
             + self.windows.capacity() * (size_of::<SlidingWindow>() + 60)
     }
     fn time(&self) -> Option<i64> {
@@ -540,5 +547,24 @@ impl Store for SlidingWindows {
         // First, or a window that this time closes would never be made. `apply` checked the rows.
         self.rebuild_outdated().expect("the restored rows can be decoded");
         self.stream_time = self.stream_time.max(time);
+    }
+}
+
+impl Pageable for SlidingWindows {
+    fn header_bytes(&self) -> usize {
+        16
+    }
+    fn describe(&self, mut key: &[u8], _value: &[u8]) -> Result<EntryInfo> {
+        let (time, sequence) = (rows::take_u64(&mut key)? as i64, rows::take_u64(&mut key)?);
+        let starts = [self.left_window_start(time), time.saturating_add(1)].into_iter();
+        let open = starts.filter(|start| self.emit == Emit::Final && !self.closed(*start));
+        let deadlines = open
+            .map(|start| self.end(start).saturating_add(self.grace).saturating_add(1))
+            .collect();
+        Ok(EntryInfo { deadlines, expired: self.row_expired(time), sequence })
+    }
+    fn raise_sequence(&mut self, at_least: u64) -> u64 {
+        self.seq = self.seq.max(at_least);
+        self.seq
     }
 }

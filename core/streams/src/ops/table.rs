@@ -102,7 +102,8 @@ impl Materialize {
                 picks.push(pick);
                 ops.push(op);
             };
-            let old = table.get(key).map(|e| {
+            table.enforce_budget()?;
+            let old = table.lookup(key, &mut None)?.map(|e| {
                 olds.push(e.row);
                 olds.len() - 1
             });

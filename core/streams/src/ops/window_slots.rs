@@ -126,13 +126,14 @@ impl WindowSlots {
         self.columns = self.args.new_accumulators()?;
         (self.free, self.len, self.capacity, self.headers) =
             (Vec::new(), 0, 0, LatestHeaders::default());
-        self.old_values.clear();
+        self.old_values = HashMap::new();
         self.args.journals.lock().clear();
         Ok(())
     }
     pub fn bytes(&self) -> usize {
         self.columns.iter().map(|c| c.bytes()).sum::<usize>()
             + self.free.capacity() * 4
+            + self.old_values.values().map(|old| old.len() + 80).sum::<usize>()
             + self.headers.bytes()
             + self.args.journals.lock().bytes()
     }

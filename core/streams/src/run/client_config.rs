@@ -100,11 +100,19 @@ impl ClientConfig {
         };
         let transactional_suffix =
             is_exactly_once(properties)?.then(transactional_id::new_suffix).transpose()?;
+        // With a memory budget, the clients' queues must not dwarf the state.
+        let budget = settings::Settings::parse(properties)?.state_max_bytes;
+        let queue_kbytes = budget.map(|bytes| (bytes / 16 / 1024).clamp(4 << 10, 64 << 10));
         let mut properties: Pairs = properties
             .iter()
             .filter(|(k, _)| k != GUARANTEE && !settings::NAMES.contains(&k.as_str()))
             .map(one)
             .collect::<Result<_>>()?;
+        for name in ["queued.max.messages.kbytes", "queue.buffering.max.kbytes"] {
+            if properties.iter().all(|(k, _)| k != name) {
+                properties.extend(queue_kbytes.map(|n| (name.to_owned(), n.to_string())));
+            }
+        }
         let id = properties.extract_if(.., |(k, _)| k == "transactional.id").last();
         let fixed_transactional_id = id.map(|(_, id)| id).filter(|id| !id.is_empty());
         Ok(ClientConfig { properties, transactional_suffix, fixed_transactional_id })

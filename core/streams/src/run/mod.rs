@@ -29,7 +29,7 @@ mod shutdown_tests;
 #[cfg(test)]
 mod sim;
 mod sink_ownership;
-mod snapshot;
+pub(crate) mod snapshot;
 mod standby;
 mod topics;
 mod transactional_id;
@@ -265,6 +265,8 @@ pub struct Metrics {
 pub struct ExtendedMetrics {
     #[serde(flatten)]
     pub base: Metrics,
+    /// The stores, counted per task, that have spilled to disk. `state_bytes` counts memory only.
+    pub spilled_stores: usize,
     pub standby_tasks: usize,
     /// The committed changelog offsets that the standby tasks are known to lack.
     pub standby_lag: u64,

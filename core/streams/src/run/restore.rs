@@ -181,7 +181,7 @@ impl StateRestorer<'_> {
         count: &mut u64,
     ) -> Option<i64> {
         let path = snapshot::path(dir, self.application, &w.spec.name, w.task.partition);
-        let s = match snapshot::read(&path) {
+        let mut s = match snapshot::read(&path) {
             Ok(s) => s?,
             Err(e) => {
                 tracing::warn!("{}; restoring from the changelog", e.message());
@@ -208,7 +208,7 @@ impl StateRestorer<'_> {
             Err(e) => {
                 // Discard the partial load: it may contain keys that the changelog no longer has.
                 tracing::warn!("{}: {}; restoring from the changelog", path.display(), e.message());
-                store.clear();
+                store.reset_to((store.time(), store.retained_since()));
                 None
             }
         }

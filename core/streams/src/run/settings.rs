@@ -6,7 +6,10 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use wellhead_base::{Error, Result};
 
-pub const NAMES: &[&str] = &["num.standby.replicas", "query.listener", "thread.nice"];
+/// The simulations use budgets that hold a few keys.
+const STATE_BYTES_MIN: usize = if cfg!(test) { 1 } else { 1 << 20 };
+pub const NAMES: &[&str] =
+    &["num.standby.replicas", "query.listener", "state.max.bytes", "thread.nice"];
 
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
@@ -18,6 +21,8 @@ pub struct Settings {
     /// `transactional.id` is set. A successor with the same ids replaces this process, which must
     /// therefore fail where others recover: initializing again would fence that successor.
     pub fixed_identity: bool,
+    /// The memory budget of all state stores.
+    pub state_max_bytes: Option<usize>,
 }
 
 impl Settings {
@@ -29,6 +34,11 @@ impl Settings {
                 "query.listener" => settings.query_listener = QueryListener::parse(value)?,
                 "thread.nice" => settings.thread_nice = number(name, value, 0..=19)?,
                 "transactional.id" => settings.fixed_identity = !value.is_empty(),
+                "state.max.bytes" => {
+                    settings.state_max_bytes = (value != "0")
+                        .then(|| number(name, value, STATE_BYTES_MIN..=usize::MAX / 2))
+                        .transpose()?;
+                }
                 _ => {}
             }
         }

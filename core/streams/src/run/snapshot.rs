@@ -6,15 +6,16 @@
 
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
-use std::io::{BufWriter, Write};
+use std::io::{BufRead, BufReader, BufWriter, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};
 
 const MAGIC: &[u8; 8] = b"WHSNAP01";
 const END: u32 = u32::MAX;
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// Identifies a snapshot's changelog partition and position. Topic, id and partition must match.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     pub topic: String,
     /// Detects a recreated changelog topic.
@@ -38,14 +39,14 @@ fn io(what: &Path, e: std::io::Error) -> Error {
 pub fn write(
     path: &Path,
     header: &Header,
-    scan: impl FnOnce(&mut dyn FnMut(&[u8], &[u8])),
+    scan: impl FnOnce(&mut dyn FnMut(&[u8], &[u8])) -> Result<()>,
 ) -> Result<()> {
     let dir = path.parent().expect("a snapshot path has a parent directory");
     fs::create_dir_all(dir).map_err(|e| io(dir, e))?;
     let temporary = path.with_extension("writing");
     let file = File::create(&temporary).map_err(|e| io(&temporary, e))?;
     let mut out = ChecksumWriter {
-        out: BufWriter::with_capacity(1 << 20, file),
+        out: BufWriter::with_capacity(BUFFER_BYTES, file),
         digest: wellhead_record::Crc32c::new(),
         failed: None,
     };
@@ -54,7 +55,7 @@ pub fn write(
     out.put(&(head.len() as u32).to_be_bytes());
     out.put(&head);
     let mut count = 0u64;
-    scan(&mut |k, v| {
+    let scanned = scan(&mut |k, v| {
         out.put(&(k.len() as u32).to_be_bytes());
         out.put(&(v.len() as u32).to_be_bytes());
         out.put(k);
@@ -65,11 +66,12 @@ pub fn write(
     out.put(&count.to_be_bytes());
     let crc = out.digest.finish();
     out.put(&crc.to_be_bytes());
-    if let Some(e) = out.failed {
-        return Err(io(&temporary, e));
-    }
-    let file = out.out.into_inner().map_err(|e| io(&temporary, e.into_error()))?;
-    file.sync_all().map_err(|e| io(&temporary, e))?;
+    let synced =
+        out.failed.map_or_else(|| out.out.flush().and_then(|()| out.out.get_ref().sync_all()), Err);
+    // A partial file would keep a full disk full.
+    scanned
+        .and(synced.map_err(|e| io(&temporary, e)))
+        .inspect_err(|_| drop(fs::remove_file(&temporary)))?;
     fs::rename(&temporary, path).map_err(|e| io(path, e))?;
     File::open(dir).and_then(|d| d.sync_all()).map_err(|e| io(dir, e))
 }
@@ -88,61 +90,77 @@ impl ChecksumWriter {
     }
 }
 
-/// A snapshot with a verified checksum.
+/// A snapshot with a verified checksum. It is streamed, because it may be larger than memory.
 pub struct Snapshot {
     pub header: Header,
-    bytes: Vec<u8>,
-    at: usize,
-}
-
-fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
-    Some(u32::from_be_bytes(bytes.get(at..at.checked_add(4)?)?.try_into().ok()?))
+    file: BufReader<File>,
 }
 
 /// Returns None if the file does not exist, and an error if it is unusable.
 pub fn read(path: &Path) -> Result<Option<Snapshot>> {
-    let bytes = match fs::read(path) {
-        Ok(b) => b,
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(e) => return Err(io(path, e)),
-    };
-    let damaged = |what: &str| Error::new(Code::BAD_MSG, format!("{}: {what}", path.display()));
-    let body = bytes.len().checked_sub(4).ok_or_else(|| damaged("the file is too short"))?;
-    if wellhead_record::crc32c(&bytes[..body]) != u32_at(&bytes, body).expect("four bytes are left")
-    {
-        return Err(damaged("checksum mismatch"));
+    match File::open(path).and_then(Snapshot::verify) {
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some).map_err(|e| io(path, e)),
     }
-    if !bytes.starts_with(MAGIC) {
-        return Err(damaged("unsupported snapshot format"));
-    }
-    let len = u32_at(&bytes, 8).ok_or_else(|| damaged("the file is too short"))? as usize;
-    let head = bytes.get(12..12 + len).ok_or_else(|| damaged("the header is truncated"))?;
-    let header =
-        serde_json::from_slice(head).map_err(|e| damaged(&format!("invalid header: {e}")))?;
-    Ok(Some(Snapshot { header, at: 12 + len, bytes }))
 }
 
 impl Snapshot {
+    fn verify(file: File) -> std::io::Result<Snapshot> {
+        let body_bytes = file.metadata()?.len().saturating_sub(4);
+        let mut file = BufReader::with_capacity(BUFFER_BYTES, file);
+        let (mut body, mut digest) =
+            (file.by_ref().take(body_bytes), wellhead_record::Crc32c::new());
+        while let block @ [_, ..] = body.fill_buf()? {
+            digest.update(block);
+            let len = block.len();
+            body.consume(len);
+        }
+        if read_u32(&mut file)? != digest.finish() {
+            return Err(std::io::Error::other("checksum mismatch"));
+        }
+        file.rewind()?;
+        let mut bytes = Vec::new();
+        read_bytes(&mut file, MAGIC.len(), &mut bytes)?;
+        if bytes != MAGIC {
+            return Err(std::io::Error::other("unsupported snapshot format"));
+        }
+        let len = read_u32(&mut file)?;
+        read_bytes(&mut file, len as usize, &mut bytes)?;
+        Ok(Snapshot { header: serde_json::from_slice(&bytes)?, file })
+    }
+
     /// Visits every entry and returns their number.
-    pub fn entries(&self, mut each: impl FnMut(&[u8], &[u8]) -> Result<()>) -> Result<u64> {
-        let damaged =
-            || Error::new(Code::BAD_MSG, "the snapshot has a valid checksum but a malformed entry");
-        let (mut at, mut n) = (self.at, 0u64);
+    pub fn entries(&mut self, mut each: impl FnMut(&[u8], &[u8]) -> Result<()>) -> Result<u64> {
+        let damaged = |e| Error::new(Code::BAD_MSG, format!("cannot read an entry: {e}"));
+        let (mut entry, mut n) = (Vec::new(), 0u64);
         loop {
-            let klen = u32_at(&self.bytes, at).ok_or_else(damaged)?;
-            if klen == END {
+            let key_len = read_u32(&mut self.file).map_err(damaged)?;
+            if key_len == END {
                 return Ok(n);
             }
-            let vlen = u32_at(&self.bytes, at + 4).ok_or_else(damaged)? as usize;
-            let key_end = (at + 8).checked_add(klen as usize).ok_or_else(damaged)?;
-            let end = key_end.checked_add(vlen).ok_or_else(damaged)?;
-            let key = self.bytes.get(at + 8..key_end).ok_or_else(damaged)?;
-            let value = self.bytes.get(key_end..end).ok_or_else(damaged)?;
+            let len = key_len as usize + read_u32(&mut self.file).map_err(damaged)? as usize;
+            read_bytes(&mut self.file, len, &mut entry).map_err(damaged)?;
+            let (key, value) = entry.split_at(key_len as usize);
             each(key, value)?;
             n += 1;
-            at = end;
         }
     }
+}
+
+fn read_u32(from: &mut impl Read) -> std::io::Result<u32> {
+    let mut bytes = [0; 4];
+    from.read_exact(&mut bytes).map(|()| u32::from_be_bytes(bytes))
+}
+
+/// Grows `out` with the data, so that a wrong length allocates nothing large.
+fn read_bytes(from: &mut impl Read, len: usize, out: &mut Vec<u8>) -> std::io::Result<()> {
+    out.clear();
+    while out.len() < len {
+        let start = out.len();
+        out.resize(len.min(start + BUFFER_BYTES), 0);
+        from.read_exact(&mut out[start..])?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -165,9 +183,14 @@ mod tests {
         let p = path(dir.path(), "a", "s", 3);
         assert!(read(&p).expect("no file is no error").is_none());
         let all = [(&b"k1"[..], &b"v1"[..]), (b"", b""), (b"k3", &[0xff; 300])];
-        write(&p, &header(), |each| all.iter().for_each(|(k, v)| each(k, v)))
-            .expect("it is written");
-        let s = read(&p).expect("it is whole").expect("it is there");
+        write(&p, &header(), |each| {
+            all.iter().for_each(|(k, v)| each(k, v));
+            Ok(())
+        })
+        .expect("it is written");
+        // A scan that fails leaves the previous snapshot.
+        assert!(write(&p, &header(), |_| Err(Error::new(Code::FS, "unreadable"))).is_err());
+        let mut s = read(&p).expect("it is whole").expect("it is there");
         assert_eq!(s.header, header());
         let mut got = Vec::new();
         let n = s.entries(|k, v| {

@@ -46,6 +46,8 @@ const IDLE_POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// polls.
 const MEMBERS_WAIT_MS: i64 = 120_000;
 const MEMBERS_POLL: Duration = Duration::from_millis(200);
+/// How many damaged spill files a worker replaces before it fails.
+const DAMAGED_FILES_MAX: u32 = 3;
 
 pub struct Worker {
     cluster: Box<dyn Cluster>,
@@ -64,6 +66,7 @@ pub struct Worker {
     waiting_since: Option<i64>,
     /// An earlier deployment of this process became outdated.
     restarted: bool,
+    pub damaged_files: u32,
     /// None if the process does not serve the queries of others.
     pub peers: Option<Arc<Peers>>,
     /// Planted bugs, which the simulation must find.
@@ -181,6 +184,12 @@ impl WorkerState {
 
         let mut all = ExtendedMetrics {
             base: m,
+            spilled_stores: self
+                .deployment
+                .options
+                .budget
+                .as_ref()
+                .map_or(0, |b| b.spilled_stores()),
             standby_promotions: self.replicas.promotions,
             ..ExtendedMetrics::default()
         };
@@ -233,6 +242,7 @@ impl Worker {
             suspects,
             waiting_since,
             restarted: false,
+            damaged_files: 0,
             peers: None,
             #[cfg(test)]
             snapshot_before_commit: false,
@@ -505,6 +515,24 @@ impl Worker {
     /// One iteration: polls, processes, commits if due, and serves requests. Returns true after the
     /// final commit.
     pub fn run_once(&mut self, r: &mut WorkerState) -> Result<bool> {
+        let result = self.iterate(r).and_then(|ended| r.engine.check_state().map(|()| ended));
+        let Err(e) = &result else { return result };
+        let damaged = self.options.budget.as_ref().is_some_and(|budget| budget.is_damaged());
+        // With a fixed identity, a restart could fence a successor.
+        if !damaged || self.settings.fixed_identity || self.damaged_files == DAMAGED_FILES_MAX {
+            return result;
+        }
+        tracing::warn!(
+            "{}: {}; restoring the committed state",
+            self.config.application,
+            e.message()
+        );
+        self.damaged_files += 1;
+        r.needs_restart = true;
+        Ok(true)
+    }
+
+    fn iterate(&mut self, r: &mut WorkerState) -> Result<bool> {
         let wait = if r.eager { Duration::ZERO } else { self.poll_timeout(r) };
         let events = r.consumer.poll(self.config.poll_records, wait)?;
         r.eager = !events.is_empty();

@@ -6,9 +6,12 @@
 
 pub mod rows;
 pub mod sorted;
+pub(crate) mod spill;
 pub mod table;
 
 pub use rows::{Layout, Rows};
+use spill::MemoryBudget;
+use std::sync::Arc;
 pub use table::{DirtySlots, KeyIndex, TableStore};
 use wellhead_base::Result;
 
@@ -17,7 +20,8 @@ pub type OnKey<'a> = dyn FnMut(&[u8], Option<&[u8]>) + 'a;
 
 /// A state store that can be logged to a changelog and restored from it.
 pub trait Store: Send {
-    /// Reports each key that changed since the last call once, with its current value.
+    /// Reports each key that changed since the last call, with its current value. A store that has
+    /// spilled may report earlier values first.
     fn drain(&mut self, each: &mut OnKey<'_>);
     /// Restores a drained or scanned entry, without marking it as changed.
     fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()>;
@@ -40,4 +44,14 @@ pub trait Store: Send {
     /// Called after `set_time` and before any input. None: an earlier release, with a shorter
     /// retention, wrote the changelog.
     fn set_retained_since(&mut self, _since: Option<i64>) {}
+    /// Clears the store and sets its `time` and `retained_since`.
+    fn reset_to(&mut self, (time, since): (Option<i64>, Option<i64>)) {
+        self.clear();
+        time.inspect(|time| self.set_time(*time));
+        self.set_retained_since(since);
+    }
+    /// Makes an empty store spill beyond the budget. Returns false if it cannot do so by itself.
+    fn set_budget(&mut self, _budget: &Arc<MemoryBudget>, _name: &str) -> bool {
+        false
+    }
 }

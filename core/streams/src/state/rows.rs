@@ -294,6 +294,21 @@ pub(crate) fn take_bytes<'a>(from: &mut &'a [u8]) -> Result<&'a [u8]> {
     let n = take_len(from)?;
     take(from, n)
 }
+pub(crate) fn put_optional(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
+    out.push(u8::from(bytes.is_some()));
+    bytes.inspect(|bytes| put_bytes(out, bytes));
+}
+pub(crate) fn take_optional<'a>(from: &mut &'a [u8]) -> Result<Option<&'a [u8]>> {
+    (take(from, 1)?[0] != 0).then(|| take_bytes(from)).transpose()
+}
+/// A time whose bytes sort like the number.
+pub(crate) fn sortable_time(time: i64) -> [u8; 8] {
+    (time ^ i64::MIN).to_be_bytes()
+}
+/// Reads the `sortable_time` at the start of a key that this process has built.
+pub(crate) fn sortable_time_of(key: &[u8]) -> i64 {
+    i64::from_be_bytes(*key.first_chunk().expect("the key begins with a time")) ^ i64::MIN
+}
 pub(crate) fn take_f64(from: &mut &[u8]) -> Result<f64> {
     take_u64(from).map(f64::from_bits)
 }

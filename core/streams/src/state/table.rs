@@ -1,11 +1,16 @@
-//! The in-memory key-value store of materialized tables, and its hash index.
+//! The key-value store of materialized tables, and its hash index.
 //!
 //! It maps encoded keys to encoded rows with timestamps, and tracks changes since the last commit.
-//! Keys are stored in one arena, and the slots of removed keys are reused.
+//! Keys are stored in one arena, and the slots of removed keys are reused. With a memory budget,
+//! the hash table holds the recent changes, and lookups fall through to the cold tier.
 
+use super::rows;
+use super::spill::{ColdTier, MemoryBudget};
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use std::hash::BuildHasher;
+use std::sync::Arc;
+use wellhead_base::Result;
 
 /// Hashes encoded keys with a fixed seed, so that runs are reproducible. Crafted keys can only slow
 /// a table down.
@@ -114,7 +119,8 @@ impl KeyIndex {
     pub fn bytes(&self) -> usize {
         self.arena.capacity()
             + self.slots.capacity() * size_of::<Slot>()
-            + self.index.capacity() * 5
+            + self.index.capacity() * 6
+            + self.free.capacity() * 4
     }
 }
 
@@ -154,6 +160,9 @@ impl DirtySlots {
     pub fn len(&self) -> usize {
         self.list.len()
     }
+    pub fn bytes(&self) -> usize {
+        self.list.capacity() * 4 + self.marked.capacity()
+    }
 }
 
 /// A stored row and its timestamp.
@@ -162,6 +171,15 @@ pub struct Entry<'a> {
     pub row: &'a [u8],
     pub time: i64,
 }
+impl<'a> Entry<'a> {
+    fn decode(mut row: &'a [u8]) -> Result<Entry<'a>> {
+        let time = rows::take_u64(&mut row)? as i64;
+        Ok(Entry { row, time })
+    }
+}
+
+/// What the allocator adds to a small allocation.
+const ALLOCATION_BYTES: usize = 16;
 
 #[derive(Default)]
 pub struct TableStore {
@@ -171,6 +189,10 @@ pub struct TableStore {
     dirty: DirtySlots,
     /// Deleted keys, for the changelog. Their slots may have been reused.
     tombstones: std::collections::HashSet<Vec<u8>>,
+    /// The capacity of all rows, and the memory of the tombstones since the last drain.
+    row_bytes: usize,
+    tombstone_bytes: usize,
+    cold: Option<Box<ColdTier>>,
 }
 
 impl TableStore {
@@ -180,6 +202,80 @@ impl TableStore {
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
+    /// Finds a key in memory or on disk. `buffer` holds an entry that was read from disk.
+    #[inline]
+    pub(crate) fn lookup<'a>(
+        &'a self,
+        key: &[u8],
+        buffer: &'a mut Option<Vec<u8>>,
+    ) -> Result<Option<Entry<'a>>> {
+        match (self.get(key), self.spilled()) {
+            (None, Some(cold)) if !self.tombstones.contains(key) => {
+                *buffer = cold.entries.get(key)?;
+                buffer.as_deref().map(Entry::decode).transpose()
+            }
+            (entry, _) => Ok(entry),
+        }
+    }
+    /// Brings the first keys into memory, up to one batch of the budget. Returns their number.
+    pub(crate) fn load<'a>(
+        &mut self,
+        keys: impl ExactSizeIterator<Item = &'a [u8]>,
+    ) -> Result<usize> {
+        let Some(cold) = &self.cold else { return Ok(keys.len()) };
+        let mut room = cold.budget().batch_bytes();
+        // The keys may be new, and are assumed to grow like the others.
+        let entry_bytes = self.row_bytes.checked_div(self.len()).unwrap_or(4096) + 128;
+        let count = keys.len().min(1 + room / entry_bytes);
+        for (index, key) in keys.take(count).enumerate() {
+            let Some(cold) = self.spilled() else { break };
+            if !self.shadows(key)
+                && let Some(value) = cold.entries.get(key)?
+            {
+                let entry = Entry::decode(&value)?;
+                self.upsert(key, entry.row, entry.time);
+                let Some(rest) = room.checked_sub(value.len()) else { return Ok(index + 1) };
+                room = rest;
+            }
+        }
+        Ok(count)
+    }
+    /// Moves the entries to disk if the budget requires it. A writer calls it after each row or
+    /// batch.
+    #[inline]
+    pub(crate) fn enforce_budget(&mut self) -> Result<()> {
+        if self.cold.as_ref().is_none_or(|cold| !cold.is_stale(self.bytes())) {
+            return Ok(());
+        }
+        self.with_cold(|cold, hot| cold.enforce_budget(hot)).unwrap_or(Ok(()))
+    }
+    /// Visits the entries that are only on disk, in key order, while `each` returns true.
+    pub(crate) fn scan_cold(
+        &self,
+        from: &[u8],
+        mut each: impl FnMut(&[u8], Entry<'_>) -> Result<bool>,
+    ) -> Result<()> {
+        let Some(cold) = self.spilled() else { return Ok(()) };
+        cold.entries.scan(from, &mut |key, value| {
+            Ok(self.shadows(key) || each(key, Entry::decode(value)?)?)
+        })
+    }
+    /// Whether memory has the current state of a key.
+    fn shadows(&self, key: &[u8]) -> bool {
+        self.keys.find(key).is_some() || self.tombstones.contains(key)
+    }
+    /// Calls the cold tier, with the rest of the store as its hot tier.
+    fn with_cold<T>(&mut self, act: impl FnOnce(&mut ColdTier, &mut Self) -> T) -> Option<T> {
+        let mut cold = self.cold.take()?;
+        let result = act(&mut cold, self);
+        self.cold = Some(cold);
+        Some(result)
+    }
+
+    fn spilled(&self) -> Option<&ColdTier> {
+        self.cold.as_deref().filter(|cold| cold.spilled)
+    }
+    /// Finds a key in memory.
     pub fn get(&self, key: &[u8]) -> Option<Entry<'_>> {
         let s = self.keys.find(key)? as usize;
         Some(Entry { row: &self.rows[s], time: self.times[s] })
@@ -200,19 +296,25 @@ impl TableStore {
             self.tombstones.remove(key);
         }
         self.rows[i].clear();
+        let capacity = self.rows[i].capacity();
         self.rows[i].extend_from_slice(row);
+        self.row_bytes += self.rows[i].capacity() - capacity;
         self.times[i] = time;
         s
     }
-    /// Whether the key was there.
+    /// Whether the key was in memory.
     pub fn remove(&mut self, key: &[u8]) -> bool {
-        let Some(s) = self.keys.find(key) else { return false };
-        self.tombstones.insert(key.to_vec());
-        self.rows[s as usize] = Vec::new();
+        let slot = self.keys.find(key);
+        if slot.is_some() || self.spilled().is_some() {
+            self.tombstones.insert(key.to_vec());
+            self.tombstone_bytes += key.len() + ALLOCATION_BYTES + 2 * size_of::<Vec<u8>>();
+        }
+        let Some(s) = slot else { return false };
+        self.row_bytes -= std::mem::take(&mut self.rows[s as usize]).capacity();
         self.keys.remove(s);
         true
     }
-    /// Every key with its entry, in no order.
+    /// Every key in memory with its entry, in no order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], Entry<'_>)> {
         self.keys.iter().map(|s| {
             (self.keys.key(s), Entry { row: &self.rows[s as usize], time: self.times[s as usize] })
@@ -220,7 +322,10 @@ impl TableStore {
     }
     pub fn bytes(&self) -> usize {
         self.keys.bytes()
-            + self.rows.iter().map(Vec::capacity).sum::<usize>()
+            + self.row_bytes
+            + self.len() * ALLOCATION_BYTES
+            + self.tombstone_bytes
+            + self.dirty.bytes()
             + self.rows.capacity() * size_of::<Vec<u8>>()
             + self.times.capacity() * 8
     }
@@ -228,6 +333,10 @@ impl TableStore {
 
 impl super::Store for TableStore {
     fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
+        if self.with_cold(|cold, hot| cold.drain_verbatim(hot, each)).is_some() {
+            return;
+        }
+        self.tombstone_bytes = 0;
         for k in std::mem::take(&mut self.tombstones) {
             each(&k, None);
         }
@@ -242,20 +351,32 @@ impl super::Store for TableStore {
             }
         }
     }
-    fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> wellhead_base::Result<()> {
+    fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
+        if let Some(result) = self.with_cold(|cold, hot| cold.apply(hot, key, value)) {
+            return result;
+        }
         match value {
             None => {
                 self.remove(key);
                 self.tombstones.clear();
+                self.tombstone_bytes = 0;
             }
-            Some(mut v) => {
-                let time = super::rows::take_u64(&mut v)? as i64;
-                self.upsert(key, v, time);
+            Some(value) => {
+                let entry = Entry::decode(value)?;
+                self.upsert(key, entry.row, entry.time);
             }
         }
         Ok(())
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
+        if let Some(cold) = self.spilled() {
+            cold.budget().latch(cold.entries.scan_prefix(&[], |key, value| {
+                if !self.shadows(key) {
+                    each(key, value);
+                }
+                Ok(())
+            }));
+        }
         let mut value = Vec::new();
         for (k, e) in self.iter() {
             value.clear();
@@ -265,7 +386,12 @@ impl super::Store for TableStore {
         }
     }
     fn clear(&mut self) {
-        *self = TableStore::default();
+        *self = TableStore { cold: self.cold.take(), ..TableStore::default() };
+        self.with_cold(|cold, _| cold.clear());
+    }
+    fn set_budget(&mut self, budget: &Arc<MemoryBudget>, name: &str) -> bool {
+        self.cold = Some(Box::new(ColdTier::new(budget, name)));
+        true
     }
     fn bytes(&self) -> usize {
         TableStore::bytes(self)

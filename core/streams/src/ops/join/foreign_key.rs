@@ -16,17 +16,17 @@ use super::tables;
 use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
 use crate::headers::SparseHeaders;
-use crate::keys::{KeyRange, Smallest};
+use crate::keys::KeyRange;
 use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, table::null_key};
 use crate::plan::{CheckedNode, How};
 use crate::state::rows::{self, Rows};
+use crate::state::sorted::SortedStore;
 use crate::state::{Store, TableStore};
 use crate::types::Schema;
 use arrow_array::builder::{BooleanBuilder, Int64Builder};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{Array, ArrayRef, BinaryArray};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -48,42 +48,28 @@ struct LeftEntry<'a> {
 }
 
 impl<'a> LeftEntry<'a> {
-    fn put(bytes: Option<&[u8]>, out: &mut Vec<u8>) {
-        out.push(u8::from(bytes.is_some()));
-        if let Some(b) = bytes {
-            rows::put_len(out, b.len());
-            out.extend_from_slice(b);
-        }
-    }
-    fn take(from: &mut &'a [u8]) -> Result<Option<&'a [u8]>> {
-        if rows::take(from, 1)?[0] == 0 {
-            return Ok(None);
-        }
-        let n = rows::take_len(from)?;
-        rows::take(from, n).map(Some)
-    }
     /// Writes the version (8 bytes, big-endian) and `had_previous`, then the foreign key, row and
     /// result, each after a presence byte.
     fn write(&self, out: &mut Vec<u8>) {
         out.clear();
         out.extend_from_slice(&self.version.to_be_bytes());
         out.push(u8::from(self.had_previous));
-        Self::put(self.foreign_key, out);
-        Self::put(self.row, out);
+        rows::put_optional(out, self.foreign_key);
+        rows::put_optional(out, self.row);
         out.push(u8::from(self.result.is_some()));
         if let Some((left, right)) = self.result {
-            Self::put(left, out);
-            Self::put(right, out);
+            rows::put_optional(out, left);
+            rows::put_optional(out, right);
         }
     }
     fn read(mut from: &'a [u8]) -> Result<LeftEntry<'a>> {
         let version = rows::take_u64(&mut from)? as i64;
         let had_previous = rows::take(&mut from, 1)?[0] != 0;
-        let (foreign_key, row) = (Self::take(&mut from)?, Self::take(&mut from)?);
+        let (foreign_key, row) = (rows::take_optional(&mut from)?, rows::take_optional(&mut from)?);
         let result = if rows::take(&mut from, 1)?[0] == 0 {
             None
         } else {
-            Some((Self::take(&mut from)?, Self::take(&mut from)?))
+            Some((rows::take_optional(&mut from)?, rows::take_optional(&mut from)?))
         };
         if from.is_empty() {
             Ok(LeftEntry { version, had_previous, foreign_key, row, result })
@@ -172,7 +158,8 @@ impl Operator for SubscriptionSender {
                 skipped.add(i);
                 continue;
             }
-            let bytes = table.get(key).map(|e| e.row.to_vec());
+            table.enforce_budget()?;
+            let bytes = table.lookup(key, &mut None)?.map(|e| e.row.to_vec());
             let old = bytes.as_deref().map(LeftEntry::read).transpose()?;
             let old_row = old.as_ref().and_then(|o| o.row);
             if op == Op::Delete && old_row.is_none() {
@@ -221,9 +208,8 @@ pub struct SubscriptionReceiver {
     right: TableCodec,
     left: TableCodec,
     table: usize,
-    /// Maps the concatenated foreign key and left key to version and time.
-    subscriptions: BTreeMap<Vec<u8>, (i64, i64)>,
-    dirty: BTreeSet<Vec<u8>>,
+    /// Maps the concatenated foreign key and left key to version and time, 8 bytes each, big-endian.
+    subscriptions: SortedStore,
     responses: ResponseBatch,
 }
 #[derive(Default)]
@@ -257,12 +243,11 @@ impl SubscriptionReceiver {
             right: TableCodec::new(&right.schema),
             left: TableCodec::new(&node.schema),
             table: node.inputs[1].node,
-            subscriptions: BTreeMap::new(),
-            dirty: BTreeSet::new(),
+            subscriptions: SortedStore::default(),
             responses: ResponseBatch::default(),
         }
     }
-    fn process_subscriptions(&mut self, chunk: &Chunk, table: Option<&TableStore>) {
+    fn process_subscriptions(&mut self, chunk: &Chunk, table: Option<&TableStore>) -> Result<()> {
         let key = chunk.schema.key_len();
         let keys = self.right.keys(chunk.key_columns(), chunk.len());
         let left = chunk.columns[key].as_binary::<i32>();
@@ -270,15 +255,16 @@ impl SubscriptionReceiver {
         let wants = chunk.columns[key + 2].as_boolean();
         for i in 0..chunk.len() {
             let null = null_key(chunk.key_columns(), i);
-            let entry = table.filter(|_| !null).and_then(|t| t.get(keys.get(i)));
+            let mut buffer = None;
+            let entry = sides::lookup(table.filter(|_| !null), keys.get(i), &mut buffer)?;
             if !null {
                 let name = [keys.get(i), left.value(i)].concat();
                 if wants.value(i) {
-                    self.subscriptions.insert(name.clone(), (version.value(i), chunk.times[i]));
+                    let value = [version.value(i), chunk.times[i]].map(i64::to_be_bytes);
+                    self.subscriptions.put(&name, value.as_flattened());
                 } else {
                     self.subscriptions.remove(&name);
                 }
-                self.dirty.insert(name);
             }
             if version.is_valid(i) {
                 let row = entry.filter(|_| wants.value(i));
@@ -293,34 +279,32 @@ impl SubscriptionReceiver {
                 );
             }
         }
+        Ok(())
     }
-    fn process_table_changes(&mut self, chunk: &Chunk) {
+    fn process_table_changes(&mut self, chunk: &Chunk) -> Result<()> {
         let keys = self.right.keys(chunk.key_columns(), chunk.len());
         let values = self.right.values(chunk.value_columns(), chunk.len());
         for (old, new) in tables::changes(chunk) {
             let at = new.or(old).expect("a change has a row") as usize;
             let key = keys.get(at);
             let headers = chunk.headers_of(at);
-            for (name, (version, time)) in
-                self.subscriptions.range(key.to_vec()..).take_while(|(n, _)| n.starts_with(key))
-            {
-                self.responses.push(
-                    &name[key.len()..],
-                    *version,
-                    new.map(|n| values.get(n as usize)),
-                    chunk.times[at].max(*time),
-                    headers,
-                );
-            }
+            let row = new.map(|n| values.get(n as usize));
+            self.subscriptions.scan_from(key, key, &mut |name, mut value| {
+                let version = rows::take_u64(&mut value)? as i64;
+                let time = chunk.times[at].max(rows::take_u64(&mut value)? as i64);
+                self.responses.push(&name[key.len()..], version, row, time, headers);
+                Ok(true)
+            })?;
         }
+        Ok(())
     }
 }
 impl Operator for SubscriptionReceiver {
     fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         if port == 0 {
-            self.process_subscriptions(&chunk, cx.tables.get(&self.table));
+            self.process_subscriptions(&chunk, cx.tables.get(&self.table))?;
         } else {
-            self.process_table_changes(&chunk);
+            self.process_table_changes(&chunk)?;
         }
         let mut a = std::mem::take(&mut self.responses);
         let mut columns = self.left.decode_keys(a.left.iter().map(Some))?;
@@ -331,41 +315,7 @@ impl Operator for SubscriptionReceiver {
         Ok(())
     }
     fn store(&mut self) -> Option<&mut dyn Store> {
-        Some(self)
-    }
-}
-/// Key: foreign key and left key; value: version and time, 8 bytes each, big-endian.
-impl Store for SubscriptionReceiver {
-    fn drain(&mut self, each: &mut crate::state::OnKey<'_>) {
-        for name in std::mem::take(&mut self.dirty) {
-            let value = self
-                .subscriptions
-                .get(&name)
-                .map(|(v, t)| [v.to_be_bytes(), t.to_be_bytes()].concat());
-            each(&name, value.as_deref());
-        }
-    }
-    fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
-        match value {
-            None => self.subscriptions.remove(key),
-            Some(mut v) => {
-                let at = (rows::take_u64(&mut v)? as i64, rows::take_u64(&mut v)? as i64);
-                self.subscriptions.insert(key.to_vec(), at)
-            }
-        };
-        Ok(())
-    }
-    fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
-        for (name, (v, t)) in &self.subscriptions {
-            each(name, &[v.to_be_bytes(), t.to_be_bytes()].concat());
-        }
-    }
-    fn clear(&mut self) {
-        self.subscriptions.clear();
-        self.dirty.clear();
-    }
-    fn bytes(&self) -> usize {
-        self.subscriptions.keys().map(|k| k.len() + 64).sum()
+        Some(&mut self.subscriptions)
     }
 }
 
@@ -413,8 +363,11 @@ impl Operator for ResponseResolver {
             (Vec::new(), NullableRows::default(), NullableRows::default(), Vec::new());
         let mut entry = Vec::new();
         for i in 0..chunk.len() {
+            table.enforce_budget()?;
             // Drop responses for rows that have been changed or deleted since.
-            let Some(bytes) = table.get(keys.get(i)).map(|e| (e.row.to_vec(), e.time)) else {
+            let Some(bytes) =
+                table.lookup(keys.get(i), &mut None)?.map(|e| (e.row.to_vec(), e.time))
+            else {
                 continue;
             };
             let (bytes, time) = bytes;
@@ -469,17 +422,11 @@ impl Operator for ResponseResolver {
         Ok(())
     }
     fn find_in(&self, table: &TableStore, keys: &KeyRange) -> Result<Option<Chunk>> {
-        let mut wanted = Smallest::new(keys);
-        match keys.prefix(self.schema.key_len()) {
-            Some(key) => {
-                table.get(key).into_iter().for_each(|e| wanted.offer(key, (e.row, e.time)));
-            }
-            None => table.iter().for_each(|(k, e)| wanted.offer(k, (e.row, e.time))),
-        }
+        let has_result = |row: &[u8]| Ok(LeftEntry::read(row)?.result.is_some());
         let (mut found, mut left, mut right, mut times) =
             (Vec::new(), NullableRows::default(), NullableRows::default(), Vec::new());
-        for (key, (row, time)) in wanted.sorted() {
-            let stored = LeftEntry::read(row)?;
+        for (key, (row, time)) in keys.select(table, self.schema.key_len(), has_result)? {
+            let stored = LeftEntry::read(&row)?;
             if let Some((l, r)) = stored.result {
                 left.push(l.or(stored.row));
                 right.push(r);

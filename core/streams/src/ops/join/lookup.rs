@@ -64,7 +64,9 @@ impl Operator for LookupJoin {
         let mut skipped = SkippedRows::default();
         for i in 0..chunk.len() {
             let null = null_key(&key, i);
-            let row = table.filter(|_| !null).and_then(|t| t.get(keys.get(i))).map(|e| e.row);
+            let mut buffer = None;
+            let row =
+                sides::lookup(table.filter(|_| !null), keys.get(i), &mut buffer)?.map(|e| e.row);
             if self.how.emits(true, row.is_some()) {
                 found.push(row);
                 kept.push(i as u32);

@@ -4,6 +4,7 @@ use crate::chunk::kernel;
 use crate::ops::TableCodec;
 use crate::plan::{CheckedNode, How};
 use crate::state::rows::{self, Rows};
+use crate::state::table::{Entry, TableStore};
 use crate::types::Schema;
 use arrow_array::{ArrayRef, BooleanArray, UInt32Array};
 use std::sync::Arc;
@@ -113,4 +114,14 @@ impl SideBuilder {
 /// The codecs of the left and right side.
 pub(crate) fn codecs(left: &CheckedNode, right: &CheckedNode) -> [TableCodec; 2] {
     [TableCodec::new(&left.schema), TableCodec::new(&right.schema)]
+}
+
+/// Looks a key up in a table that may not exist yet. See `TableStore::lookup`.
+#[inline]
+pub(crate) fn lookup<'a>(
+    table: Option<&'a TableStore>,
+    key: &[u8],
+    buffer: &'a mut Option<Vec<u8>>,
+) -> Result<Option<Entry<'a>>> {
+    table.map_or(Ok(None), |table| table.lookup(key, buffer))
 }

@@ -12,6 +12,7 @@
 use super::sides::{self, SideBuilder};
 use crate::chunk::{Chunk, Op};
 use crate::headers::SparseHeaders;
+use crate::ops::paging::{EntryInfo, Pageable};
 use crate::ops::{Cx, NO_KEY, NO_VALUE, Operator, SkippedRows, TableCodec, table::null_key};
 use crate::plan::{CheckedNode, How, Join};
 use crate::state::rows;
@@ -387,6 +388,10 @@ impl Operator for StreamStreamJoin {
     fn store(&mut self) -> Option<&mut dyn Store> {
         Some(self)
     }
+
+    fn into_pageable(self: Box<Self>) -> Option<Box<dyn Pageable>> {
+        Some(self)
+    }
 }
 
 impl Segment {
@@ -500,12 +505,12 @@ impl Store for StreamStreamJoin {
     fn bytes(&self) -> usize {
         let one = |s: &Segment| {
             s.keys.bytes()
-                + s.last.capacity() * 4
+                + (s.last.capacity() + s.dirty.capacity()) * 4
                 + s.entries.capacity() * size_of::<Entry>()
                 + s.arena.capacity()
         };
         let waiting =
-            self.unmatched.len() * (size_of::<(i64, u64)>() + size_of::<RowLocation>()) * 3 / 2;
+            self.unmatched.len() * (size_of::<(i64, u64)>() + size_of::<RowLocation>()) * 2;
         self.sides.iter().flat_map(|s| s.segments.values()).map(one).sum::<usize>() + waiting
     }
     fn time(&self) -> Option<i64> {
@@ -513,5 +518,23 @@ impl Store for StreamStreamJoin {
     }
     fn set_time(&mut self, time: i64) {
         self.stream_time = self.stream_time.max(time);
+    }
+}
+
+impl Pageable for StreamStreamJoin {
+    fn header_bytes(&self) -> usize {
+        17
+    }
+    fn describe(&self, mut key: &[u8], value: &[u8]) -> Result<EntryInfo> {
+        let side = usize::from(rows::take(&mut key, 1)?[0]);
+        let (time, sequence) = (rows::take_u64(&mut key)? as i64, rows::take_u64(&mut key)?);
+        let expired = !self.is_retained(time);
+        let waits = !expired && !value.starts_with(&[1]) && self.how.emits_unmatched(side);
+        let deadlines = Vec::from_iter(waits.then(|| self.end(side, time).saturating_add(1)));
+        Ok(EntryInfo { deadlines, expired, sequence })
+    }
+    fn raise_sequence(&mut self, at_least: u64) -> u64 {
+        self.seq = self.seq.max(at_least);
+        self.seq
     }
 }

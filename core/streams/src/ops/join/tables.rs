@@ -68,7 +68,8 @@ impl Operator for TableTableJoin {
             (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for (old, new) in changes(&chunk) {
             let at = new.or(old).expect("a change has a row") as usize;
-            let entry = table.and_then(|t| t.get(keys.get(at)));
+            let mut buffer = None;
+            let entry = sides::lookup(table, keys.get(at), &mut buffer)?;
             let emits = |row: Option<u32>| {
                 let (this, that) = (row.is_some(), entry.is_some());
                 if port == 0 { self.how.emits(this, that) } else { self.how.emits(that, this) }

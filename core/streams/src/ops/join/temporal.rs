@@ -11,6 +11,7 @@ use super::sides::{self, NullableRows};
 use super::tables;
 use crate::chunk::Chunk;
 use crate::headers::SparseHeaders;
+use crate::ops::paging::{EntryInfo, Pageable, push_group};
 use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, table::null_key, with_values};
 use crate::plan::{CheckedNode, How, Join};
 use crate::state::rows::{self, Layout, Rows};
@@ -94,20 +95,6 @@ impl TemporalJoin {
     fn horizon(&self) -> i64 {
         self.stream_time.saturating_sub(self.grace)
     }
-    /// The table's row for a key at a time.
-    fn as_of<'a>(
-        &'a self,
-        table: Option<&'a TableStore>,
-        key: &[u8],
-        time: i64,
-    ) -> Option<&'a [u8]> {
-        match self.versions.get(key) {
-            Some(v) => {
-                v.iter().rev().find(|(from, _)| *from <= time).and_then(|(_, row)| row.as_deref())
-            }
-            None => table.and_then(|t| t.get(key)).map(|e| e.row),
-        }
-    }
     /// Joins one row with the table as of `at`.
     fn join(
         &self,
@@ -117,16 +104,24 @@ impl TemporalJoin {
         at: i64,
         table: Option<&TableStore>,
         out: &mut JoinOutput,
-    ) {
-        let found = if key.is_empty() { None } else { self.as_of(table, key, at) };
+    ) -> Result<()> {
+        let mut buffer = None;
+        let found = match self.versions.get(key) {
+            _ if key.is_empty() => None,
+            Some(v) => {
+                v.iter().rev().find(|(from, _)| *from <= at).and_then(|(_, row)| row.as_deref())
+            }
+            None => sides::lookup(table, key, &mut buffer)?.map(|e| e.row),
+        };
         if self.how.emits(true, found.is_some()) {
             out.left.push(row);
             out.right.push(found);
             out.headers.encode_header(out.times.len(), Some(headers));
             out.times.push(time);
         }
+        Ok(())
     }
-    fn join_due_rows(&mut self, table: Option<&TableStore>, out: &mut JoinOutput) {
+    fn join_due_rows(&mut self, table: Option<&TableStore>, out: &mut JoinOutput) -> Result<()> {
         while let Some(e) = self
             .buffer
             .first_entry()
@@ -135,8 +130,9 @@ impl TemporalJoin {
             let at = *e.key();
             let w = e.remove();
             self.dirty_rows.insert((w.kind(), at));
-            self.join(&w.key, (&w.row, &w.headers), at.0, at.0, table, out);
+            self.join(&w.key, (&w.row, &w.headers), at.0, at.0, table, out)?;
         }
+        Ok(())
     }
     fn emit_results(&mut self, out: JoinOutput, cx: &mut Cx<'_>) -> Result<()> {
         let mut columns: Vec<ArrayRef> =
@@ -170,12 +166,13 @@ impl TemporalJoin {
         }
     }
     /// Drops versions that no row can look up any more.
-    fn expire_versions(&mut self, table: Option<&TableStore>) {
+    fn expire_versions(&mut self, table: Option<&TableStore>) -> Result<()> {
         let horizon = self.horizon();
         while self.recent.first().is_some_and(|(t, _)| *t <= horizon) {
             let (_, key) = self.recent.pop_first().expect("there is a first");
-            self.prune(&key, table.and_then(|t| t.get(&key)).map(|e| e.row));
+            self.prune(&key, sides::lookup(table, &key, &mut None)?.map(|e| e.row));
         }
+        Ok(())
     }
     /// Drops a key's versions that were replaced before the horizon. `current` is the table's row.
     fn prune(&mut self, key: &[u8], current: Option<&[u8]>) {
@@ -198,7 +195,7 @@ impl Operator for TemporalJoin {
     fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         if port == 1 {
             self.table_changes(&chunk);
-            self.expire_versions(cx.tables.get(&self.table));
+            self.expire_versions(cx.tables.get(&self.table))?;
             return Ok(());
         }
         let chunk = with_values(chunk, cx)?;
@@ -219,7 +216,7 @@ impl Operator for TemporalJoin {
             let headers = chunk.headers_of(i).unwrap_or_default();
             self.stream_time = self.stream_time.max(time);
             if time < self.horizon() {
-                self.join(key, (whole.get(i), headers), time, self.horizon(), table, &mut out);
+                self.join(key, (whole.get(i), headers), time, self.horizon(), table, &mut out)?;
             } else {
                 self.seq += 1;
                 let waiting = BufferedRow {
@@ -230,9 +227,9 @@ impl Operator for TemporalJoin {
                 self.dirty_rows.insert((waiting.kind(), (time, self.seq)));
                 self.buffer.insert((time, self.seq), waiting);
             }
-            self.join_due_rows(table, &mut out);
+            self.join_due_rows(table, &mut out)?;
         }
-        self.expire_versions(table);
+        self.expire_versions(table)?;
         cx.skip(&chunk, skipped, NO_KEY);
         self.emit_results(out, cx)
     }
@@ -244,12 +241,16 @@ impl Operator for TemporalJoin {
     fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
         self.stream_time = self.stream_time.max(time);
         let mut out = JoinOutput::default();
-        self.join_due_rows(cx.tables.get(&self.table), &mut out);
-        self.expire_versions(cx.tables.get(&self.table));
+        self.join_due_rows(cx.tables.get(&self.table), &mut out)?;
+        self.expire_versions(cx.tables.get(&self.table))?;
         self.emit_results(out, cx)
     }
 
     fn store(&mut self) -> Option<&mut dyn Store> {
+        Some(self)
+    }
+
+    fn into_pageable(self: Box<Self>) -> Option<Box<dyn Pageable>> {
         Some(self)
     }
 }
@@ -346,22 +347,24 @@ impl Store for TemporalJoin {
     }
     fn clear(&mut self) {
         self.buffer.clear();
-        self.versions.clear();
+        self.versions = HashMap::new();
         self.recent.clear();
         self.dirty_rows.clear();
-        self.dirty_keys.clear();
+        self.dirty_keys = HashSet::new();
         self.stream_time = NEVER;
         self.seq = 0;
     }
     fn bytes(&self) -> usize {
         let waiting: usize =
-            self.buffer.values().map(|w| w.key.len() + w.row.len() + w.headers.len() + 104).sum();
-        let one = |v: &Version| v.1.as_ref().map_or(0, Vec::len) + 48;
+            self.buffer.values().map(|w| w.key.len() + w.row.len() + w.headers.len() + 208).sum();
+        let one = |v: &Version| v.1.as_ref().map_or(0, Vec::len) + 112;
         waiting
+            + self.dirty_rows.len() * 48
+            + self.dirty_keys.len() * 80
             + self
                 .versions
                 .iter()
-                .map(|(k, v)| k.len() * 2 + 96 + v.iter().map(one).sum::<usize>())
+                .map(|(k, v)| k.len() * 2 + 256 + v.iter().map(one).sum::<usize>())
                 .sum::<usize>()
     }
     fn time(&self) -> Option<i64> {
@@ -369,5 +372,49 @@ impl Store for TemporalJoin {
     }
     fn set_time(&mut self, time: i64) {
         self.stream_time = self.stream_time.max(time);
+    }
+}
+
+impl Pageable for TemporalJoin {
+    fn header_bytes(&self) -> usize {
+        0
+    }
+    fn groups_by_key(&self) -> bool {
+        false
+    }
+    fn groups_of_row(&self, key: &[u8], _time: i64, out: &mut Rows) {
+        push_group(out, 0, &[1], key);
+    }
+    fn advances_time(&self, port: usize) -> bool {
+        port == 0
+    }
+    fn describe(&self, mut key: &[u8], mut value: &[u8]) -> Result<EntryInfo> {
+        let mut info = EntryInfo::default();
+        if rows::take(&mut key, 1)?[0] == 1 {
+            while !value.is_empty() {
+                let due = (rows::take_u64(&mut value)? as i64).saturating_add(self.grace);
+                rows::take_optional(&mut value)?;
+                info.deadlines.extend((due > self.stream_time).then_some(due));
+            }
+        } else {
+            info.deadlines.push((rows::take_u64(&mut key)? as i64).saturating_add(self.grace));
+            info.sequence = rows::take_u64(&mut key)?;
+        }
+        Ok(info)
+    }
+    /// A buffered row needs the versions of its key.
+    fn dependencies(&self, key: &[u8], mut value: &[u8]) -> Result<Rows> {
+        let mut groups = Rows::default();
+        if key.starts_with(&[2]) {
+            rows::take_bytes(&mut value)?;
+        }
+        if !key.starts_with(&[1]) {
+            self.groups_of_row(rows::take_bytes(&mut value)?, 0, &mut groups);
+        }
+        Ok(groups)
+    }
+    fn raise_sequence(&mut self, at_least: u64) -> u64 {
+        self.seq = self.seq.max(at_least);
+        self.seq
     }
 }

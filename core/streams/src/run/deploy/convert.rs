@@ -2,7 +2,7 @@
 
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, consumed, emits_events, history_sources, store_node};
-use crate::engine::{Checkpoint, Engine, RepartitionMode, TaskId};
+use crate::engine::{Checkpoint, Engine, EngineOptions, OutputBatch, RepartitionMode, TaskId};
 use crate::plan::{Kind, NodeKind, NodeOp, SourceKind};
 use crate::run::fragments::FragmentAssembler;
 use crate::run::input::{pause_waiting, with_input_batch};
@@ -12,13 +12,16 @@ use crate::run::restore::{restore_error, store_checkpoint};
 use crate::run::transactions::is_group_error;
 use crate::run::writer::RecordWriter;
 use crate::run::{Rebuild, sink_ownership, topics};
+use crate::state::sorted::SortedStore;
+use crate::state::{Store, rows};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{GroupMetadata, ProducerRecord, TopicPartition, TopicPartitionOffset};
 
-/// The last record of each key of the tables' sinks: topic, partition and key to value and time.
-type TableRows = BTreeMap<(Arc<str>, i32, Option<Vec<u8>>), (Option<Vec<u8>>, i64)>;
+/// How much of a store is converted at a time.
+const MIGRATION_BATCH_BYTES: usize = 32 << 10;
+
 /// The offsets to commit.
 type Offsets = BTreeMap<TopicPartition, (i64, Checkpoint)>;
 
@@ -69,7 +72,7 @@ impl Deployer<'_> {
         }
         let table_rows =
             self.replay(&mut engine, writer, observed, target, repeats, &mut offsets)?;
-        let mut changelogs = self.migrate(writer, observed, target)?;
+        let mut changelogs = self.migrate(writer, observed, target, &engine, &options)?;
         for store in target.rebuilds.keys() {
             let subtopology = target.plan.nodes[store_node(&target.plan, store)].subtopology;
             for tp in
@@ -169,15 +172,18 @@ impl Deployer<'_> {
         writer: &mut RecordWriter,
         observed: &ObservedState,
         target: &TargetState,
+        engine: &Engine,
+        new: &EngineOptions,
     ) -> Result<BTreeMap<TopicPartition, Checkpoint>> {
-        let (old, new) = (self.options(&observed.recorded), self.options(&target.manifest));
+        let old = self.options(&observed.recorded);
         let mut written = BTreeMap::new();
         for (store, migration) in &target.migrations {
             let (from, to) = (old.changelog_topic(migration.from()), new.changelog_topic(store));
             let partitions = partitions_of(&from, observed.topics.get(&from).copied().unwrap_or(0));
             for (tp, extent) in self.connection.log_extents(partitions)? {
                 let Some(committed) = observed.committed.get(&tp) else { continue };
-                let (mut entries, mut assembler) = (BTreeMap::new(), FragmentAssembler::default());
+                let (mut entries, mut assembler) =
+                    (engine.scratch_store(store), FragmentAssembler::default());
                 let windowed = target.plan.nodes[store_node(&target.plan, store)]
                     .store
                     .as_ref()
@@ -190,22 +196,28 @@ impl Deployer<'_> {
                 self.connection.read(OffsetRanges::from([(tp.clone(), range)]), |set| {
                     set.iter().filter_map(|r| Some((r.key?, r.value))).try_for_each(
                         |(key, value)| {
-                            assembler.push(key, value, |value| {
-                                match value {
-                                    Some(value) => entries.insert(key.to_vec(), value.to_vec()),
-                                    None => entries.remove(key),
-                                };
-                                Ok(())
-                            })
+                            assembler.push(key, value, |value| entries.apply(key, value))
                         },
                     )
                 })?;
-                let converted = assembler.finish().and_then(|()| migration.convert(entries));
-                for (key, value) in converted
-                    .map_err(|e| restore_error(&old.application, migration.from(), &tp, &e))?
-                {
-                    writer.write_change(&to, tp.partition, &key, Some(&value))?;
-                }
+                let failed = |e| restore_error(&old.application, migration.from(), &tp, &e);
+                assembler.finish().map_err(failed)?;
+                let mut write = |batch| {
+                    migration.convert(batch).map_err(failed)?.iter().try_for_each(|(key, value)| {
+                        writer.write_change(&to, tp.partition, key, Some(value))
+                    })
+                };
+                let (mut batch, mut bytes) = (BTreeMap::new(), 0);
+                entries.scan_from(&[], &[], &mut |key, value| {
+                    batch.insert(key.to_vec(), value.to_vec());
+                    bytes += key.len() + value.len();
+                    if bytes >= MIGRATION_BATCH_BYTES {
+                        write(std::mem::take(&mut batch))?;
+                        bytes = 0;
+                    }
+                    Ok(true)
+                })?;
+                write(batch)?;
                 written
                     .insert(TopicPartition::new(to.as_str(), tp.partition), checkpoint(committed));
             }
@@ -223,7 +235,7 @@ impl Deployer<'_> {
         target: &TargetState,
         repeats: bool,
         offsets: &mut Offsets,
-    ) -> Result<TableRows> {
+    ) -> Result<SortedStore> {
         let (plan, now_ms) = (&target.plan, self.connection.clock.wall_ms());
         let nodes = if repeats { (0..plan.nodes.len()).collect() } else { target.replayed() };
         let (mut ranges, mut rest) = (OffsetRanges::new(), OffsetRanges::new());
@@ -265,7 +277,7 @@ impl Deployer<'_> {
         // Results from a part of the input must not replace those from all of it.
         tables.retain(|_| self.config.rebuild != Rebuild::Partial);
         let (mut rows, mut paused, mut unread) =
-            (TableRows::new(), BTreeSet::new(), ranges.clone());
+            (engine.scratch_store("of the rebuilt results"), BTreeSet::new(), ranges.clone());
         let mut open: BTreeSet<TopicPartition> = ranges.keys().cloned().collect();
         open.iter().try_for_each(|tp| engine.set_has_unread(&tp.topic, tp.partition, true))?;
         let mut reader = self.connection.open(ranges)?;
@@ -289,14 +301,12 @@ impl Deployer<'_> {
             open.retain(|tp| reader.remaining.contains_key(tp));
             engine.step(false, None)?;
             engine.drain(&mut |_, _, _, _| {});
-            for batch in engine.take_outputs() {
+            while let Some(batch) = engine.next_output() {
                 if events.contains(&*batch.topic) {
                     writer.write(&batch)?;
                 }
                 for i in (0..batch.len()).take_while(|_| tables.contains(&*batch.topic)) {
-                    let key =
-                        (batch.topic.clone(), batch.partition, batch.key(i).map(<[u8]>::to_vec));
-                    rows.insert(key, (batch.value(i).map(<[u8]>::to_vec), batch.times[i]));
+                    keep_row(&mut rows, &batch, i)?;
                 }
             }
             pause_waiting(engine, &*reader.consumer, &open, &mut paused)?;
@@ -319,7 +329,7 @@ impl Deployer<'_> {
         }
         unread.retain(|tp, range| !range.is_empty() && !paused.contains(tp));
         self.check_gaps(target, &unread)?;
-        Ok(rows)
+        engine.check_state().map(|()| rows)
     }
 
     /// Offsets without records are transaction markers, unless the topic is compacted.
@@ -342,19 +352,30 @@ impl Deployer<'_> {
     }
 }
 
-fn write_rows(writer: &mut RecordWriter, rows: &TableRows) -> Result<()> {
-    for ((topic, partition, key), (value, time)) in rows {
-        let (key, value, timestamp_ms) = (key.as_deref(), value.as_deref(), (*time).max(1));
+/// Keeps the last record per topic, partition and key of the tables' sinks.
+fn keep_row(table_rows: &mut SortedStore, batch: &OutputBatch, i: usize) -> Result<()> {
+    let (mut key, mut value) = (Vec::new(), batch.times[i].to_be_bytes().to_vec());
+    rows::put_bytes(&mut key, batch.topic.as_bytes());
+    key.extend(i64::from(batch.partition).to_be_bytes());
+    key.push(u8::from(batch.key(i).is_some()));
+    key.extend(batch.key(i).unwrap_or_default());
+    rows::put_optional(&mut value, batch.value(i));
+    table_rows.apply(&key, Some(&value))
+}
+
+fn write_rows(writer: &mut RecordWriter, table_rows: &SortedStore) -> Result<()> {
+    table_rows.scan_from(&[], &[], &mut |mut key, mut value| {
         writer.send(&ProducerRecord {
-            topic,
-            partition: *partition,
-            key,
-            value,
+            topic: &String::from_utf8_lossy(rows::take_bytes(&mut key)?),
+            partition: rows::take_u64(&mut key)? as i32,
+            key: key.strip_prefix(&[1]),
+            timestamp_ms: (rows::take_u64(&mut value)? as i64).max(1),
+            value: rows::take_optional(&mut value)?,
             headers: &[],
-            timestamp_ms,
             token: 0,
         })?;
-    }
+        Ok(true)
+    })?;
     writer.flush()
 }
 

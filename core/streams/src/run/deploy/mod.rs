@@ -15,11 +15,13 @@ use super::manifest::{
     self, FIRST_OFFSET, Manifest, ManifestEntry, MisplacedRecord, NEW_GENERATION, checkpoint,
 };
 use super::ranges::{Connection, partitions_of};
+use super::settings::Settings;
 use super::writer::RecordWriter;
 use super::{Config, Rebuild, topics};
 use crate::engine::{Engine, EngineOptions, RepartitionMode};
 use crate::ops::Functions;
 use crate::plan::{Checked, CheckedNode, Kind, NodeKind, NodeOp, Source, SourceKind};
+use crate::state::spill::MemoryBudget;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -100,7 +102,10 @@ impl Deployer<'_> {
 
     fn options(&self, manifest: &Manifest) -> EngineOptions {
         let timestamp_ahead_ms = Some(self.config.timestamp_ahead_ms);
-        EngineOptions { timestamp_ahead_ms, ..manifest.options(&self.config.application) }
+        let dir = self.config.state_dir.as_ref().map(|dir| dir.join(&self.config.application));
+        let max_bytes = Settings::parse(&self.config.client).ok().and_then(|s| s.state_max_bytes);
+        let budget = max_bytes.map(|max_bytes| MemoryBudget::new(max_bytes, dir));
+        EngineOptions { timestamp_ahead_ms, budget, ..manifest.options(&self.config.application) }
     }
 
     pub fn transactional_writer(&self) -> Result<RecordWriter> {

@@ -3,6 +3,7 @@
 //! exactly-once processing, transactions also fail, and the output must have no duplicates.
 //!
 //! `WELLHEAD_SEEDS=n` runs n seeds per scenario, and `WELLHEAD_SEED=x` runs one.
+//! `WELLHEAD_STATE_MAX_BYTES=n` gives every scenario a memory budget.
 
 mod cluster;
 mod coordinator;
@@ -10,6 +11,8 @@ mod failover;
 mod group;
 mod log;
 mod panics;
+#[cfg(feature = "spill")]
+mod spilling;
 mod statements;
 mod transactions;
 
@@ -65,6 +68,7 @@ struct SimApplication {
     processes: RefCell<BTreeMap<Id, Option<Process>>>,
     started: Cell<Id>,
     want: RefCell<BTreeMap<String, i64>>,
+    _spill_dir: Option<tempfile::TempDir>,
 }
 
 impl Process {
@@ -106,7 +110,11 @@ impl SimApplication {
         state_dir: Option<std::path::PathBuf>,
     ) -> Rc<SimApplication> {
         INPUTS.iter().for_each(|topic| world.add_topic(topic, PARTITIONS));
-        let config = Config {
+        let budget = kind.state_max_bytes.map(|bytes| bytes.to_string());
+        let budget = std::env::var("WELLHEAD_STATE_MAX_BYTES").ok().or(budget);
+        let spill_dir = budget.is_some().then(|| tempfile::tempdir().expect("a directory"));
+        let state_dir = state_dir.or(spill_dir.as_ref().map(|dir| dir.path().to_owned()));
+        let mut config = Config {
             commit_interval_ms: world.below(200) as i64,
             purge_interval_ms: world.below(1000) as i64,
             snapshot_interval_ms: 500,
@@ -114,10 +122,20 @@ impl SimApplication {
             poll_records: 1 + world.below(60) as usize,
             ..Config::new("program", "")
         };
+        config.client.extend(budget.map(|bytes| ("state.max.bytes".into(), bytes)));
         let (processes, started, want) = Default::default();
         let (plan, config) = (plan.into(), config.into());
-        let program =
-            Rc::new(SimApplication { world, plan, table, config, kind, processes, started, want });
+        let program = Rc::new(SimApplication {
+            world,
+            plan,
+            table,
+            config,
+            kind,
+            processes,
+            started,
+            want,
+            _spill_dir: spill_dir,
+        });
         let other = Rc::downgrade(&program);
         *program.world.other.borrow_mut() = Some(Rc::new(move || {
             if let Some(p) = other.upgrade() {
@@ -381,6 +399,7 @@ struct Scenario {
     guarantee: Guarantee,
     /// Most input is written in transactions, some of which abort.
     transactional_input: bool,
+    state_max_bytes: Option<usize>,
     standbys: usize,
     /// Planted bugs.
     snapshot_before_commit: bool,
@@ -393,6 +412,7 @@ const SCENARIO: Scenario = Scenario {
     faults: ALL,
     guarantee: Guarantee::AtLeastOnce,
     transactional_input: false,
+    state_max_bytes: None,
     standbys: 0,
     snapshot_before_commit: false,
     standby_reads_past_commit: false,
@@ -435,7 +455,8 @@ fn run(seed: u64, kind: Scenario) -> RunOutcome {
         kind.rows == Rows::Move
     );
     let dir = tempfile::tempdir().expect("a directory");
-    let state_dir = (world.below(4) == 0).then(|| dir.path().to_owned());
+    let state_dir =
+        (world.below(4) == 0 || kind.state_max_bytes.is_some()).then(|| dir.path().to_owned());
     let program = SimApplication::new(world.clone(), plan, table, kind, state_dir);
     for _ in 0..100 + world.below(400) {
         if world.below(10) == 0 {

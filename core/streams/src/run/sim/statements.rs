@@ -31,10 +31,11 @@ fn checked(sql: &str) -> Arc<Checked> {
     Arc::new(builder.plan().and_then(|plan| plan.check()).expect("a valid plan"))
 }
 
-/// The guarantee changes every four seeds, beginning with at-least-once.
+/// The guarantee changes every four seeds, beginning with at-least-once. Every eighth seed spills.
 fn program(seed: u64, sql: &str, processes: usize, faults: Faults) -> Rc<SimApplication> {
     let guarantee = [Guarantee::AtLeastOnce, Guarantee::ExactlyOnce][seed as usize / 4 % 2];
-    let kind = Scenario { processes, faults, guarantee, ..SCENARIO };
+    let state_max_bytes = (cfg!(feature = "spill") && seed % 8 == 7).then_some(2000);
+    let kind = Scenario { processes, faults, guarantee, state_max_bytes, ..SCENARIO };
     SimApplication::new(Rc::new(World::new(seed, faults)), checked(sql), 0, kind, None)
 }
 

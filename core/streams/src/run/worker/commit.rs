@@ -19,6 +19,10 @@ const REPAIR_ROUNDS_MAX: usize = 3;
 /// Other processes see repartitioned rows only after a commit, so it comes this soon.
 const EXCHANGE_COMMIT_MS: i64 = 100;
 
+/// Spilled state has no size limit, so the next snapshot is delayed by this multiple of the time
+/// that the last one took.
+const SNAPSHOT_BACKOFF_FACTOR: i64 = 20;
+
 impl Worker {
     pub(super) fn commit_if_due(&mut self, r: &mut WorkerState) -> Result<()> {
         if r.transaction.is_committing() {
@@ -139,7 +143,7 @@ impl Worker {
 
     /// Hands the outputs and the changes of state to the writer.
     fn write_all(&self, r: &mut WorkerState) -> Result<()> {
-        for b in r.engine.take_outputs() {
+        while let Some(b) = r.engine.next_output() {
             r.writer.write(&b)?;
         }
         let mut failed = None;
@@ -151,7 +155,7 @@ impl Worker {
                     .err();
             }
         });
-        failed.map_or(Ok(()), Err)
+        failed.map_or_else(|| r.engine.check_state(), Err)
     }
 
     /// The input positions and changelog end offsets, with their metadata.
@@ -341,15 +345,16 @@ impl Worker {
                     time: r.engine.store_time(id, &spec.name),
                 };
                 let path = snapshot::path(dir, &self.config.application, &spec.name, id.partition);
-                let mut failed = Ok(());
-                let written = snapshot::write(&path, &header, |each| {
-                    failed = r.engine.scan(id, &spec.name, each);
-                });
+                let written =
+                    snapshot::write(&path, &header, |each| r.engine.scan(id, &spec.name, each));
                 // Not fatal: the changelog has the state.
-                if let Err(e) = written.and(failed) {
+                if let Err(e) = written {
                     tracing::warn!("cannot write a snapshot of {}: {}", spec.name, e.message());
                 }
             }
+        }
+        if self.options.budget.as_ref().is_some_and(|budget| budget.has_spilled()) {
+            r.snapshot_ms += (self.clock.mono_ms() - r.snapshot_ms) * SNAPSHOT_BACKOFF_FACTOR;
         }
     }
 }

@@ -59,15 +59,19 @@ impl Worker {
 
     /// Produces the engine's outputs, or buffers them while a commit is in flight.
     pub(super) fn produce(&self, r: &mut WorkerState) -> Result<()> {
-        let outputs = r.engine.take_outputs();
-        r.dirty |= !outputs.is_empty();
-        let Some(commit) = &mut r.transaction.in_flight else {
-            return outputs.iter().try_for_each(|batch| r.writer.write(batch));
-        };
-        commit.buffered_bytes += outputs.iter().map(memory_bytes).sum::<usize>();
-        commit.buffered.extend(outputs);
-        let full = commit.buffered_bytes >= BUFFERED_BYTES_MAX;
-        self.poll_commit(r, full)
+        while let Some(batch) = r.engine.next_output() {
+            r.dirty = true;
+            let Some(commit) = &mut r.transaction.in_flight else {
+                r.writer.write(&batch)?;
+                continue;
+            };
+            commit.buffered_bytes += batch.memory_bytes();
+            commit.buffered.push(batch);
+            if commit.buffered_bytes >= BUFFERED_BYTES_MAX {
+                self.poll_commit(r, true)?;
+            }
+        }
+        self.poll_commit(r, false)
     }
 
     /// Handles the result of the commit in flight, if there is one.
@@ -131,12 +135,4 @@ impl Worker {
         }
         Ok(())
     }
-}
-
-fn memory_bytes(batch: &OutputBatch) -> usize {
-    /// The offsets, null flags and timestamp of a record.
-    const OVERHEAD_BYTES: usize = 26;
-    let headers = batch.headers.iter().flat_map(|h| (0..batch.len()).flat_map(|i| h.get(i)));
-    let headers: usize = headers.map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len)).sum();
-    batch.keys.bytes.len() + batch.values.bytes.len() + headers + batch.len() * OVERHEAD_BYTES
 }

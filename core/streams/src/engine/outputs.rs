@@ -1,0 +1,146 @@
+//! The records that wait for the producer.
+//!
+//! One watermark can close a window that is larger than memory. Once state has spilled, the older
+//! records therefore wait on disk.
+
+use crate::headers::Headers;
+use crate::state::rows::{self, Rows, put_optional, take_optional};
+use crate::state::spill::{MemoryBudget, SpillQueue};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use wellhead_base::Result;
+
+/// Records to be written to one topic, in order.
+#[derive(Clone, Debug)]
+pub struct OutputBatch {
+    pub topic: Arc<str>,
+    /// -1: the producer partitions by key.
+    pub partition: i32,
+    pub keys: Rows,
+    pub null_keys: Vec<bool>,
+    pub values: Rows,
+    pub null_values: Vec<bool>,
+    pub times: Vec<i64>,
+    /// None: no record has any.
+    pub headers: Option<Headers>,
+}
+impl OutputBatch {
+    pub(super) fn new(topic: &Arc<str>, partition: i32) -> OutputBatch {
+        OutputBatch {
+            topic: topic.clone(),
+            partition,
+            keys: Rows::default(),
+            null_keys: Vec::new(),
+            values: Rows::default(),
+            null_values: Vec::new(),
+            times: Vec::new(),
+            headers: None,
+        }
+    }
+    pub fn len(&self) -> usize {
+        self.times.len()
+    }
+    pub fn is_empty(&self) -> bool {
+        self.times.is_empty()
+    }
+    pub(crate) fn memory_bytes(&self) -> usize {
+        /// The offsets, null flags and timestamp of a record.
+        const OVERHEAD_BYTES: usize = 26;
+        let headers = self.headers.iter().flat_map(|h| (0..self.len()).flat_map(|i| h.get(i)));
+        let headers: usize = headers.map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len)).sum();
+        self.keys.bytes.len() + self.values.bytes.len() + headers + self.len() * OVERHEAD_BYTES
+    }
+    pub fn key(&self, i: usize) -> Option<&[u8]> {
+        (!self.null_keys[i]).then(|| self.keys.get(i))
+    }
+    pub fn value(&self, i: usize) -> Option<&[u8]> {
+        (!self.null_values[i]).then(|| self.values.get(i))
+    }
+}
+
+/// Output batches in emission order.
+#[derive(Default)]
+pub struct Outputs {
+    batches: VecDeque<OutputBatch>,
+    overflow: Option<Overflow>,
+}
+
+struct Overflow {
+    budget: Arc<MemoryBudget>,
+    /// Its records precede `batches`.
+    queue: SpillQueue,
+    /// What was added to `batches` since it was empty.
+    memory_bytes: usize,
+}
+
+impl Outputs {
+    pub(super) fn new(budget: Option<Arc<MemoryBudget>>) -> Outputs {
+        let overflow = budget.map(|budget| Overflow {
+            queue: SpillQueue::new(budget.table()),
+            budget,
+            memory_bytes: 0,
+        });
+        Outputs { batches: VecDeque::new(), overflow }
+    }
+
+    pub fn push(&mut self, batch: OutputBatch) {
+        if batch.is_empty() {
+            return;
+        }
+        if let Some(overflow) = self.overflow.as_mut().filter(|o| o.budget.has_spilled()) {
+            if overflow.memory_bytes > overflow.budget.batch_bytes() {
+                self.batches.drain(..).for_each(|batch| encode(&batch, &mut overflow.queue));
+            }
+            if self.batches.is_empty() {
+                overflow.memory_bytes = 0;
+            }
+            overflow.memory_bytes += batch.memory_bytes();
+        }
+        self.batches.push_back(batch);
+    }
+
+    /// After a disk error it returns None, and `MemoryBudget::check` has the error.
+    pub fn pop(&mut self) -> Option<OutputBatch> {
+        if let Some(Overflow { budget, queue, .. }) = &mut self.overflow {
+            budget.check().ok()?;
+            if let Some(block) = queue.pop().transpose() {
+                return block.and_then(|b| decode(&b)).map_err(|e| budget.latch(Err(e))).ok();
+            }
+        }
+        self.batches.pop_front()
+    }
+}
+
+fn encode(batch: &OutputBatch, queue: &mut SpillQueue) {
+    let mut block = Vec::new();
+    rows::put_bytes(&mut block, batch.topic.as_bytes());
+    block.extend(i64::from(batch.partition).to_be_bytes());
+    let header_bytes = block.len();
+    for i in 0..batch.len() {
+        block.extend(batch.times[i].to_be_bytes());
+        put_optional(&mut block, batch.key(i));
+        put_optional(&mut block, batch.value(i));
+        put_optional(&mut block, batch.headers.as_ref().and_then(|headers| headers.bytes(i)));
+        if block.len() >= SpillQueue::BLOCK_BYTES || i + 1 == batch.len() {
+            queue.push(&block);
+            block.truncate(header_bytes);
+        }
+    }
+}
+
+fn decode(mut block: &[u8]) -> Result<OutputBatch> {
+    let (from, mut headers) = (&mut block, Vec::new());
+    let topic = String::from_utf8_lossy(rows::take_bytes(from)?).into();
+    let mut batch = OutputBatch::new(&topic, rows::take_u64(from)? as i32);
+    while !from.is_empty() {
+        batch.times.push(rows::take_u64(from)? as i64);
+        let (key, value) = (take_optional(from)?, take_optional(from)?);
+        batch.keys.push(key.unwrap_or_default());
+        batch.null_keys.push(key.is_none());
+        batch.values.push(value.unwrap_or_default());
+        batch.null_values.push(value.is_none());
+        headers.push(take_optional(from)?);
+    }
+    batch.headers = Headers::from_encoded(headers);
+    Ok(batch)
+}

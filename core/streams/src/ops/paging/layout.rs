@@ -1,0 +1,95 @@
+//! What paging must know about an operator's changelog entries, and their keys on disk.
+//!
+//! A changelog key is a header, such as a window's bounds, and the row's key. The key on disk is
+//! the header's length, the row's key, then the header. A key group is a prefix of it.
+
+use crate::agg::journal::JOURNAL_PREFIX;
+use crate::ops::Operator;
+use crate::state::Store;
+use crate::state::rows::{self, Rows};
+use wellhead_base::Result;
+
+/// An operator whose state can be unloaded, and loaded again one key group at a time.
+pub trait Pageable: Operator + Store {
+    fn header_bytes(&self) -> usize;
+    /// Whether all entries of a row key are one group. Otherwise each entry is its own.
+    fn groups_by_key(&self) -> bool {
+        true
+    }
+    /// Adds the groups that a row with this key and time reads or changes.
+    fn groups_of_row(&self, key: &[u8], _time: i64, out: &mut Rows) {
+        push_group(out, self.header_bytes(), key, &[]);
+    }
+    /// Whether the rows of an input advance stream time.
+    fn advances_time(&self, _port: usize) -> bool {
+        true
+    }
+    /// Describes an entry as of the current stream time.
+    fn describe(&self, key: &[u8], value: &[u8]) -> Result<EntryInfo>;
+    /// The other groups that must be loaded with an entry. They expire with it.
+    fn dependencies(&self, _key: &[u8], _value: &[u8]) -> Result<Rows> {
+        Ok(Rows::default())
+    }
+    /// Raises the counter from which the operator numbers new entries, and returns it.
+    fn raise_sequence(&mut self, at_least: u64) -> u64;
+}
+
+#[derive(Default)]
+pub struct EntryInfo {
+    /// The stream times at which the operator acts on the entry without a row.
+    pub deadlines: Vec<i64>,
+    /// A restore would ignore it.
+    pub expired: bool,
+    /// See `Pageable::raise_sequence`.
+    pub sequence: u64,
+}
+
+impl EntryInfo {
+    /// Describes a segment or the id counter. `key` is what follows `JOURNAL_PREFIX`.
+    pub(crate) fn of_journal(key: &[u8], value: &[u8]) -> Result<EntryInfo> {
+        let sequence = rows::take_u64(&mut if key.is_empty() { value } else { key })?;
+        Ok(EntryInfo { sequence, ..EntryInfo::default() })
+    }
+}
+
+/// `header` is empty for a group with all entries of the key.
+pub(crate) fn push_group(out: &mut Rows, header_bytes: usize, key: &[u8], header: &[u8]) {
+    out.bytes.push(header_bytes as u8);
+    out.bytes.extend_from_slice(key);
+    out.push(header);
+}
+
+/// The group of a journal's segments. Their keys have no header.
+pub(crate) fn journal_group(out: &mut Rows, journal: u64) {
+    push_group(out, 0, &JOURNAL_PREFIX, &journal.to_be_bytes());
+}
+
+pub(super) fn is_journal(disk_key: &[u8]) -> bool {
+    disk_key[0] == 0 && disk_key[1..].starts_with(&JOURNAL_PREFIX)
+}
+
+pub(super) fn disk_key(operator: &dyn Pageable, mut key: &[u8]) -> Result<Vec<u8>> {
+    let bytes = if key.starts_with(&JOURNAL_PREFIX) { 0 } else { operator.header_bytes() };
+    let header = rows::take(&mut key, bytes)?;
+    Ok([&[bytes as u8], key, header].concat())
+}
+
+/// The row's key and the header.
+pub(super) fn split(disk_key: &[u8]) -> (&[u8], &[u8]) {
+    disk_key[1..].split_at(disk_key.len() - 1 - usize::from(disk_key[0]))
+}
+
+pub(super) fn changelog_key(disk_key: &[u8]) -> Vec<u8> {
+    let (key, header) = split(disk_key);
+    [header, key].concat()
+}
+
+pub(super) fn group_of<'a>(operator: &dyn Pageable, disk_key: &'a [u8]) -> &'a [u8] {
+    if is_journal(disk_key) {
+        disk_key.get(..1 + JOURNAL_PREFIX.len() + 8).unwrap_or(disk_key)
+    } else if operator.groups_by_key() {
+        &disk_key[..=split(disk_key).0.len()]
+    } else {
+        disk_key
+    }
+}

@@ -1,0 +1,199 @@
+//! Runs an operator in steps whose state fits the memory budget.
+//!
+//! Stream time never passes a deadline of a group that is on disk, so results keep their time
+//! order. When more groups share a deadline than fit, as in a large tumbling window, the operator
+//! crosses it once per batch, and is emptied and set back in between.
+
+use super::layout::Pageable;
+use super::pager::{Pager, decoded_bytes};
+use crate::chunk::{Chunk, Op};
+use crate::keys::KeyRange;
+use crate::ops::{Cx, Operator, TableCodec};
+use crate::state::spill::MemoryBudget;
+use crate::state::{Rows, Store};
+use std::sync::Arc;
+use wellhead_base::Result;
+
+pub(crate) struct PagedOperator {
+    pager: Pager,
+    /// The number of key columns of the input.
+    key_columns: usize,
+    /// The port, the chunk and its first unprocessed row.
+    input: Option<(usize, Chunk, usize)>,
+    /// The stream time to reach before any further row.
+    target: Option<i64>,
+    /// The deadline that is being crossed in batches.
+    crossing: Option<i64>,
+    /// The recent growth of the state per row, and the rows since it was measured.
+    row_bytes: usize,
+    unmeasured_rows: usize,
+}
+
+impl PagedOperator {
+    /// Takes two new instances of the operator.
+    pub fn new(
+        instances: [Box<dyn Pageable>; 2],
+        key_columns: usize,
+        budget: &Arc<MemoryBudget>,
+        store: &str,
+    ) -> PagedOperator {
+        PagedOperator {
+            pager: Pager::new(instances, budget, store),
+            key_columns,
+            input: None,
+            target: None,
+            crossing: None,
+            row_bytes: 0,
+            unmeasured_rows: 0,
+        }
+    }
+
+    /// Processes the rows from `from` on whose state fits one batch. Returns their number.
+    fn process_step(
+        &mut self,
+        port: usize,
+        chunk: &Chunk,
+        from: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
+        let mut groups = Rows::default();
+        self.pager.operator.groups_of_row(&[], chunk.times[from], &mut groups);
+        let row_bytes =
+            self.row_bytes.max(decoded_bytes(mean_row_bytes(chunk)) * groups.len().max(1));
+        let fitting = (self.pager.tier.budget().batch_bytes() / row_bytes).max(1);
+        // An update's two rows stay together.
+        let mut end = chunk.len().min(from + fitting);
+        end += usize::from(end < chunk.len() && chunk.op(end - 1) == Op::Before);
+        let mut due = None;
+        if self.pager.tier.spilled {
+            if self.pager.operator.advances_time(port) {
+                let times = &chunk.times[from..end];
+                let now = self.pager.time().unwrap_or(i64::MIN);
+                let groups = self.pager.load_due(times.iter().copied().fold(now, i64::max))?;
+                let allowed = |time: &&i64| groups.horizon.is_none_or(|h| now.max(**time) < h);
+                end = from + times.iter().take_while(allowed).count();
+                if end == from || groups.first_deadline().is_some_and(|first| first <= now) {
+                    self.target = Some(if end == from { now.max(times[0]) } else { now });
+                    return Ok(0);
+                }
+                due = Some(groups);
+            }
+            end = from + self.load_rows(&chunk.slice(from, end - from))?;
+        }
+        let count = end - from;
+        let rows = if count == chunk.len() { chunk.clone() } else { chunk.slice(from, count) };
+        self.pager.operator.process(port, rows, cx)?;
+        due.inspect(|due| self.pager.retire(due));
+        (self.pager.changed, self.pager.buffering) = (true, true);
+        self.pager.unmeasured_bytes += count * row_bytes;
+        self.unmeasured_rows += count;
+        self.enforce_budget(cx).map(|()| count)
+    }
+
+    /// Loads the groups of the first rows, up to one batch. Returns the number of those rows.
+    fn load_rows(&mut self, rows: &Chunk) -> Result<usize> {
+        let keys = TableCodec::new(&rows.schema).keys(rows.key_columns(), rows.len());
+        let (mut groups, mut bytes) = (Rows::default(), 0);
+        for (row, key) in keys.iter().enumerate() {
+            groups.clear();
+            self.pager.operator.groups_of_row(key, rows.times[row], &mut groups);
+            if bytes > self.pager.tier.budget().batch_bytes()
+                && rows.op(row - 1) != Op::Before
+                && !groups.iter().all(|group| self.pager.is_resident(group))
+            {
+                return Ok(row);
+            }
+            for group in groups.iter() {
+                bytes += self.pager.load(group)?;
+            }
+        }
+        Ok(rows.len())
+    }
+
+    /// Moves stream time towards `target` by one batch of due groups.
+    fn advance_step(&mut self, target: i64, cx: &mut Cx<'_>) -> Result<()> {
+        let until = self.crossing.unwrap_or(target);
+        let (before, due) = (self.pager.time(), self.pager.load_due(until)?);
+        let blocked = due.horizon.filter(|horizon| *horizon <= until);
+        let time = match blocked {
+            Some(horizon) if due.first_deadline() < blocked => horizon - 1,
+            Some(_) if self.crossing.is_none() => {
+                // This adds the deadlines of the resident groups, which may be earlier.
+                self.evict(cx)?;
+                self.crossing = blocked.filter(|at| {
+                    at.checked_sub(1).is_none_or(|earlier| !self.pager.is_due(earlier))
+                });
+                return Ok(());
+            }
+            _ => until,
+        };
+        self.pager.operator.advance(time, cx)?;
+        self.pager.retire(&due);
+        (self.pager.changed, self.pager.buffering) = (true, false);
+        if blocked == Some(time) {
+            self.pager.evict()?;
+            self.pager.rewind(before);
+            return Ok(());
+        }
+        self.crossing = None;
+        self.target = self.target.filter(|target| time < *target);
+        self.enforce_budget(cx)
+    }
+
+    fn enforce_budget(&mut self, cx: &mut Cx<'_>) -> Result<()> {
+        let before = self.pager.tier.memory.bytes();
+        let over = self.pager.is_over_budget()?;
+        if self.pager.unmeasured_bytes == 0 && self.unmeasured_rows > 0 {
+            let growth = self.pager.tier.memory.bytes().saturating_sub(before);
+            let rows = std::mem::take(&mut self.unmeasured_rows);
+            self.row_bytes = (3 * self.row_bytes + growth / rows) / 4;
+        }
+        if over { self.evict(cx) } else { Ok(()) }
+    }
+
+    fn evict(&mut self, cx: &mut Cx<'_>) -> Result<()> {
+        self.round(cx)?;
+        self.pager.evict()
+    }
+}
+
+/// `process` and `advance` only record their work, which `resume` does.
+impl Operator for PagedOperator {
+    fn process(&mut self, port: usize, chunk: Chunk, _cx: &mut Cx<'_>) -> Result<()> {
+        debug_assert!(self.input.is_none(), "the previous chunk is unfinished");
+        self.input = Some((port, chunk, 0));
+        Ok(())
+    }
+    fn advance(&mut self, time: i64, _cx: &mut Cx<'_>) -> Result<()> {
+        self.target = Some(time);
+        Ok(())
+    }
+    /// `Store::set_time` has already passed the deadlines on disk.
+    fn advance_standby(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
+        self.pager.operator.advance_standby(time, cx)
+    }
+    fn resume(&mut self, cx: &mut Cx<'_>) -> Result<bool> {
+        if let Some(target) = self.target {
+            self.advance_step(target, cx)?;
+        } else if let Some((port, chunk, from)) = self.input.take().filter(|i| !i.1.is_empty()) {
+            let next = from + self.process_step(port, &chunk, from, cx)?;
+            self.input = (next < chunk.len()).then_some((port, chunk, next));
+        }
+        Ok(self.target.is_some() || self.input.is_some())
+    }
+    fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {
+        (self.pager.changed, self.pager.buffering) = (true, false);
+        self.pager.operator.round(cx)
+    }
+    fn store(&mut self) -> Option<&mut dyn Store> {
+        Some(&mut self.pager)
+    }
+    fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
+        self.pager.find(keys, self.key_columns)
+    }
+}
+
+fn mean_row_bytes(chunk: &Chunk) -> usize {
+    let columns = chunk.columns.iter().map(|c| c.to_data().get_slice_memory_size().unwrap_or(0));
+    columns.sum::<usize>() / chunk.len()
+}

@@ -1,0 +1,5 @@
+//! Every kind of store under a memory budget. `run::sim::spilling` adds crashes and disk faults.
+
+mod equivalence;
+mod memory;
+mod topologies;

@@ -1,0 +1,140 @@
+//! The cold tier of one store: its changelog entries in the spill file.
+//!
+//! Invariants, once the store has spilled:
+//!
+//! - The table, overlaid with the undrained changes in memory, is the store's state.
+//! - Every change reaches the changelog, in order: an eviction queues the changes that it drains.
+
+use super::budget::{MemoryBudget, Reservation};
+use super::file::{SpillQueue, SpillTable, put_change, take_change};
+use crate::state::{OnKey, Store};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use wellhead_base::Result;
+
+pub(crate) struct ColdTier {
+    pub memory: Reservation,
+    pub entries: SpillTable,
+    pub spilled: bool,
+    /// Evicted changes that the changelog does not have yet.
+    unlogged: SpillQueue,
+}
+
+/// Writes a changelog entry to the table.
+type Write<'a> = dyn FnMut(&mut SpillTable, &[u8], Option<&[u8]>) + 'a;
+
+impl ColdTier {
+    pub fn new(budget: &Arc<MemoryBudget>, store: &str) -> ColdTier {
+        ColdTier {
+            memory: Reservation::new(budget, store),
+            entries: budget.table(),
+            spilled: false,
+            unlogged: SpillQueue::new(budget.table()),
+        }
+    }
+
+    pub fn budget(&self) -> &MemoryBudget {
+        &self.memory.budget
+    }
+
+    /// Moves all entries of `hot` to disk. `changed`: it may have undrained changes.
+    pub fn evict(&mut self, hot: &mut dyn Store, changed: bool, write: &mut Write<'_>) {
+        let mut block = Vec::new();
+        if changed {
+            hot.drain(&mut |key, value| {
+                if self.spilled {
+                    write(&mut self.entries, key, value);
+                }
+                #[cfg(all(test, feature = "spill"))]
+                if super::FAULT.get() == Some(super::Fault::DirtyKeyEvicted) {
+                    return;
+                }
+                put_change(&mut block, (key, value));
+                if block.len() >= SpillQueue::BLOCK_BYTES {
+                    self.unlogged.push(&block);
+                    block.clear();
+                }
+            });
+        }
+        if !block.is_empty() {
+            self.unlogged.push(&block);
+        }
+        if !self.spilled {
+            tracing::info!("store {} spills to disk ({:?})", self.memory.store, self.budget());
+            hot.scan(&mut |key, value| write(&mut self.entries, key, Some(value)));
+            self.spilled = true;
+            self.budget().spilled_stores.fetch_add(1, Relaxed);
+        }
+        let time = (hot.time(), hot.retained_since());
+        hot.reset_to(time);
+        self.memory.release();
+    }
+
+    /// Reports the evicted changes, then those of `hot`, which are also written to disk.
+    pub fn drain(&mut self, hot: &mut dyn Store, write: &mut Write<'_>, each: &mut OnKey<'_>) {
+        if !self.spilled {
+            return hot.drain(each);
+        }
+        let replayed = self.drain_unlogged(each);
+        self.budget().latch(replayed);
+        hot.drain(&mut |key, value| {
+            write(&mut self.entries, key, value);
+            each(key, value);
+        });
+    }
+
+    /// `drain` for a store whose keys are those of the table. An idle store yields its memory here.
+    pub fn drain_verbatim(&mut self, hot: &mut dyn Store, each: &mut OnKey<'_>) {
+        self.drain(hot, &mut SpillTable::put, each);
+        if self.memory.must_yield() {
+            self.evict(hot, false, &mut SpillTable::put);
+        }
+    }
+
+    /// Evicts the entries of such a store if the budget requires it.
+    pub fn enforce_budget(&mut self, hot: &mut dyn Store) -> Result<()> {
+        if self.memory.resize(hot.bytes())? {
+            self.evict(hot, true, &mut SpillTable::put);
+        }
+        self.budget().check()
+    }
+
+    /// Restores an entry of such a store.
+    pub fn apply(&mut self, hot: &mut dyn Store, key: &[u8], value: Option<&[u8]>) -> Result<()> {
+        if !self.spilled {
+            hot.apply(key, value)?;
+            return if self.is_stale(hot.bytes()) { self.enforce_budget(hot) } else { Ok(()) };
+        }
+        if hot.bytes() > 0 {
+            self.evict(hot, true, &mut SpillTable::put);
+        }
+        self.entries.put(key, value);
+        self.budget().check()
+    }
+
+    /// Whether a store of this size must call `enforce_budget`.
+    pub fn is_stale(&self, bytes: usize) -> bool {
+        bytes.abs_diff(self.memory.bytes()) > self.budget().batch_bytes() / 1024
+    }
+
+    pub fn clear(&mut self) {
+        *self = ColdTier::new(&self.memory.budget, &self.memory.store);
+    }
+
+    fn drain_unlogged(&mut self, each: &mut OnKey<'_>) -> Result<()> {
+        while let Some(block) = self.unlogged.pop()? {
+            let mut rest = &block[..];
+            while !rest.is_empty() {
+                let (key, value) = take_change(&mut rest)?;
+                each(key, value);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Drop for ColdTier {
+    fn drop(&mut self) {
+        self.budget().spilled_stores.fetch_sub(usize::from(self.spilled), Relaxed);
+    }
+}
