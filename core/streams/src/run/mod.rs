@@ -65,6 +65,9 @@ use wellhead_base::lock::{Condvar, Mutex};
 use wellhead_base::{Code, Error, Result};
 use worker::Worker;
 
+/// Operators and expressions recurse, and an overflow would abort the host process.
+const WORKER_STACK_BYTES: usize = 16 << 20;
+
 /// The configuration of an application. `client` holds librdkafka-style connection properties, such
 /// as `bootstrap.servers`, and `processing.guarantee`, which makes the clients transactional.
 #[derive(Clone, Debug)]
@@ -400,6 +403,7 @@ impl App {
         let peers = router.peers.clone();
         let thread = std::thread::Builder::new()
             .name("wellhead-streams".to_owned())
+            .stack_size(WORKER_STACK_BYTES)
             .spawn(move || {
                 let _exit_guard = exit_guard;
                 let run = || {

@@ -633,6 +633,19 @@ impl Worker {
         is_fatal(e) || self.settings.fixed_identity && is_permanent(e)
     }
 
+    /// With a fixed identity, a deleted source fails the application too.
+    fn check_sources_exist(&self, r: &WorkerState) -> Result<()> {
+        if !self.settings.fixed_identity {
+            return Ok(());
+        }
+        let existing = topics::existing(&*self.cluster)?;
+        let missing = r.deployment.counts.keys().find(|topic| !existing.contains_key(*topic));
+        missing.map_or(Ok(()), |topic| {
+            let text = format!("the source topic {topic} was deleted, or access to it is denied");
+            Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, text))
+        })
+    }
+
     fn handle_event(&mut self, r: &mut WorkerState, e: Event) -> Result<()> {
         match e {
             Event::Records(set) => self.feed(r, &set)?,
@@ -644,6 +657,9 @@ impl Worker {
                 }
                 r.transaction.group = r.consumer.group_metadata();
                 let partitions = list.iter().map(TopicPartitionOffset::tp).collect();
+                if partitions != r.all_partitions {
+                    self.check_sources_exist(r)?;
+                }
                 if std::mem::take(&mut r.inherits_assignment) && partitions != r.all_partitions {
                     r.consumer.assign(&[])?;
                     return r.consumer.enforce_rebalance();
@@ -652,7 +668,12 @@ impl Worker {
             }
             Event::Revoke { lost, .. } => self.revoke(r, lost)?,
             Event::Error(e) if self.fails_on(&e) => return Err(e),
-            Event::Error(e) => tracing::warn!("{}: {}", self.config.application, e.message()),
+            Event::Error(e) => {
+                if e.code == Code::UNKNOWN_TOPIC_OR_PART {
+                    self.check_sources_exist(r)?;
+                }
+                tracing::warn!("{}: {}", self.config.application, e.message());
+            }
             Event::PartitionEof { topic, partition, offset } => {
                 self.reach_end(r, &TopicPartition::new(topic, partition), offset)?;
             }
