@@ -20,6 +20,8 @@ mod server;
 #[cfg(test)]
 mod simulation;
 mod supervisor;
+#[cfg(test)]
+mod tests;
 
 pub use catalog::PREFIX;
 pub use client::{Client, StatementResult};

@@ -92,7 +92,8 @@ impl World {
             let succeeds = !fails || self.bug == Some(Bug::CreateAnsweredEarly);
             succeeds.then_some(()).ok_or_else(|| try_again("the append timed out"))
         };
-        let result = decide(&mut leader, &mut Context { now_ms, live_nodes: &live, append: &mut append });
+        let result =
+            decide(&mut leader, &mut Context { now_ms, live_nodes: &live, append: &mut append });
         self.leader = is_current.then_some(leader);
         result
     }
@@ -167,7 +168,8 @@ impl World {
     fn run_jobs(&mut self, at: usize) -> Verdict {
         let (now_ms, bug, fails) = (self.now_ms, self.bug, self.fault(60));
         let SimNode { known: (_, catalog, sent_ms), jobs, .. } = &mut self.nodes[at];
-        let confirmed_ms = if bug == Some(Bug::RestartWithoutConfirmation) { now_ms } else { *sent_ms };
+        let confirmed_ms =
+            if bug == Some(Bug::RestartWithoutConfirmation) { now_ms } else { *sent_ms };
         jobs.retain(|id, _| catalog.node_of(*id) == Some(at as i32));
         for object in catalog.assigned_to(at as i32) {
             let (supervisor, instance) = jobs.entry(object.id).or_default();
@@ -193,7 +195,11 @@ impl World {
                 }
                 action @ (Action::Fence | Action::CleanUp) => {
                     output.epoch += u64::from(bug != Some(Bug::PauseDoesNotFence));
-                    let state = if action == Action::Fence { QueryState::Paused } else { QueryState::Dropped };
+                    let state = if action == Action::Fence {
+                        QueryState::Paused
+                    } else {
+                        QueryState::Dropped
+                    };
                     supervisor.report(now_ms, state, None);
                 }
             }

@@ -136,7 +136,7 @@ impl QueryServer {
         }
         let unacknowledged = producer.flush(REQUEST_TIMEOUT);
         let reports = producer.poll_reports(records.len(), Duration::ZERO);
-        let _ = producer.close(Duration::ZERO);
+        producer.close(Duration::ZERO);
         if let Some(e) = reports.into_iter().find_map(|report| report.error) {
             return Err(Error::new(e.code, format!("inserting into {topic}: {}", e.message())));
         } else if unacknowledged > 0 {

@@ -263,7 +263,7 @@ impl View {
                     }
                     // The last offsets may be transaction markers.
                     Event::PartitionEof { partition, offset, .. } => {
-                        positions.push((partition, offset))
+                        positions.push((partition, offset));
                     }
                     // Another caller may still be authorized.
                     Event::Error(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => self.close(),

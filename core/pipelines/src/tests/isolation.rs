@@ -1,0 +1,186 @@
+//! ACLs, budgets, paths and secrets: a query cannot do more than its owner, nor hurt the node.
+
+use super::*;
+use crate::catalog::to_json;
+use serde_json::json;
+use wellhead_broker::extension::{CLUSTER, Kind, Operation};
+use wellhead_client::admin::{Acl, AclFilter, ScramChange};
+
+const SECURED: [(&str, &str); 2] = [
+    ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+];
+
+fn log_in(broker: &Broker, root: &User, name: &str) -> User {
+    root.admin.set_password(name, "hunter2", TIMEOUT).unwrap();
+    User::new(&[
+        ("bootstrap.servers", &broker.listen_addrs()[0].to_string()),
+        ("security.protocol", "sasl_plaintext"),
+        ("sasl.mechanism", "PLAIN"),
+        ("sasl.username", name),
+        ("sasl.password", "hunter2"),
+    ])
+}
+
+fn allow(root: &User, user: &str, operation: Operation, name: &str) {
+    let acl = Acl {
+        resource_type: if name == CLUSTER { Kind::Cluster } else { Kind::Topic } as i8,
+        name: name.to_owned(),
+        pattern: 3,
+        principal: format!("User:{user}"),
+        host: "*".to_owned(),
+        operation: operation as i8,
+        permission: 3,
+    };
+    root.admin.create_acls(&[acl], TIMEOUT).unwrap().remove(0).unwrap();
+}
+
+#[test]
+fn a_query_has_the_current_acls_of_its_creator() {
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, root) = open(directory.path(), &SECURED);
+    let [ann, bob] = ["ann", "bob"].map(|name| log_in(&broker, &root, name));
+    root.run(ORDERS);
+    for (error, operation, resource) in [
+        ("on CLUSTER", Operation::Create, CLUSTER),
+        ("no stream or table orders", Operation::Describe, "orders"),
+        ("on TOPIC orders", Operation::Read, "orders"),
+        ("on TOPIC totals", Operation::Write, "totals"),
+    ] {
+        ann.refused(TOTALS, error);
+        allow(&root, "ann", operation, resource);
+    }
+    assert_eq!(ann.run(TOTALS).message, "Created table totals");
+    assert_eq!(root.order("tea", 1)["n"], 1);
+    ann.refused("INSERT INTO orders VALUES ('tea', 1)", "on TOPIC orders");
+    ann.refused("DROP TABLE totals DELETE TOPIC", "on TOPIC totals");
+
+    allow(&root, "bob", Operation::Create, CLUSTER);
+    let replace = TOTALS.replace("CREATE", "CREATE OR REPLACE");
+    for statement in ["PAUSE totals", "DROP TABLE totals", "EXPLAIN totals", &replace] {
+        assert_eq!(bob.refused(statement, "another owner"), Code::CLUSTER_AUTHORIZATION_FAILED);
+    }
+    assert!(bob.query("totals").is_null() && bob.column("SHOW TABLES", "name").is_empty());
+    bob.refused("SELECT * FROM totals", "on TOPIC totals");
+    allow(&root, "bob", Operation::Read, "totals");
+    assert_eq!(bob.column("SELECT * FROM totals", "n"), [1]);
+    let as_node = br#"{"v1":{"sync":{"known":{"session":0,"changes":0}}}}"#;
+    assert_eq!(
+        bob.admin.extension_request(as_node, TIMEOUT).unwrap_err().code,
+        Code::INVALID_REQUEST
+    );
+
+    let orders = AclFilter { name: Some("orders".to_owned()), ..AclFilter::default() };
+    root.admin.delete_acls(&[orders], TIMEOUT).unwrap();
+    ann.await_state("totals", "failed", "User:ann needs an ACL");
+    root.run("INSERT INTO orders VALUES ('tea', 2)");
+    assert_eq!(root.client.catch_up(TIMEOUT).unwrap_err().code, Code::STATE);
+    allow(&root, "ann", Operation::Read, "orders");
+    ann.await_state("totals", "running", "");
+    assert_eq!(root.order("tea", 4)["n"], 7);
+
+    for mechanism in [1, 2] {
+        let delete = ("ann".to_owned(), ScramChange::Delete { mechanism });
+        root.admin.alter_scram(&[delete], TIMEOUT).unwrap();
+    }
+    root.await_state("totals", "failed", "User:ann was deleted");
+    root.run(&replace);
+    assert_eq!(root.order("tea", 8)["n"], 15);
+}
+
+#[test]
+fn the_server_opens_only_its_own_registry_and_stores_no_secret() {
+    let [directory, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (registry, _) = open(other.path(), &[("registry.listeners", "127.0.0.1:0")]);
+    let url = registry.registry_url().unwrap();
+    let with_password = url.replace("://", "://node:hunter2@");
+    let property = ("wellhead.queries.schema.registry.url", with_password.as_str());
+    let (broker, root) = open(directory.path(), &[SECURED[0], SECURED[1], property]);
+    let in_avro = TOTALS.replace(" AS SELECT", " WITH (format = 'avro') AS SELECT");
+    root.run(ORDERS);
+    let ann = log_in(&broker, &root, "ann");
+    allow(&root, "ann", Operation::Create, CLUSTER);
+    ["orders", "totals"].iter().for_each(|topic| allow(&root, "ann", Operation::All, topic));
+    for operation in [Operation::Read, Operation::Write] {
+        ann.refused(&in_avro, "_schemas");
+        allow(&root, "ann", operation, "_schemas");
+    }
+    ann.run(&in_avro);
+    assert_eq!(ann.order("tea", 1)["n"], 1);
+    assert_eq!(ann.client.catalog(None, TIMEOUT).unwrap().registry.as_ref(), Some(&url));
+    let topics = root.topics();
+    for topic in topics.iter().filter(|t| t.starts_with(PREFIX) || t.ends_with("_catalog")) {
+        assert!(!root.values(topic).concat().contains("hunter2"), "{topic}");
+    }
+
+    let declare =
+        |option| format!("CREATE STREAM s WITH (partitions = 1, format = 'avro', {option})");
+    root.refused(&declare(format!("registry = '{url}'")), "opens no path or URL");
+    let path = other.path().join("s.avsc");
+    let schema = json!({"type": "record", "name": "s", "fields": [{"name": "n", "type": "long"}]});
+    std::fs::write(&path, schema.to_string()).unwrap();
+    let text = declare(format!("schema_file = '{}'", path.display()));
+    let request = json!({"text": text, "files": {}, "request_id": 1, "is_retry": false});
+    let body = to_json(&json!({"v1": {"execute": request}}));
+    let refused = root.admin.extension_request(body.as_bytes(), TIMEOUT).unwrap_err();
+    assert_eq!(refused.code, Code::POLICY_VIOLATION);
+    root.run(&text);
+    assert_eq!(root.column("DESCRIBE s", "column"), ["n"]);
+}
+
+#[cfg(feature = "parquet")]
+#[test]
+fn a_sink_needs_a_connection_that_lists_its_owner() {
+    let [directory, lake] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let url = format!("file://{}", lake.path().display());
+    let open_for = |users| {
+        let connection = [
+            ("wellhead.connection.lake.url", &*url),
+            ("wellhead.connection.lake.principals", users),
+        ];
+        open(directory.path(), &[SECURED, connection].concat())
+    };
+    let sink = |name| format!("CREATE SINK {name} FROM orders WITH (connection = 'lake')");
+    let (broker, root) = open_for("User:ann");
+    root.run(ORDERS);
+    allow(&root, "*", Operation::Create, CLUSTER);
+    allow(&root, "*", Operation::Read, "orders");
+    log_in(&broker, &root, "bob").refused(&sink("a"), "User:bob");
+    assert_eq!(log_in(&broker, &root, "ann").run(&sink("a")).message, "Created sink a");
+    root.refused(&sink("b"), "the sink a already writes");
+    root.refused("DROP STREAM orders", "DROP SINK a first");
+    drop((root, broker));
+
+    let (_broker, root) = open_for("User:bob");
+    root.await_state("a", "failed", "User:ann");
+    assert_eq!(root.column("SHOW SINKS", "name"), ["a"]);
+    assert_eq!(root.run("DROP SINK a").message, "Dropped sink a");
+}
+
+#[test]
+fn a_query_waits_until_a_node_has_memory_for_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) =
+        open(directory.path(), &[("wellhead.queries.node.memory.bytes", "100000000")]);
+    user.run(&[ORDERS, COPIES, TOTALS].concat());
+    user.await_state("totals", "pending", "wellhead.queries.node.memory.bytes");
+    user.run("PAUSE copies");
+    assert_eq!(user.order("tea", 1)["n"], 1);
+    user.run("RESUME copies");
+    assert_eq!(user.column("SHOW QUERIES", "state"), ["pending", "running"]);
+    user.run("CREATE OR REPLACE STREAM copies WITH (memory = '8 MiB') AS SELECT * FROM orders");
+    assert_eq!(user.column("SHOW QUERIES", "state"), ["running", "running"]);
+}
+
+#[test]
+fn the_deepest_accepted_expression_runs() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(ORDERS);
+    let nested = |depth| format!("sum({}n{})", "abs(".repeat(depth), ")".repeat(depth));
+    let create =
+        |depth: &usize| user.client.execute(&TOTALS.replace("sum(n)", &nested(*depth)), TIMEOUT);
+    let deepest = (1..70).rev().find(|depth| create(depth).is_ok());
+    assert!(matches!(deepest, Some(32..69)), "{deepest:?}");
+    assert_eq!(user.order("tea", -2)["n"], 2);
+}

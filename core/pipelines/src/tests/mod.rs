@@ -1,0 +1,145 @@
+//! Tests with real brokers in this process, and their helpers.
+
+mod isolation;
+mod pull;
+mod recovery;
+mod statements;
+
+use crate::{Client, PREFIX, QueryServer, StatementResult};
+use serde_json::Value;
+use std::path::Path;
+use std::time::{Duration, Instant};
+use wellhead_base::Code;
+use wellhead_broker::ExtendedBroker;
+use wellhead_client::{Admin, Consumer, Event, Producer, ProducerRecord, TopicPartition};
+
+type Broker = ExtendedBroker<QueryServer>;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const ORDERS: &str = "CREATE STREAM orders (item string KEY, n int) WITH (partitions = 2);";
+const TOTALS: &str = "CREATE TABLE totals AS SELECT item, sum(n) AS n FROM orders GROUP BY item;";
+const COPIES: &str = "CREATE STREAM copies AS SELECT item, n FROM orders;";
+const SMALL: [(&str, &str); 2] =
+    [("offsets.topic.num.partitions", "2"), ("transaction.state.log.num.partitions", "2")];
+
+fn open(directory: &Path, properties: &[(&str, &str)]) -> (Broker, User) {
+    let broker = Broker::start(directory, SMALL.iter().chain(properties).copied()).unwrap();
+    let user = User::new(&[("bootstrap.servers", &broker.embedded_address())]);
+    (broker, user)
+}
+
+#[track_caller]
+fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !holds() {
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+fn rows(result: &StatementResult) -> Value {
+    serde_json::from_str::<Value>(&result.to_json().unwrap()).unwrap()["rows"].take()
+}
+
+struct User {
+    client: Client,
+    admin: Admin,
+    properties: Vec<(String, String)>,
+}
+
+impl User {
+    fn new(properties: &[(&str, &str)]) -> User {
+        let properties: Vec<_> = properties.iter().map(|&(k, v)| (k.into(), v.into())).collect();
+        let admin = Admin::new(properties.clone()).unwrap();
+        User { client: Client::new(&properties).unwrap(), admin, properties }
+    }
+
+    #[track_caller]
+    fn run(&self, script: &str) -> StatementResult {
+        self.client.execute(script, TIMEOUT).expect(script).pop().unwrap()
+    }
+
+    #[track_caller]
+    fn refused(&self, script: &str, part: &str) -> Code {
+        let e = self.client.execute(script, TIMEOUT).expect_err(script);
+        assert!(e.message().contains(part), "{script}: {e}");
+        e.code
+    }
+
+    /// One column of a statement's rows.
+    #[track_caller]
+    fn column(&self, statement: &str, name: &str) -> Vec<Value> {
+        rows(&self.run(statement)).as_array().unwrap().iter().map(|row| row[name].clone()).collect()
+    }
+
+    /// Inserts an order, and returns its item's row in `totals`.
+    #[track_caller]
+    fn order(&self, item: &str, n: i64) -> Value {
+        self.run(&format!("INSERT INTO orders VALUES ('{item}', {n})"));
+        self.client.catch_up(TIMEOUT).unwrap();
+        rows(&self.client.get("totals", &[item.into()], TIMEOUT).unwrap())[0].take()
+    }
+
+    /// A row of SHOW QUERIES, or null.
+    fn query(&self, name: &str) -> Value {
+        let all = rows(&self.run("SHOW QUERIES"));
+        all.as_array().unwrap().iter().find(|row| row["name"] == name).cloned().unwrap_or_default()
+    }
+
+    #[track_caller]
+    fn await_state(&self, name: &str, state: &str, error: &str) {
+        let mut last = Value::Null;
+        until(&format!("{name} to be {state}: {error}"), || {
+            if std::mem::replace(&mut last, self.query(name)) != last {
+                eprintln!("{last}");
+            }
+            last["state"] == state && last["error"].as_str().unwrap_or("").contains(error)
+        });
+    }
+
+    fn topics(&self) -> Vec<String> {
+        let topics = self.admin.metadata(None, TIMEOUT).unwrap().topics;
+        topics.iter().map(|topic| topic.name.to_string()).collect()
+    }
+
+    /// The internal topics and groups of stored queries.
+    fn query_resources(&self) -> Vec<String> {
+        let groups = self.admin.list_groups(&[], &[], TIMEOUT).unwrap().0;
+        let names = groups.into_iter().map(|group| group.group_id).chain(self.topics());
+        names.filter(|name| name.starts_with(PREFIX)).collect()
+    }
+
+    fn produce(&self, record: &ProducerRecord<'_>) {
+        let producer = Producer::new(self.properties.clone()).unwrap();
+        producer.send(record).unwrap();
+        assert_eq!(producer.flush(TIMEOUT), 0);
+    }
+
+    /// The committed values of a topic, sorted.
+    fn values(&self, topic: &str) -> Vec<String> {
+        let eof = ("enable.partition.eof".to_owned(), "true".to_owned());
+        let consumer = Consumer::new(self.properties.iter().cloned().chain([eof])).unwrap();
+        let found = self.admin.describe_topics(&[topic], TIMEOUT).unwrap().remove(0).partitions;
+        let mut open: Vec<_> =
+            found.iter().map(|p| TopicPartition::new(topic, p.id).at(0)).collect();
+        consumer.assign(&open).unwrap();
+        let mut values = Vec::new();
+        until("the end of the topic", || {
+            for event in consumer.poll(1_000, Duration::from_secs(1)).unwrap() {
+                match event {
+                    Event::Records(set) => values.extend(
+                        set.iter()
+                            .filter_map(|r| Some(String::from_utf8_lossy(r.value?).into_owned())),
+                    ),
+                    Event::PartitionEof { partition, .. } => {
+                        open.retain(|p| p.partition != partition);
+                    }
+                    _ => {}
+                }
+            }
+            open.is_empty()
+        });
+        values.sort();
+        values
+    }
+}

@@ -1,0 +1,133 @@
+//! Creating, replacing and dropping, and what is refused.
+
+use super::*;
+use crate::catalog::to_json;
+use serde_json::json;
+use wellhead_base::env::Rng;
+use wellhead_streams::sql::stored::SimpleSelect;
+
+#[test]
+fn a_replacement_keeps_offsets_and_rebuilds_state_and_a_drop_cleans_up() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    assert_eq!(user.run(&[ORDERS, COPIES, TOTALS].concat()).message, "Created table totals");
+    assert_eq!(user.order("tea", 2), json!({"item": "tea", "n": 2}));
+    assert_eq!(user.column("SHOW STREAMS", "name"), ["copies", "orders"]);
+    assert_eq!(user.column("DESCRIBE totals", "type"), ["string KEY", "int"]);
+    let plan = user.run("EXPLAIN TOTALS").message;
+    assert!(plan.contains("State: running") && plan.contains("aggregate by item"), "{plan}");
+
+    let replace = "CREATE OR REPLACE TABLE totals AS \
+                   SELECT item, sum(n) AS n, count(*) AS c FROM orders GROUP BY item";
+    assert!(user.run(&format!("EXPLAIN {replace}")).message.contains("migrated or rebuilt"));
+    assert_eq!(user.column("DESCRIBE totals", "column"), ["item", "n"]);
+    user.run("CREATE OR REPLACE STREAM copies AS SELECT item, n * 10 AS n FROM orders");
+    user.run(replace);
+    assert_eq!(user.order("tea", 3), json!({"item": "tea", "n": 5, "c": 2}));
+    assert_eq!(user.values("copies").len(), 2);
+    assert!(user.values("copies")[1].contains("30"));
+    assert_eq!(user.run(replace).message, "totals is unchanged");
+
+    user.run("DROP TABLE totals DELETE TOPIC; DROP STREAM copies");
+    assert_eq!(user.query_resources(), [""; 0]);
+    let local = directory.path().join("stored-queries");
+    until("the local state to be deleted", || local.read_dir().unwrap().count() == 0);
+    assert_eq!(user.refused(COPIES, "has records"), Code::TOPIC_ALREADY_EXISTS);
+    user.run(TOTALS);
+    assert_eq!(user.order("tea", 1), json!({"item": "tea", "n": 6}));
+}
+
+#[test]
+fn a_refused_statement_changes_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[("wellhead.queries.enable", "false")]);
+    user.refused("SHOW QUERIES; CREATE STREAM s (n int)", "WITH (partitions = 1) creates it");
+    user.refused(&format!("{ORDERS} PAUSE"), "expected the name");
+    assert_eq!(user.topics(), [""; 0]);
+
+    let insert = "INSERT INTO copies SELECT * FROM orders WHERE n > 1";
+    let created = user.run(&[ORDERS, TOTALS, COPIES, insert].concat()).message;
+    assert!(created.contains("pending: no node with wellhead.queries.enable"), "{created}");
+    let everything = || (user.values("__wellhead_catalog"), user.topics());
+    let before = everything();
+    assert_eq!(user.run(insert).message, "insert_copies_1 already exists");
+    user.run("CREATE STREAM IF NOT EXISTS ORDERS (x int); DROP SINK IF EXISTS s");
+    let with = |options| format!("CREATE STREAM s WITH ({options}) AS SELECT * FROM orders");
+    for (statement, error) in [
+        ("SHOW SINKS;\n  CREATE STREAM s AS SELECT nope FROM orders", "(line 2, column 29)"),
+        (TOTALS, "already exists"),
+        ("PAUSE total", "did you mean totals?"),
+        ("PAUSE orders", "has no query"),
+        ("TERMINATE totals", "DROP TABLE totals"),
+        ("DROP STREAM copies", "TERMINATE insert_copies_1 first"),
+        ("INSERT INTO orders SELECT * FROM copies", "its own output"),
+        ("CREATE OR REPLACE STREAM orders (item string KEY, m int)", "cannot remove n"),
+        ("CREATE OR REPLACE STREAM orders (item string KEY, n string)", "type of the column n"),
+        ("CREATE OR REPLACE STREAM totals AS SELECT * FROM orders", "a table into a stream"),
+        ("CREATE OR REPLACE TABLE totals AS SELECT n, count(*) FROM orders GROUP BY n", "the key"),
+        ("CREATE SINK s FROM orders WITH (connection = 'lake')", "lake"),
+        (&with("topic = 'totals'"), "another writer"),
+        (&with("topic = '_schemas'"), "is internal"),
+        (&with("dead_letter_topic = 'orders'"), "its own output"),
+        (&with("memory = '1 MB'"), "at least '8 MiB'"),
+        (&with("format = 'avro'"), "has none: start it with --registry"),
+    ] {
+        user.refused(statement, error);
+    }
+    assert_eq!(everything(), before);
+    user.run("TERMINATE insert_copies_1; DROP STREAM copies");
+    assert_eq!(user.column("SHOW QUERIES", "name"), ["totals"]);
+}
+
+#[test]
+fn a_repeated_request_is_applied_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(ORDERS);
+    let send = |request_id: u64| {
+        let text = "CREATE STREAM again (n int) WITH (topic = 'orders')";
+        let request =
+            json!({"text": text, "files": {}, "request_id": request_id, "is_retry": false});
+        user.admin
+            .extension_request(to_json(&json!({"v1": {"execute": request}})).as_bytes(), TIMEOUT)
+    };
+    assert_eq!([7, 7, 8].map(|id| send(id).is_ok()), [true, true, false]);
+}
+
+#[test]
+fn unreadable_records_are_counted_or_become_dead_letters() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&[ORDERS, TOTALS].concat());
+    user.run("CREATE STREAM good WITH (dead_letter_topic = 'bad') AS SELECT * FROM orders");
+    user.produce(&ProducerRecord::to("orders").key(b"tea").value(b"oops"));
+    assert_eq!(user.order("tea", 1)["n"], 1);
+    let letters = user.values("bad");
+    assert!(matches!(&letters[..], [one] if one.contains(r#""value":"b29wcw==""#)), "{letters:?}");
+    user.await_state("totals", "running", "offset 0");
+    until("the counts", || user.column("SHOW QUERIES", "dropped") == [1, 1]);
+    assert_eq!(user.query("good")["error"], Value::Null);
+}
+
+#[test]
+fn mutated_statements_cause_no_panic() {
+    let valid = [
+        "EXPLAIN CREATE OR REPLACE SINK \"é\" FROM t WITH ( connection = 'ü' , n = 1 ) ;",
+        "DROP SINK IF EXISTS s ; \n PAUSE QUERY q ; \r\n RESUME q ; EXPLAIN q ; SHOW SINKS",
+        "SELECT a , b FROM t WHERE k = -1 AND w BETWEEN 1 AND 2 LIMIT 3 /* ; */",
+    ];
+    let (words, mut rng) = (valid.map(|text| text.split(' ').collect::<Vec<_>>()), Rng::seeded(1));
+    let all = words.concat();
+    for round in 0..1_000 {
+        let mut mutated = words[round % words.len()].clone();
+        for _ in 0..rng.below(3) {
+            let at = rng.below(mutated.len() as u64) as usize;
+            mutated[at] = all.get(rng.below(2 * all.len() as u64) as usize).unwrap_or(&"");
+        }
+        let script = mutated.join(" ");
+        SimpleSelect::parse(&script);
+        for statement in crate::parse_script(&script).unwrap_or_default() {
+            assert_eq!(crate::parse_script(&statement.text).expect(&script).len(), 1, "{script}");
+        }
+    }
+}
