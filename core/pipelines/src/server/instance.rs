@@ -1,7 +1,7 @@
 //! One run of a query or sink, as an ordinary client with its owner's ACLs and quotas; and fencing
 //! and cleaning up after the last run.
 
-use super::node::{Node, REQUEST_TIMEOUT, SCHEMAS_TOPIC, check_outcomes};
+use super::node::{Node, REQUEST_TIMEOUT, SCHEMAS_TOPIC, check_free_space, check_outcomes};
 use crate::catalog::{DesiredState, Object, Work, to_stored, uses_registry};
 use crate::protocol::QueryState;
 use std::sync::Arc;
@@ -43,14 +43,7 @@ pub struct Observation {
 impl Instance {
     pub fn start(node: &Node, object: &Object) -> Result<Instance> {
         let (owner, job) = (&object.owner, object.job.as_ref().expect("only a job is started"));
-        node.host.check_owner(owner)?;
-        // Every request is authorized too, but a topic without Describe would just seem missing.
-        for (operation, topics) in [(Operation::Read, &job.reads), (Operation::Write, &job.writes)]
-        {
-            topics
-                .iter()
-                .try_for_each(|t| node.host.authorize(owner, operation, Kind::Topic, t))?;
-        }
+        check_may_run(node, object)?;
         let access = node.host.client_access(owner, &object.id.application())?;
         let process = match &job.work {
             Work::Query { plan } => {
@@ -127,6 +120,17 @@ impl Instance {
     }
 }
 
+/// Every request is authorized too, but an idle query sends few, and to its clients a topic without
+/// Describe just seems to be missing.
+pub fn check_may_run(node: &Node, object: &Object) -> Result<()> {
+    let Object { owner, job: Some(job), .. } = object else { return Ok(()) };
+    node.host.check_owner(owner)?;
+    for (operation, topics) in [(Operation::Read, &job.reads), (Operation::Write, &job.writes)] {
+        topics.iter().try_for_each(|t| node.host.authorize(owner, operation, Kind::Topic, t))?;
+    }
+    if object.is_sink() { Ok(()) } else { check_free_space(&node.host.directory()) }
+}
+
 /// Reads a stored plan, and checks that its owner may use the schema registry as the plan does.
 pub fn load_plan(node: &Node, owner: &Identity, stored: &str) -> Result<Plan> {
     let plan: Plan = node.resolve(owner, stored)?;
@@ -154,7 +158,7 @@ fn config(
         ("processing.guarantee", "exactly_once_v2".to_owned()),
         ("heartbeat.interval.ms", "3000".to_owned()),
         ("fetch.wait.max.ms", "5000".to_owned()),
-        ("state.max.bytes", memory_bytes.div_ceil(2).to_string()),
+        //TEMP ("state.max.bytes", memory_bytes.div_ceil(2).to_string()),
         ("fetch.max.bytes", queue_bytes.to_string()),
         ("queued.max.messages.kbytes", (queue_bytes >> 10).to_string()),
         ("queue.buffering.max.kbytes", (queue_bytes >> 10).to_string()),

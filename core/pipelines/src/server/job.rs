@@ -139,7 +139,7 @@ impl Driver {
     }
 
     fn observe(&mut self, object: &Object) -> Result<(QueryState, Option<String>)> {
-        self.node.host.check_owner(&object.owner)?;
+        instance::check_may_run(&self.node, object)?;
         let instance = self.instance.as_mut().expect("the supervisor observes what it started");
         let observed = instance.observe(self.node.now_ms())?;
         self.supervisor.status.dropped += observed.newly_dropped;

@@ -5,7 +5,7 @@ use crate::catalog::{Catalog, ObjectId, from_stored, uses_registry};
 use crate::protocol::{NodeRequest, Report, Snapshot, Status, Version, decode, encode, try_again};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
@@ -20,6 +20,8 @@ use wellhead_streams::plan::Source;
 
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
+/// Or 5 % of a smaller disk.
+const DISK_RESERVE_BYTES: u64 = 256 << 20;
 /// Parsing and planning recurse. Only the pages that they touch take memory.
 pub const STACK_BYTES: usize = 64 << 20;
 /// The ACLs of this topic govern the schema registry.
@@ -201,6 +203,18 @@ pub fn check_outcomes(outcomes: Vec<(String, Result<()>)>, harmless: Code) -> Re
     })
 }
 
+/// Fails a query or view before it fills the disk that it shares with the log.
+pub fn check_free_space(directory: &Path) -> Result<()> {
+    let Ok(disk) = rustix::fs::statvfs(directory) else { return Ok(()) };
+    let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
+    let (free, reserve) = (bytes(disk.f_bavail), DISK_RESERVE_BYTES.min(bytes(disk.f_blocks) / 20));
+    if free >= reserve {
+        return Ok(());
+    }
+    let why = format!("the node's disk has {free} bytes free, and {reserve} are kept for the log");
+    Err(Error::new(Code::FS, why))
+}
+
 /// Wakes a thread. A wakeup before the wait is not lost.
 #[derive(Default)]
 pub struct Wakeup {
@@ -242,7 +256,8 @@ pub fn catch_panic<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
 }
 
 /// Lets the broker's threads run before this one and those that it spawns. Only Linux has a nice
-/// value per thread.
+/// value per thread. Such a thread must not call the host's catalog: a thread that it added to the
+/// broker's blocking pool would inherit the value. Clients only pass tasks to existing threads.
 pub fn lower_priority() {
     #[cfg(target_os = "linux")]
     if let Err(e) = rustix::process::nice(10) {

@@ -17,11 +17,17 @@ use wellhead_streams::run::default_topic_config;
 use wellhead_streams::sql::stored::{Command, parse_script};
 use wellhead_streams::sql::{Kind, Show, Statement};
 
+/// Parsing takes a hundred times the text's size, so a longer statement is authorized before it.
+const UNAUTHORIZED_BYTES_MAX: usize = 64 << 10;
+
 /// Runs on a thread of its own, because the broker's threads have small stacks.
 pub fn execute(session: &Session<'_>, request: &Execute) -> Result<Executed> {
     if let Some(done) = session.catalog.all().find(|o| o.revision == request.request_id) {
         session.check_may_manage(done)?;
         return Ok(changed(done, format!("Applied the statement to {}", done.name)));
+    }
+    if request.text.len() > UNAUTHORIZED_BYTES_MAX {
+        session.authorize_cluster(Operation::Create)?;
     }
     let run = || match &parse_script(&request.text)?[..] {
         [statement] => Execution { session, request }.run(&statement.command),

@@ -4,13 +4,14 @@
 //! A query's own stores hold uncommitted rows, exist on one node only, and are unavailable while it
 //! is paused or restores. The topic has none of these problems, and every table has one.
 
-use super::node::{Node, PrincipalAdmin, catch_panic, lower_priority, spawn};
+use super::node::{Node, PrincipalAdmin, catch_panic, check_free_space, lower_priority, spawn};
 use crate::catalog::{Catalog, Object, ObjectId, Relation};
 use crate::protocol::try_again;
 use redb::backends::FileBackend;
 use redb::{Database, Durability, ReadableDatabase, ReadableTable, Table, TableDefinition};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -34,6 +35,8 @@ const IDLE_MS_MAX: i64 = 3_600_000;
 const STALENESS_MS_MAX: i64 = 5_000;
 /// How long one request waits for a view to catch up.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
+/// Fewer deleted records are not worth loading the view again.
+const HIDDEN_ROWS_MIN: i64 = 100_000;
 const POLL_RECORDS: usize = 10_000;
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 const CONSUMER_PROPERTIES: [(&str, &str); 7] = [
@@ -46,8 +49,8 @@ const CONSUMER_PROPERTIES: [(&str, &str); 7] = [
     ("queued.max.messages.kbytes", "2048"),
 ];
 
-/// The record's partition and timestamp, and the whole row. An empty row is a tombstone.
-type StoredRow = (i32, i64, &'static [u8]);
+/// The record's partition, offset and timestamp, and the whole row. An empty row is a tombstone.
+type StoredRow = (i32, i64, i64, &'static [u8]);
 const ROWS: TableDefinition<'_, &[u8], StoredRow> = TableDefinition::new("rows");
 
 /// The open views of a node.
@@ -117,6 +120,7 @@ pub struct View {
     consumer: Consumer,
     client: PrincipalAdmin,
     database: Database,
+    directory: PathBuf,
     progress: Mutex<Progress>,
     advanced: Condvar,
 }
@@ -127,6 +131,10 @@ struct Progress {
     positions: BTreeMap<i32, i64>,
     /// The view has everything that was committed before this time.
     verified_ms: Option<i64>,
+    /// The log start offsets at that time. Rows before them are hidden.
+    starts: Arc<[i64]>,
+    /// Their sum when the view was opened.
+    first_start: Option<i64>,
     used_ms: i64,
     unreadable: u64,
     first_unreadable: String,
@@ -139,14 +147,19 @@ impl View {
         let client = node.admin(caller)?;
         let topic = client.topic(&source.topic)?.ok_or_else(|| {
             let why = format!("the topic {} of {} does not exist", source.topic, table.name);
-            Error::new(Code::UNKNOWN_TOPIC_OR_PART, why)
+            // A query creates its topic when it starts.
+            if table.job.is_some() {
+                try_again(why)
+            } else {
+                Error::new(Code::UNKNOWN_TOPIC_OR_PART, why)
+            }
         })?;
         let own = CONSUMER_PROPERTIES.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let consumer = Consumer::new(client.access.properties().into_iter().chain(own))?;
         let directory = node.host.directory();
         std::fs::create_dir_all(&directory).map_err(storage_error)?;
         // The file has no name, so a crash leaves nothing behind.
-        let file = FileBackend::new(tempfile::tempfile_in(directory).map_err(storage_error)?);
+        let file = FileBackend::new(tempfile::tempfile_in(&directory).map_err(storage_error)?);
         let database = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(file);
         let view = View {
             source,
@@ -157,6 +170,7 @@ impl View {
             database: database.map_err(storage_error)?,
             progress: Mutex::new(Progress { used_ms: node.now_ms(), ..Progress::default() }),
             advanced: Condvar::new(),
+            directory,
         };
         view.write(|_| Ok(()))?;
         Ok(view)
@@ -205,14 +219,16 @@ impl View {
         if keys.is_empty() {
             return Ok(());
         }
+        let starts = self.progress.lock().starts.clone();
         let snapshot = self.database.begin_read().map_err(storage_error)?;
         let table = snapshot.open_table(ROWS).map_err(storage_error)?;
         for entry in table.range(&keys.start[..]..&keys.end[..]).map_err(storage_error)? {
             let (_, stored) = entry.map_err(storage_error)?;
-            let (_, _, row) = stored.value();
+            let (partition, offset, _, row) = stored.value();
+            let is_retained = starts.get(partition as usize).is_none_or(|start| offset >= *start);
             if limit == 0 {
                 break;
-            } else if !row.is_empty() {
+            } else if is_retained && !row.is_empty() {
                 visit(row)?;
                 limit -= 1;
             }
@@ -224,19 +240,28 @@ impl View {
         self.relation == table.relation && self.progress.lock().error.is_none()
     }
 
-    /// Closes the view if its topic was recreated or has more partitions.
+    /// Also updates the log start offsets. Closes the view if its topic was recreated or has more
+    /// partitions, or if retention has deleted most of what the view has read.
     fn end_offsets(&self) -> Result<Vec<i64>> {
         let shape = |topic: &TopicMetadata| (topic.id, topic.partitions.len());
-        match self.client.topic(&self.source.topic) {
-            Ok(Some(topic)) if shape(&topic) == shape(&self.topic) => {
-                self.client.offsets(&topic, OffsetSpec::Latest)
-            }
-            Err(e) if e.code != Code::TOPIC_AUTHORIZATION_FAILED => Err(e),
-            _ => {
-                self.close();
-                Err(try_again(format!("the topic {} has changed", self.source.topic)))
+        let topic = match self.client.topic(&self.source.topic) {
+            Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => None,
+            found => found?.filter(|topic| shape(topic) == shape(&self.topic)),
+        };
+        if let Some(topic) = topic {
+            let starts = self.client.offsets(&topic, OffsetSpec::Earliest)?;
+            let ends = self.client.offsets(&topic, OffsetSpec::Latest)?;
+            let (start, end) = (starts.iter().sum::<i64>(), ends.iter().sum::<i64>());
+            let mut progress = self.progress.lock();
+            progress.starts = starts.into();
+            if start - *progress.first_start.get_or_insert(start)
+                <= HIDDEN_ROWS_MIN.max(end - start)
+            {
+                return Ok(ends);
             }
         }
+        self.close();
+        Err(try_again(format!("the topic {} has changed", self.source.topic)))
     }
 
     fn close(&self) {
@@ -286,6 +311,7 @@ impl View {
         &self,
         update: impl FnOnce(&mut Table<'_, &'static [u8], StoredRow>) -> Result<()>,
     ) -> Result<()> {
+        check_free_space(&self.directory)?;
         let mut transaction = self.database.begin_write().map_err(storage_error)?;
         transaction.set_durability(Durability::None).map_err(storage_error)?;
         update(&mut transaction.open_table(ROWS).map_err(storage_error)?)?;
@@ -320,15 +346,17 @@ impl View {
                 record.value.is_none() || decoder.value.deleted().binary_search(&at).is_ok();
             latest.insert(
                 keys.get(at),
-                (record.timestamp, if is_deleted { &[] } else { rows.get(at) }),
+                (record.offset, record.timestamp, if is_deleted { &[] } else { rows.get(at) }),
             );
         }
-        for (key, (timestamp, row)) in latest {
-            let is_newer = |(partition, time, _): (i32, i64, &[u8])| {
+        for (key, (offset, timestamp, row)) in latest {
+            let is_newer = |(partition, _, time, _): (i32, i64, i64, &[u8])| {
                 partition != set.partition && (time, partition) > (timestamp, set.partition)
             };
             if !table.get(key).map_err(storage_error)?.is_some_and(|old| is_newer(old.value())) {
-                table.insert(key, (set.partition, timestamp, row)).map_err(storage_error)?;
+                table
+                    .insert(key, (set.partition, offset, timestamp, row))
+                    .map_err(storage_error)?;
             }
         }
         Ok(())
@@ -373,4 +401,29 @@ impl RowDecoder {
 
 fn storage_error(e: impl std::fmt::Display) -> Error {
     Error::new(Code::FS, format!("the node cannot store its view of the table: {e}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A view never makes a durable commit, which is when older versions of redb freed pages.
+    #[test]
+    fn commits_without_durability_reuse_pages() {
+        let file = tempfile::tempfile().unwrap();
+        let backend = FileBackend::new(file.try_clone().unwrap());
+        let database = Database::builder().create_with_backend(backend).unwrap();
+        for offset in 0..200 {
+            let mut transaction = database.begin_write().unwrap();
+            transaction.set_durability(Durability::None).unwrap();
+            let row = vec![0; 30_000];
+            transaction
+                .open_table(ROWS)
+                .unwrap()
+                .insert(&[][..], (0, offset, 0, &row[..]))
+                .unwrap();
+            transaction.commit().unwrap();
+        }
+        assert!(file.metadata().unwrap().len() < 3_000_000);
+    }
 }

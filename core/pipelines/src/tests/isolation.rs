@@ -180,7 +180,16 @@ fn the_deepest_accepted_expression_runs() {
     let nested = |depth| format!("sum({}n{})", "abs(".repeat(depth), ")".repeat(depth));
     let create =
         |depth: &usize| user.client.execute(&TOTALS.replace("sum(n)", &nested(*depth)), TIMEOUT);
-    let deepest = (1..70).rev().find(|depth| create(depth).is_ok());
+    // The client parses too, and a test's thread has a smaller stack than a program's main thread.
+    let deepest = std::thread::scope(|scope| {
+        let search = || (1..70).rev().find(|depth| create(depth).is_ok());
+        std::thread::Builder::new()
+            .stack_size(8 << 20)
+            .spawn_scoped(scope, search)
+            .unwrap()
+            .join()
+            .unwrap()
+    });
     assert!(matches!(deepest, Some(32..69)), "{deepest:?}");
     assert_eq!(user.order("tea", -2)["n"], 2);
 }

@@ -97,4 +97,8 @@ fn a_view_has_committed_rows_only_and_follows_changes_of_its_topic() {
         NewTopic { name: "t".into(), partitions: 2, replication: -1, ..NewTopic::default() };
     user.admin.create_topics(&[topic], TIMEOUT, false).unwrap();
     assert_eq!(rows(&fresh()), json!([]));
+    user.produce(&record(0, 1, r#"{"v":5}"#));
+    assert_eq!(rows(&fresh())[0]["v"], 5);
+    user.admin.delete_records(&[TopicPartition::new("t", 0).at(1)], TIMEOUT).unwrap();
+    assert_eq!(rows(&fresh()), json!([]));
 }
