@@ -9,7 +9,8 @@ use std::sync::Arc;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Identity;
-use wellhead_streams::sql::{self, names};
+use wellhead_streams::plan::{Plan, Source};
+use wellhead_streams::sql::{self, QueryResult, Statement, names};
 
 /// The prefix of the stored queries' groups, transactional ids and internal topics.
 pub const PREFIX: &str = "wellhead-query-";
@@ -296,4 +297,24 @@ pub fn sql_catalog<'a>(
         }
     }
     catalog
+}
+
+/// The names and types of a relation's columns, including computed ones.
+pub fn columns_of(catalog: &sql::Catalog, name: &str) -> Result<Vec<(String, String)>> {
+    match catalog.clone().execute(&mut Plan::default(), &Statement::Describe(name.to_owned()))? {
+        QueryResult::Rows(columns) => Ok(columns),
+        _ => unreachable!("DESCRIBE returns rows"),
+    }
+}
+
+/// How to read a relation straight from its topic. Fails if that would miss columns.
+pub fn plain_source(catalog: &sql::Catalog, name: &str) -> Result<Source> {
+    let (entry, _, stored) = catalog.find(name)?;
+    let is_plain =
+        columns_of(catalog, name)?.iter().all(|(column, _)| stored.index(column).is_some());
+    entry.source.clone().filter(|_| is_plain).ok_or_else(|| {
+        Error::invalid_arg(format!(
+            "{name} is a view or has computed columns: store its rows by CREATE ... AS SELECT"
+        ))
+    })
 }

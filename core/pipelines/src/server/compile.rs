@@ -3,7 +3,9 @@
 
 use super::instance::load_plan;
 use super::session::Session;
-use crate::catalog::{DesiredState, Job, Object, ObjectId, Relation, Work, to_stored};
+use crate::catalog::{
+    DesiredState, Job, Object, ObjectId, Relation, Work, plain_source, to_stored,
+};
 use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, Result};
@@ -98,12 +100,7 @@ impl Compiler<'_> {
             return Ok(Compiled::Exists(name));
         };
         let from = self.catalog.find(&from)?.0;
-        let source = from.source.as_ref().ok_or_else(|| {
-            Error::invalid_arg(format!(
-                "a sink reads a topic, and {} has none: store its rows by CREATE ... AS SELECT",
-                from.name
-            ))
-        })?;
+        let source = &plain_source(&self.catalog, &from.name)?;
         let memory_bytes = self.memory_bytes(take(&mut with, "memory"))?;
         let options: Vec<_> = with.into_iter().map(|(name, value)| (name, text(value))).collect();
         let (node, caller, stored) = (self.session.node, self.session.caller, self.stored(source));
@@ -191,8 +188,7 @@ impl Compiler<'_> {
             let cause = self.session.node.registry_for(self.session.caller).err();
             cause.filter(|_| needs_registry).unwrap_or(e)
         })?;
-        object.uses =
-            self.catalog.entries().filter(|e| e.node.is_some()).map(|e| e.name.clone()).collect();
+        object.uses = self.catalog.reads(statement);
         object.uses.remove(&object.name);
         self.catalog.detach();
         Ok(plan)

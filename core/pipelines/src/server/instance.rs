@@ -131,6 +131,19 @@ pub fn check_may_run(node: &Node, object: &Object) -> Result<()> {
     if object.is_sink() { Ok(()) } else { check_free_space(&node.host.directory()) }
 }
 
+/// A consumer just waits for a deleted topic, so the query would seem to be healthy.
+pub fn check_sources_exist(node: &Node, object: &Object) -> Result<()> {
+    let (client, mut topics) =
+        (node.admin(&Identity::node())?, object.job.iter().flat_map(|job| &job.reads));
+    match topics.find(|topic| matches!(client.topic(topic), Ok(None))) {
+        Some(topic) => Err(Error::new(
+            Code::UNKNOWN_TOPIC_OR_PART,
+            format!("the source topic {topic} was deleted"),
+        )),
+        None => Ok(()),
+    }
+}
+
 /// Reads a stored plan, and checks that its owner may use the schema registry as the plan does.
 pub fn load_plan(node: &Node, owner: &Identity, stored: &str) -> Result<Plan> {
     let plan: Plan = node.resolve(owner, stored)?;
@@ -156,9 +169,9 @@ fn config(
         ("group.instance.id", id.clone()),
         ("transactional.id", id),
         ("processing.guarantee", "exactly_once_v2".to_owned()),
+        ("replication.factor", node.replication_factor().to_string()),
         ("heartbeat.interval.ms", "3000".to_owned()),
         ("fetch.wait.max.ms", "5000".to_owned()),
-        //TEMP ("state.max.bytes", memory_bytes.div_ceil(2).to_string()),
         ("fetch.max.bytes", queue_bytes.to_string()),
         ("queued.max.messages.kbytes", (queue_bytes >> 10).to_string()),
         ("queue.buffering.max.kbytes", (queue_bytes >> 10).to_string()),

@@ -7,6 +7,7 @@ use crate::protocol::{QueryState, Status};
 use crate::supervisor::{Action, Assignment, Supervisor};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use wellhead_base::lock::Mutex;
@@ -38,8 +39,8 @@ impl JobThread {
     pub fn spawn(node: Arc<Node>, assignment: Assignment) -> Result<JobThread> {
         let shared = Arc::new(Shared::default());
         *shared.assignment.lock() = Some(assignment);
-        let (supervisor, instance, marker) = Default::default();
-        let driver = Driver { node, shared: shared.clone(), supervisor, instance, marker };
+        let (supervisor, instance, marker, checked) = Default::default();
+        let driver = Driver { node, shared: shared.clone(), supervisor, instance, marker, checked };
         Ok(JobThread { shared, thread: spawn("wellhead-query", move || driver.run())? })
     }
 
@@ -76,6 +77,8 @@ struct Driver {
     supervisor: Supervisor,
     instance: Option<Instance>,
     marker: Option<CrashMarker>,
+    /// The number of metadata changes when the source topics were last checked.
+    checked: u64,
 }
 
 impl Driver {
@@ -146,6 +149,13 @@ impl Driver {
         if observed.has_started {
             let now_ms = self.node.now_ms();
             self.marker.take_if(|m| now_ms - *m.running_ms.get_or_insert(now_ms) >= PROBATION_MS);
+        }
+        let changes = self.node.metadata_changes.load(Ordering::Relaxed);
+        if observed.has_started
+            && !object.is_sink()
+            && std::mem::replace(&mut self.checked, changes) != changes
+        {
+            instance::check_sources_exist(&self.node, object)?;
         }
         Ok((observed.state, observed.warning))
     }

@@ -32,6 +32,7 @@ use runner::Runner;
 use session::Session;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use view::Views;
 use wellhead_base::{Code, Error, Result};
@@ -62,6 +63,7 @@ impl Extension for QueryServer {
     }
 
     fn metadata_changed(&self) {
+        self.node.metadata_changes.fetch_add(1, Ordering::Relaxed);
         self.runner.wake();
     }
 

@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 use wellhead_base::env::{Clock, SystemClock};
@@ -35,6 +36,7 @@ pub struct Node {
     pub capacity_bytes: u64,
     /// Requests a heartbeat before the next one is due.
     pub heartbeat: Wakeup,
+    pub metadata_changes: AtomicU64,
     connections: Connections,
     clock: SystemClock,
     cached: Mutex<(Version, Arc<Catalog>)>,
@@ -62,12 +64,19 @@ impl Node {
             clock: SystemClock::default(),
             cached: Mutex::default(),
             heartbeat: Wakeup::default(),
+            metadata_changes: AtomicU64::default(),
             host,
         })
     }
 
     pub fn now_ms(&self) -> i64 {
         self.clock.mono_ms()
+    }
+
+    /// Kafka's default of one replica would stop a query whenever any node is down.
+    pub fn replication_factor(&self) -> i32 {
+        let configured = self.host.property("default.replication.factor").parse().unwrap_or(1);
+        (self.host.live_nodes().len().min(3) as i32).max(configured)
     }
 
     /// Holds a query's snapshots, spilled state and crash count.

@@ -4,7 +4,7 @@
 use super::node::Node;
 use super::session::Session;
 use super::view::Views;
-use crate::catalog::Object;
+use crate::catalog::{Object, plain_source};
 use crate::protocol::{Condition, FoundRows, Lookup, needs_local_engine};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
@@ -70,9 +70,7 @@ fn source_of(node: &Node, caller: &Identity, table: &Object) -> Result<Source> {
     let mut catalog = Catalog::new();
     let definition = table.relation.as_ref().map_or("", |relation| &relation.definition);
     catalog.import(node.resolve(caller, definition)?)?;
-    let (entry, _, schema) = catalog.find(&table.name)?;
-    let stored = entry.source.clone().filter(|s| s.key.len() + s.fields.len() == schema.len());
-    stored.ok_or_else(|| needs_local_engine(format!("{} has computed columns", table.name)))
+    plain_source(&catalog, &table.name).map_err(|e| needs_local_engine(e.message()))
 }
 
 fn index_of(fields: &[Field], name: &str) -> Option<usize> {

@@ -64,11 +64,10 @@ impl<'a> Session<'a> {
         self.catalog.find(name, |object| self.is_visible(object))
     }
 
-    /// The definitions of the visible relations. A view follows those that it uses.
+    /// The definitions of the visible relations.
     pub fn definitions(&self) -> impl Iterator<Item = &str> {
-        let mut visible: Vec<_> = self.catalog.live().filter(|o| self.is_visible(o)).collect();
-        visible.sort_by_key(|o| (o.topic().is_none().then_some(o.uses.len()), &o.name));
-        visible.into_iter().filter_map(|o| Some(o.relation.as_ref()?.definition.as_str()))
+        let visible = self.catalog.live().filter(|object| self.is_visible(object));
+        visible.filter_map(|object| Some(object.relation.as_ref()?.definition.as_str()))
     }
 
     pub fn sql_catalog(&self) -> sql::Catalog {

@@ -1,7 +1,7 @@
 //! SHOW, DESCRIBE and EXPLAIN.
 
 use super::session::Session;
-use crate::catalog::{Object, Work, from_stored};
+use crate::catalog::{Object, Work, columns_of, from_stored};
 use crate::protocol::Executed;
 use serde_json::{Value, json};
 use wellhead_base::Result;
@@ -48,11 +48,8 @@ pub fn relations(session: &Session<'_>, streams: bool) -> Executed {
 }
 
 pub fn describe(session: &Session<'_>, name: &str) -> Result<Executed> {
-    let catalog = session.sql_catalog();
-    let schema = catalog.find(name)?.2;
-    let rows = schema.fields().iter().enumerate().map(|(at, Field { name, ty })| {
-        [json!(name), json!(format!("{ty}{}", if at < schema.key_len() { " KEY" } else { "" }))]
-    });
+    let columns = columns_of(&session.sql_catalog(), name)?;
+    let rows = columns.into_iter().map(|(name, ty)| [json!(name), json!(ty)]);
     Ok(table([("column", Type::String), ("type", Type::String)], rows))
 }
 

@@ -138,7 +138,7 @@ impl Execution<'_> {
         Ok(Some(NewTopic {
             name: topic.to_owned(),
             partitions: partitions.ok_or_else(|| Error::new(Code::UNKNOWN_TOPIC_OR_PART, why))?,
-            replication: -1,
+            replication: self.session.node.replication_factor(),
             configs: default_topic_config(object.kind() == "table"),
             ..NewTopic::default()
         }))

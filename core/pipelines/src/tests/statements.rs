@@ -80,6 +80,24 @@ fn a_refused_statement_changes_nothing() {
 }
 
 #[test]
+fn views_and_computed_columns_are_stored() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(
+        "CREATE TABLE orders (item string KEY, n int, twice AS n * 2) WITH (partitions = 1);
+         CREATE VIEW large AS SELECT item, twice FROM orders WHERE n > 1",
+    );
+    user.refused("DROP TABLE orders", "DROP VIEW large first");
+    user.run("CREATE TABLE totals AS SELECT item, twice AS n FROM large");
+    assert_eq!(user.column("DESCRIBE large", "column"), ["item", "twice"]);
+    assert_eq!((user.order("tea", 2)["n"].take(), user.order("tea", 1)), (json!(4), Value::Null));
+    user.refused("SELECT * FROM orders", "has computed columns");
+    user.refused("CREATE OR REPLACE VIEW large AS SELECT * FROM orders", "what totals uses");
+    user.refused("DROP VIEW large", "DROP TABLE totals first");
+    user.run("DROP TABLE totals; DROP VIEW large");
+}
+
+#[test]
 fn a_repeated_request_is_applied_once() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
