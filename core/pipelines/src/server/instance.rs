@@ -172,6 +172,7 @@ fn config(
         ("replication.factor", node.replication_factor().to_string()),
         ("heartbeat.interval.ms", "3000".to_owned()),
         ("fetch.wait.max.ms", "5000".to_owned()),
+        ("state.max.bytes", (memory_bytes / 2).max(1 << 20).to_string()),
         ("fetch.max.bytes", queue_bytes.to_string()),
         ("queued.max.messages.kbytes", (queue_bytes >> 10).to_string()),
         ("queue.buffering.max.kbytes", (queue_bytes >> 10).to_string()),

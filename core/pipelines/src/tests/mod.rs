@@ -77,7 +77,7 @@ impl User {
     fn order(&self, item: &str, n: i64) -> Value {
         self.run(&format!("INSERT INTO orders VALUES ('{item}', {n})"));
         self.client.catch_up(TIMEOUT).unwrap();
-        rows(&self.client.get("totals", &[item.into()], TIMEOUT).unwrap())[0].take()
+        rows(&self.client.get("totals", &[item.into()], TIMEOUT).unwrap())[0].clone()
     }
 
     /// A row of SHOW QUERIES, or null.
