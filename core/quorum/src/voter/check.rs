@@ -45,11 +45,13 @@ fn check_quorum(
         let empty = log.log_end_offset() == 0 && metadata.offsets().map_err(io)?.log_end == 0;
         return if empty { Ok(0) } else { Err(invalid(format!("{FILE} is missing or outdated"))) };
     };
+    // This loads the log, which sets aside a directory with a wrong topic id, snapshot included.
+    let has_records = metadata.offsets().is_ok_and(|o| o.log_end > base.offset);
     if base.offset > 0 {
         verify(&snapshot(&**disk, dir, metadata, &base)?)
             .map_err(|why| invalid(format!("snapshot {}: {why}", name(base.offset, base.epoch))))?;
     }
-    if log.log_end_offset() == 0 && metadata.offsets().is_ok_and(|o| o.log_end > base.offset) {
+    if log.log_end_offset() == 0 && has_records {
         return Err(invalid(format!("{QUORUM_TOPIC}-0 is missing")));
     }
     let term = persisted.vote.map_or(0, |v| v.leader_id.term);
