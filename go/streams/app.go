@@ -54,6 +54,8 @@ type Metrics struct {
 	Commits uint64 `json:"commits"`
 	// StateBytes estimates the memory used by state stores.
 	StateBytes uint64 `json:"state_bytes"`
+	// SpilledStores is the number of state stores that are partly on disk.
+	SpilledStores int `json:"spilled_stores"`
 	// RestoreMs is how long the last restore took.
 	RestoreMs         int64  `json:"restore_ms"`
 	RestoredSnapshot  uint64 `json:"restored_snapshot"`

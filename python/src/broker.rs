@@ -12,6 +12,7 @@ pub struct Broker {
     bootstrap: String,
     addresses: Vec<String>,
     registry: Option<String>,
+    ingest: Option<String>,
 }
 
 #[pymethods]
@@ -25,6 +26,7 @@ impl Broker {
         let addresses = engine.listen_addrs().iter().map(ToString::to_string).collect();
         let registry = engine.registry_url();
         Ok(Self {
+            ingest: engine.ingest_url(),
             engine: Mutex::new(Some(ForkGuard::new(engine))),
             bootstrap,
             addresses,
@@ -39,6 +41,9 @@ impl Broker {
     }
     fn registry_url(&self) -> Option<String> {
         self.registry.clone()
+    }
+    fn ingest_url(&self) -> Option<String> {
+        self.ingest.clone()
     }
     fn closed(&self) -> bool {
         lock(&self.engine).is_none()

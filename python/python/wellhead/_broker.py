@@ -105,6 +105,11 @@ class Broker:
         return self._broker.registry_url()
 
     @property
+    def ingest_url(self) -> Optional[str]:
+        """The base URL of HTTP ingest, or None if `wellhead.ingest.listeners` is not set."""
+        return self._broker.ingest_url()
+
+    @property
     def closed(self) -> bool:
         return self._broker.closed()
 
