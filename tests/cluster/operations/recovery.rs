@@ -92,6 +92,20 @@ fn damaged_metadata_is_fetched_again_and_partitions_stay() {
 }
 
 #[test]
+fn a_corrupt_topic_id_of_the_metadata_log_is_repaired() {
+    let mut cluster = three_nodes();
+    let node = cluster.node(2);
+    node.stop();
+    let path = node.data.join("__cluster_metadata-0/partition.metadata");
+    fs::write(&path, fs::read_to_string(&path).unwrap().replacen("AAA", "ACA", 1)).unwrap();
+    node.start();
+    node.wait_ready();
+    assert!(node.log().contains("is damaged"));
+    cluster.wait_in_sync("t", 3);
+    assert_records(&cluster, "t", 50);
+}
+
+#[test]
 fn a_restored_node_catches_up_under_the_same_controller() {
     let mut cluster = three_nodes();
     let id = cluster.status()["controller"].as_i64().unwrap() as i32 % 3 + 1;
