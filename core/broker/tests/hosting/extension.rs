@@ -2,13 +2,16 @@
 
 use crate::fixture::*;
 use bytes::Bytes;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
+use wellhead_auth::Principal;
 use wellhead_base::Code;
+use wellhead_broker::api::dispatch;
 use wellhead_broker::extension::{CATALOG_TOPIC, Host, Identity, Kind, Operation};
 use wellhead_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType, ScramChange};
 use wellhead_client::{Admin, Producer, ProducerRecord, TopicPartitionOffset};
 use wellhead_net::http::{HttpEndpoint, HttpRequest};
-use wellhead_net::{Address, ConnectOptions, Connection};
+use wellhead_net::{Address, ConnectOptions, Connection, Endpoint, Peer, ServiceReply};
 use wellhead_wire::headers::{decode_response, encode_request, encode_request_header};
 use wellhead_wire::messages::metadata_request::MetadataRequestTopic;
 use wellhead_wire::messages::{
@@ -276,6 +279,33 @@ fn the_api_is_hidden_from_other_clients_and_needs_authentication() {
     drop(broker);
     let without = wellhead_broker::Broker::open(dir.path(), &[]).unwrap();
     assert_eq!(request(&without.embedded_address(), b""), Code::UNSUPPORTED_FEATURE);
+}
+
+#[test]
+fn a_delegation_token_or_an_expired_session_cannot_store_queries() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::open(dir.path(), &[]).unwrap();
+    let endpoint = Endpoint::Embedded("test".into());
+    let peer = Arc::new(Peer::new(1, endpoint.clone(), endpoint, 0));
+    let mut principal = Principal::user("ann");
+    principal.token_authenticated = true;
+    peer.set_principal(principal);
+    let request = || dispatch(broker.node(), &peer, frame(EXTENSION_API_KEY, 0, b"").into());
+    let ServiceReply::Exclusive(reply) = request() else { panic!("rejected") };
+    let ServiceReply::Now(response) = broker.node().runtime.block_on(reply) else {
+        panic!("closed")
+    };
+    let identity = serde_json::from_slice(&response.into_bytes().unwrap()[6..]).unwrap();
+    assert!(
+        probe_of(&dir)
+            .host
+            .check_owner(&identity)
+            .unwrap_err()
+            .message()
+            .contains("delegation token")
+    );
+    peer.set_session_expiry(i64::MIN);
+    assert!(matches!(request(), ServiceReply::Close(_)));
 }
 
 fn send(producer: &Producer, topic: &str, partition: i32, value: &[u8]) -> Result<(), Code> {

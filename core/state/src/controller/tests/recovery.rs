@@ -269,7 +269,7 @@ fn the_catalog_and_nodes_that_would_not_protect_it_exclude_each_other() {
     start_with(&mut c, 2, -1, release_2_levels()).unwrap();
     assert!(c.image.check_catalog_supported().unwrap_err().message().contains("node 2"));
     // An earlier release lets a client create the topic.
-    let id = wellhead_base::TopicId::from_random([7; 16]);
+    let id = TopicId::from_random([7; 16]);
     c.image.replay(&Record::Topic { name: CATALOG_TOPIC.into(), id }).unwrap();
     start(&mut c, 2);
     assert!(c.image.catalog().is_none());

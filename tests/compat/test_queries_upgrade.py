@@ -1,0 +1,38 @@
+"""Stored queries wait for the end of a rolling upgrade, and trust no earlier catalog topic."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from cluster import Cluster, until
+from kit import WELLHEAD, run
+from make_topics import create
+from test_rolling_upgrade import RELEASED, released  # noqa: F401
+from wire import PATIENCE_S
+
+pytestmark = pytest.mark.upgrade
+CATALOG = "__wellhead_catalog"
+
+
+def store(address: str) -> str:
+    """Returns the error of a statement, or "" if it was stored."""
+    statement = "CREATE STREAM s (n int) WITH (topic = 't')"
+    command = [str(WELLHEAD), "sql", "-b", address, "--server", "-e", statement]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S)
+    return done.stderr if done.returncode else ""
+
+
+def test_statements_are_stored_once_all_nodes_protect_the_catalog(tmp_path: Path) -> None:
+    with Cluster(RELEASED, tmp_path) as c:
+        c.found()
+        create(c.address, "t")
+        create(c.address, CATALOG)
+        for node in c.nodes:
+            assert "Wellhead 0.3 or later on all nodes" in store(c.address)
+            node.end()
+            node.start(WELLHEAD)
+            c.settle()
+        assert "a client has created such a topic" in store(c.address)
+        run(WELLHEAD, "topic", "delete", CATALOG, "-b", c.address)
+        until("the statement is stored", lambda: not store(c.address))
