@@ -6,7 +6,7 @@
 use super::assignor::StandbyAssignor;
 use super::client_config::ClientConfig;
 use super::dead_members;
-use super::shutdown::{COMMIT_GRACE, REQUEST_GRACE, ShutdownSignal, stopped, unanswered};
+use super::shutdown::{BackgroundCall, COMMIT_GRACE, REQUEST_GRACE, ShutdownSignal, stopped};
 use super::transactional_id::{self, IdFile};
 use super::transactions::{KafkaTransactions, Transactions};
 use std::path::Path;
@@ -43,6 +43,8 @@ pub struct TopicInfo {
 
 /// Ends the wait of a poll, from any thread.
 pub type Waker = Box<dyn Fn() + Send + Sync>;
+
+pub type PendingCommit = BackgroundCall<Vec<TopicPartitionOffset>>;
 
 pub type TransactionalProducer = (Box<dyn Producer>, Box<dyn Transactions>);
 
@@ -115,7 +117,7 @@ pub trait Consumer {
     fn group_metadata(&self) -> Option<GroupMetadata>;
     /// The stable offsets: it waits for transactions that are committing some.
     fn committed(&self, partitions: &[TopicPartition]) -> Result<Vec<TopicPartitionOffset>>;
-    fn commit(&self, offsets: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>>;
+    fn start_commit(&self, offsets: &[TopicPartitionOffset]) -> Result<PendingCommit>;
     /// Leaves the group.
     fn close(&self) -> Result<()>;
 }
@@ -511,11 +513,9 @@ impl Consumer for InterruptibleConsumer {
         };
         self.shutdown.run_interruptible(REQUEST_GRACE, request).unwrap_or_else(|| Err(stopped()))
     }
-    fn commit(&self, offsets: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>> {
+    fn start_commit(&self, offsets: &[TopicPartitionOffset]) -> Result<PendingCommit> {
         let (consumer, offsets) = (self.consumer.clone(), offsets.to_vec());
-        self.shutdown
-            .run_interruptible(COMMIT_GRACE, move || consumer.commit(Some(&offsets), TIMEOUT))
-            .unwrap_or_else(|| Err(unanswered()))
+        BackgroundCall::spawn(move || consumer.commit(Some(&offsets), TIMEOUT))
     }
     fn close(&self) -> Result<()> {
         self.consumer.close(if self.shutdown.is_requested() {

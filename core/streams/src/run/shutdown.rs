@@ -78,6 +78,17 @@ impl<T: Send + 'static> BackgroundCall<T> {
             }
         }
     }
+    #[cfg(test)]
+    pub fn finished(value: T) -> Self {
+        let (to, response) = bounded(1);
+        let _ = to.send(Ok(value));
+        BackgroundCall(response)
+    }
+    pub fn finishes_within(&self, wait: Duration) -> bool {
+        let mut select = crossbeam_channel::Select::new();
+        select.recv(&self.0);
+        select.ready_timeout(wait).is_ok()
+    }
     pub fn is_finished(&self) -> bool {
         !self.0.is_empty()
     }

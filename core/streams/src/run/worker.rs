@@ -30,7 +30,7 @@ use crate::plan::{Checked, Kind, NodeKind};
 use crossbeam_channel::{Receiver, Sender};
 use exactly_once::TransactionState;
 use replicas::ReplicaState;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::env::Clock;
@@ -66,6 +66,10 @@ pub struct Worker {
     waiting_since: Option<i64>,
     /// An earlier deployment of this process became outdated.
     restarted: bool,
+    /// Requests that were taken from `inbox` and are not served yet.
+    deferred: VecDeque<WorkerRequest>,
+    /// When the last interactive query arrived.
+    queried_ms: Option<i64>,
     pub damaged_files: u32,
     /// None if the process does not serve the queries of others.
     pub peers: Option<Arc<Peers>>,
@@ -242,6 +246,8 @@ impl Worker {
             suspects,
             waiting_since,
             restarted: false,
+            deferred: VecDeque::new(),
+            queried_ms: None,
             damaged_files: 0,
             peers: None,
             #[cfg(test)]
@@ -568,10 +574,11 @@ impl Worker {
         self.commit_if_due(r)?;
         self.update_standbys(r);
         // Only those that wait now, so that a stream of queries cannot starve processing.
-        for _ in 0..self.inbox.len() {
-            let Ok(request) = self.inbox.try_recv() else { break };
+        self.deferred.extend(self.inbox.try_iter().take(self.inbox.len()));
+        while let Some(request) = self.deferred.pop_front() {
             match request {
                 WorkerRequest::Find(node, keys, scope, reply) => {
+                    self.queried_ms = Some(self.clock.mono_ms());
                     let _ = reply.send(self.find(r, node, &keys, scope));
                 }
                 WorkerRequest::Metrics(reply) => {

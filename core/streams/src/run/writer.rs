@@ -254,6 +254,10 @@ impl RecordWriter {
         }
         self.await_acknowledgements().or_else(|e| self.fail(e))
     }
+    /// Waits up to `wait` for acknowledgements. Returns whether `flush` would not block.
+    pub fn try_flush(&self, wait: Duration) -> bool {
+        self.failure().is_some() || self.producer.flush(wait) == 0
+    }
     fn await_acknowledgements(&mut self) -> Result<()> {
         let (mut fewest, mut last_progress_ms) = (usize::MAX, self.clock.mono_ms());
         loop {

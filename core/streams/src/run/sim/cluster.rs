@@ -6,7 +6,9 @@ use super::coordinator::{Coordinator, Transaction};
 use super::group::{Group, Next};
 use super::log::{Log, SimRecord};
 use crate::run::assignor::StandbyAssignor;
-use crate::run::port::{Cluster, Consumer, Producer, TopicInfo, TransactionalProducer, Waker};
+use crate::run::port::{
+    Cluster, Consumer, PendingCommit, Producer, TopicInfo, TransactionalProducer, Waker,
+};
 use crate::run::transactions::Transactions;
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
@@ -630,7 +632,7 @@ impl Consumer for SimConsumer {
             .map(|tp| group.offsets.get(tp).cloned().unwrap_or_else(|| tp.at(OFFSET_INVALID)))
             .collect())
     }
-    fn commit(&self, offsets: &[TopicPartitionOffset]) -> Result<Vec<TopicPartitionOffset>> {
+    fn start_commit(&self, offsets: &[TopicPartitionOffset]) -> Result<PendingCommit> {
         self.world.inject_faults(self.id)?;
         if !self.at.borrow().owns {
             return Err(Code::UNKNOWN_MEMBER_ID.into());
@@ -641,7 +643,7 @@ impl Consumer for SimConsumer {
         }
         // It may die without having heard of it.
         self.world.inject_faults(self.id)?;
-        Ok(offsets.to_vec())
+        Ok(PendingCommit::finished(offsets.to_vec()))
     }
     fn close(&self) -> Result<()> {
         self.world.inject_faults(self.id)?;

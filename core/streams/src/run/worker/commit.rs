@@ -6,7 +6,7 @@ use crate::run::fragments::entry_key;
 use crate::run::manifest::{FIRST_OFFSET, GENERATION};
 use crate::run::port::{TIMEOUT, is_fatal};
 use crate::run::restore::store_checkpoint;
-use crate::run::shutdown::COMMIT_GRACE;
+use crate::run::shutdown::{COMMIT_GRACE, unanswered};
 use crate::run::transactions::is_group_error;
 use crate::run::{sink_ownership, snapshot};
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,6 +76,7 @@ impl Worker {
         }
         self.write_all(r)?;
         self.repair(r)?;
+        self.serve_queries_until(r, |r, wait| r.writer.try_flush(wait));
         r.writer.flush()?;
         // A zombie process may have written to these changelogs. Overwrite its keys.
         for round in 1.. {
@@ -105,7 +106,10 @@ impl Worker {
         if offsets.is_empty() {
             return Ok(None);
         }
-        let outcome = r.consumer.commit(&offsets);
+        let outcome = r.consumer.start_commit(&offsets).and_then(|commit| {
+            self.serve_queries_until(r, |_, wait| commit.finishes_within(wait));
+            commit.join(&self.status.shutdown, COMMIT_GRACE).unwrap_or_else(|| Err(unanswered()))
+        });
         let error = match outcome {
             Ok(rows) => rows.into_iter().find_map(|o| o.error),
             Err(e) => Some(e),

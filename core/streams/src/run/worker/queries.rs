@@ -6,12 +6,17 @@ use super::{Worker, WorkerState};
 use crate::engine::TaskId;
 use crate::keys::Keys;
 use crate::plan::Kind;
+use crate::run::WorkerRequest;
 use crate::run::lookup::{Ownership, PartialRows, Scope};
 use std::collections::BTreeSet;
+use std::time::Duration;
 use wellhead_base::Result;
 
 /// A standby answers if it has everything that was committed this long before the query.
 const STALENESS_MAX_MS: i64 = 2 * REFRESH_INTERVAL_MS;
+/// Up to this long after a query, a commit waits in slices and serves queries between them.
+const RECENT_QUERY_MS: i64 = 2_000;
+const WAIT_SLICE: Duration = Duration::from_micros(250);
 
 impl Worker {
     pub fn find(
@@ -59,6 +64,29 @@ impl Worker {
             None => Ownership::Joining,
         };
         Ok(PartialRows { rows, missing, replicated, ownership })
+    }
+
+    /// Serves queries while a commit waits for the brokers, which would otherwise set their tail
+    /// latency. It may return before `is_done`, which waits for at most the given time.
+    pub(super) fn serve_queries_until(
+        &mut self,
+        r: &mut WorkerState,
+        is_done: impl Fn(&WorkerState, Duration) -> bool,
+    ) {
+        let until_ms = self.queried_ms.map_or(i64::MIN, |ms| ms + RECENT_QUERY_MS);
+        while self.clock.mono_ms() < until_ms
+            && Some(self.deferred.len()) < self.inbox.capacity()
+            && !is_done(r, WAIT_SLICE)
+        {
+            for request in self.inbox.try_iter().take(self.inbox.len()) {
+                match request {
+                    WorkerRequest::Find(node, keys, scope, reply) => {
+                        let _ = reply.send(self.find(r, node, &keys, scope));
+                    }
+                    other => self.deferred.push_back(other),
+                }
+            }
+        }
     }
 
     /// Keeps standbys of these tasks. Returns whether all are at a commit, and not behind the one
