@@ -12,7 +12,7 @@ func TestStoredQueries(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	results, err := a.ExecuteSQL(ctx, `
-		CREATE STREAM orders (item string, n int);
+		CREATE STREAM orders (item string, n int) WITH (partitions = 2);
 		CREATE TABLE totals AS SELECT item, sum(n) AS total FROM orders GROUP BY item;
 		INSERT INTO orders VALUES ('tea', 9007199254740992), ('tea', 1);
 		SHOW QUERIES`)

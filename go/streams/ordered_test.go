@@ -29,8 +29,8 @@ func TestRanking(t *testing.T) {
 	windows := bids.AssignWindows(Tumble(time.Second)).
 		Rank([]string{"window_start"}, Desc("price")).EmitFinal().Top(1).ToStream().ToTable()
 	d := feedBids(t, b)
-	wantRows(t, tableOf(t, d, two), []string{"item", "place", "price"}, "a 1 4", "a 2 2", "b 1 1")
-	wantRows(t, tableOf(t, d, one), []string{"item", "price"}, "a 4", "b 1")
+	wantRows(t, tableOf(t, d, two), []string{"item", "place", "price"}, "a,1,4", "a,2,2", "b,1,1")
+	wantRows(t, tableOf(t, d, one), []string{"item", "price"}, "a,4", "b,1")
 	wantRows(t, tableOf(t, d, tied), []string{"item"}, "a", "a")
 	wantRows(t, tableOf(t, d, windows), []string{"price"}, "2")
 }
@@ -61,8 +61,8 @@ func TestUnboundedJoinAndProcessingTime(t *testing.T) {
 	d := feedBids(t, b)
 	feed(t, d, "asks", `{"item":"b","ask":3}@900000`)
 	wantWritten(t, d, "out", `b={"price":1,"ask":3}@900000`)
-	wantRows(t, tableOf(t, d, left), []string{"item", "n"}, "a 3", "b 1")
-	wantRows(t, tableOf(t, d, counts), []string{"item", "n"}, "a 3", "b 1")
+	wantRows(t, tableOf(t, d, left), []string{"item", "n"}, "a,3", "b,1")
+	wantRows(t, tableOf(t, d, counts), []string{"item", "n"}, "a,3", "b,1")
 }
 
 func TestRegisterFunction(t *testing.T) {

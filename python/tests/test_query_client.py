@@ -8,7 +8,8 @@ import pytest
 import wellhead
 
 SCRIPT = """
-CREATE STREAM orders (item string, price decimal(30, 2), ts timestamp) WITH (timestamp = 'ts');
+CREATE STREAM orders (item string, price decimal(30, 2), ts timestamp)
+  WITH (timestamp = 'ts', partitions = 2);
 CREATE TABLE totals AS SELECT item, sum(price) AS total FROM orders GROUP BY item;
 CREATE TABLE hourly AS SELECT item, count(*) AS n FROM orders GROUP BY item, TUMBLE('1h');
 INSERT INTO orders VALUES ('tea', 1.25, '2026-01-01T00:10:00Z');

@@ -50,7 +50,7 @@ def test_over_orders_by_event_time(app, bids, preceding, last):
     columns = {"total": ws.sum("price"), "before": ws.lag("price", 1, 0), "n": ws.row_number()}
     rows = bids.over("item", preceding=preceding, grace="1s", **columns).to("out")
     rows.late().to("late")
-    driver = run(app, ("a", 2, 20), ("a", 1, 10), ("a", 4, 5000), ("a", 8, 30))
+    driver = run(app, ("a", 2, 20), ("a", 1, 10), ("a", 4, 5000), ("a", 8, 15))
     driver.advance_time("1m")
     assert pick(driver.values("out"), *columns) == [(1, 0, 1), (3, 1, 2), (last, 2, 3)]
     assert pick(driver.values("late"), "price") == [(8,)]
