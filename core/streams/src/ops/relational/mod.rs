@@ -12,6 +12,8 @@ mod functions;
 mod join;
 mod over;
 mod rank;
+#[cfg(test)]
+mod tests;
 
 pub(super) use join::SymmetricJoin;
 pub(super) use over::OverWindow;

@@ -13,6 +13,7 @@ mod log;
 mod panics;
 #[cfg(feature = "spill")]
 mod spilling;
+mod relational;
 mod statements;
 mod transactions;
 

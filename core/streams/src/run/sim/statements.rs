@@ -23,7 +23,7 @@ const TOTALS: &str = "CREATE TABLE out AS SELECT g, sum(v) AS n FROM a GROUP BY 
 const PHASES: usize = 3;
 const ROWS: usize = 60;
 
-type Input = Vec<(TopicPartition, SimRecord)>;
+pub(super) type Input = Vec<(TopicPartition, SimRecord)>;
 
 fn checked(sql: &str) -> Arc<Checked> {
     let builder = Builder::new();
@@ -39,13 +39,18 @@ fn program(seed: u64, sql: &str, processes: usize, faults: Faults) -> Rc<SimAppl
     SimApplication::new(Rc::new(World::new(seed, faults)), checked(sql), 0, kind, None)
 }
 
-fn record(key: &str, group: u64, value: i64, time: i64) -> SimRecord {
+pub(super) fn record(key: &str, group: u64, value: i64, time: i64) -> SimRecord {
     let value = format!(r#"{{"g":"k{group}","v":{value}}}"#);
     SimRecord { key: Some(key.into()), value: Some(value.into()), time }
 }
 
 /// One phase of both topics. Without a partitioner a topic's keys lie anywhere.
-fn backlog(rng: &mut Rng, phase: usize, placed: [Option<Partitioner>; 2], disorder: bool) -> Input {
+pub(super) fn backlog(
+    rng: &mut Rng,
+    phase: usize,
+    placed: [Option<Partitioner>; 2],
+    disorder: bool,
+) -> Input {
     let (mut input, mut begun) = (Input::new(), BTreeSet::new());
     for row in phase * ROWS..(phase + 1) * ROWS {
         for (topic, partitioner) in super::INPUTS.into_iter().zip(placed) {
@@ -63,14 +68,14 @@ fn backlog(rng: &mut Rng, phase: usize, placed: [Option<Partitioner>; 2], disord
 }
 
 impl SimApplication {
-    fn append(&self, input: &Input) {
+    pub(super) fn append(&self, input: &Input) {
         for (tp, rec) in input {
             self.world.append(tp, rec.clone());
         }
         self.world.clock.advance(1);
     }
 
-    fn churn(&self) {
+    pub(super) fn churn(&self) {
         self.world.faults.set(self.kind.faults);
         (self.alive()..self.kind.processes).for_each(|_| self.start());
         (0..self.world.below(150)).for_each(|_| self.step());
@@ -151,7 +156,7 @@ fn partners(input: &Input, topic: &str, key: Option<Vec<u8>>, time: i64) -> i64 
     rows_of(input, topic).filter(|r| r.key == key && (r.time - time).abs() <= 300).count() as i64
 }
 
-const BY_KEY: [Option<Partitioner>; 2] = [Some(Consistent); 2];
+pub(super) const BY_KEY: [Option<Partitioner>; 2] = [Some(Consistent); 2];
 
 #[test]
 fn windows_close_in_every_partition_and_lose_no_row() {
