@@ -86,6 +86,8 @@ pub struct EngineOptions {
     pub closed_results_max: usize,
     /// Engines with clones of these options share it.
     pub(crate) budget: Option<Arc<MemoryBudget>>,
+    /// The input was processed before, so its event times stand in for processing time.
+    pub replays: bool,
 }
 impl EngineOptions {
     pub fn new(application: impl Into<String>) -> EngineOptions {
@@ -97,6 +99,7 @@ impl EngineOptions {
             timestamp_ahead_ms: None,
             closed_results_max: PAST_RESULTS_MAX,
             budget: None,
+            replays: false,
         }
     }
     pub fn repartition_topic(&self, name: &str) -> String {
@@ -135,6 +138,7 @@ pub(crate) struct ExecutionPlan {
     pub timestamp_ahead_ms: Option<i64>,
     /// Per subtopology: it has processors, whose timers may be due without a row.
     pub has_timers: Vec<bool>,
+    pub replays: bool,
     /// Per subtopology: how many results of closed windows a table keeps in one task.
     pub closed_results_max: Vec<usize>,
     pub budget: Option<Arc<MemoryBudget>>,
@@ -265,6 +269,7 @@ impl Engine {
             timestamp_ahead_ms: options.timestamp_ahead_ms,
             has_timers: timers,
             budget: options.budget.clone(),
+            replays: options.replays,
             closed_results_max,
         });
         Ok(Engine {

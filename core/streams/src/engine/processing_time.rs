@@ -20,13 +20,21 @@ impl Task {
         mut rows: Chunk,
     ) -> Result<()> {
         let (schema, timing) = (&env.shared.plan.nodes[at].schema, &env.shared.timing.nodes[at]);
+        let (now_ms, replays) = (env.now_ms, env.shared.replays);
+        let times = rows.times.iter().map(|time| if replays { now_ms.min(*time) } else { now_ms });
         if !timing.restamps {
             let mut columns = rows.columns.clone();
-            columns.push(Arc::new(TimestampMillisecondArray::from_value(env.now_ms, rows.len())));
+            columns.push(Arc::new(TimestampMillisecondArray::from_iter_values(times)));
             return self.forward(env, at, 0, rows.replace(schema.clone(), columns));
         }
         // The clock may be set back, or be behind that of the task's previous owner.
-        rows.times = vec![env.now_ms.max(self.watermark(timing.domain)); rows.len()].into();
+        let mut latest = self.watermark(timing.domain);
+        rows.times = times
+            .map(|time| {
+                latest = latest.max(time);
+                latest
+            })
+            .collect();
         self.emit_timed(env, at, rows, NEVER, &[])
     }
 

@@ -169,10 +169,23 @@ fn waits(plan: &Checked, at: usize) -> Option<bool> {
     }
 }
 
+/// Whether even rows that are not late must arrive in the same order in every run.
+fn depends_on_arrival(plan: &Checked, at: usize) -> bool {
+    match op(plan, at) {
+        Some(NodeOp::Over(over)) => over.order.len() < 2,
+        Some(NodeOp::Rank(rank)) => {
+            ranks_by_arrival(&plan.nodes, at, rank)
+                || matches!(lifetime(&plan.nodes, at), Some(Lifetime::Ttl { .. }))
+        }
+        _ => false,
+    }
+}
+
 fn needs_order(plan: &Checked, at: usize) -> bool {
     const COMMUTATIVE: [&str; 7] = ["count", "sum", "min", "max", "mean", "avg", "count_distinct"];
     let n = &plan.nodes[at];
     waits(plan, at).is_some()
+        || depends_on_arrival(plan, at)
         || stream_join(plan, at) == Some(Kind::Table)
         || match &n.kind {
             NodeKind::Plan(NodeOp::Aggregate(a)) => {
@@ -181,8 +194,7 @@ fn needs_order(plan: &Checked, at: usize) -> bool {
                 !functions.clone().any(|f| matches!(f, "collect" | "string_agg"))
                     && functions.any(|f| !COMMUTATIVE.contains(&f))
             }
-            NodeKind::Plan(NodeOp::ToTable | NodeOp::Over(_)) => true,
-            NodeKind::Plan(NodeOp::Rank(rank)) => ranks_by_arrival(&plan.nodes, at, rank),
+            NodeKind::Plan(NodeOp::ToTable) => true,
             // After a crash, the unmatched rows that were emitted must be deleted again.
             NodeKind::Plan(NodeOp::UnboundedJoin(join)) => join.how != How::Inner,
             NodeKind::Materialize => is_repartition(plan, n.inputs[0].node),
@@ -310,6 +322,9 @@ impl Timing {
             if waits(plan, at).is_some() || stream_join(plan, at) == Some(Kind::Table) {
                 timing.add_operator(plan, partitions, at);
             }
+            if depends_on_arrival(plan, at) {
+                timing.fix_arrival_order(plan, at);
+            }
         }
         timing
     }
@@ -436,9 +451,7 @@ impl Timing {
             Lateness { size, advance, grace: grace.unwrap_or(0).saturating_add(tolerance) };
         let Some(waits) = waits(plan, at) else {
             // A row that is out of order must meet the same table in every run.
-            for node in above.into_iter().filter(|n| is_repartition(plan, *n)) {
-                self.clocks.entry(self.nodes[node].clock).or_default().lateness.push(lateness);
-            }
+            self.fix_arrival_order(plan, at);
             return;
         };
         above.iter().chain([&at]).for_each(|node| self.mark_forks(plan, *node));
@@ -481,6 +494,14 @@ impl Timing {
         let listener =
             WatermarkListener { node: at, waits, delay: if grace.is_some() { 0 } else { lag } };
         self.domains.entry(input.domain).or_default().listeners.push(listener);
+    }
+
+    /// Sends each out-of-order row with its exact watermark, by which repartitions merge rows.
+    fn fix_arrival_order(&mut self, plan: &Checked, at: usize) {
+        for node in self.nodes[at].ancestors.iter().filter(|n| is_repartition(plan, **n)) {
+            let clock = self.clocks.entry(self.nodes[*node].clock).or_default();
+            clock.lateness.push(Lateness { size: 1, advance: 1, grace: 0 });
+        }
     }
 
     /// Marks the nodes whose rows reach `at` through more than one of its inputs.

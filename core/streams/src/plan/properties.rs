@@ -122,10 +122,11 @@ pub(crate) fn is_append_only(nodes: &[CheckedNode], at: usize) -> bool {
     nodes[at].shape == Kind::Stream || is_final(nodes, at)
 }
 
-/// Whether a ranking orders a stream by time, so that arrival breaks its ties.
+/// Whether a ranking orders a stream by time alone, so that arrival breaks its ties.
 pub(crate) fn ranks_by_arrival(nodes: &[CheckedNode], at: usize, rank: &Rank) -> bool {
     let input = nodes[at].inputs[0].node;
     nodes[input].shape == Kind::Stream
+        && rank.order.len() < 2
         && rank.order.first().is_none_or(|key| time_attribute(nodes, input, &key.expr).is_some())
 }
 

@@ -1,7 +1,7 @@
 //! OVER windows on a stream (Flink's over aggregation), and deduplication that keeps the first row.
 //!
 //! A row is buffered until the watermark has passed it by the grace period. Each partition's rows
-//! are then evaluated in order of time, further sort keys and arrival. A row behind the watermark
+//! are then evaluated in order of time, then of further keys or arrival. A row behind the watermark
 //! is late only if its own partition has moved past it, or may have expired.
 
 use super::encoding::{ChunkBuilder, SortKeys};
@@ -19,7 +19,7 @@ use crate::state::{KeyIndex, Store};
 use crate::types::Schema;
 use arrow_array::ArrayRef;
 use std::sync::Arc;
-use wellhead_base::Result;
+use wellhead_base::{Result, fnv};
 
 pub(crate) struct OverWindow {
     spec: Over,
@@ -144,6 +144,10 @@ impl Operator for OverWindow {
             }
             if row.time > self.due_through() {
                 let mut key = timed_key(ROW, row.time, sort_keys.get(i));
+                if self.spec.order.len() > 1 {
+                    // Hashed ties spare the engine a reproducible order of arrival, which is costly.
+                    key.extend_from_slice(&fnv::hash(&[row.values]).to_be_bytes());
+                }
                 key.extend_from_slice(&(arrivals + i as i64).to_be_bytes());
                 let value = StoredRow { mark: key.len(), ..row }.encode();
                 key.extend_from_slice(partition);

@@ -48,7 +48,7 @@ impl Deployer<'_> {
         let mut engine = Engine::new(
             plan,
             functions,
-            options.clone(),
+            EngineOptions { replays: true, ..options.clone() },
             &observed.counts,
             RepartitionMode::Local,
         )?;

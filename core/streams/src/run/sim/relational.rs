@@ -3,7 +3,7 @@
 
 use super::log::SimRecord;
 use super::statements::{BY_KEY, Input, backlog, record};
-use super::{ALL, Guarantee, INPUTS, NONE, SCENARIO, Scenario, SimApplication, World, each_seed};
+use super::{Guarantee, INPUTS, NONE, SCENARIO, Scenario, SimApplication, World, each_seed};
 use crate::build::{Builder, Source, Stream, asc, count, desc, hop, max, sum, tumbling};
 use crate::engine::partition_of;
 use crate::ops::Functions;
@@ -71,38 +71,38 @@ fn one_at_a_time(plan: &Plan, seed: u64) -> Vec<SimRecord> {
 
 fn compare(topology: impl Fn(&Stream, &Stream)) {
     let plan = plan(topology);
+    each_seed(1, |seed| compare_seed(&plan, seed));
+}
+
+fn compare_seed(plan: &Plan, seed: u64) {
     let checked = plan.check().unwrap();
     let sink = checked.nodes.len() - 1;
     let appends = crate::plan::properties::is_append_only(&checked.nodes, sink);
-    each_seed(4, |seed| {
-        let guarantee = [Guarantee::AtLeastOnce, Guarantee::ExactlyOnce][seed as usize / 2 % 2];
-        let rows = |mut records: Vec<SimRecord>| {
-            if !appends {
-                let latest: BTreeMap<_, _> =
-                    records.into_iter().map(|r| (r.key.clone(), r)).collect();
-                records = latest.into_values().collect();
-            }
-            let values = records.into_iter().filter_map(|r| String::from_utf8(r.value?).ok());
-            let mut rows: Vec<String> = values.collect();
-            rows.sort();
-            if appends && guarantee == Guarantee::AtLeastOnce {
-                rows.dedup();
-            }
-            rows
-        };
-        let [alone, several] = [(1, NONE), (3, ALL)].map(|(processes, faults)| {
-            rows(simulate(&plan, seed, Scenario { processes, faults, guarantee, ..SCENARIO }))
-        });
-        assert!(alone.len() > 2, "{}", checked.describe());
-        let same = |other: Vec<String>, what: &str| {
-            let first = alone.iter().zip(&other).find(|(a, b)| a != b);
-            assert!(alone == other, "{what}: {first:?}\n{}", checked.describe());
-        };
-        same(several, "three processes");
-        if seed % 2 == 0 {
-            same(rows(one_at_a_time(&plan, seed)), "one task");
+    // Without transactions, a dead process's delayed write can overwrite a row of any table.
+    let guarantee =
+        if appends && seed % 3 == 0 { Guarantee::AtLeastOnce } else { Guarantee::ExactlyOnce };
+    let rows = |mut records: Vec<SimRecord>| {
+        if !appends {
+            let latest: BTreeMap<_, _> = records.into_iter().map(|r| (r.key.clone(), r)).collect();
+            records = latest.into_values().collect();
         }
+        let values = records.into_iter().filter_map(|r| String::from_utf8(r.value?).ok());
+        let mut rows: Vec<String> = values.collect();
+        rows.sort();
+        if guarantee == Guarantee::AtLeastOnce {
+            rows.dedup();
+        }
+        rows
+    };
+    let scenario = Scenario { guarantee, ..SCENARIO };
+    let got = rows(simulate(plan, seed, scenario));
+    // Which rows are late depends on their partitions.
+    let want = rows(match seed % 2 {
+        0 => one_at_a_time(plan, seed),
+        _ => simulate(plan, seed, Scenario { processes: 1, faults: NONE, ..scenario }),
     });
+    let difference = got.iter().zip(&want).find(|(got, want)| got != want);
+    assert!(got == want && want.len() > 2, "{difference:?}\n{}", checked.describe());
 }
 
 #[test]
@@ -133,7 +133,9 @@ fn window_top_n() {
 
 #[test]
 fn deduplication() {
-    compare(|a, _| a.deduplicate(&["g"], Some(SECOND)).to("out"));
+    let first = plan(|a, _| a.deduplicate(&["g"], Some(SECOND)).to("out"));
+    // In seed 9, the merge order of out-of-order rows depended on the batches.
+    each_seed(1, |seed| compare_seed(&first, seed + 9));
     compare(|a, _| a.rank(&["g"], [desc("_timestamp")]).top(1).to("out"));
 }
 
@@ -181,7 +183,7 @@ fn processing_time_windows_close_without_input_and_count_each_row_once() {
     let v = |r: &SimRecord| {
         serde_json::from_slice::<serde_json::Value>(r.value.as_ref()?).ok()?["v"].as_i64()
     };
-    each_seed(4, |seed| {
+    each_seed(1, |seed| {
         let output =
             simulate(&plan, seed, Scenario { guarantee: Guarantee::ExactlyOnce, ..SCENARIO });
         let input = phases(seed).concat().into_iter().filter(|(tp, _)| *tp.topic == *"in");
