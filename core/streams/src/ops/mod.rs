@@ -344,6 +344,9 @@ pub(crate) fn build_operator(
     }
 }
 
+/// How many rows an operator collects before it emits them and lets the task `resume` it.
+const BATCH_ROWS: usize = 8192;
+
 /// Why rows are skipped.
 pub(crate) const NO_VALUE: &str = "it has no value";
 pub(crate) const NO_KEY: &str = "it has no key";

@@ -1,7 +1,7 @@
 //! Stateless operators: filter, select, select_key, explode, assign_windows, map, foreach, merge
 //! and to_stream.
 
-use super::{Cx, Functions, Operator, udf};
+use super::{BATCH_ROWS, Cx, Functions, Operator, udf};
 use crate::chunk::{Chunk, Op, kernel};
 use crate::expr::Bound;
 use crate::plan::{CheckedNode, NodeKind, NodeOp};
@@ -50,12 +50,12 @@ pub fn build(
             Box::new(Project { schema, from, rekeys: true })
         }
         NodeOp::Explode { column } => {
-            Box::new(Explode { lists: vec![input.find(column)?], outer: false, schema })
+            Box::new(Explode { lists: vec![input.find(column)?], outer: false, schema, rest: None })
         }
         NodeOp::Unnest(unnest) => {
             let lists =
                 unnest.columns.iter().map(|name| input.find(name)).collect::<Result<_>>()?;
-            Box::new(Explode { lists, outer: unnest.outer, schema })
+            Box::new(Explode { lists, outer: unnest.outer, schema, rest: None })
         }
         NodeOp::Map { function, .. } => {
             let f = functions
@@ -81,7 +81,7 @@ pub fn build(
         }
         NodeOp::AssignWindows { window } => {
             let (size_ms, advance_ms) = window.grid().expect("the plan is checked");
-            Box::new(AssignWindows { size_ms, advance_ms, schema })
+            Box::new(AssignWindows { size_ms, advance_ms, schema, rest: None })
         }
         NodeOp::ToStream => Box::new(ToStream),
         _ => return Ok(None),
@@ -194,20 +194,32 @@ struct Explode {
     lists: Vec<usize>,
     outer: bool,
     schema: Arc<Schema>,
+    /// The rest of the current chunk, and the next position in the lists of its first row.
+    rest: Option<(Chunk, i32)>,
 }
 impl Operator for Explode {
-    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+    fn process(&mut self, _port: usize, chunk: Chunk, _cx: &mut Cx<'_>) -> Result<()> {
+        self.rest = Some((chunk, 0));
+        Ok(())
+    }
+    fn resume(&mut self, cx: &mut Cx<'_>) -> Result<bool> {
+        let Some((chunk, mut first)) = self.rest.take() else { return Ok(false) };
         let len =
             |list: &ListArray, row| if list.is_valid(row) { list.value_length(row) } else { 0 };
         let lists: Vec<&ListArray> =
             self.lists.iter().map(|at| chunk.columns[*at].as_list()).collect();
         let (mut rows, mut positions) = (Vec::new(), Vec::new());
         for row in 0..chunk.len() {
-            match lists.iter().map(|list| len(list, row)).max().unwrap_or(0) {
-                0 if self.outer => positions.push(None),
-                longest => positions.extend((0..longest).map(Some)),
-            }
+            let longest = lists.iter().map(|list| len(list, row)).max().unwrap_or(0);
+            let end =
+                longest.min(first.saturating_add(BATCH_ROWS.saturating_sub(rows.len()) as i32));
+            positions.extend((std::mem::take(&mut first)..end).map(Some));
+            positions.extend((longest == 0 && self.outer).then_some(None));
             rows.resize(positions.len(), row as u32);
+            if end < longest {
+                self.rest = Some((chunk.split_at(row).1, end));
+                break;
+            }
         }
         let repeated = UInt32Array::from(rows.clone());
         let mut columns: Vec<ArrayRef> = Vec::new();
@@ -232,7 +244,7 @@ impl Operator for Explode {
         // Only the metadata is repeated here: a copy of each list per element would be quadratic.
         let metadata = chunk.replace(Schema::new(Vec::new(), 0)?, Vec::new()).take(&rows)?;
         cx.emit(metadata.replace(self.schema.clone(), columns));
-        Ok(())
+        Ok(self.rest.is_some())
     }
 }
 
@@ -240,11 +252,21 @@ struct AssignWindows {
     size_ms: i64,
     advance_ms: i64,
     schema: Arc<Schema>,
+    rest: Option<Chunk>,
 }
 impl Operator for AssignWindows {
-    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+    fn process(&mut self, _port: usize, chunk: Chunk, _cx: &mut Cx<'_>) -> Result<()> {
+        self.rest = Some(chunk);
+        Ok(())
+    }
+    fn resume(&mut self, cx: &mut Cx<'_>) -> Result<bool> {
+        let Some(chunk) = self.rest.take() else { return Ok(false) };
         let (mut rows, mut starts) = (Vec::new(), Vec::new());
         for (row, time) in chunk.times.iter().enumerate() {
+            if rows.len() >= BATCH_ROWS {
+                self.rest = Some(chunk.split_at(row).1);
+                break;
+            }
             // As in an aggregation, no window starts before the epoch.
             let last = time.div_euclid(self.advance_ms);
             let first = time.saturating_sub(self.size_ms).div_euclid(self.advance_ms) + 1;
@@ -252,14 +274,18 @@ impl Operator for AssignWindows {
                 .extend((first.max(0).min(last)..=last).map(|n| n.saturating_mul(self.advance_ms)));
             rows.resize(starts.len(), row as u32);
         }
-        let wide = if rows.len() == chunk.len() { chunk } else { chunk.take(&rows)? };
+        let wide = if self.size_ms == self.advance_ms {
+            chunk.slice(0, rows.len())
+        } else {
+            chunk.take(&rows)?
+        };
         let ends = starts.iter().map(|start| start.saturating_add(self.size_ms)).collect();
         let mut columns = wide.columns.clone();
         for bounds in [starts, ends] {
             columns.push(Arc::new(TimestampMillisecondArray::from(bounds)));
         }
         cx.emit(wide.replace(self.schema.clone(), columns));
-        Ok(())
+        Ok(self.rest.is_some())
     }
 }
 

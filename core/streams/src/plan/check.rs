@@ -233,8 +233,7 @@ impl Checker<'_> {
             }
             _ => {
                 return Err(Error::invalid_arg(
-                    "only a windowed aggregate and a join of two streams have late rows, and \
-                     an OVER window",
+                    "only a windowed aggregate, a windowed join and an OVER window have late rows",
                 ));
             }
         };

@@ -2,6 +2,7 @@
 //! docs/internals/format.md has the layouts.
 
 use crate::chunk::Chunk;
+use crate::ops::BATCH_ROWS;
 use crate::state::rows::{put_bytes, put_len, take_bytes, take_i64, take_len};
 use crate::state::sorted::SortedStore;
 use wellhead_base::Result;
@@ -19,9 +20,6 @@ pub(super) const CLOSED: u8 = 5;
 /// Counters: the rows that have arrived, and those of closed windows.
 pub(super) const ARRIVALS: u8 = 6;
 pub(super) const CLOSED_ROWS: u8 = 7;
-
-/// How many entries or rows an operator collects before it processes them.
-pub(super) const BATCH_ROWS: usize = 8192;
 
 /// A key and a value.
 pub(super) type Entry = (Vec<u8>, Vec<u8>);
@@ -86,14 +84,27 @@ pub(super) fn split_timed_key(key: &[u8]) -> Result<(i64, &[u8])> {
     Ok((take_i64(&mut rest)? ^ i64::MIN, rest))
 }
 
-/// Removes the earliest entry of a kind with timed keys, unless it is later than `through`.
-pub(super) fn pop_due(store: &mut SortedStore, kind: u8, through: i64) -> Result<Option<Entry>> {
-    let mut first = None;
-    store.scan_from(&[kind], &[kind], &mut |key, value| {
-        first = (split_timed_key(key)?.0 <= through).then(|| (key.to_vec(), value.to_vec()));
-        Ok(false)
-    })?;
-    Ok(first.inspect(|(key, _)| store.remove(key)))
+/// A cursor over the entries of a kind with timed keys. It does not seek past the tombstones of a
+/// spilled store again for each entry.
+pub(super) struct DueEntries(Vec<u8>);
+
+impl DueEntries {
+    pub fn new(kind: u8) -> DueEntries {
+        DueEntries(vec![kind])
+    }
+
+    /// Removes the next entry, unless it is later than `through`.
+    pub fn pop(&mut self, store: &mut SortedStore, through: i64) -> Result<Option<Entry>> {
+        let mut next = None;
+        store.scan_from(&self.0[..1], &self.0, &mut |key, value| {
+            next = (split_timed_key(key)?.0 <= through).then(|| (key.to_vec(), value.to_vec()));
+            Ok(false)
+        })?;
+        Ok(next.inspect(|(key, _)| {
+            store.remove(key);
+            self.0.clone_from(key);
+        }))
+    }
 }
 
 /// Removes the entries that have the prefix and are not below `from`.

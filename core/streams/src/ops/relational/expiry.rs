@@ -5,7 +5,7 @@
 //! late. Its partners may be one TTL older still, so state is removed after twice the TTL.
 
 use super::entries::{
-    ACTIVITY, TIMER, pop_due, prefix, remove_partition, split_timed_key, timed_key,
+    ACTIVITY, DueEntries, TIMER, prefix, remove_partition, split_timed_key, timed_key,
 };
 use crate::chunk::Chunk;
 use crate::plan::Checked;
@@ -105,7 +105,8 @@ impl Expiry {
     /// Removes the partitions whose TTL has expired, with their entries of `kind`.
     pub fn remove_idle_partitions(&self, store: &mut SortedStore, kind: u8) -> Result<()> {
         let through = self.expired_through(store);
-        while let Some((timer, _)) = pop_due(store, TIMER, through)? {
+        let mut timers = DueEntries::new(TIMER);
+        while let Some((timer, _)) = timers.pop(store, through)? {
             let (_, partition) = split_timed_key(&timer)?;
             // A timer is moved when it fires, not with every row.
             if let Some(active) = Activity::get(store, partition)?.filter(|a| a.time > through) {

@@ -5,12 +5,12 @@
 //! first. A result's id derives from its rows, so it does not depend on their order of arrival.
 
 use super::encoding::ChunkBuilder;
-use super::entries::{self, BATCH_ROWS, RIGHT_ROW, ROW, StoredRow, TIMER, prefix};
+use super::entries::{self, DueEntries, RIGHT_ROW, ROW, StoredRow, TIMER, prefix};
 use super::expiry::{Expiry, watermark};
 use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
 use crate::keys::KeyRange;
-use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, with_values};
+use crate::ops::{BATCH_ROWS, Cx, NO_KEY, Operator, SkippedRows, TableCodec, with_values};
 use crate::plan::properties::{Lifetime, is_append_only};
 use crate::plan::{Checked, How, Kind, UnboundedJoin};
 use crate::state::sorted::SortedStore;
@@ -21,6 +21,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::{Result, fnv};
 
+/// How many input rows one step encodes. It may end sooner, if they have many matches.
+const STEP_ROWS: usize = 1024;
 const SIDES: [u8; 2] = [ROW, RIGHT_ROW];
 
 pub(crate) struct SymmetricJoin {
@@ -33,6 +35,8 @@ pub(crate) struct SymmetricJoin {
     has_side_columns: bool,
     expiry: Expiry,
     store: SortedStore,
+    /// The rest of the current chunk, and its side.
+    input: Option<(usize, Chunk)>,
 }
 
 struct Side {
@@ -80,6 +84,7 @@ impl SymmetricJoin {
             has_side_columns: node.schema.value_fields().len() > values,
             expiry: Expiry::new(plan, at, spec.grace_ms),
             store: SortedStore::default(),
+            input: None,
         })
     }
 
@@ -224,8 +229,15 @@ impl SymmetricJoin {
 
 impl Operator for SymmetricJoin {
     fn process(&mut self, side: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let append_only = self.sides[side].append_only;
-        let chunk = if append_only { with_values(chunk, cx)? } else { chunk };
+        let chunk = if self.sides[side].append_only { with_values(chunk, cx)? } else { chunk };
+        self.input = Some((side, chunk));
+        Ok(())
+    }
+
+    fn resume(&mut self, cx: &mut Cx<'_>) -> Result<bool> {
+        let Some((side, input)) = self.input.take() else { return Ok(false) };
+        let mut used = input.len().min(STEP_ROWS);
+        let chunk = input.slice(0, used);
         let keys = self.sides[side].codec.keys(chunk.key_columns(), chunk.len());
         let values = self.sides[side].codec.values(chunk.value_columns(), chunk.len());
         let (mut changes, mut found) = (Vec::new(), Candidates::default());
@@ -244,7 +256,7 @@ impl Operator for SymmetricJoin {
                 continue;
             }
             let mut key = prefix(SIDES[side], keys.get(i));
-            if append_only {
+            if self.sides[side].append_only {
                 key.extend_from_slice(&entries::sortable(time));
             }
             entries::identify(&self.store, &mut key, values.get(i), adds)?;
@@ -256,19 +268,23 @@ impl Operator for SymmetricJoin {
             let row = StoredRow { time, ..row };
             changes.push(Change { key, row, adds, candidates: first..found.keys.len() });
             if found.keys.len() >= BATCH_ROWS {
-                self.join(side, &std::mem::take(&mut changes), std::mem::take(&mut found), cx)?;
+                used = i + 1;
+                break;
             }
         }
         cx.skip(&chunk, no_key, NO_KEY);
         if !late.is_empty() {
             cx.late(&chunk.take(&late)?, watermark(&self.store));
         }
-        self.join(side, &changes, found, cx)
+        self.join(side, &changes, found, cx)?;
+        self.input = (used < input.len()).then(|| (side, input.split_at(used).1));
+        Ok(self.input.is_some())
     }
 
     fn round(&mut self, _cx: &mut Cx<'_>) -> Result<()> {
         let through = self.expiry.expired_through(&self.store);
-        while let Some((timer, _)) = entries::pop_due(&mut self.store, TIMER, through)? {
+        let mut timers = DueEntries::new(TIMER);
+        while let Some((timer, _)) = timers.pop(&mut self.store, through)? {
             self.store.remove(entries::split_timed_key(&timer)?.1);
         }
         Ok(())
@@ -285,6 +301,8 @@ impl Operator for SymmetricJoin {
 
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
         let (mut out, mut parts) = (ChunkBuilder::default(), Vec::new());
+        let select =
+            |parts: &[Chunk]| Chunk::concat(parts)?.map(|rows| keys.cut(&rows)).transpose();
         for (side, kind) in SIDES.into_iter().enumerate() {
             let scope = keys.prefix(self.key_len).map_or(vec![kind], |key| prefix(kind, key));
             self.store.scan_from(&scope, &scope, &mut |key, value| {
@@ -300,11 +318,14 @@ impl Operator for SymmetricJoin {
                 }
                 if out.len() >= BATCH_ROWS {
                     parts.push(keys.cut(&std::mem::take(&mut out).finish(&self.schema)?)?);
+                    if parts.iter().map(Chunk::len).sum::<usize>() / 2 > keys.limit {
+                        parts = Vec::from_iter(select(&parts)?);
+                    }
                 }
                 Ok(true)
             })?;
         }
         parts.push(out.finish(&self.schema)?);
-        Chunk::concat(&parts)?.map(|rows| keys.cut(&rows)).transpose()
+        select(&parts)
     }
 }

@@ -2,7 +2,7 @@
 //! and deduplication) and `join` (joins without a time window).
 //!
 //! They share `entries` (the store's layout), `expiry` (TTLs and closing windows), `functions`
-//! (window functions) and `encoding` (sort keys and output rows). Between two calls, all of their
+//! (window functions) and `encoding` (sort keys and output rows). Between two chunks, all of their
 //! state is in the store.
 
 mod encoding;

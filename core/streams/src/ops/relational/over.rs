@@ -5,13 +5,11 @@
 //! is late only if its own partition has moved past it, or may have expired.
 
 use super::encoding::{ChunkBuilder, SortKeys};
-use super::entries::{
-    ARRIVALS, BATCH_ROWS, FUNCTIONS, ROW, StoredRow, fetch_add, pop_due, timed_key,
-};
+use super::entries::{ARRIVALS, DueEntries, FUNCTIONS, ROW, StoredRow, fetch_add, timed_key};
 use super::expiry::{Activity, Expiry, watermark};
 use super::functions::{Run, WindowFunctions};
 use crate::chunk::{Chunk, Op};
-use crate::ops::{Cx, Operator, TableCodec, with_values};
+use crate::ops::{BATCH_ROWS, Cx, Operator, TableCodec, with_values};
 use crate::plan::{Checked, Over};
 use crate::state::rows::corrupt_row;
 use crate::state::sorted::SortedStore;
@@ -33,6 +31,8 @@ pub(crate) struct OverWindow {
     expiry: Expiry,
     delay_ms: i64,
     store: SortedStore,
+    /// The rest of the current chunk.
+    input: Option<Chunk>,
 }
 
 /// The rows that are ready for evaluation.
@@ -59,6 +59,7 @@ impl OverWindow {
             expiry: Expiry::new(plan, at, spec.grace_ms),
             delay_ms: spec.delay_ms(),
             store: SortedStore::default(),
+            input: None,
         })
     }
 
@@ -94,19 +95,18 @@ impl OverWindow {
         Ok(())
     }
 
-    /// Admits the buffered rows that are due.
-    fn release(&mut self, ready: &mut ReadyRows, cx: &mut Cx<'_>) -> Result<()> {
-        let (through, mut previous) = (self.due_through(), i64::MIN);
-        while let Some((key, value)) = pop_due(&mut self.store, ROW, through)? {
+    /// Admits the buffered rows that are due. Returns false if it stopped because `ready` is full.
+    fn release(&mut self, buffer: &mut DueEntries, ready: &mut ReadyRows) -> Result<bool> {
+        let mut through = self.due_through();
+        while let Some((key, value)) = buffer.pop(&mut self.store, through)? {
             let row = StoredRow::decode(&value)?;
-            if std::mem::replace(&mut previous, row.time) < row.time
-                && ready.rows.len() >= BATCH_ROWS
-            {
-                self.emit(std::mem::take(ready), cx)?;
-            }
             self.admit(key.get(row.mark..).ok_or_else(corrupt_row)?, row, ready)?;
+            if ready.rows.len() >= BATCH_ROWS {
+                // Rows that tie stay together.
+                through = row.time;
+            }
         }
-        Ok(())
+        Ok(through == self.due_through())
     }
 
     fn emit(&mut self, mut ready: ReadyRows, cx: &mut Cx<'_>) -> Result<()> {
@@ -126,26 +126,33 @@ impl OverWindow {
     fn declared_columns(&self, rows: &Chunk) -> Result<Vec<ArrayRef>> {
         self.declared.fields().iter().map(|field| rows.column(&field.name).cloned()).collect()
     }
-}
 
-impl Operator for OverWindow {
-    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let chunk = with_values(chunk, cx)?;
+    /// Buffers, admits or rejects each input row. Returns false if `ready` is full.
+    fn receive(
+        &mut self,
+        buffer: &mut DueEntries,
+        ready: &mut ReadyRows,
+        cx: &mut Cx<'_>,
+    ) -> Result<bool> {
+        let Some(chunk) = self.input.take() else { return Ok(true) };
         let partitions = self.codec.keys(chunk.key_columns(), chunk.len());
         let values = self.codec.values(chunk.value_columns(), chunk.len());
         let sort_keys = self.order.encode(&chunk)?;
         let arrivals = fetch_add(&mut self.store, ARRIVALS, chunk.len() as i64)?;
-        let (mut ready, mut late) = (ReadyRows::default(), Vec::new());
+        let mut late = Vec::new();
         for (i, partition) in partitions.iter().enumerate() {
             let row = StoredRow::new(&chunk, i, values.get(i), 0);
             if row.time > watermark(&self.store) {
                 self.store.set_time(row.time);
-                self.release(&mut ready, cx)?;
+                if !self.release(buffer, ready)? {
+                    self.input = Some(chunk.split_at(i).1);
+                    break;
+                }
             }
             if row.time > self.due_through() {
                 let mut key = timed_key(ROW, row.time, sort_keys.get(i));
                 if self.spec.order.len() > 1 {
-                    // Hashed ties spare the engine a reproducible order of arrival, which is costly.
+                    // Hashed ties spare the engine the cost of a reproducible arrival order.
                     key.extend_from_slice(&fnv::hash(&[row.values]).to_be_bytes());
                 }
                 key.extend_from_slice(&(arrivals + i as i64).to_be_bytes());
@@ -157,7 +164,7 @@ impl Operator for OverWindow {
             {
                 late.push(i as u32);
             } else {
-                self.admit(partition, row, &mut ready)?;
+                self.admit(partition, row, ready)?;
             }
         }
         if !late.is_empty() {
@@ -165,19 +172,30 @@ impl Operator for OverWindow {
             cx.late(&late, watermark(&self.store));
             cx.emit_late(late.replace(self.declared.clone(), self.declared_columns(&late)?));
         }
-        self.emit(ready, cx)
+        Ok(self.input.is_none())
+    }
+}
+
+impl Operator for OverWindow {
+    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+        self.input = Some(with_values(chunk, cx)?);
+        Ok(())
     }
 
-    fn round(&mut self, _cx: &mut Cx<'_>) -> Result<()> {
-        self.expiry.remove_idle_partitions(&mut self.store, FUNCTIONS)
-    }
-
-    fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
+    fn advance(&mut self, time: i64, _cx: &mut Cx<'_>) -> Result<()> {
         self.store.set_time(time);
-        let mut ready = ReadyRows::default();
-        self.release(&mut ready, cx)?;
+        Ok(())
+    }
+
+    fn resume(&mut self, cx: &mut Cx<'_>) -> Result<bool> {
+        let (mut buffer, mut ready) = (DueEntries::new(ROW), ReadyRows::default());
+        let done =
+            self.release(&mut buffer, &mut ready)? && self.receive(&mut buffer, &mut ready, cx)?;
         self.emit(ready, cx)?;
-        self.round(cx)
+        if done {
+            self.expiry.remove_idle_partitions(&mut self.store, FUNCTIONS)?;
+        }
+        Ok(!done)
     }
 
     fn store(&mut self) -> Option<&mut dyn Store> {

@@ -7,14 +7,14 @@
 
 use super::encoding::{ChunkBuilder, SortKeys};
 use super::entries::{
-    self, ARRIVALS, CLOSED, CLOSED_ROWS, ROW, StoredRow, TIMER, prefix, timed_key,
+    self, ARRIVALS, CLOSED, CLOSED_ROWS, DueEntries, ROW, StoredRow, TIMER, prefix, timed_key,
 };
 use super::expiry::{Expiry, watermark};
 use super::functions::{Run, WindowFunctions};
 use crate::chunk::{Chunk, Op};
 use crate::keys::{KeyRange, Smallest};
 use crate::limits::PAST_MS;
-use crate::ops::{Cx, Operator, Readers, TableCodec, with_values};
+use crate::ops::{BATCH_ROWS, Cx, Operator, Readers, TableCodec, with_values};
 use crate::plan::properties::{Lifetime, is_append_only, ranks_by_arrival};
 use crate::plan::{Checked, Kind, Rank, RankFunction};
 use crate::state::rows::{self, Layout, Rows, corrupt_row};
@@ -235,9 +235,13 @@ impl TopN {
     }
 
     /// Closes the windows that are due. Their results stay queryable, like an aggregate's.
+    /// Stops when `out` is full.
     fn close_windows(&mut self, out: &mut ChunkBuilder) -> Result<()> {
+        let (mut timers, mut closed) = (DueEntries::new(TIMER), DueEntries::new(CLOSED));
         let through = self.expiry.expired_through(&self.store);
-        while let Some((timer, _)) = entries::pop_due(&mut self.store, TIMER, through)? {
+        while out.len() < BATCH_ROWS
+            && let Some((timer, _)) = timers.pop(&mut self.store, through)?
+        {
             let (end, partition) = entries::split_timed_key(&timer)?;
             let result = self.pruned_result(partition, true)?;
             if self.spec.emit_final {
@@ -251,22 +255,12 @@ impl TopN {
             let store = &mut self.store;
             let full = entries::fetch_add(store, CLOSED_ROWS, 0)? as usize > self.closed_rows_max;
             let evicted = if full { i64::MAX } else { through.saturating_sub(PAST_MS) };
-            let Some((key, rows)) = entries::pop_due(store, CLOSED, evicted)? else {
+            let Some((key, rows)) = closed.pop(store, evicted)? else {
                 return Ok(());
             };
             entries::remove_partition(store, ROW, entries::split_timed_key(&key)?.1)?;
             entries::fetch_add(store, CLOSED_ROWS, rows::take_i64(&mut &rows[..])?.wrapping_neg())?;
         }
-    }
-
-    fn expire_and_emit(&mut self, mut out: ChunkBuilder, cx: &mut Cx<'_>) -> Result<()> {
-        match self.expiry.lifetime {
-            Lifetime::Unbounded => {}
-            Lifetime::Ttl { .. } => self.expiry.remove_idle_partitions(&mut self.store, ROW)?,
-            Lifetime::Window { .. } => self.close_windows(&mut out)?,
-        }
-        out.take(&self.schema)?.into_iter().for_each(|rows| cx.emit(rows));
-        Ok(())
     }
 }
 
@@ -334,16 +328,25 @@ impl Operator for TopN {
         if !late.is_empty() {
             cx.late(&chunk.take(&late)?, watermark(&self.store));
         }
-        self.expire_and_emit(out, cx)
+        out.take(&self.schema)?.into_iter().for_each(|rows| cx.emit(rows));
+        Ok(())
     }
 
-    fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {
-        self.expire_and_emit(ChunkBuilder::default(), cx)
-    }
-
-    fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
+    fn advance(&mut self, time: i64, _cx: &mut Cx<'_>) -> Result<()> {
         self.expiry.advance(&mut self.store, time);
-        self.round(cx)
+        Ok(())
+    }
+
+    fn resume(&mut self, cx: &mut Cx<'_>) -> Result<bool> {
+        let mut out = ChunkBuilder::default();
+        match self.expiry.lifetime {
+            Lifetime::Unbounded => {}
+            Lifetime::Ttl { .. } => self.expiry.remove_idle_partitions(&mut self.store, ROW)?,
+            Lifetime::Window { .. } => self.close_windows(&mut out)?,
+        }
+        let unfinished = out.len() >= BATCH_ROWS;
+        out.take(&self.schema)?.into_iter().for_each(|rows| cx.emit(rows));
+        Ok(unfinished)
     }
 
     fn store(&mut self) -> Option<&mut dyn Store> {

@@ -2,7 +2,7 @@
 //! compares the results with DuckDB.
 
 use crate::build::{Builder, Source, Stream, asc, count, desc, session, sum, tumbling};
-use crate::ops::Functions;
+use crate::ops::{BATCH_ROWS, Functions};
 use crate::plan::{Emit, How, Plan, RankFunction};
 use crate::{Format, Keys, Result, TestDriver, Type};
 use std::time::Duration;
@@ -78,7 +78,7 @@ fn a_stream_stores_only_its_top_rows_and_emits_only_changed_positions() {
 fn all_ties_at_the_limit_are_kept_and_then_deleted() {
     let mut run =
         Run::new(|a, _| a.rank(&[], [asc("v")]).function(RankFunction::Rank).top(1).to(out()));
-    let ties = super::entries::BATCH_ROWS + 1;
+    let ties = BATCH_ROWS + 1;
     let rows: Vec<_> = (0..ties).map(|n| (None, Some(&b"x,5"[..]), n as i64 / 4)).collect();
     run.driver.pipe_batch("a", 0, &rows).unwrap();
     assert_eq!(run.output().len(), ties);
@@ -181,6 +181,43 @@ fn state_ends_exactly_if_explain_says_so() {
 }
 
 #[test]
+fn results_larger_than_a_batch_are_complete() {
+    let n = BATCH_ROWS as i64 + 200;
+    let mut run = Run::new(|a, _| {
+        let list = format!("generate_series(v, v + {} - 1)", n / 2);
+        let rows = a.with([("v", &*list)]).explode("v").assign_windows(tumbling(TEN_MS));
+        let ranked = rows.rank(&["window_end", "v"], []).emit_final().top(1);
+        ranked.group_by(&[]).agg(&[sum("total", "v")]).to(out());
+    });
+    let second = format!("x,{}", n / 2 + 1);
+    let rows = [&b"x,1"[..], second.as_bytes()].map(|row| (None, Some(row), 1));
+    run.driver.pipe_batch("a", 0, &rows).unwrap();
+    run.driver.advance_time(10).unwrap();
+    assert_eq!(run.output(), [(n * (n + 1) / 2).to_string()]);
+
+    let mut run = Run::new(|a, b| {
+        let pairs = a.join_unbounded(b, None).over(&[]).grace(20 * TEN_MS).row_number("n");
+        pairs.agg(&[]).to(out().columns(&["n"]));
+    });
+    let rows: Vec<_> = (0..95).chain([1000]).map(|time| (None, Some(&b"x,1"[..]), time)).collect();
+    run.driver.pipe_batch("b", 0, &rows[..95]).unwrap();
+    run.driver.pipe_batch("a", 0, &rows).unwrap();
+    assert_eq!(run.output().len(), 95 * 95);
+    run.driver.advance_time(2000).unwrap();
+    assert_eq!(run.output().pop(), Some((96 * 95).to_string()));
+}
+
+#[test]
+fn the_first_row_per_key_is_a_table_if_the_statement_asks_for_one() {
+    let builder = Builder::new();
+    builder.sql("CREATE STREAM a (g string, v int)").unwrap();
+    let first = "SELECT g, v FROM (
+        SELECT *, row_number() OVER (PARTITION BY g ORDER BY _timestamp) AS n FROM a) WHERE n = 1";
+    assert!(builder.sql(first).unwrap().stream().is_ok());
+    assert!(builder.sql(&format!("CREATE TABLE t AS {first}")).unwrap().table().is_ok());
+}
+
+#[test]
 fn processing_time_ignores_event_time() {
     let mut run = Run::new(|a, _| {
         let groups = a.processing_time().group_by(&["g"]).window(tumbling(TEN_MS));
@@ -197,7 +234,7 @@ fn processing_time_ignores_event_time() {
 fn stored_rows_migrate_and_other_edits_need_a_rebuild() {
     let top = |columns: &'static [(&str, &str)], n| {
         move |a: &Stream, _: &Stream| {
-            a.select(columns.to_vec()).rank(&[], [desc("v")]).top(n).to(out())
+            a.select(columns.to_vec()).rank(&[], [desc("v")]).top(n).to(out());
         }
     };
     let mut run = Run::new(top(&[("g", "g"), ("w", "v + 1"), ("v", "v")], 2));

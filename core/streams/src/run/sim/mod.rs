@@ -11,9 +11,9 @@ mod failover;
 mod group;
 mod log;
 mod panics;
+mod relational;
 #[cfg(feature = "spill")]
 mod spilling;
-mod relational;
 mod statements;
 mod transactions;
 

@@ -79,8 +79,11 @@ fn compare_seed(plan: &Plan, seed: u64) {
     let sink = checked.nodes.len() - 1;
     let appends = crate::plan::properties::is_append_only(&checked.nodes, sink);
     // Without transactions, a dead process's delayed write can overwrite a row of any table.
-    let guarantee =
-        if appends && seed % 3 == 0 { Guarantee::AtLeastOnce } else { Guarantee::ExactlyOnce };
+    let guarantee = if appends && seed.is_multiple_of(3) {
+        Guarantee::AtLeastOnce
+    } else {
+        Guarantee::ExactlyOnce
+    };
     let rows = |mut records: Vec<SimRecord>| {
         if !appends {
             let latest: BTreeMap<_, _> = records.into_iter().map(|r| (r.key.clone(), r)).collect();

@@ -65,7 +65,9 @@ impl Lowering<'_> {
             } else {
                 cx.emit
             };
-            let inner = Context { depth: cx.depth + 1, emit, creates_table: false, ..cx };
+            let only_filters = q.joins.is_empty() && table.window.is_none() && !q.is_aggregation();
+            let creates_table = cx.creates_table && only_filters;
+            let inner = Context { depth: cx.depth + 1, emit, creates_table, ..cx };
             let input = self.input(from, table, inner, &bounds_of(&q, nth, &passed_on)?);
             inputs.push(input.map_err(|e| q.places.name(&from.name).annotate(&e))?);
         }

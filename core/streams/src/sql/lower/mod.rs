@@ -242,7 +242,7 @@ impl Block {
         let clause = q.extensions().qualify.as_ref().map(|(_, at)| *at).unwrap_or_default();
         if q.results().any(|e| calls(e, OVER)) {
             let position = select::position_of_call(q, OVER).unwrap_or(clause);
-            at = over::lower(plan, at, &mut items, qualify, cx.ttl_ms, cx.emit)
+            at = over::lower(plan, at, &mut items, qualify, cx)
                 .map_err(|e| position.annotate(&e))?;
             at.derived = true;
         } else if qualify.is_some() {

@@ -5,7 +5,7 @@
 
 use super::scope::unique;
 use super::source::ORIGIN_COLUMNS;
-use super::{Relation, upstream};
+use super::{Context, Relation, checked};
 use crate::expr::{Expr, Scalar, col};
 use crate::plan::properties::{time_attribute, window_bound};
 use crate::plan::{
@@ -21,10 +21,9 @@ pub(super) fn lower(
     at: Relation,
     items: &mut [(String, Expr)],
     qualify: Option<Expr>,
-    ttl_ms: Option<i64>,
-    emit: Option<Emit>,
+    cx: Context,
 ) -> Result<Relation> {
-    let mut lowering = Lowering { plan, at, items, qualify, ttl_ms, emit };
+    let mut lowering = Lowering { plan, at, items, qualify, cx };
     lowering.project()?;
     for stage in lowering.stages()? {
         lowering.add(&stage)?;
@@ -41,8 +40,7 @@ struct Lowering<'a> {
     at: Relation,
     items: &'a mut [(String, Expr)],
     qualify: Option<Expr>,
-    ttl_ms: Option<i64>,
-    emit: Option<Emit>,
+    cx: Context,
 }
 
 /// The calls that one node computes. They have the same partition and order.
@@ -129,9 +127,8 @@ impl Lowering<'_> {
     }
 
     fn strategy(&self, window: &WindowCall) -> Result<Strategy> {
-        let (plan, node) = upstream(self.plan, self.at.node);
-        let checked = plan.check()?;
-        let (nodes, at) = (&checked.nodes, checked.of_plan[node]);
+        let (checked, at) = checked(self.plan, self.at.node)?;
+        let nodes = &checked.nodes;
         let is_bound = |e: &Expr| matches!(e, Expr::Col(c) if window_bound(nodes, at, c).is_some());
         let first = window.order.first();
         let time = first.filter(|k| !k.descending).and_then(|k| time_attribute(nodes, at, &k.expr));
@@ -163,16 +160,19 @@ impl Lowering<'_> {
             self.substitute(&expr, &name);
             columns.push((name, function(call)));
         }
-        let (order, ttl_ms) = (window.order.clone(), self.ttl_ms);
+        let (order, ttl_ms) = (window.order.clone(), self.cx.ttl_ms);
         let grace_ms = if self.at.table { 0 } else { self.at.grace_ms };
         let ranking = rank_function(window);
-        if let Strategy::InOrder(time) = strategy {
+        let wants_table = self.cx.creates_table && stage.limit.is_some();
+        if let (Strategy::InOrder(time), false) = (strategy, wants_table) {
             let limit = stage.limit.filter(|_| ranking == Some(RankFunction::RowNumber));
             return self.add_over(Over { by, order, columns, limit, ttl_ms, grace_ms }, time);
         }
         // As in Flink, the rows of a window table function are ranked when their window closes.
-        let closes = strategy == Strategy::Windowed && !self.at.table && self.emit.is_none();
-        let emit_final = closes || self.emit == Some(Emit::Final) && !self.at.table;
+        let emit_final = match (self.cx.emit, strategy == Strategy::Windowed) {
+            (None, windowed) => windowed && !self.at.table,
+            (Some(emit), windowed) => emit == Emit::Final && (windowed || !self.at.table),
+        };
         let column = ranking.map(|_| columns.remove(0).0);
         let (function, limit) = (ranking.unwrap_or_default(), stage.limit);
         let rank =

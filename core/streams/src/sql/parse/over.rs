@@ -67,7 +67,7 @@ fn aggregate(
     mut f: ast::Function,
     window: &WindowCall,
 ) -> Result<Expr> {
-    // In `sum(count(*)) OVER ()` the inner aggregate belongs to GROUP BY. It is set aside meanwhile.
+    // In `sum(count(*)) OVER ()` the inner aggregate belongs to GROUP BY, and is set aside.
     let mut grouped = Vec::new();
     if let ast::FunctionArguments::List(list) = &mut f.args {
         for argument in &mut list.args {
