@@ -74,7 +74,7 @@ def events(seed: int, n: int, start: int) -> List[Event]:
             hot = auctions - 1 - auctions % 7 if r.random() < 0.5 else r.randrange(max(0, auctions - 20), auctions)
             bidder = r.randrange(people) if r.random() < 0.6 else r.randrange(max(0, people - 3), people)
             row = {"auction": 1000 + max(hot, 0), "bidder": 1000 + bidder, "price": r.choice([r.randrange(100, 200), r.randrange(100, 10_000_000)])}
-            row.update(channel=r.choice(["Google", "Facebook", "Baidu", "Apple"]), url=f"https://example.com/{r.randrange(1000)}", dateTime=clock, extra=_text(r))
+            row.update(channel=r.choice(["Google", "Facebook", "Baidu", "Apple"]), url=_url(r.randrange(1000)), dateTime=clock, extra=_text(r))
             event = Event("bid", None, row)
         # Two thirds come at once, the rest late.
         out.append((clock + (0 if r.random() < 0.66 else r.uniform(0, DELAY_MS)), event))
@@ -84,6 +84,10 @@ def events(seed: int, n: int, start: int) -> List[Event]:
         row = {"auction": i, "bidder": i, "price": 1, "channel": "", "url": "", "dateTime": tail + i, "extra": ""}
         out.append((0, Event("bid", None, row)))
     return [e for _, e in out]
+
+
+def _url(n: int) -> str:
+    return f"https://example.com/{n % 7}/{n % 11}/{n}/?page=1" + (f"&channel_id={n}" if n % 3 else "")
 
 
 def _text(r: random.Random) -> str:
