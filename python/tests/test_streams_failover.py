@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -121,6 +122,19 @@ def test_any_process_answers_any_key_and_range(program: WordCount) -> None:
         assert table.get("absent") is None
         assert list(table.range("w03", "w12").column("word")) == WORDS[3:13]
         assert 0 < len(table.frame()) < len(WORDS), "a scan stays local"
+
+
+def test_lookups_and_other_requests_interleave_with_commits(program: WordCount) -> None:
+    app = program.start({"commit.interval.ms": 0})
+    app.catch_up(TIMEOUT_S)
+    with ThreadPoolExecutor(3) as pool:
+        for n in range(2, 6):
+            written = pool.submit(lambda: (program.write(), app.catch_up(TIMEOUT_S)))
+            while not written.done():
+                committed = pool.submit(app.commit, TIMEOUT_S)
+                assert counts(app) <= {n - 1, n}
+                committed.result()
+            assert written.result() and counts(app) == {n}
 
 
 def test_no_key_is_missing_during_a_rebalance(program: WordCount) -> None:

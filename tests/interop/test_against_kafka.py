@@ -123,6 +123,14 @@ def test_streams_give_the_same_there(kafka):
     assert r.returncode == 0 and "1 passed" in r.stdout, r.stdout[-4000:]
 
 
+def test_lookups_standbys_and_fencing_work_there(kafka):
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"]
+    command += ["tests/test_streams_failover.py", "-k", "any_key or takes_over or fences"]
+    options = {"capture_output": True, "text": True, "timeout": 400}
+    r = subprocess.run(command, cwd=REPO / "python", env=at(kafka), **options)
+    assert r.returncode == 0 and "4 passed" in r.stdout, r.stdout[-4000:]
+
+
 def test_interleaved_aborted_transactions_are_not_read(kafka):
     """Kafka lists aborted transactions in the order of their markers: here the later one first."""
     from confluent_kafka import Producer
