@@ -53,7 +53,8 @@ use progress::HybridClock;
 use repartition::Repartition;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use task::{ClockState, Task};
 use timing::Timing;
 use wellhead_base::{Code, Error, Result};
@@ -138,6 +139,8 @@ pub(crate) struct ExecutionPlan {
     pub timestamp_ahead_ms: Option<i64>,
     /// Per subtopology: it has processors, whose timers may be due without a row.
     pub has_timers: Vec<bool>,
+    /// See `Engine::cancel_on`.
+    pub cancelled: OnceLock<Arc<AtomicBool>>,
     pub replays: bool,
     /// Per subtopology: how many results of closed windows a table keeps in one task.
     pub closed_results_max: Vec<usize>,
@@ -268,6 +271,7 @@ impl Engine {
             source_partitions: counts.clone(),
             timestamp_ahead_ms: options.timestamp_ahead_ms,
             has_timers: timers,
+            cancelled: OnceLock::new(),
             budget: options.budget.clone(),
             replays: options.replays,
             closed_results_max,
@@ -294,6 +298,11 @@ impl Engine {
             needs_flush: BTreeSet::new(),
             dropped_records: DroppedRecords::default(),
         })
+    }
+
+    /// Once `flag` is set, processing fails at the next operator call, and the engine is unusable.
+    pub(crate) fn cancel_on(&self, flag: Arc<AtomicBool>) {
+        self.shared.cancelled.get_or_init(|| flag);
     }
 
     pub fn plan(&self) -> &Checked {

@@ -17,6 +17,7 @@ use crate::state::{Store, TableStore};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::Ordering;
 use wellhead_base::{Code, Error, Result};
 
 /// The greatest event time of a clock in any process, and when its sources last had a record.
@@ -232,6 +233,10 @@ impl Task {
     ) -> Result<()> {
         let mut act = Some(act);
         while let Some(op) = self.operators.get_mut(&node) {
+            if env.shared.cancelled.get().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
+                let text = "stop timed out, so the uncommitted work was discarded";
+                return Err(Error::new(Code::TIMED_OUT, text));
+            }
             let mut cx = Cx {
                 tables: &mut self.tables,
                 globals: env.globals,

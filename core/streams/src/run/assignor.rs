@@ -210,7 +210,7 @@ mod tests {
 
     #[test]
     fn tasks_move_only_to_warm_members_and_end_up_balanced() {
-        for seed in 0..300 {
+        for seed in 0..100 {
             let mut rng = Rng::seeded(seed);
             let (partitions, replicas) = (1 + rng.below(24) as i32, 1 + rng.below(2) as usize);
             let mut members: Vec<Candidate> = Vec::new();

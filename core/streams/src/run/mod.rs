@@ -57,7 +57,7 @@ use shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{JoinHandle, ThreadId};
 use std::time::{Duration, Instant};
 use wellhead_base::env::SystemClock;
@@ -306,6 +306,7 @@ pub(crate) struct SharedStatus {
     dropped_records: Mutex<DroppedRecords>,
     /// Interrupts the worker's poll.
     waker: Mutex<Option<port::Waker>>,
+    stop_timed_out: Arc<AtomicBool>,
 }
 impl SharedStatus {
     fn new(shutdown: ShutdownSignal) -> Arc<SharedStatus> {
@@ -315,6 +316,7 @@ impl SharedStatus {
             shutdown,
             dropped_records: Mutex::new(DroppedRecords::default()),
             waker: Mutex::new(None),
+            stop_timed_out: Arc::default(),
         })
     }
     fn wake_worker(&self) {
@@ -567,6 +569,8 @@ impl App {
         self.shutdown.trigger();
         self.status.wake_worker();
         let end = self.wait_ended(timeout);
+        // If the worker has ended, nothing reads this.
+        self.status.stop_timed_out.store(true, Ordering::Relaxed);
         if !matches!(self.state(), State::Starting | State::Restoring | State::Running)
             && let Some(t) = self.thread.lock().take()
         {

@@ -369,6 +369,10 @@ impl Worker {
             RecordWriter::new(producer, self.clock.clone(), self.status.shutdown.clone());
         let Some((deployment, engine)) = self.deploy(&mut writer)? else { return Ok(None) };
         (self.plan, self.options) = (deployment.plan.clone(), deployment.options.clone());
+        if self.settings.fixed_identity {
+            // Its supervisor has moved on by then, and a successor repeats the batch.
+            engine.cancel_on(self.status.stop_timed_out.clone());
+        }
         let mut plan_writer = None;
         if self.config.is_exactly_once() {
             plan_writer = Some(writer);

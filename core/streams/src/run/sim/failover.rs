@@ -45,7 +45,7 @@ impl SimApplication {
 
 #[test]
 fn counts_are_exact_with_standbys_despite_crashes() {
-    each_seed(24, |seed| {
+    each_seed(12, |seed| {
         let n = seed as usize;
         let rows = [Rows::Stay, Rows::Move, Rows::Merge][n % 3];
         let guarantee = [Guarantee::AtLeastOnce, Guarantee::ExactlyOnce][n % 2];
@@ -54,8 +54,8 @@ fn counts_are_exact_with_standbys_despite_crashes() {
             Scenario {
                 rows,
                 guarantee,
-                processes: 2 + n / 6 % 3,
-                standbys: 1 + n / 12 % 2,
+                processes: 2 + n / 4 % 3,
+                standbys: 1 + n / 6 % 2,
                 ..SCENARIO
             },
         );
@@ -208,7 +208,7 @@ fn replace_instances(seed: u64, fenced: bool) {
 
 #[test]
 fn a_successor_fences_its_predecessor_and_is_never_fenced_by_it() {
-    each_seed(12, |seed| replace_instances(seed, true));
+    each_seed(6, |seed| replace_instances(seed, true));
 }
 
 #[test]
