@@ -179,7 +179,12 @@ impl Task {
         // Described after the load: an earlier description could be older than the checkpoint.
         let topic = self.source.describe()?;
         if stored.former_topic_id.as_ref() == Some(&topic.id) {
-            return Err(self.topic_changed());
+            let message = format!(
+                "the target has rows of a newer topic {}: if the cluster was restored from a \
+                 backup, choose another path or table",
+                self.topic
+            );
+            return Err(Error::new(Code::UNKNOWN_TOPIC_ID, message));
         }
         if stored.topic_id != topic.id {
             next.former_topic_id = Some(std::mem::replace(&mut next.topic_id, topic.id));
