@@ -66,12 +66,12 @@ fn s3(endpoint: &str) -> String {
 }
 
 /// Answers the sink's probe with this status and headers, and returns the request's head.
-fn answer_probe(listener: &TcpListener, response: &str) -> String {
+fn answer_probe(listener: &TcpListener, response: &str, body: &str) -> String {
     let (mut stream, mut head) = (BufReader::new(listener.accept().unwrap().0), String::new());
     while stream.read_line(&mut head).unwrap() > 2 {}
     stream.read_exact(&mut [0; "probe".len()]).unwrap();
-    let rest = "ETag: 1\r\nContent-Length: 0\r\nConnection: close";
-    write!(stream.get_mut(), "HTTP/1.1 {response}\r\n{rest}\r\n\r\n").unwrap();
+    let rest = format!("ETag: 1\r\nContent-Length: {}\r\nConnection: close", body.len());
+    write!(stream.get_mut(), "HTTP/1.1 {response}\r\n{rest}\r\n\r\n{body}").unwrap();
     head
 }
 
@@ -152,7 +152,7 @@ fn a_folder_commits_by_compare_and_set_and_notices_lost_offsets() {
 #[test]
 fn a_store_that_ignores_conditional_writes_is_refused() {
     let (listener, url) = listen();
-    let store = std::thread::spawn(move || [(); 2].map(|()| answer_probe(&listener, "200 OK")));
+    let store = std::thread::spawn(move || [(); 2].map(|()| answer_probe(&listener, "200 OK", "")));
     assert_eq!(target(&s3(&url)).0.load().unwrap_err().code, Code::UNSUPPORTED_FEATURE);
     for head in store.join().unwrap() {
         assert!(head.starts_with("PUT /bucket/prefix/orders/_wellhead/probe "), "{head}");
@@ -161,10 +161,20 @@ fn a_store_that_ignores_conditional_writes_is_refused() {
 }
 
 #[test]
+fn an_s3_error_does_not_echo_credentials() {
+    let (listener, url) = listen();
+    let body = "<Error><Code>Expired</Code><Message>Old</Message><Token-0>SECRET</Token-0></Error>";
+    let store = std::thread::spawn(move || answer_probe(&listener, "400 Bad Request", body));
+    let error = target(&s3(&url)).0.load().unwrap_err().to_string();
+    assert!(error.contains("Expired: Old") && !error.contains("SECRET"), "{error}");
+    store.join().unwrap();
+}
+
+#[test]
 fn the_s3_client_contacts_only_its_endpoint() {
     let ((listener, url), (other, other_url)) = (listen(), listen());
     let redirect = format!("303 See Other\r\nLocation: {other_url}/");
-    let store = std::thread::spawn(move || answer_probe(&listener, &redirect));
+    let store = std::thread::spawn(move || answer_probe(&listener, &redirect, ""));
     assert!(target(&s3(&url)).0.load().unwrap_err().message().contains("303"));
     store.join().unwrap();
 

@@ -15,7 +15,7 @@ use object_store::client::{
 use object_store::{ClientOptions, RetryConfig, StaticCredentialProvider};
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_net::http::{HttpClient, HttpEndpoint};
 
 /// A few quick retries absorb throttling. After them the sink reports the error and backs off.
@@ -81,7 +81,26 @@ impl HttpService for Transport {
         let response = tokio::task::spawn_blocking(move || client.execute(request.map(|_| &*body)))
             .await
             .map_err(|e| HttpError::new(HttpErrorKind::Unknown, e))?
-            .map_err(|e| HttpError::new(HttpErrorKind::Interrupted, e))?;
-        Ok(response.map(Into::into))
+            .map_err(|e| HttpError::new(HttpErrorKind::Interrupted, with_hint(e)))?;
+        let is_success = response.status().is_success();
+        Ok(response.map(|body| if is_success { body.into() } else { summarize(&body).into() }))
     }
+}
+
+fn with_hint(error: Error) -> Error {
+    if error.code != Code::SSL {
+        return error;
+    }
+    let message = format!("{}; a sink trusts its connection's ssl.ca.location", error.message());
+    Error::new(error.code, message)
+}
+
+/// The code and message of an error response, which the sink's owner sees. The other elements can
+/// echo the request, including the operator's session token.
+fn summarize(body: &[u8]) -> String {
+    const CHARS_MAX: usize = 300;
+    let xml = String::from_utf8_lossy(body);
+    let element = |tag| xml.split_once(tag)?.1.split('<').next();
+    let parts: Vec<&str> = ["<Code>", "<Message>"].into_iter().filter_map(element).collect();
+    parts.join(": ").chars().take(CHARS_MAX).collect()
 }
