@@ -83,7 +83,7 @@ class Pipeline:
             raise
 
     def wait_for_replicas(self) -> None:
-        until(lambda: len(self.nodes.up()) == NODES, 60)
+        eventually(lambda: (len(self.nodes.up()), self.nodes.status().get("behind")), (NODES, 0))
 
 
 def ingest_address(node: Server) -> str | None:
