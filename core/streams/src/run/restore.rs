@@ -40,6 +40,10 @@ pub fn restore_error(
     changelog: &TopicPartition,
     cause: &Error,
 ) -> Error {
+    // The changelog is not at fault if the state cannot spill.
+    if matches!(cause.code, Code::FS | Code::CRIT_SYS_RESOURCE) {
+        return cause.clone();
+    }
     let text = format!(
         "the store {store} cannot be restored from {changelog}: {}. Run the topology that \
          wrote it, delete that topic to rebuild the store, or run `wellhead streams reset \

@@ -113,6 +113,8 @@ fn compare(name: &str, seed: u64) {
 fn outputs_queries_and_restores_equal_those_without_a_budget() {
     let seeds = std::env::var("WELLHEAD_SEEDS").map_or(1, |n| n.parse().unwrap());
     let runs = (0..seeds).flat_map(|seed| NAMES.map(|name| (name, seed)));
+    // In this run, a skipped row has a time beyond the next deadline.
+    let runs = runs.chain([("hopping", 2)]);
     let failed: Vec<_> = runs
         .filter(|(name, seed)| std::panic::catch_unwind(|| compare(name, *seed)).is_err())
         .collect();

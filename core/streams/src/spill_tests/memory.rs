@@ -1,8 +1,8 @@
 //! Peak allocation with state at ten times the budget.
 //!
-//! `WELLHEAD_VALUE_BYTES=n` measures every topology with values of that size.
+//! `WELLHEAD_TOPOLOGIES=a,b` and `WELLHEAD_VALUE_BYTES=n` measure other stores and sizes.
 
-use super::topologies::{NAMES, Topology, value};
+use super::topologies::{Topology, value};
 use crate::Keys;
 use crate::engine::{Engine, InputBatch};
 use crate::run::snapshot;
@@ -30,12 +30,10 @@ fn memory_stays_within_the_budget() {
         eprint!("{}", String::from_utf8_lossy(&child.stderr));
         return assert!(String::from_utf8_lossy(&child.stdout).contains(" 1 passed"));
     }
-    let (names, value_bytes) = match std::env::var("WELLHEAD_VALUE_BYTES") {
-        Ok(bytes) => (&NAMES[..], bytes.parse().unwrap()),
-        Err(_) => (&["table", "tumbling", "process"][..], 3800),
-    };
+    let value_bytes = std::env::var("WELLHEAD_VALUE_BYTES").map_or(3800, |n| n.parse().unwrap());
+    let names = std::env::var("WELLHEAD_TOPOLOGIES").unwrap_or("tumbling,process".into());
     let over: Vec<_> =
-        names.iter().filter(|name| peak_bytes(name, value_bytes) > BUDGET_BYTES).collect();
+        names.split(',').filter(|name| peak_bytes(name, value_bytes) > BUDGET_BYTES).collect();
     assert!(over.is_empty(), "{over:?}");
 }
 

@@ -316,6 +316,53 @@ impl StreamStreamJoin {
         cx.emit(Chunk::new(self.schema.clone(), columns, out.times).with_headers(headers));
         Ok(())
     }
+    /// Restores a changelog entry. `may_exist` costs a search among the rows of its key.
+    fn restore(&mut self, key: &[u8], value: Option<&[u8]>, may_exist: bool) -> Result<()> {
+        let mut key = key;
+        let side = usize::from(rows::take(&mut key, 1)?[0]);
+        let time = rows::take_u64(&mut key)? as i64;
+        let seq = rows::take_u64(&mut key)?;
+        if side > 1 {
+            return Err(rows::corrupt_row());
+        }
+        self.seq = self.seq.max(seq);
+        if !self.is_retained(time) {
+            return Ok(());
+        }
+        let s = time.div_euclid(self.segment_ms);
+        let end = self.end(side, time);
+        // An updated row occurs several times in the changelog.
+        let segment = self.sides[side].segments.entry(s).or_default();
+        let old = segment.entries_of(key).take_while(|_| may_exist).find(|n| {
+            segment.entries[*n as usize].seq == seq && segment.entries[*n as usize].time == time
+        });
+        if let Some(n) = old {
+            segment.entries[n as usize].removed = true;
+            self.unmatched.remove(&(end, seq));
+        }
+        if let Some(mut value) = value {
+            // An inner join stores all rows as matched, so an edit to an outer join affects only
+            // new rows.
+            let mut headers = &[][..];
+            let waits = match rows::take(&mut value, 1)?[0] {
+                HEADERS => {
+                    let n = rows::take_len(&mut value)?;
+                    headers = rows::take(&mut value, n)?;
+                    true
+                }
+                matched => matched == 0,
+            };
+            self.put(
+                side,
+                key,
+                (value, headers),
+                time,
+                seq,
+                !waits || !self.how.emits_unmatched(side),
+            );
+        }
+        Ok(())
+    }
     /// Converts rows of one side to unmatched output rows.
     fn pad_with_nulls(&self, port: usize, rows: &Chunk) -> Result<Chunk> {
         let nulls = self.sides[1 - port].codec.decode_values((0..rows.len()).map(|_| None))?;
@@ -439,50 +486,7 @@ impl Store for StreamStreamJoin {
         }
     }
     fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
-        let mut key = key;
-        let side = usize::from(rows::take(&mut key, 1)?[0]);
-        let time = rows::take_u64(&mut key)? as i64;
-        let seq = rows::take_u64(&mut key)?;
-        if side > 1 {
-            return Err(rows::corrupt_row());
-        }
-        self.seq = self.seq.max(seq);
-        if !self.is_retained(time) {
-            return Ok(());
-        }
-        let s = time.div_euclid(self.segment_ms);
-        let end = self.end(side, time);
-        // An updated row occurs several times in the changelog.
-        let segment = self.sides[side].segments.entry(s).or_default();
-        let old = segment.entries_of(key).find(|n| {
-            segment.entries[*n as usize].seq == seq && segment.entries[*n as usize].time == time
-        });
-        if let Some(n) = old {
-            segment.entries[n as usize].removed = true;
-            self.unmatched.remove(&(end, seq));
-        }
-        if let Some(mut value) = value {
-            // An inner join stores all rows as matched, so an edit to an outer join affects only
-            // new rows.
-            let mut headers = &[][..];
-            let waits = match rows::take(&mut value, 1)?[0] {
-                HEADERS => {
-                    let n = rows::take_len(&mut value)?;
-                    headers = rows::take(&mut value, n)?;
-                    true
-                }
-                matched => matched == 0,
-            };
-            self.put(
-                side,
-                key,
-                (value, headers),
-                time,
-                seq,
-                !waits || !self.how.emits_unmatched(side),
-            );
-        }
-        Ok(())
+        self.restore(key, value, true)
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
         let (mut key, mut value) = (Vec::new(), Vec::new());
@@ -524,6 +528,12 @@ impl Store for StreamStreamJoin {
 impl Pageable for StreamStreamJoin {
     fn header_bytes(&self) -> usize {
         17
+    }
+    fn advances_time(&self, _: usize, _: &Chunk, _: usize) -> bool {
+        true
+    }
+    fn load(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
+        self.restore(key, Some(value), false)
     }
     fn describe(&self, mut key: &[u8], value: &[u8]) -> Result<EntryInfo> {
         let side = usize::from(rows::take(&mut key, 1)?[0]);

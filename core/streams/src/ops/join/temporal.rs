@@ -9,7 +9,7 @@
 
 use super::sides::{self, NullableRows};
 use super::tables;
-use crate::chunk::Chunk;
+use crate::chunk::{Chunk, Op};
 use crate::headers::SparseHeaders;
 use crate::ops::paging::{EntryInfo, Pageable, push_group};
 use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, table::null_key, with_values};
@@ -385,8 +385,10 @@ impl Pageable for TemporalJoin {
     fn groups_of_row(&self, key: &[u8], _time: i64, out: &mut Rows) {
         push_group(out, 0, &[1], key);
     }
-    fn advances_time(&self, port: usize) -> bool {
+    fn advances_time(&self, port: usize, chunk: &Chunk, row: usize) -> bool {
         port == 0
+            && chunk.op(row) != Op::Delete
+            && (self.how.emits(true, false) || !null_key(chunk.key_columns(), row))
     }
     fn describe(&self, mut key: &[u8], mut value: &[u8]) -> Result<EntryInfo> {
         let mut info = EntryInfo::default();

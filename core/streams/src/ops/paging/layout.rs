@@ -4,7 +4,8 @@
 //! the header's length, the row's key, then the header. A key group is a prefix of it.
 
 use crate::agg::journal::JOURNAL_PREFIX;
-use crate::ops::Operator;
+use crate::chunk::{Chunk, Op};
+use crate::ops::{Operator, table::null_key};
 use crate::state::Store;
 use crate::state::rows::{self, Rows};
 use wellhead_base::Result;
@@ -20,9 +21,13 @@ pub trait Pageable: Operator + Store {
     fn groups_of_row(&self, key: &[u8], _time: i64, out: &mut Rows) {
         push_group(out, self.header_bytes(), key, &[]);
     }
-    /// Whether the rows of an input advance stream time.
-    fn advances_time(&self, _port: usize) -> bool {
-        true
+    /// Whether a row advances stream time.
+    fn advances_time(&self, _port: usize, chunk: &Chunk, row: usize) -> bool {
+        chunk.op(row) != Op::Delete && !null_key(chunk.key_columns(), row)
+    }
+    /// `Store::apply` for an entry that is not in memory.
+    fn load(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
+        self.apply(key, Some(value))
     }
     /// Describes an entry as of the current stream time.
     fn describe(&self, key: &[u8], value: &[u8]) -> Result<EntryInfo>;

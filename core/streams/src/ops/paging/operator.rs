@@ -11,6 +11,9 @@ use crate::keys::KeyRange;
 use crate::ops::{Cx, Operator, TableCodec};
 use crate::state::spill::MemoryBudget;
 use crate::state::{Rows, Store};
+use arrow_array::Array;
+use arrow_array::cast::AsArray;
+use arrow_schema::DataType;
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -66,17 +69,16 @@ impl PagedOperator {
         end += usize::from(end < chunk.len() && chunk.op(end - 1) == Op::Before);
         let mut due = None;
         if self.pager.tier.spilled {
-            if self.pager.operator.advances_time(port) {
-                let times = &chunk.times[from..end];
-                let now = self.pager.time().unwrap_or(i64::MIN);
-                let groups = self.pager.load_due(times.iter().copied().fold(now, i64::max))?;
-                let allowed = |time: &&i64| groups.horizon.is_none_or(|h| now.max(**time) < h);
-                end = from + times.iter().take_while(allowed).count();
-                if end == from || groups.first_deadline().is_some_and(|first| first <= now) {
-                    self.target = Some(if end == from { now.max(times[0]) } else { now });
-                    return Ok(0);
-                }
-                due = Some(groups);
+            let now = self.pager.time().unwrap_or(i64::MIN);
+            let advances = |row| self.pager.operator.advances_time(port, chunk, row);
+            let time_of = |row| if advances(row) { now.max(chunk.times[row]) } else { now };
+            let times: Vec<i64> = (from..end).map(time_of).collect();
+            let due = due.insert(self.pager.load_due(times.iter().copied().fold(now, i64::max))?);
+            end = from + times.iter().take_while(|t| due.horizon.is_none_or(|h| **t < h)).count();
+            // An edit of the grace period can leave deadlines in the past.
+            if end == from || due.first_deadline().is_some_and(|first| first <= now) {
+                self.target = Some(if end == from { times[0] } else { now });
+                return Ok(0);
             }
             end = from + self.load_rows(&chunk.slice(from, end - from))?;
         }
@@ -194,6 +196,21 @@ impl Operator for PagedOperator {
 }
 
 fn mean_row_bytes(chunk: &Chunk) -> usize {
-    let columns = chunk.columns.iter().map(|c| c.to_data().get_slice_memory_size().unwrap_or(0));
-    columns.sum::<usize>() / chunk.len()
+    chunk.columns.iter().map(|c| value_bytes(c)).sum::<usize>() / chunk.len()
+}
+
+/// Arrow's own estimates include the parts of buffers and children that a slice does not use.
+fn value_bytes(column: &dyn Array) -> usize {
+    let span = |offsets: &[i32]| (offsets[offsets.len() - 1] - offsets[0]) as usize;
+    let nested = |values: &dyn Array, offsets: &[i32]| {
+        value_bytes(&values.slice(offsets[0] as usize, span(offsets)))
+    };
+    match column.data_type() {
+        DataType::Utf8 => span(column.as_string().offsets()),
+        DataType::Binary => span(column.as_binary().offsets()),
+        DataType::List(_) => nested(column.as_list::<i32>().values(), column.as_list().offsets()),
+        DataType::Map(..) => nested(column.as_map().entries(), column.as_map().offsets()),
+        DataType::Struct(_) => column.as_struct().columns().iter().map(|c| value_bytes(c)).sum(),
+        _ => 8 * column.len(),
+    }
 }

@@ -387,7 +387,7 @@ fn load(
         for other in operator.dependencies(&key, value)?.iter() {
             decoded += load(tier, operator, resident, other)?;
         }
-        operator.apply(&key, Some(value))
+        operator.load(&key, value)
     };
     if is_prefix {
         tier.entries.scan_prefix(group, restore)?;

@@ -84,3 +84,17 @@ fn a_full_disk_fails_the_application_and_loses_nothing() {
     program.settle();
     program.check_output();
 }
+
+#[test]
+fn a_restore_beyond_the_budget_does_not_blame_the_changelog() {
+    let program = spilled();
+    program.stop_all();
+    program.config.borrow_mut().state_dir = None;
+    program.config.borrow_mut().client.push(("state.max.bytes".into(), "100".into()));
+    let mut process = program.process();
+    let error = (0..1000).find_map(|_| process.turn().err()).unwrap();
+    assert!(
+        error.message().ends_with("state.dir is not set. Change that, or raise the budget"),
+        "{error}"
+    );
+}
