@@ -1,7 +1,7 @@
 //! The records that wait for the producer.
 //!
-//! One watermark can close a window that is larger than memory. Once state has spilled, the older
-//! records therefore wait on disk.
+//! A window that closes, or a join with many matches, can emit more than the memory budget in one
+//! step. The older records then wait on disk.
 
 use crate::headers::Headers;
 use crate::state::rows::{self, Rows, put_optional, take_optional};
@@ -87,13 +87,16 @@ impl Outputs {
         if batch.is_empty() {
             return;
         }
-        if let Some(overflow) = self.overflow.as_mut().filter(|o| o.budget.has_spilled()) {
-            if overflow.memory_bytes > overflow.budget.batch_bytes() {
+        if let Some(overflow) = &mut self.overflow {
+            if overflow.budget.output_bytes_max().is_some_and(|max| overflow.memory_bytes > max) {
                 self.batches.drain(..).for_each(|batch| encode(&batch, &mut overflow.queue));
             }
             if self.batches.is_empty() {
                 overflow.memory_bytes = 0;
             }
+            overflow
+                .budget
+                .latch(overflow.budget.check_output(&batch.topic, overflow.memory_bytes));
             overflow.memory_bytes += batch.memory_bytes();
         }
         self.batches.push_back(batch);

@@ -13,6 +13,7 @@ use crate::dropped::{DropReason, DroppedRecords, Example};
 use crate::ops::paging::PagedOperator;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Readers, SkippedRows};
 use crate::plan::{NodeKind, NodeOp, StoreSpec};
+use crate::state::spill::chunk_bytes;
 use crate::state::{Store, TableStore};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
@@ -77,6 +78,8 @@ pub(super) struct Task {
     pub dropped_records: DroppedRecords,
     /// Rows for other tasks: the repartition's node, the rows, and the watermark before them.
     pub outbox: Vec<(usize, Chunk, i64)>,
+    /// Its size, if it is not empty and there is a memory budget.
+    outbox_bytes: usize,
 }
 
 impl Task {
@@ -98,6 +101,7 @@ impl Task {
             dropped_records: DroppedRecords::default(),
 
             outbox: Vec::new(),
+            outbox_bytes: 0,
         };
         let past = shared.closed_results_max[id.subtopology];
         for at in &shared.plan.subtopologies[id.subtopology].nodes {
@@ -206,7 +210,12 @@ impl Task {
         let shared = env.shared;
         for (reader, input) in &shared.readers[node][port] {
             match &shared.plan.nodes[*reader].kind {
-                NodeKind::Move { .. } => {
+                NodeKind::Move { topic, .. } => {
+                    if let Some(budget) = &shared.budget {
+                        let queued = if self.outbox.is_empty() { 0 } else { self.outbox_bytes };
+                        budget.check_output(topic, queued)?;
+                        self.outbox_bytes = queued + chunk_bytes(&chunk);
+                    }
                     let watermark = self.watermark(shared.timing.nodes[node].domain);
                     self.outbox.push((*reader, chunk.clone(), watermark));
                 }
@@ -257,6 +266,7 @@ impl Task {
             if !unfinished {
                 break;
             }
+            env.shared.budget.as_ref().map_or(Ok(()), |budget| budget.check())?;
         }
         Ok(())
     }

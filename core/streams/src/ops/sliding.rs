@@ -70,6 +70,8 @@ pub struct SlidingWindows {
     dirty: BTreeMap<u64, (u32, i64)>,
     /// Groups from which a restore removed rows. Their windows are made again before the next use.
     outdated: BTreeSet<u32>,
+    /// An upper estimate of what rows have added to their windows since `process_some` began.
+    added_bytes: usize,
     /// The arguments of `new`.
     definition: (CheckedNode, Aggregate, Arc<Schema>),
 }
@@ -105,6 +107,7 @@ impl SlidingWindows {
             pending: DirtySlots::default(),
             dirty: BTreeMap::new(),
             outdated: BTreeSet::new(),
+            added_bytes: 0,
             definition: (node.clone(), spec.clone(), input.clone()),
         })
     }
@@ -264,6 +267,7 @@ impl SlidingWindows {
             p.seq = self.seq;
         }
         self.store_row(group, time, self.seq, stored);
+        self.added_bytes = self.added_bytes.saturating_add(slots.len() * (2 * stored.len() + 16));
         self.dirty.insert(self.seq, (group, time));
         for start in self.missing_windows(group, time) {
             slots.push(self.create_window(group, start)?);
@@ -553,6 +557,23 @@ impl Store for SlidingWindows {
 impl Pageable for SlidingWindows {
     fn header_bytes(&self) -> usize {
         16
+    }
+    fn process_some(
+        &mut self,
+        port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<(usize, usize)> {
+        const STEP_ROWS: usize = 16;
+        let mut rows = 0;
+        self.added_bytes = 0;
+        while rows < chunk.len() && self.added_bytes <= bytes_max {
+            let count = STEP_ROWS.min(chunk.len() - rows);
+            self.process(port, chunk.slice(rows, count), cx)?;
+            rows += count;
+        }
+        Ok((rows, self.added_bytes))
     }
     fn describe(&self, mut key: &[u8], _value: &[u8]) -> Result<EntryInfo> {
         let (time, sequence) = (rows::take_u64(&mut key)? as i64, rows::take_u64(&mut key)?);

@@ -208,3 +208,26 @@ fn emptying_a_spilled_queue_takes_linear_time() {
     });
     assert!((300..3000).contains(&steps), "{steps}");
 }
+
+#[test]
+fn fan_out_spills_or_fails() {
+    let run = |name: &str, budget: &Arc<MemoryBudget>, left_keys: i64| {
+        let topology = Topology::new(name, 1000);
+        let (mut driver, row) = (topology.driver(Some(budget)), value(0, &"x".repeat(1000)));
+        for (topic, keys) in topology.topics().iter().zip([left_keys, 1]) {
+            let keys: Vec<_> = (0..50).map(|i| format!("k{}", i % keys)).collect();
+            let records: Vec<_> = keys
+                .iter()
+                .zip(5000..)
+                .map(|(k, time)| (Some(k.as_bytes()), Some(row.as_bytes()), time))
+                .collect();
+            driver.pipe_batch(topic, 0, &records).map_err(|e| e.code)?;
+        }
+        Ok(driver.read_all("out").len())
+    };
+    assert_eq!(run("streams", &budget(1 << 20).0, 1), Ok(2500));
+    assert_eq!(run("streams", &MemoryBudget::new(1 << 20, None), 1), Err(Code::CRIT_SYS_RESOURCE));
+    for (name, keys) in [("rekeyed-pairs", 1), ("sliding-collect", 1), ("foreign", 50)] {
+        assert_eq!(run(name, &budget(1 << 20).0, keys), Err(Code::CRIT_SYS_RESOURCE), "{name}");
+    }
+}

@@ -104,6 +104,14 @@ impl Topology {
                 b.stream(left()).outer_join_unbounded(&b.stream(right()), How::Outer, Some(size)),
                 true,
             ),
+            "sliding-collect" => table(windows(sliding(size), Emit::Final).agg(&large), true),
+            "rekeyed-pairs" => table(
+                b.stream(left())
+                    .join_stream(&b.stream(right()), How::Inner, within(size))
+                    .group_by(&["v"])
+                    .agg(&[count("n")]),
+                false,
+            ),
             _ => unreachable!("{name}"),
         };
         Topology { plan: b.plan().unwrap(), table, exact_output, window_ms }

@@ -75,6 +75,13 @@ impl SortedStore {
         self.enforce_budget();
     }
 
+    /// Fails if this much output of the store's operator exceeds the memory budget.
+    pub fn check_output(&self, bytes: usize) -> Result<()> {
+        self.cold
+            .as_ref()
+            .map_or(Ok(()), |cold| cold.budget().check_output(&cold.memory.store, bytes))
+    }
+
     /// Visits the entries that have the prefix and are not below `from`, in key order.
     pub fn scan_from(&self, prefix: &[u8], from: &[u8], each: &mut OnEntry<'_>) -> Result<()> {
         let from = from.max(prefix);

@@ -219,6 +219,7 @@ struct ResponseBatch {
     row: Vec<Option<Vec<u8>>>,
     times: Vec<i64>,
     headers: SparseHeaders,
+    bytes: usize,
 }
 impl ResponseBatch {
     fn push(
@@ -231,6 +232,7 @@ impl ResponseBatch {
     ) {
         self.headers.encode_header(self.times.len(), headers);
         self.left.push(left);
+        self.bytes += left.len() + row.map_or(0, <[u8]>::len) + 64;
         self.version.append_value(version);
         self.row.push(row.map(<[u8]>::to_vec));
         self.times.push(time);
@@ -277,6 +279,7 @@ impl SubscriptionReceiver {
                     time,
                     headers,
                 );
+                self.subscriptions.check_output(self.responses.bytes)?;
             }
         }
         Ok(())
@@ -293,7 +296,7 @@ impl SubscriptionReceiver {
                 let version = rows::take_u64(&mut value)? as i64;
                 let time = chunk.times[at].max(rows::take_u64(&mut value)? as i64);
                 self.responses.push(&name[key.len()..], version, row, time, headers);
-                Ok(true)
+                self.subscriptions.check_output(self.responses.bytes).map(|()| true)
             })?;
         }
         Ok(())

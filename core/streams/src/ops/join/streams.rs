@@ -144,6 +144,8 @@ struct JoinOutput {
     sides: [SideBuilder; 2],
     times: Vec<i64>,
     headers: SparseHeaders,
+    /// The estimated memory of the matches.
+    matched_bytes: usize,
 }
 
 impl StreamStreamJoin {
@@ -225,6 +227,7 @@ impl StreamStreamJoin {
             out.sides[other].stored(Some(segment.row(&e)));
             out.headers.encode_header(out.times.len(), Some(value.1));
             out.times.push(time.max(*t));
+            out.matched_bytes += key.len() + value.0.len() + value.1.len() + e.len as usize + 64;
             if !e.matched {
                 segment.entries[*n as usize].matched = true;
                 segment.mark(*n);
@@ -380,48 +383,7 @@ impl StreamStreamJoin {
 
 impl Operator for StreamStreamJoin {
     fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let keys = self.sides[port].codec.keys(chunk.key_columns(), chunk.len());
-        let values = self.sides[port].codec.values(chunk.value_columns(), chunk.len());
-        let mut out = JoinOutput::default();
-        let mut late: Vec<u32> = Vec::new();
-        let (mut no_key, mut no_value) = (SkippedRows::default(), SkippedRows::default());
-        for i in 0..chunk.len() {
-            let time = chunk.times[i];
-            if time > self.stream_time {
-                self.stream_time = time;
-                self.close(&mut out);
-            }
-            if chunk.op(i) == Op::Delete {
-                no_value.add(i);
-            } else if null_key(chunk.key_columns(), i) {
-                // A null key never matches, so there is no reason to wait.
-                if self.how.emits_unmatched(port) {
-                    out.key.row(i);
-                    out.sides[port].row(i);
-                    out.sides[1 - port].stored(None);
-                    out.headers.encode_header(out.times.len(), chunk.headers_of(i));
-                    out.times.push(time);
-                } else {
-                    no_key.add(i);
-                }
-            } else if !self.is_retained(time) {
-                late.push(i as u32);
-            } else {
-                let value = (values.get(i), chunk.headers_of(i).unwrap_or_default());
-                self.join_row(port, i, time, keys.get(i), value, &mut out);
-                // Its own window may be over already.
-                self.close(&mut out);
-            }
-        }
-        self.expire();
-        cx.skip(&chunk, no_key, NO_KEY);
-        cx.skip(&chunk, no_value, NO_VALUE);
-        if !late.is_empty() {
-            let late = chunk.take(&late)?;
-            cx.late(&late, self.stream_time);
-            cx.emit_late(self.pad_with_nulls(port, &late)?);
-        }
-        self.emit_results(Some((port, &chunk)), out, cx)
+        self.process_some(port, chunk, usize::MAX, cx).map(drop)
     }
 
     fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
@@ -528,6 +490,61 @@ impl Store for StreamStreamJoin {
 impl Pageable for StreamStreamJoin {
     fn header_bytes(&self) -> usize {
         17
+    }
+    fn process_some(
+        &mut self,
+        port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<(usize, usize)> {
+        let keys = self.sides[port].codec.keys(chunk.key_columns(), chunk.len());
+        let values = self.sides[port].codec.values(chunk.value_columns(), chunk.len());
+        let mut out = JoinOutput::default();
+        let mut late: Vec<u32> = Vec::new();
+        let (mut no_key, mut no_value) = (SkippedRows::default(), SkippedRows::default());
+        let mut rows = chunk.len();
+        for i in 0..chunk.len() {
+            if out.matched_bytes > bytes_max {
+                rows = i;
+                break;
+            }
+            let time = chunk.times[i];
+            if time > self.stream_time {
+                self.stream_time = time;
+                self.close(&mut out);
+            }
+            if chunk.op(i) == Op::Delete {
+                no_value.add(i);
+            } else if null_key(chunk.key_columns(), i) {
+                // A null key never matches, so there is no reason to wait.
+                if self.how.emits_unmatched(port) {
+                    out.key.row(i);
+                    out.sides[port].row(i);
+                    out.sides[1 - port].stored(None);
+                    out.headers.encode_header(out.times.len(), chunk.headers_of(i));
+                    out.times.push(time);
+                } else {
+                    no_key.add(i);
+                }
+            } else if !self.is_retained(time) {
+                late.push(i as u32);
+            } else {
+                let value = (values.get(i), chunk.headers_of(i).unwrap_or_default());
+                self.join_row(port, i, time, keys.get(i), value, &mut out);
+                // Its own window may be over already.
+                self.close(&mut out);
+            }
+        }
+        self.expire();
+        cx.skip(&chunk, no_key, NO_KEY);
+        cx.skip(&chunk, no_value, NO_VALUE);
+        if !late.is_empty() {
+            let late = chunk.take(&late)?;
+            cx.late(&late, self.stream_time);
+            cx.emit_late(self.pad_with_nulls(port, &late)?);
+        }
+        self.emit_results(Some((port, &chunk)), out, cx).map(|()| (rows, 0))
     }
     fn advances_time(&self, _: usize, _: &Chunk, _: usize) -> bool {
         true

@@ -5,7 +5,7 @@
 
 use crate::agg::journal::JOURNAL_PREFIX;
 use crate::chunk::{Chunk, Op};
-use crate::ops::{Operator, table::null_key};
+use crate::ops::{Cx, Operator, table::null_key};
 use crate::state::Store;
 use crate::state::rows::{self, Rows};
 use wellhead_base::Result;
@@ -24,6 +24,18 @@ pub trait Pageable: Operator + Store {
     /// Whether a row advances stream time.
     fn advances_time(&self, _port: usize, chunk: &Chunk, row: usize) -> bool {
         chunk.op(row) != Op::Delete && !null_key(chunk.key_columns(), row)
+    }
+    /// `Operator::process`, which may stop once its fan-out exceeds `bytes_max`. Returns the number
+    /// of processed rows, at least one, and how much the fan-out may have added to the state.
+    fn process_some(
+        &mut self,
+        port: usize,
+        chunk: Chunk,
+        _bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<(usize, usize)> {
+        let rows = chunk.len();
+        self.process(port, chunk, cx).map(|()| (rows, 0))
     }
     /// `Store::apply` for an entry that is not in memory.
     fn load(&mut self, key: &[u8], value: &[u8]) -> Result<()> {

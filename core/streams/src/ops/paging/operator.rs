@@ -9,11 +9,9 @@ use super::pager::{Pager, decoded_bytes};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
 use crate::ops::{Cx, Operator, TableCodec};
-use crate::state::spill::MemoryBudget;
+use crate::state::spill::{MemoryBudget, chunk_bytes};
 use crate::state::{Rows, Store};
-use arrow_array::Array;
-use arrow_array::cast::AsArray;
-use arrow_schema::DataType;
+
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -61,8 +59,9 @@ impl PagedOperator {
     ) -> Result<usize> {
         let mut groups = Rows::default();
         self.pager.operator.groups_of_row(&[], chunk.times[from], &mut groups);
-        let row_bytes =
-            self.row_bytes.max(decoded_bytes(mean_row_bytes(chunk)) * groups.len().max(1));
+        let row_bytes = self
+            .row_bytes
+            .max(decoded_bytes(chunk_bytes(chunk) / chunk.len()) * groups.len().max(1));
         let fitting = (self.pager.tier.budget().batch_bytes() / row_bytes).max(1);
         // An update's two rows stay together.
         let mut end = chunk.len().min(from + fitting);
@@ -84,10 +83,11 @@ impl PagedOperator {
         }
         let count = end - from;
         let rows = if count == chunk.len() { chunk.clone() } else { chunk.slice(from, count) };
-        self.pager.operator.process(port, rows, cx)?;
+        let bytes_max = self.pager.tier.budget().batch_bytes();
+        let (count, fan_out_bytes) = self.pager.operator.process_some(port, rows, bytes_max, cx)?;
         due.inspect(|due| self.pager.retire(due));
         (self.pager.changed, self.pager.buffering) = (true, true);
-        self.pager.unmeasured_bytes += count * row_bytes;
+        self.pager.unmeasured_bytes += count * row_bytes + fan_out_bytes;
         self.unmeasured_rows += count;
         self.enforce_budget(cx).map(|()| count)
     }
@@ -192,25 +192,5 @@ impl Operator for PagedOperator {
     }
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
         self.pager.find(keys, self.key_columns)
-    }
-}
-
-fn mean_row_bytes(chunk: &Chunk) -> usize {
-    chunk.columns.iter().map(|c| value_bytes(c)).sum::<usize>() / chunk.len()
-}
-
-/// Arrow's own estimates include the parts of buffers and children that a slice does not use.
-fn value_bytes(column: &dyn Array) -> usize {
-    let span = |offsets: &[i32]| (offsets[offsets.len() - 1] - offsets[0]) as usize;
-    let nested = |values: &dyn Array, offsets: &[i32]| {
-        value_bytes(&values.slice(offsets[0] as usize, span(offsets)))
-    };
-    match column.data_type() {
-        DataType::Utf8 => span(column.as_string().offsets()),
-        DataType::Binary => span(column.as_binary().offsets()),
-        DataType::List(_) => nested(column.as_list::<i32>().values(), column.as_list().offsets()),
-        DataType::Map(..) => nested(column.as_map().entries(), column.as_map().offsets()),
-        DataType::Struct(_) => column.as_struct().columns().iter().map(|c| value_bytes(c)).sum(),
-        _ => 8 * column.len(),
     }
 }

@@ -127,7 +127,12 @@ impl Pager {
             return Ok(false);
         }
         self.unmeasured_bytes = 0;
-        self.tier.memory.resize(self.bytes())
+        let bytes = self.bytes();
+        // Sliding windows can be far larger than the entries from which they are computed.
+        if self.tier.spilled && bytes / 8 > self.tier.budget().key_bytes_max() {
+            return Err(self.tier.memory.exceeded("a single key needs more than the budget"));
+        }
+        self.tier.memory.resize(bytes)
     }
 
     /// Moves all resident groups to disk.

@@ -10,6 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use wellhead_base::{Code, Error, Result};
 
+/// The output of an ordinary poll must not fail under a small budget.
+const OUTPUT_BYTES_MIN: usize = if cfg!(test) { 1 << 20 } else { 64 << 20 };
+
 pub struct MemoryBudget {
     max_bytes: usize,
     can_spill: bool,
@@ -47,6 +50,24 @@ impl MemoryBudget {
     /// The largest encoded state of one key that is loaded from disk.
     pub(crate) fn key_bytes_max(&self) -> usize {
         (self.max_bytes / 8).max(128 << 10)
+    }
+
+    /// How much output may wait in memory before it spills.
+    pub(crate) fn output_bytes_max(&self) -> Option<usize> {
+        self.can_spill
+            .then(|| if self.has_spilled() { self.batch_bytes() } else { self.max_bytes / 4 })
+    }
+
+    /// Limits output that cannot spill. `of` names its store or destination.
+    pub(crate) fn check_output(&self, of: &str, bytes: usize) -> Result<()> {
+        if bytes <= self.max_bytes.max(OUTPUT_BYTES_MIN) {
+            return Ok(());
+        }
+        let text = format!(
+            "{of}: the results of one batch exceed the memory budget ({self:?}). Raise the \
+             budget, lower poll.records, or use more selective keys or shorter windows"
+        );
+        Err(Error::new(Code::CRIT_SYS_RESOURCE, text))
     }
 
     pub(crate) fn has_spilled(&self) -> bool {

@@ -12,10 +12,12 @@
 mod btree;
 mod budget;
 mod file;
+mod size;
 mod tier;
 
 pub use budget::MemoryBudget;
 pub(crate) use file::{SpillQueue, SpillTable};
+pub(crate) use size::chunk_bytes;
 pub(crate) use tier::ColdTier;
 
 /// Visits an entry. Returns whether the scan continues.
