@@ -85,7 +85,8 @@ impl Cluster {
                 ("ssl.keystore.location", files.identity.to_str().unwrap()),
                 (
                     "listener.name.sasl_ssl.plain.sasl.jaas.config",
-                    "org.apache.kafka.common.security.plain.PlainLoginModule required user_root=\"pw\";",
+                    "org.apache.kafka.common.security.plain.PlainLoginModule required \
+                     user_root=\"pw\";",
                 ),
                 (
                     "authorizer.class.name",
