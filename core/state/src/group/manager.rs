@@ -18,6 +18,10 @@ use wellhead_wire::messages::{
     HeartbeatRequest, LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest,
 };
 
+/// These groups never expire: a stored query that lost its offsets during a long pause would repeat
+/// its output. Dropping the query deletes its group.
+const STORED_QUERY_PREFIX: &str = "wellhead-query-";
+
 /// One row of ListGroups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupOverview {
@@ -303,7 +307,7 @@ impl GroupMetadataManager {
     /// Drops offsets that are past their retention, and empty groups that hold none.
     pub fn expire(&mut self, now: Now, fx: &mut Effects) {
         let mut gone = Vec::new();
-        for group in self.groups.values_mut() {
+        for group in self.groups.values_mut().filter(|g| !g.id.starts_with(STORED_QUERY_PREFIX)) {
             if group.expire(now, self.config.retention_ms, fx) {
                 gone.push(group.id.clone());
             }

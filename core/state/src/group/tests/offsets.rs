@@ -261,3 +261,20 @@ fn records_have_kafkas_bytes() {
     assert_eq!(decode(&[0, 3, 0, 1, b'g'], None), Ok(GroupRecord::Other));
     assert!(decode(&[0], None).is_err() && decode(&key, Some(&[0, 9])).is_err());
 }
+
+#[test]
+fn the_offsets_of_a_stored_query_never_expire() {
+    const QUERY: &str = "wellhead-query-0123456789abcdef";
+    let mut w = World::new();
+    w.commit("", -1, "t", 1);
+    let value = w.groups.fetch(G, "t", TopicId::ZERO, 0).cloned();
+    let record =
+        GroupRecord::Offset { group: QUERY.into(), topic: "t".into(), partition: 0, value };
+    w.groups.replay(w.now, record, None);
+    w.pass(30 * 86_400_000);
+    let mut fx = Effects::default();
+    w.groups.expire(w.now, &mut fx);
+    w.absorb(fx);
+    let kept = |group| w.groups.fetch(group, "t", TopicId::ZERO, 0).is_some();
+    assert_eq!([G, QUERY].map(kept), [false, true]);
+}
