@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
+use std::time::SystemTime;
 use wellhead_base::fnv;
 
 /// The bytes that a fingerprint covers at each end.
@@ -46,6 +47,10 @@ pub struct Content {
 impl Content {
     pub fn new(file: File, compression: Option<Compression>) -> Content {
         Content { file, compressed: compression.map(|c| Decompressor::new(c, 0).into()) }
+    }
+
+    pub fn modified(&self) -> Option<SystemTime> {
+        self.file.metadata().and_then(|metadata| metadata.modified()).ok()
     }
 
     pub fn is_compressed(&self) -> bool {

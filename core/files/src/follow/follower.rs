@@ -280,8 +280,7 @@ impl Directory {
                 return Ok(false);
             }
             let content = Content::new(file, split_compression(&entry.name).1);
-            let modified = metadata.modified()?;
-            self.files.insert(*id, LogFile { entry, content, modified, idle_polls: 0 });
+            self.files.insert(*id, LogFile { entry, content, idle_polls: 0 });
         }
         Ok(true)
     }
@@ -312,7 +311,11 @@ impl Directory {
         self.files.values_mut().for_each(|file| file.idle_polls += 1);
         let mut positions: Vec<_> = self.positions.iter_mut().collect();
         positions.retain(|(number, p)| !p.is_closed && !self.missing.contains(number));
-        positions.sort_by_key(|(_, p)| self.files[&p.file].entry.role == Role::Live);
+        // A position without content says nothing about its file's age: it survives copytruncate.
+        positions.sort_by_cached_key(|(_, position)| {
+            let file = &self.files[&position.file];
+            (file.entry.role == Role::Live, (position.read.len == 0).then(|| file.age()))
+        });
         let mut batch_bytes: usize = batch.chunks.iter().map(|(_, lines)| lines.len()).sum();
         let mut backlogged = BTreeSet::new();
         for (_, position) in positions {

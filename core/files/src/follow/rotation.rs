@@ -6,16 +6,20 @@ use super::position::Position;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
-use std::time::SystemTime;
 
 /// An open file of a followed log.
 pub struct LogFile {
     pub entry: Entry,
     pub content: Content,
-    /// As of its opening. It orders archives that appear together.
-    pub modified: SystemTime,
     /// The consecutive polls in which it was neither listed nor had new lines.
     pub idle_polls: u32,
+}
+
+impl LogFile {
+    /// Sorts the generations of a log, oldest first.
+    pub fn age(&self) -> impl Ord {
+        (self.entry.role == Role::Live, self.content.modified(), Reverse(&self.entry.name))
+    }
 }
 
 pub type Files = BTreeMap<FileId, LogFile>;
@@ -72,10 +76,7 @@ pub fn match_files(positions: &BTreeMap<u64, Position>, files: &Files) -> io::Re
             matching.new.push(id);
         }
     }
-    matching.new.sort_by_key(|id| {
-        let LogFile { entry, modified, .. } = &files[id];
-        (entry.role, modified, Reverse(&entry.name))
-    });
+    matching.new.sort_by_cached_key(|id| files[id].age());
     Ok(matching)
 }
 
@@ -104,7 +105,7 @@ impl Pool<'_> {
         is_suitable: impl Fn(&LogFile) -> io::Result<bool>,
     ) -> io::Result<Option<FileId>> {
         let mut candidates: Vec<_> = self.free.iter().filter(|(_, f)| f.entry.log == log).collect();
-        candidates.sort_by_key(|(_, file)| (file.entry.role, file.modified));
+        candidates.sort_by_cached_key(|(id, _)| self.files[id].age());
         for (&id, file) in candidates {
             if is_suitable(file)? && !self.is_redundant(file)? {
                 self.free.remove(&id);

@@ -157,6 +157,17 @@ fn generations_that_were_rotated_while_stopped_are_read_in_order() {
 }
 
 #[test]
+fn an_empty_file_that_is_copied_and_later_renamed_keeps_its_order() {
+    let mut logs = Logs::new("app.log");
+    logs.append("app.log", "");
+    logs.poll();
+    logs.write("app.log.2", "a\n");
+    logs.append("app.log", "b\n");
+    logs.rename("app.log", "app.log.1");
+    assert_eq!(logs.poll(), "a b ");
+}
+
+#[test]
 fn copytruncate_with_a_late_line_and_a_writer_that_keeps_its_offset() {
     let mut logs = Logs::new("app.log");
     let mut writer = File::create(logs.path("app.log")).unwrap();
