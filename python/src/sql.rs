@@ -640,8 +640,12 @@ fn is_computation(e: &ast::Expr) -> bool {
             op,
             Op::Plus | Op::Minus | Op::Multiply | Op::Divide | Op::Modulo | Op::StringConcat
         ),
-        E::Function(_)
-        | E::Cast { .. }
+        E::Function(f) => {
+            let name = dotted(&f.name).to_ascii_lowercase();
+            // Older versions of the Python package lack these two.
+            !tree::NATIVE.contains(&name.as_str()) || name == "array_sum" || name == "array_avg"
+        }
+        E::Cast { .. }
         | E::Extract { .. }
         | E::Substring { .. }
         | E::Trim { .. }

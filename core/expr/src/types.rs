@@ -164,14 +164,23 @@ impl Type {
                 return parse_decimal_arguments(t, rest.trim());
             }
         }
-        Ok(match lower.as_str() {
+        // As in a column definition, a length or precision has no effect.
+        let name = match lower.strip_suffix(')').and_then(|rest| rest.split_once('(')) {
+            Some((name @ ("varchar" | "timestamp" | "timestamp_ltz"), n))
+                if n.parse::<u32>().is_ok() =>
+            {
+                name
+            }
+            _ => &lower,
+        };
+        Ok(match name {
             "bool" | "boolean" => Type::Bool,
             "int" | "integer" | "bigint" | "int8" | "int16" | "int32" | "int64" | "smallint"
             | "long" => Type::Int,
             "float" | "double" | "real" | "float32" | "float64" | "double precision" => Type::Float,
             "string" | "str" | "text" | "varchar" | "utf8" | "uuid" => Type::String,
             "bytes" | "binary" | "bytea" | "varbinary" | "blob" => Type::Bytes,
-            "timestamp" | "timestamp[ms]" | "datetime" => Type::Timestamp,
+            "timestamp" | "timestamp[ms]" | "timestamp_ltz" | "datetime" => Type::Timestamp,
             "json" => Type::Json,
             _ => {
                 return Err(Error::invalid_arg(format!(

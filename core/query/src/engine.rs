@@ -142,7 +142,7 @@ impl Engine {
         let context = self.context(true);
         context.register_table(TableReference::bare(name), table).map_err(|e| user_error(&e, q))?;
         let mut tree = tree::rewrite(q, &|_| None)?.tree;
-        lambda::extract(&mut tree, &q.text)?;
+        lambda::extract(&mut tree, q)?;
         let parsed = Parsed::Statement(Box::new(tree));
         let begun = self.runtime.block_on(self.runtime.spawn(async move {
             let plan = json_order::accept_json(context.state())?.statement_to_plan(parsed).await?;
@@ -220,7 +220,7 @@ impl Engine {
                 .register_table(TableReference::bare(name), table)
                 .map_err(|e| user_error(&e, q))?;
         }
-        lambda::extract(&mut tree, &q.text)?;
+        lambda::extract(&mut tree, q)?;
         let mut flatten = true;
         loop {
             let state = context.state();

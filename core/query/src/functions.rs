@@ -53,6 +53,10 @@ pub fn all() -> Vec<Arc<ScalarUDF>> {
         .collect()
 }
 
+fn is_untyped_list(t: &DataType) -> bool {
+    matches!(t, DataType::List(of) if of.data_type().is_null())
+}
+
 fn is_registered(name: &str) -> bool {
     name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') && !NATIVE.contains(&name)
 }
@@ -103,6 +107,15 @@ impl StreamFunction {
             let constants = if is_operand { &[] } else { constants };
             if *f.data_type() == DataType::Null {
                 args.push(ours::Expr::Lit(Scalar::Null));
+                continue;
+            }
+            if is_untyped_list(f.data_type()) && !is_operand {
+                // During planning `[]` is not a constant yet, but only its type matters.
+                let length = match constants.get(i) {
+                    Some(Some(ScalarValue::List(list))) if list.is_valid(0) => list.value_length(0),
+                    _ => 0,
+                };
+                args.push(ours::call("make_array", (0..length).map(|_| ours::lit(Scalar::Null))));
                 continue;
             }
             if let Some(ms) = constants.get(i).copied().flatten().and_then(millis) {
@@ -169,6 +182,13 @@ impl ScalarUDFImpl for StreamFunction {
     }
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let constants = constants(&args.args);
+        let mut operands = args.arg_fields.iter().zip(&constants);
+        if operands
+            .any(|(f, c)| is_untyped_list(f.data_type()) && c.is_none_or(ScalarValue::is_null))
+        {
+            let why = format!("{} needs a list with a type, as in CAST([] AS int[])", self.name);
+            return Err(DataFusionError::Plan(why));
+        }
         let p = self.prepare(&args.arg_fields, &constants)?;
         let fixed = constants.iter().all(Option::is_some);
         let rows = if fixed { 1 } else { args.number_rows };

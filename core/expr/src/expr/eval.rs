@@ -108,6 +108,18 @@ impl Datum for Value {
 /// Evaluates a node over a chunk.
 pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
     let rows = chunk.len();
+    // Computed operands are in memory together, so they share one limit.
+    let mut bytes = 0;
+    let mut operand = |node: &BoundNode| -> Result<Value> {
+        let operand = value(node, chunk)?;
+        if matches!(node, BoundNode::Call { .. } | BoundNode::Case { .. })
+            && *operand.array().data_type() != DataType::Boolean
+        {
+            bytes += data_bytes(operand.array(), 0..operand.array().len());
+            check_size("an expression", bytes)?;
+        }
+        Ok(operand)
+    };
     Ok(match node {
         BoundNode::Column(i) => Value::Array(chunk.columns[*i].clone()),
         BoundNode::Const(a) => Value::Scalar(a.clone()),
@@ -132,13 +144,13 @@ pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
             None => Value::Scalar(Arc::new(StringArray::from(vec![None::<&str>]))),
         },
         BoundNode::Call { args, kernel } => {
-            let args = args.iter().map(|a| value(a, chunk)).collect::<Result<Vec<_>>>()?;
+            let args = args.iter().map(operand).collect::<Result<Vec<_>>>()?;
             apply(kernel, args, rows)?
         }
         BoundNode::Case { when, otherwise } => {
             let when = when
                 .iter()
-                .map(|(c, t)| Ok((value(c, chunk)?, value(t, chunk)?)))
+                .map(|(c, t)| Ok((value(c, chunk)?, operand(t)?)))
                 .collect::<Result<Vec<_>>>()?;
             eval_case(when, value(otherwise, chunk)?, rows)?
         }

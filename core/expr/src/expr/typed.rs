@@ -12,7 +12,7 @@
 //! - Numbers inside lists, maps and structs are widened in the same way, and a constant list
 //!   without values, such as `[]`, takes any list type.
 
-use super::eval::{BoundNode, Kernel, Value, apply};
+use super::eval::{BoundNode, Kernel, Value, apply, data_bytes};
 use super::{Expr, Scalar, cast};
 use crate::decimal::{DIGITS_MAX, Decimal};
 use crate::types::{Field, Type, nearest};
@@ -25,6 +25,9 @@ use arrow_array::{
 use std::fmt;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+
+/// Keeps the memory of a bound expression proportional to its text.
+const FOLDING_GROWTH_BYTES_MAX: usize = 4096;
 
 /// A bound node and its type. `None` is an untyped null.
 #[derive(Clone)]
@@ -88,12 +91,14 @@ pub(super) fn node(
             |a| if let BoundNode::Const(c) = a { Some(Value::Scalar(c.clone())) } else { None },
         )
         .collect();
-    let node = if deterministic && !args.is_empty() && fixed.len() == args.len() {
-        BoundNode::Const(apply(&kernel, fixed, 1)?.array().clone())
-    } else {
-        BoundNode::Call { args, kernel }
-    };
-    Ok(TypedNode { node, ty: Some(ty) })
+    if deterministic && !args.is_empty() && fixed.len() == args.len() {
+        let given: usize = fixed.iter().map(|c| data_bytes(c.array(), 0..1)).sum();
+        let folded = apply(&kernel, fixed, 1)?.array().clone();
+        if data_bytes(&folded, 0..1) <= given + FOLDING_GROWTH_BYTES_MAX {
+            return Ok(TypedNode { node: BoundNode::Const(folded), ty: Some(ty) });
+        }
+    }
+    Ok(TypedNode { node: BoundNode::Call { args, kernel }, ty: Some(ty) })
 }
 
 /// An explicit cast.

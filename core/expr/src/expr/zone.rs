@@ -18,7 +18,7 @@ impl Zone {
     /// because POSIX and Java give it opposite signs.
     pub fn parse(text: &str) -> Option<Zone> {
         let Some(digits) = text.strip_prefix(['+', '-']) else {
-            let is_utc = text == "Z" || text.eq_ignore_ascii_case("utc");
+            let is_utc = ["z", "utc"].iter().any(|name| text.eq_ignore_ascii_case(name));
             return if is_utc { Some(Zone::UTC) } else { text.parse().ok().map(Zone::Named) };
         };
         let (hours, minutes) = digits.split_at_checked(2)?;

@@ -14,12 +14,15 @@ use wellhead_base::{Error, Result};
 use wellhead_streams::Type;
 use wellhead_streams::expr::text::{ExprConverter, NameResolver, SourceText};
 use wellhead_streams::expr::{self as ours, functions, lambda};
+use wellhead_streams::sql::OneOffQuery;
 
 pub const APPLY: &str = "wellhead_apply";
 
-/// `sql` is the text of the statement, for errors.
-pub fn extract(tree: &mut Statement, sql: &str) -> Result<()> {
-    walk(tree, &mut Extract(SourceText(sql))).break_value().map_or(Ok(()), Err)
+pub fn extract(tree: &mut Statement, q: &OneOffQuery) -> Result<()> {
+    // Positions in the tree count from the start of the script.
+    let [lines, columns] = [q.place.line, q.place.column].map(|n| n.saturating_sub(1) as usize);
+    let script = "\n".repeat(lines) + &" ".repeat(columns) + &q.text;
+    walk(tree, &mut Extract(SourceText(&script))).break_value().map_or(Ok(()), Err)
 }
 
 struct Extract<'a>(SourceText<'a>);

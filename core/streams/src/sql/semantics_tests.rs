@@ -71,8 +71,15 @@ fn functions_match_the_vectors_also_over_slices() {
 
 #[test]
 fn invalid_and_oversized_calls_are_errors() {
+    // Unoptimized, sqlparser needs more stack for this nesting than a test thread has.
+    std::thread::Builder::new().stack_size(8 << 20).spawn(invalid_calls).unwrap().join().unwrap();
+}
+
+fn invalid_calls() {
     let (chunk, _) = vectors(FUNCTIONS);
-    let nested = format!("{}1{}", "transform(a, x -> ".repeat(7), ")".repeat(7));
+    let nest = |open: &str, close: &str, n| format!("{}i{}", open.repeat(n), close.repeat(n));
+    // Neither this nor the nested CASE may take exponential time.
+    evaluate(&nest("nullif(", ", 0)", 28), &chunk).unwrap();
     for (text, message) in [
         ("date_format(ts, 'YYYY-MM-dd')", "unsupported field YYYY"),
         ("parse_timestamp(s, '%G-%V')", "cannot be parsed"),
@@ -82,7 +89,8 @@ fn invalid_and_oversized_calls_are_errors() {
         ("[i, s]", "no type in common"),
         ("MAP['a', 1, 'b']", "the last value is missing"),
         ("transform(generate_series(1, 999), x -> repeat(repeat('x', 999), 999))", "256 MiB"),
-        (&nested, "nested more than"),
+        (&nest("transform(a, x -> ", ")", 7), "nested more than"),
+        (&nest("CASE ", " WHEN 1 THEN 2 WHEN 2 THEN 1 END", 28), "CASE is too large"),
     ] {
         let error = evaluate(text, &chunk).unwrap_err();
         assert!(error.message().contains(message), "{text}: {error}");

@@ -98,19 +98,20 @@ fn nullif(args: &mut Args<'_>) -> Result<BoundCall> {
     let ty = args.unify(&[0, 1])?;
     let result = kept.ty.clone().unwrap_or_else(|| ty.clone());
     // a keeps its own type; only the comparison sees the common one.
+    let widen = (result != ty).then(|| crate::expr::cast::kernel(&result, &ty)).transpose()?;
     if kept.ty.is_some() {
-        args.list.push(kept);
-    } else {
-        args.list.push(args.list[0].clone());
+        args.list[0] = kept;
     }
-
     let eq = compare::kernel(CompareOp::Eq, &ty);
     Ok(BoundCall::Kernel(
         result,
         Arc::new(move |args, rows| {
-            let same =
-                apply(&eq, vec![args[0].clone(), args[1].clone()], rows)?.into_array(rows)?;
-            arrow_select::nullif::nullif(&args[2].clone().into_array(rows)?, same.as_boolean())
+            let mut operands = args.to_vec();
+            if let Some(widen) = &widen {
+                operands[0] = apply(widen, vec![args[0].clone()], rows)?;
+            }
+            let same = apply(&eq, operands, rows)?.into_array(rows)?;
+            arrow_select::nullif::nullif(&args[0].clone().into_array(rows)?, same.as_boolean())
                 .map_err(arrow_error)
         }),
     ))

@@ -7,6 +7,7 @@ use super::time_pattern::Pattern;
 use super::{Args, BoundCall, Function, row};
 use crate::expr::eval::{NumberArg, StringArg, Value, per_row};
 use crate::expr::zone::Zone;
+use crate::expr::{Expr, Scalar};
 use crate::types::Type;
 use arrow_array::TimestampMillisecondArray;
 use wellhead_base::Result;
@@ -32,6 +33,21 @@ pub(super) const TABLE: &[Function] = &[
             }
             a.cast(0, &Type::Timestamp)?;
             Ok(BoundCall::Done(a.list.swap_remove(0)))
+        },
+    ),
+    row(
+        "to_timestamp_ltz",
+        &[],
+        (2, 2),
+        "to_timestamp_ltz(n, precision): converts seconds (precision 0) or milliseconds (3)",
+        |a| {
+            let name = match a.source[1] {
+                Expr::Lit(Scalar::Int(0)) => "to_timestamp_seconds",
+                Expr::Lit(Scalar::Int(3)) => "to_timestamp_millis",
+                _ => return Err(a.error("the precision must be 0 or 3")),
+            };
+            a.list.truncate(1);
+            (super::find(name)?.bind)(a)
         },
     ),
     row(

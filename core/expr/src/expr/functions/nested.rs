@@ -74,16 +74,23 @@ pub(super) const TABLE: &[Function] = &[
     ),
     row(
         "to_json_string",
-        &["json_string"],
+        &[],
         (1, 1),
-        "to_json_string(value): the JSON text of any value",
+        "to_json_string(value): the JSON text of any value; 'null' for null",
         |a| {
             let ty = a.ty(0).cloned().unwrap_or(Type::String);
-            let write = move |args: &[Value], row, out: &mut String| {
-                cast::write_json(args[0].array(), &ty, row, out);
-                true
-            };
-            Ok(BoundCall::Kernel(Type::String, super::strings::write_text(write)))
+            Ok(BoundCall::Kernel(
+                Type::String,
+                Arc::new(move |args, rows| {
+                    let (mut out, mut text) = (StringBuilder::new(), String::new());
+                    for row in 0..rows {
+                        text.clear();
+                        cast::write_json(args[0].array(), &ty, row, &mut text);
+                        out.append_value(&text);
+                    }
+                    Ok(Arc::new(out.finish()))
+                }),
+            ))
         },
     ),
     row(

@@ -71,6 +71,22 @@ A zone is an IANA name such as `'Europe/Berlin'` or an offset such as `'+02:00'`
 built in, and have daylight saving time up to 2099. A local time that is repeated or skipped takes
 the offset from before the change. Abbreviations such as `PDT` can be formatted, but not parsed.
 Group by `date_trunc('day', time, zone)` for local days; windows are aligned to UTC.
+
+## User-defined functions
+
+An application can register scalar functions for its later SQL statements. One-off queries and
+queries that are stored in the server cannot call them.
+
+| Language | Registration |
+|---|---|
+| Python | `@app.register_function` on an annotated function; `arrow=True` passes whole columns |
+| Go | `builder.RegisterFunction(name, args, returns, f)` |
+| Rust | `builder.declare_function(name, args, returns)` and `Functions::with_scalar(name, f)` |
+
+- A name has one signature, and cannot be that of a built-in function.
+- A function must be deterministic: a row is evaluated again when it is retracted or reprocessed.
+- It may be called for rows that CASE, AND or OR discard.
+- An error, a panic, or a result of the wrong type or length fails the application.
 "
 }
 

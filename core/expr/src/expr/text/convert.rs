@@ -9,6 +9,9 @@ use sqlparser::ast;
 use sqlparser::tokenizer::Location;
 use wellhead_base::{Error, Result};
 
+/// `CASE x WHEN ...` copies x for each WHEN, which is exponential if x is such a CASE too.
+const CASE_NODES_MAX: usize = 20_000;
+
 /// An expression's AST and its start position.
 pub struct ParsedExpr {
     pub e: ast::Expr,
@@ -141,6 +144,14 @@ impl<'a> ExprConverter<'a> {
             ast::Expr::TypedString(t) => self.typed_text(e, t)?,
             ast::Expr::Case { operand, conditions, else_result, .. } => {
                 let operand = operand.as_deref().map(&sub).transpose()?;
+                let mut copied = 0;
+                operand.iter().for_each(|x| x.walk(&mut |_| copied += conditions.len()));
+                if copied > CASE_NODES_MAX {
+                    return Err(self.error_at(
+                        e,
+                        "the operand of this CASE is too large: compute it in a subquery",
+                    ));
+                }
                 let mut when = Vec::new();
                 for c in conditions {
                     let condition = sub(&c.condition)?;

@@ -109,6 +109,7 @@ impl Catalog {
 
 impl Names for Catalog {
     fn definition(&self, name: &str) -> Result<Option<Query>> {
+        let _declared = crate::expr::udf::declare(&self.functions);
         self.definition_of(name).map(|d| parse(d.text)).transpose()
     }
 
