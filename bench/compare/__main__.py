@@ -10,6 +10,7 @@ import clients
 import cluster
 import common
 import package
+import queries
 import secure
 import sql
 import streams
@@ -17,7 +18,7 @@ import transactions
 
 PARTS = {
     part.__name__: part
-    for part in (broker, secure, cluster, transactions, clients, package, streams, sql)
+    for part in (broker, secure, cluster, transactions, clients, package, streams, sql, queries)
 }
 
 

@@ -1,0 +1,151 @@
+"""Stored queries on three nodes: the failover time, and the latency of pull queries.
+
+`python bench/compare/queries.py BINARY [FIGURE...]` needs the server and the wheel.
+"""
+
+import itertools
+import json
+import random
+import signal
+import statistics
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import Any
+
+from cluster import Three, wait
+from common import BUILD, OURS, Figures, Wellhead, machine, section, spread, table
+
+KEYS = 100_000
+LOOKUPS = 3_000
+RATE = 1_000
+SCRIPT = """
+CREATE STREAM events (k string KEY, sent float) WITH (partitions = 3);
+CREATE TABLE totals AS SELECT k, count(*) AS n, max(sent) AS sent FROM events GROUP BY k;
+"""
+
+
+class Pipeline:
+    """A count by key, with a producer of its input."""
+
+    def __init__(self, cluster: Three) -> None:
+        import wellhead
+
+        self.cluster = cluster
+        self.queries = wellhead.QueryClient(cluster.address)
+        self.queries.execute(SCRIPT, timeout=120)
+        self.producer = wellhead.Producer({"bootstrap.servers": cluster.address, "linger.ms": 1})
+        self.sent = 0
+
+    def send(self, key: int) -> None:
+        self.producer.produce("events", json.dumps({"sent": time.monotonic()}), str(key))
+        self.producer.poll(0)
+        self.sent += 1
+
+    def settle(self) -> None:
+        """Waits until the input is processed and every partition has three in-sync replicas."""
+
+        def is_replicated() -> bool:
+            topics = self.cluster.admin.list_topics(timeout=30).topics.values()
+            return all(len(p.isrs) == 3 for t in topics for p in t.partitions.values())
+
+        assert self.producer.flush(60) == 0
+        self.queries.catch_up(120)
+        wait(is_replicated)
+
+    def status(self) -> dict[str, Any]:
+        return self.queries.execute("SHOW QUERIES").to_pylist()[0]
+
+    def await_output(self, consumer: Any, sent_after: float) -> None:
+        """Produces until each partition has a committed result of a record sent after this time."""
+        partitions: set[int] = set()
+        while len(partitions) < 3:
+            if time.monotonic() > sent_after + 60:
+                raise SystemExit(f"the query does not resume: {self.status()}")
+            self.send(self.sent % 100)
+            for message in consumer.consume(1000, 0.005):
+                if not message.error() and json.loads(message.value())["sent"] > sent_after:
+                    partitions.add(message.partition())
+
+
+@contextmanager
+def pipeline() -> Iterator[Pipeline]:
+    with Three(OURS) as cluster:
+        started = Pipeline(cluster)
+        with started.queries:
+            yield started
+
+
+def query_failover(f: Figures) -> None:
+    import wellhead
+
+    with pipeline() as p:
+        config = {"bootstrap.servers": p.cluster.address, "group.id": "bench"}
+        with closing(wellhead.Consumer({**config, "enable.auto.commit": False})) as consumer:
+            consumer.assign([wellhead.TopicPartition("totals", n, 0) for n in range(3)])
+            for _, sig in itertools.product(range(f.rounds * 2), (signal.SIGKILL, signal.SIGTERM)):
+                p.settle()
+                port = p.cluster.admin.list_topics(timeout=30).brokers[p.status()["node"]].port
+                node = next(n for n in p.cluster.nodes if n.address.endswith(f":{port}"))
+                p.await_output(consumer, time.monotonic() + 2)
+                began = time.monotonic()
+                node.stop(sig)
+                p.await_output(consumer, time.monotonic())
+                f.note("query_failover", OURS, signal=sig.name, s=time.monotonic() - began)
+                node.start()
+        p.settle()
+        counted = sum(row["n"] for row in p.queries.find("totals"))
+        assert counted == p.sent, f"{p.sent} records were sent, and {counted} counted"
+    text = (
+        "The time from a signal to the query's node until every partition has a committed result "
+        f"of new input. The state has 100 keys. {machine()}, which three nodes share."
+    )
+    rows = [[s, spread(f.values("query_failover", "s", signal=s))] for s in ("SIGKILL", "SIGTERM")]
+    section("query_failover", "Stored query failover", [text, "", *table(["signal", "s"], rows)])
+    f.at_most("stored query: slowest failover", max(f.values("query_failover", "s")), 2, "s")
+
+
+def pull_queries(f: Figures) -> None:
+    import wellhead
+
+    with pipeline() as p:
+        for key in range(KEYS):
+            p.send(key)
+        p.settle()
+        for node in p.cluster.nodes:
+            with wellhead.QueryClient(node.address) as queries:
+                queries.get("totals", "0", timeout=120)
+                began, times_ms = time.monotonic(), []
+                for n in range(LOOKUPS):
+                    time.sleep(max(0, began + n / RATE - time.monotonic()))
+                    p.send(random.randrange(KEYS))
+                    start = time.perf_counter()
+                    assert queries.get("totals", str(random.randrange(KEYS)))
+                    times_ms.append((time.perf_counter() - start) * 1000)
+            percentiles = statistics.quantiles(times_ms, n=100)
+            f.note("pull_queries", OURS, p50_ms=percentiles[49], p99_ms=percentiles[98])
+    text = (
+        f"Lookups from Python in a table of {KEYS:,} keys, at {RATE:,} lookups and as many updates "
+        f"a second, with each node as the bootstrap server. {machine()}, which three nodes share."
+    )
+    rows = [[spread(f.values("pull_queries", key)) for key in ("p50_ms", "p99_ms")]]
+    section("pull_queries", "Pull queries", [text, "", *table(["p50 ms", "p99 ms"], rows)])
+    f.at_most("pull query: p99", max(f.values("pull_queries", "p99_ms")), 5, "ms")
+
+
+def measure(f: Figures, names: list[str]) -> None:
+    for figure in (query_failover, pull_queries):
+        if not names or figure.__name__ in names:
+            figure(f)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 2:
+        sys.exit(__doc__)
+    BUILD.mkdir(parents=True, exist_ok=True)
+    Wellhead.binary = Path(sys.argv[1]).resolve()
+    figures = Figures(rounds=3)
+    measure(figures, sys.argv[2:])
+    print(f"targets met: {figures.held}\ntargets missed: {figures.short}")
