@@ -21,6 +21,8 @@ from common import BUILD, OURS, Figures, Wellhead, machine, section, spread, tab
 KEYS = 100_000
 LOOKUPS = 3_000
 RATE = 1_000
+# The measuring clients must not add their own back-off to the failover time.
+SHORT_BACKOFF = {"retry.backoff.ms": 20, "retry.backoff.max.ms": 100}
 SCRIPT = """
 CREATE STREAM events (k string KEY, sent float) WITH (partitions = 3);
 CREATE TABLE totals AS SELECT k, count(*) AS n, max(sent) AS sent FROM events GROUP BY k;
@@ -36,7 +38,8 @@ class Pipeline:
         self.cluster = cluster
         self.queries = wellhead.QueryClient(cluster.address)
         self.queries.execute(SCRIPT, timeout=120)
-        self.producer = wellhead.Producer({"bootstrap.servers": cluster.address, "linger.ms": 1})
+        self.config = {"bootstrap.servers": cluster.address, **SHORT_BACKOFF}
+        self.producer = wellhead.Producer({**self.config, "linger.ms": 1})
         self.sent = 0
 
     def send(self, key: int) -> None:
@@ -82,7 +85,7 @@ def query_failover(f: Figures) -> None:
     import wellhead
 
     with pipeline() as p:
-        config = {"bootstrap.servers": p.cluster.address, "group.id": "bench"}
+        config = {**p.config, "group.id": "bench", "fetch.error.backoff.ms": 20}
         with closing(wellhead.Consumer({**config, "enable.auto.commit": False})) as consumer:
             consumer.assign([wellhead.TopicPartition("totals", n, 0) for n in range(3)])
             for _, sig in itertools.product(range(f.rounds * 2), (signal.SIGKILL, signal.SIGTERM)):

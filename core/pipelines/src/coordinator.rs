@@ -58,8 +58,10 @@ impl Coordinator {
             return Err(try_again("other statements keep changing the catalog"));
         }
         let record = object_record(object.id, Some(object));
-        let is_redefined =
-            self.catalog.get(object.id).is_none_or(|old| old.statement != object.statement);
+        let is_redefined = self.catalog.get(object.id).is_none_or(|old| {
+            (&old.statement, &old.relation, &old.job)
+                != (&object.statement, &object.relation, &object.job)
+        });
         let bytes = self.catalog.bytes() + record.1.as_ref().map_or(0, String::len);
         if is_redefined && bytes > CATALOG_BYTES_MAX {
             let why = format!(

@@ -4,7 +4,9 @@
 //! are late, and appends fail with or without effect. A query is modelled as a transactional
 //! producer that writes 0, 1, 2 and so on. `WELLHEAD_QUERY_SEEDS` sets the number of seeds.
 
-use crate::catalog::{Catalog, DesiredState, Job, Object, ObjectId, Record, Work};
+use crate::catalog::{
+    CATALOG_BYTES_MAX, Catalog, DesiredState, Job, Object, ObjectId, Record, Work,
+};
 use crate::coordinator::{Context, Coordinator};
 use crate::protocol::{QueryState, Report, Version, try_again};
 use crate::supervisor::{Action, Assignment, Supervisor};
@@ -266,14 +268,17 @@ fn check(holds: bool, violation: &'static str) -> Verdict {
     holds.then_some(()).ok_or(violation)
 }
 
-/// Node 0 is never repaired: the others must cope with what it still runs.
+/// In the end node 0 stays cut off, and the others must cope with what it still runs.
 fn simulate(seed: u64, bug: Option<Bug>) -> Verdict {
     let mut world = World::new(seed, bug);
     world.has_faults = true;
     world.run(40_000)?;
     world.has_faults = false;
     world.nodes[1..].iter_mut().for_each(|node| (node.is_down, node.cut_off_ms) = (false, None));
-    world.run(15_000)?;
+    world.run(5_000)?;
+    world.nodes[0].cut_off_ms.get_or_insert(world.now_ms);
+    world.statement(1, seed % NAMES, DesiredState::Paused);
+    world.run(10_000)?;
     world.check_steady(4_000)
 }
 
@@ -326,4 +331,25 @@ fn the_back_off_doubles_up_to_its_limit() {
     let waits: Vec<_> = starts.windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert_eq!(waits, [1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300]);
     assert_eq!(supervisor.status.restarts, 11);
+}
+
+#[test]
+fn a_full_catalog_refuses_definitions_but_not_drops() {
+    let mut world = World::with_all_queries();
+    let mut object = Object::clone(world.log.all().next().unwrap());
+    let mut commit = |object: &Object| {
+        world
+            .on_leader(|leader, cx| {
+                leader.commit(cx, leader.snapshot(0, Version::default(), false).version, object)
+            })
+            .is_ok()
+    };
+    let mut changed = object.clone();
+    for (object, letter) in [(&mut object, "a"), (&mut changed, "b")] {
+        object.job.as_mut().unwrap().work =
+            Work::Query { plan: letter.repeat(CATALOG_BYTES_MAX / 2) };
+    }
+    let dropped =
+        Object { desired: DesiredState::Dropped { delete_topic_id: None }, ..object.clone() };
+    assert_eq!([commit(&object), commit(&changed), commit(&dropped)], [true, false, true]);
 }

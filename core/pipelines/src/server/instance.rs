@@ -171,6 +171,10 @@ fn config(
         ("processing.guarantee", "exactly_once_v2".to_owned()),
         ("replication.factor", node.replication_factor().to_string()),
         ("heartbeat.interval.ms", "3000".to_owned()),
+        // A failover moves coordinators and leaders too, and each step of a start may meet one.
+        ("retry.backoff.ms", "20".to_owned()),
+        ("retry.backoff.max.ms", "200".to_owned()),
+        ("fetch.error.backoff.ms", "100".to_owned()),
         ("fetch.wait.max.ms", "5000".to_owned()),
         ("state.max.bytes", (memory_bytes / 2).max(1 << 20).to_string()),
         ("fetch.max.bytes", queue_bytes.to_string()),

@@ -173,6 +173,25 @@ fn a_query_waits_until_a_node_has_memory_for_it() {
 }
 
 #[test]
+fn a_query_that_cannot_keep_its_budget_fails_alone() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&[ORDERS, TOTALS].concat());
+    user.run(
+        "CREATE TABLE hog WITH (memory = '8 MiB') AS
+         SELECT item, cardinality(collect(repeat(item, n))) AS n FROM orders GROUP BY item",
+    );
+    user.run(&format!("INSERT INTO orders VALUES {}", ["('tea', 30000)"; 50].join(",")));
+    // The key is too large to load from disk. The query notices at the latest after a restore.
+    let _ = user.client.catch_up(TIMEOUT);
+    user.run("PAUSE hog; RESUME hog; INSERT INTO orders VALUES ('tea', 0)");
+    user.await_state("hog", "failed", "state.max.bytes");
+    user.run("DROP TABLE hog");
+    assert_eq!(user.order("tea", 1)["n"], 1_500_001);
+    assert_eq!(user.query("totals")["restarts"], 0);
+}
+
+#[test]
 fn the_deepest_accepted_expression_runs() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
