@@ -12,7 +12,8 @@ use wellhead_broker::extension::Identity;
 use wellhead_streams::plan::{Plan, Source};
 use wellhead_streams::sql::{self, QueryResult, Statement, names};
 
-/// The prefix of the stored queries' groups, transactional ids and internal topics.
+/// The prefix of the stored queries' groups, transactional ids and internal topics. The group
+/// coordinator knows it too, and never expires these groups' offsets.
 pub const PREFIX: &str = "wellhead-query-";
 /// Every node holds the whole catalog, and receives it again after each change.
 pub const CATALOG_BYTES_MAX: usize = 4 << 20;

@@ -8,7 +8,7 @@
 //! | `coordinator` | the catalog leader's state machine | none |
 //! | `supervisor` | one query's state machine on its node | none |
 //! | `protocol` | requests and responses | none |
-//! | `server` | the broker extension: statements, running queries, pull queries | threads, clients |
+//! | `server` | the broker extension: statements, running queries, pull queries | yes |
 //! | `client` | [`Client`] | through `Admin` |
 
 mod catalog;

@@ -307,7 +307,10 @@ fn add_dead_letters(plan: &mut Plan, topic: &str) -> Result<()> {
     if plan.nodes.iter().any(|n| matches!(&n.op, NodeOp::Sink(sink) if sink.topic == topic)) {
         return Err(Error::invalid_arg("dead_letter_topic must differ from the query's own topic"));
     }
-    let is_source = |at: &usize| matches!(&plan.nodes[*at].op, NodeOp::Source(s) if s.kind != SourceKind::Global);
+    let is_source = |at: &usize| match &plan.nodes[*at].op {
+        NodeOp::Source(source) => source.kind != SourceKind::Global,
+        _ => false,
+    };
     for source in (0..plan.nodes.len()).filter(is_source).collect::<Vec<_>>() {
         let letters = plan.push(NodeOp::DeadLetters, vec![source]);
         let sink = Sink {

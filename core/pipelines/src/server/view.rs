@@ -65,7 +65,7 @@ impl Views {
         self.open.lock().get(&table.id).filter(|view| view.serves(table)).cloned()
     }
 
-    /// The view reads with the caller's ACLs and quotas. If it fails, the next caller opens it again.
+    /// The view reads with the caller's ACLs and quotas. If it fails, the next caller reopens it.
     pub fn open(
         &self,
         node: &Node,
@@ -93,8 +93,8 @@ impl Views {
         Ok(new)
     }
 
-    /// Closes the views that are idle or outdated. `catalog` was requested at `as_of_ms`, so it says
-    /// nothing about a view that was used later.
+    /// Closes the views that are idle or outdated. `catalog` was requested at `as_of_ms`, so it
+    /// says nothing about a view that was used later.
     pub fn evict(&self, catalog: &Catalog, as_of_ms: i64) {
         self.open.lock().retain(|id, view| {
             let idle_ms = as_of_ms - view.progress.lock().used_ms;

@@ -135,5 +135,5 @@ fn queries_fail_over_and_every_node_answers_pull_queries() {
     for (total, node) in (4..).zip(&nodes) {
         assert_eq!(connect(node).order("tea", 1)["n"], total);
     }
-    assert_eq!(user.values("copies").len(), 5);
+    assert_eq!(connect(&nodes[0]).values("copies").len(), 5);
 }
