@@ -79,6 +79,10 @@ struct MinMax<T> {
 trait MinMaxValue: Clone + Send + 'static {
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> Self + '_;
     fn less(&self, other: &Self) -> bool;
+    /// The heap memory of these values.
+    fn heap_bytes(_values: &[Option<Self>]) -> usize {
+        0
+    }
     fn column(values: impl Iterator<Item = Option<Self>>, ty: &Type) -> ArrayRef;
     fn write(&self, out: &mut Vec<u8>);
     fn read(from: &mut &[u8]) -> Result<Self>;
@@ -178,6 +182,9 @@ impl MinMaxValue for bool {
     }
 }
 impl MinMaxValue for String {
+    fn heap_bytes(values: &[Option<Self>]) -> usize {
+        values.iter().flatten().map(|v| v.capacity() + 16).sum()
+    }
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> String + '_ {
         let a = a.as_string::<i32>();
         |i| a.value(i).to_owned()
@@ -196,6 +203,9 @@ impl MinMaxValue for String {
     }
 }
 impl MinMaxValue for Vec<u8> {
+    fn heap_bytes(values: &[Option<Self>]) -> usize {
+        values.iter().flatten().map(|v| v.capacity() + 16).sum()
+    }
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> Vec<u8> + '_ {
         let a = a.as_binary::<i32>();
         |i| a.value(i).to_vec()
@@ -260,6 +270,9 @@ impl<T: MinMaxValue> AggregateFunction for MinMax<T> {
     }
     fn read(&self, from: &mut &[u8]) -> Result<Option<T>> {
         Ok(if take(from, 1)?[0] == 0 { None } else { Some(T::read(from)?) })
+    }
+    fn heap_bytes(&self, states: &[Option<T>]) -> usize {
+        T::heap_bytes(states)
     }
 }
 

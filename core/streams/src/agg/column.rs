@@ -82,3 +82,13 @@ impl<F: AggregateFunction> Accumulator for PerGroupAccumulator<F> {
 pub fn reject_retraction(sign: i64) -> Result<()> {
     if sign > 0 { Ok(()) } else { Err(retraction_unsupported()) }
 }
+
+/// Estimates the memory of a collection from the sizes of its first values.
+pub(super) fn collection_bytes(sizes: impl ExactSizeIterator<Item = usize>) -> usize {
+    const SAMPLE: usize = 32;
+    const FIRST_NODE_BYTES: usize = 320;
+    const ENTRY_BYTES: usize = 64;
+    let len = sizes.len();
+    let mean = sizes.take(SAMPLE).sum::<usize>().checked_div(len.min(SAMPLE));
+    mean.map_or(0, |mean| FIRST_NODE_BYTES + len * (mean + ENTRY_BYTES))
+}

@@ -103,7 +103,7 @@ impl AggregateFunction for ExactDistinct {
     }
     fn heap_bytes(&self, states: &[DistinctValues]) -> usize {
         let one = |s: &DistinctValues| {
-            s.values.len() * s.values.iter().next().map_or(0, |v| v.len() + 40)
+            super::column::collection_bytes(s.values.iter().map(|v| v.len()))
                 + self.0.heap_bytes(std::slice::from_ref(&s.inherited))
         };
         states.iter().map(one).sum()

@@ -134,6 +134,6 @@ impl AggregateFunction for MultisetAggregate {
         Ok(set)
     }
     fn heap_bytes(&self, states: &[Multiset]) -> usize {
-        states.iter().map(|s| s.len() * s.keys().next().map_or(0, |v| v.len() + 48)).sum()
+        states.iter().map(|s| super::column::collection_bytes(s.keys().map(|v| v.len()))).sum()
     }
 }

@@ -130,8 +130,8 @@ impl OrderedValues {
         self.put((time, self.next), value);
     }
     fn bytes(&self) -> usize {
-        (self.values.len() + self.positions.len())
-            * self.values.values().next().map_or(0, |v| v.len() + 80)
+        // `positions` has a second copy of each value.
+        2 * super::column::collection_bytes(self.values.values().map(|v| v.len()))
     }
     fn retract(&mut self, value: &[u8]) {
         let Some(positions) = self.positions.get_mut(value) else { return };

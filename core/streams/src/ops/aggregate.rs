@@ -758,6 +758,16 @@ impl Pageable for GroupBy {
         self.windows(time, &mut starts);
         starts.iter().for_each(|start| push_group(out, 8, key, &start.to_be_bytes()));
     }
+    fn process_some(
+        &mut self,
+        port: usize,
+        chunk: Chunk,
+        _bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<(usize, usize)> {
+        let rows = chunk.len();
+        self.process(port, chunk, cx).map(|()| (rows, self.columns.argument_bytes))
+    }
     fn describe(&self, mut key: &[u8], value: &[u8]) -> Result<EntryInfo> {
         if let Some(key) = key.strip_prefix(&JOURNAL_PREFIX) {
             return EntryInfo::of_journal(key, value);

@@ -11,6 +11,7 @@ use crate::chunk::Chunk;
 use crate::headers::{Headers, is_well_formed};
 use crate::plan::{Agg, Aggregate, CheckedNode, Window};
 use crate::state::rows::{self, Rows};
+use crate::state::spill::value_bytes;
 use crate::types::{Schema, Type};
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use parking_lot::Mutex;
@@ -54,6 +55,8 @@ pub(crate) struct AggregateColumns {
     input: Arc<Schema>,
     /// The input may retract rows.
     pub table: bool,
+    /// The size of the last arguments, which can be far larger than their input.
+    pub argument_bytes: usize,
 }
 impl AggregateColumns {
     pub fn new(
@@ -66,7 +69,15 @@ impl AggregateColumns {
         let args = specs.iter().map(|(_, a)| Argument::new(a, input)).collect::<Result<_>>()?;
         let store = node.store.as_ref().map_or("", |store| &store.name);
         let journals = Arc::new(Mutex::new(Journals::new(store, window.is_some())));
-        Ok(AggregateColumns { specs, args, window, journals, input: input.clone(), table })
+        Ok(AggregateColumns {
+            specs,
+            args,
+            window,
+            journals,
+            input: input.clone(),
+            table,
+            argument_bytes: 0,
+        })
     }
     /// Each aggregate's argument type, if it has an argument.
     pub fn arg_types(&self) -> Vec<Option<Type>> {
@@ -118,8 +129,11 @@ impl AggregateColumns {
         Ok(groups)
     }
     /// The arguments' columns for a chunk.
-    pub fn eval(&self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
-        self.args.iter().map(|a| a.as_ref().map(|b| b.eval(chunk)).transpose()).collect()
+    pub fn eval(&mut self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
+        let args = self.args.iter().map(|a| a.as_ref().map(|b| b.eval(chunk)).transpose());
+        let args: Vec<_> = args.collect::<Result<_>>()?;
+        self.argument_bytes = args.iter().flatten().map(|column| value_bytes(column)).sum();
+        Ok(args)
     }
 }
 

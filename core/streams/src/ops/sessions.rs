@@ -612,6 +612,16 @@ impl Pageable for SessionWindows {
     fn header_bytes(&self) -> usize {
         16
     }
+    fn process_some(
+        &mut self,
+        port: usize,
+        chunk: Chunk,
+        _bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<(usize, usize)> {
+        let rows = chunk.len();
+        self.process(port, chunk, cx).map(|()| (rows, self.accumulators.args.argument_bytes))
+    }
     fn describe(&self, mut key: &[u8], value: &[u8]) -> Result<EntryInfo> {
         if rows::take(&mut key, 8)? == JOURNAL_PREFIX {
             return EntryInfo::of_journal(key, value);

@@ -267,7 +267,8 @@ impl SlidingWindows {
             p.seq = self.seq;
         }
         self.store_row(group, time, self.seq, stored);
-        self.added_bytes = self.added_bytes.saturating_add(slots.len() * (2 * stored.len() + 16));
+        self.added_bytes =
+            self.added_bytes.saturating_add((slots.len() + 1) * (2 * stored.len() + 16));
         self.dirty.insert(self.seq, (group, time));
         for start in self.missing_windows(group, time) {
             slots.push(self.create_window(group, start)?);

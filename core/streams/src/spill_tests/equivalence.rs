@@ -231,3 +231,14 @@ fn fan_out_spills_or_fails() {
         assert_eq!(run(name, &budget(1 << 20).0, keys), Err(Code::CRIT_SYS_RESOURCE), "{name}");
     }
 }
+
+#[test]
+fn large_arguments_of_small_rows_are_counted() {
+    let (budget, _dir) = budget(1 << 20);
+    let mut driver = Topology::new("long-max", 1).driver(Some(&budget));
+    for key in 0..80 {
+        let row = value(0, if key < 60 { "" } else { "x" });
+        driver.pipe("a", Some(format!("k{key}").as_bytes()), Some(row.as_bytes()), 0).unwrap();
+    }
+    assert!(budget.has_spilled());
+}

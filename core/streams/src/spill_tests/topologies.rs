@@ -112,6 +112,7 @@ impl Topology {
                     .agg(&[count("n")]),
                 false,
             ),
+            "long-max" => table(groups().agg(&[max("v", "repeat(v, 30000)")]), false),
             _ => unreachable!("{name}"),
         };
         Topology { plan: b.plan().unwrap(), table, exact_output, window_ms }

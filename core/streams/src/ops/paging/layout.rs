@@ -26,7 +26,7 @@ pub trait Pageable: Operator + Store {
         chunk.op(row) != Op::Delete && !null_key(chunk.key_columns(), row)
     }
     /// `Operator::process`, which may stop once its fan-out exceeds `bytes_max`. Returns the number
-    /// of processed rows, at least one, and how much the fan-out may have added to the state.
+    /// of processed rows, at least one, and how much the state may have grown beyond their size.
     fn process_some(
         &mut self,
         port: usize,

@@ -44,7 +44,8 @@ impl PagedOperator {
             input: None,
             target: None,
             crossing: None,
-            row_bytes: 0,
+            // The first steps are small, until the growth has been measured.
+            row_bytes: budget.batch_bytes() / 64,
             unmeasured_rows: 0,
         }
     }

@@ -17,7 +17,7 @@ mod tier;
 
 pub use budget::MemoryBudget;
 pub(crate) use file::{SpillQueue, SpillTable};
-pub(crate) use size::chunk_bytes;
+pub(crate) use size::{chunk_bytes, value_bytes};
 pub(crate) use tier::ColdTier;
 
 /// Visits an entry. Returns whether the scan continues.

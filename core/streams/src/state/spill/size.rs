@@ -10,7 +10,7 @@ pub(crate) fn chunk_bytes(chunk: &Chunk) -> usize {
 }
 
 /// Arrow's own estimates include the parts of buffers and children that a slice does not use.
-fn value_bytes(column: &dyn Array) -> usize {
+pub(crate) fn value_bytes(column: &dyn Array) -> usize {
     let span = |offsets: &[i32]| (offsets[offsets.len() - 1] - offsets[0]) as usize;
     let nested = |values: &dyn Array, offsets: &[i32]| {
         value_bytes(&values.slice(offsets[0] as usize, span(offsets)))
