@@ -1,6 +1,6 @@
 //! An ordered key-value store with prefix scans, for ranking, OVER windows, joins and timers.
 //!
-//! With a memory budget, the B-tree holds the recent changes, and reads merge it with the cold tier.
+//! With a memory budget, the B-tree holds recent changes, and reads merge it with the cold tier.
 
 use super::spill::{ColdTier, MemoryBudget, OnEntry};
 use super::{OnKey, Store};

@@ -208,7 +208,8 @@ pub struct SubscriptionReceiver {
     right: TableCodec,
     left: TableCodec,
     table: usize,
-    /// Maps the concatenated foreign key and left key to version and time, 8 bytes each, big-endian.
+    /// Maps the concatenated foreign key and left key to version and time,
+    /// 8 bytes each, big-endian.
     subscriptions: SortedStore,
     responses: ResponseBatch,
 }
