@@ -23,6 +23,8 @@
 //! # Ok::<(), wellhead_streams::Error>(())
 //! ```
 
+// Tools skip directories that are named `build`.
+#[path = "build_relational.rs"]
 mod relational;
 
 pub use relational::{OverWindow, Ranking, Sort, asc, desc};

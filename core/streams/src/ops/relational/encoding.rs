@@ -4,12 +4,15 @@ use super::entries::StoredRow;
 use crate::chunk::{Chunk, Op};
 use crate::expr::{Bound, call};
 use crate::headers::SparseHeaders;
-use crate::ops::TableCodec;
+use crate::ops::{BATCH_ROWS, TableCodec};
 use crate::plan::OrderBy;
 use crate::state::rows::{self, Layout, Rows};
 use crate::types::{Schema, Type};
 use std::sync::Arc;
 use wellhead_base::Result;
+
+/// The size at which a batch of wide rows ends before `BATCH_ROWS`.
+pub(super) const BATCH_BYTES: usize = 1 << 20;
 
 /// Encodes an ORDER BY so that byte order is row order, and no key is a prefix of another.
 pub(super) struct SortKeys(Vec<(Bound, OrderBy)>);
@@ -58,6 +61,14 @@ pub(super) struct ChunkBuilder {
 impl ChunkBuilder {
     pub fn len(&self) -> usize {
         self.times.len()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.keys.bytes.len() + self.values.bytes.len()
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.len() >= BATCH_ROWS || self.bytes() >= BATCH_BYTES
     }
 
     /// Appends `row`, with the columns `more` after its values.

@@ -6,7 +6,7 @@
 
 use super::entries::{FUNCTIONS, prefix, remove_partition};
 use crate::agg::{self, Accumulator, Argument};
-use crate::chunk::Chunk;
+use crate::chunk::{Chunk, kernel};
 use crate::expr::{Bound, Expr};
 use crate::plan::{Frame, OverFunction};
 use crate::state::rows::{self, Layout, Rows, corrupt_row, take_i64};
@@ -68,13 +68,14 @@ impl WindowFunctions {
     }
 
     /// Returns one column per function. `runs` cover the chunk, which is not empty. Rows tie if
-    /// their `sort_keys` are equal.
+    /// their `sort_keys` are equal. If `store` is temporary, `owner` has the memory budget.
     pub fn evaluate(
         &self,
         store: &mut SortedStore,
         chunk: &Chunk,
         sort_keys: Option<&Rows>,
         runs: &[Run],
+        owner: Option<&SortedStore>,
     ) -> Result<Vec<ArrayRef>> {
         let (mut arguments, mut columns) = (Vec::new(), Vec::new());
         for (function, of) in &self.functions {
@@ -111,7 +112,12 @@ impl WindowFunctions {
         }
         let history = rows::decode(&self.argument_types, history.iter().map(Some), Layout::Plain)?;
         let results = columns.iter_mut().enumerate().map(|(i, column)| {
-            column.compute(&self.functions[i].1, chunk, [&arguments[i], &history[i]])
+            column.compute(
+                &self.functions[i].1,
+                chunk,
+                [&arguments[i], &history[i]],
+                owner.unwrap_or(store),
+            )
         });
         let results = results.collect::<Result<_>>()?;
         for (slot, run) in runs.iter().enumerate() {
@@ -282,6 +288,7 @@ impl<'a> Column<'a> {
         of: &Arguments,
         chunk: &Chunk,
         values: [&ArrayRef; 2],
+        store: &SortedStore,
     ) -> Result<ArrayRef> {
         if let Arguments::Lag { default, .. } = of {
             let nulls = || Ok(new_null_array(values[CHUNK].data_type(), chunk.len()));
@@ -296,7 +303,7 @@ impl<'a> Column<'a> {
             (_, [(array, row)]) => Ok(Some(values[*array].slice(*row, 1))),
             _ => rows::interleave(&values, picks).map(Some),
         };
-        let mut outputs = Vec::with_capacity(self.steps.len());
+        let (mut outputs, mut bytes) = (Vec::with_capacity(self.steps.len()), 0);
         for Step { retracted, added, order, outputs: slots } in &self.steps {
             if !retracted.0.is_empty() {
                 accumulator.retract(&retracted.0, gather(&retracted.1)?.as_ref())?;
@@ -304,7 +311,13 @@ impl<'a> Column<'a> {
             if !added.0.is_empty() {
                 accumulator.update(&added.0, gather(&added.1)?.as_ref(), order)?;
             }
-            outputs.push(accumulator.output(slots)?);
+            let output = accumulator.output(slots)?;
+            if !output.data_type().is_primitive() {
+                // A list of the frame in each row is quadratic in the size of the batch.
+                bytes += output.to_data().get_slice_memory_size().map_err(kernel)?;
+                store.check_output(bytes)?;
+            }
+            outputs.push(output);
         }
         rows::interleave(&outputs.iter().collect::<Vec<_>>(), &self.picks)
     }

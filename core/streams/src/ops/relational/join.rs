@@ -4,7 +4,7 @@
 //! An outer join emits an unmatched row at once, counts its matches, and retracts it with the
 //! first. A result's id derives from its rows, so it does not depend on their order of arrival.
 
-use super::encoding::ChunkBuilder;
+use super::encoding::{BATCH_BYTES, ChunkBuilder};
 use super::entries::{self, DueEntries, RIGHT_ROW, ROW, StoredRow, TIMER, prefix};
 use super::expiry::{Expiry, watermark};
 use crate::chunk::{Chunk, Op};
@@ -55,6 +55,8 @@ struct Candidates {
     keys: Rows,
     values: Rows,
     pairs: ChunkBuilder,
+    /// The size of the joined rows.
+    bytes: usize,
 }
 
 /// A row that was added to the store or removed from it.
@@ -122,6 +124,8 @@ impl SymmetricJoin {
             if row.time.abs_diff(own.1.time) <= ttl_ms {
                 found.keys.push(key);
                 found.values.push(value);
+                found.bytes += key.len() + value.len() + own.1.values.len() + own.1.headers.len();
+                self.store.check_output(found.bytes)?;
                 if self.condition.is_some() {
                     self.push(Op::Insert, own, Some((key, row)), &mut found.pairs)?;
                 }
@@ -267,7 +271,7 @@ impl Operator for SymmetricJoin {
             }
             let row = StoredRow { time, ..row };
             changes.push(Change { key, row, adds, candidates: first..found.keys.len() });
-            if found.keys.len() >= BATCH_ROWS {
+            if found.bytes >= BATCH_BYTES || found.keys.len() >= BATCH_ROWS {
                 used = i + 1;
                 break;
             }
@@ -316,7 +320,7 @@ impl Operator for SymmetricJoin {
                     let other = (found.keys.get(i), StoredRow::decode(found.values.get(i))?);
                     self.push(Op::Insert, own, Some(other), &mut out)?;
                 }
-                if out.len() >= BATCH_ROWS {
+                if out.is_full() {
                     parts.push(keys.cut(&std::mem::take(&mut out).finish(&self.schema)?)?);
                     if parts.iter().map(Chunk::len).sum::<usize>() / 2 > keys.limit {
                         parts = Vec::from_iter(select(&parts)?);

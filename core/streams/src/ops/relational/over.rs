@@ -9,7 +9,7 @@ use super::entries::{ARRIVALS, DueEntries, FUNCTIONS, ROW, StoredRow, fetch_add,
 use super::expiry::{Activity, Expiry, watermark};
 use super::functions::{Run, WindowFunctions};
 use crate::chunk::{Chunk, Op};
-use crate::ops::{BATCH_ROWS, Cx, Operator, TableCodec, with_values};
+use crate::ops::{Cx, Operator, TableCodec, with_values};
 use crate::plan::{Checked, Over};
 use crate::state::rows::corrupt_row;
 use crate::state::sorted::SortedStore;
@@ -101,9 +101,10 @@ impl OverWindow {
         while let Some((key, value)) = buffer.pop(&mut self.store, through)? {
             let row = StoredRow::decode(&value)?;
             self.admit(key.get(row.mark..).ok_or_else(corrupt_row)?, row, ready)?;
-            if ready.rows.len() >= BATCH_ROWS {
+            if ready.rows.is_full() {
                 // Rows that tie stay together.
                 through = row.time;
+                self.store.check_output(ready.rows.bytes())?;
             }
         }
         Ok(through == self.due_through())
@@ -118,6 +119,7 @@ impl OverWindow {
             &rows,
             keys.as_ref(),
             &ready.runs,
+            None,
         )?);
         cx.emit(rows.replace(self.schema.clone(), columns));
         Ok(())

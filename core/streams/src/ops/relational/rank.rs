@@ -14,7 +14,7 @@ use super::functions::{Run, WindowFunctions};
 use crate::chunk::{Chunk, Op};
 use crate::keys::{KeyRange, Smallest};
 use crate::limits::PAST_MS;
-use crate::ops::{BATCH_ROWS, Cx, Operator, Readers, TableCodec, with_values};
+use crate::ops::{Cx, Operator, Readers, TableCodec, with_values};
 use crate::plan::properties::{Lifetime, is_append_only, ranks_by_arrival};
 use crate::plan::{Checked, Kind, Rank, RankFunction};
 use crate::state::rows::{self, Layout, Rows, corrupt_row};
@@ -131,7 +131,10 @@ impl TopN {
     /// A partition's result, and the key of the first stored row beyond it.
     fn result(&self, partition: &[u8]) -> Result<(Vec<RankedRow>, Option<Vec<u8>>)> {
         let (prefix, mut result, mut beyond) = (prefix(ROW, partition), Vec::new(), None);
+        let mut bytes = 0;
         self.store.scan_from(&prefix, &prefix, &mut |key, value| {
+            bytes += key.len() + value.len();
+            self.store.check_output(bytes)?;
             let sort_key_end = StoredRow::decode(value)?.mark;
             let sort_key = key.get(..sort_key_end).ok_or_else(corrupt_row)?;
             let Some(rank) = self.next_rank(&result, sort_key) else {
@@ -170,7 +173,13 @@ impl TopN {
         }
         let run = Run { partition: Vec::new(), preceding: 0, rows: (0..result.len()).collect() };
         let (input, scratch) = (input.finish(&self.input)?, &mut SortedStore::default());
-        let columns = self.functions.evaluate(scratch, &input, Some(&sort_keys), &[run])?;
+        let columns = self.functions.evaluate(
+            scratch,
+            &input,
+            Some(&sort_keys),
+            &[run],
+            Some(&self.store),
+        )?;
         let fields = &self.schema.fields()[self.schema.len() - columns.len()..];
         let types: Vec<Type> = fields.iter().map(|field| field.ty.clone()).collect();
         rows::encode(&types, &columns, result.len(), Layout::Plain, &mut encoded);
@@ -231,7 +240,7 @@ impl TopN {
                 _ => {}
             }
         }
-        Ok(())
+        self.store.check_output(out.bytes())
     }
 
     /// Closes the windows that are due. Their results stay queryable, like an aggregate's.
@@ -239,7 +248,7 @@ impl TopN {
     fn close_windows(&mut self, out: &mut ChunkBuilder) -> Result<()> {
         let (mut timers, mut closed) = (DueEntries::new(TIMER), DueEntries::new(CLOSED));
         let through = self.expiry.expired_through(&self.store);
-        while out.len() < BATCH_ROWS
+        while !out.is_full()
             && let Some((timer, _)) = timers.pop(&mut self.store, through)?
         {
             let (end, partition) = entries::split_timed_key(&timer)?;
@@ -344,7 +353,7 @@ impl Operator for TopN {
             Lifetime::Ttl { .. } => self.expiry.remove_idle_partitions(&mut self.store, ROW)?,
             Lifetime::Window { .. } => self.close_windows(&mut out)?,
         }
-        let unfinished = out.len() >= BATCH_ROWS;
+        let unfinished = out.is_full();
         out.take(&self.schema)?.into_iter().for_each(|rows| cx.emit(rows));
         Ok(unfinished)
     }

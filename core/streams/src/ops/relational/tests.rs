@@ -1,10 +1,13 @@
 //! When rows are emitted, when state ends, and edits. python/tests/test_window_functions.py
 //! compares the results with DuckDB.
 
-use crate::build::{Builder, Source, Stream, asc, count, desc, session, sum, tumbling};
+use crate::build::{Builder, Source, Stream, asc, collect, count, desc, session, sum, tumbling};
+use crate::engine::EngineOptions;
 use crate::ops::{BATCH_ROWS, Functions};
 use crate::plan::{Emit, How, Plan, RankFunction};
-use crate::{Format, Keys, Result, TestDriver, Type};
+use crate::state::spill::MemoryBudget;
+use crate::{Code, Format, Keys, Result, TestDriver, Type};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const TEN_MS: Duration = Duration::from_millis(10);
@@ -215,6 +218,21 @@ fn the_first_row_per_key_is_a_table_if_the_statement_asks_for_one() {
         SELECT *, row_number() OVER (PARTITION BY g ORDER BY _timestamp) AS n FROM a) WHERE n = 1";
     assert!(builder.sql(first).unwrap().stream().is_ok());
     assert!(builder.sql(&format!("CREATE TABLE t AS {first}")).unwrap().table().is_ok());
+}
+
+#[test]
+fn lists_of_a_growing_frame_fail_beyond_the_memory_budget() {
+    let plan = plan(|a, _| drop(a.over(&[]).agg(&[collect("all", "g")]))).unwrap();
+    let budget = Some(MemoryBudget::new(1 << 20, None));
+    let options = EngineOptions { budget, ..EngineOptions::new("test") };
+    let mut driver =
+        TestDriver::open(&plan, Functions::default(), &BTreeMap::new(), options).unwrap();
+    let row = format!("{},1", "x".repeat(1000));
+    let rows = [(None, Some(row.as_bytes()), 1); 60];
+    driver.pipe_batch("a", 0, &rows[..10]).unwrap();
+    let error = driver.pipe_batch("a", 0, &rows).unwrap_err();
+    assert_eq!(error.code, Code::CRIT_SYS_RESOURCE);
+    assert!(error.message().contains("results of one batch"), "{error}");
 }
 
 #[test]
