@@ -306,7 +306,8 @@ pub(crate) struct SharedStatus {
     dropped_records: Mutex<DroppedRecords>,
     /// Interrupts the worker's poll.
     waker: Mutex<Option<port::Waker>>,
-    stop_timed_out: Arc<AtomicBool>,
+    /// The handle was dropped after a `stop`, so nobody waits for the final commit.
+    abandoned: Arc<AtomicBool>,
 }
 impl SharedStatus {
     fn new(shutdown: ShutdownSignal) -> Arc<SharedStatus> {
@@ -316,7 +317,7 @@ impl SharedStatus {
             shutdown,
             dropped_records: Mutex::new(DroppedRecords::default()),
             waker: Mutex::new(None),
-            stop_timed_out: Arc::default(),
+            abandoned: Arc::default(),
         })
     }
     fn wake_worker(&self) {
@@ -569,8 +570,6 @@ impl App {
         self.shutdown.trigger();
         self.status.wake_worker();
         let end = self.wait_ended(timeout);
-        // If the worker has ended, nothing reads this.
-        self.status.stop_timed_out.store(true, Ordering::Relaxed);
         if !matches!(self.state(), State::Starting | State::Restoring | State::Running)
             && let Some(t) = self.thread.lock().take()
         {
@@ -582,6 +581,7 @@ impl App {
 
 impl Drop for App {
     fn drop(&mut self) {
+        self.status.abandoned.store(self.status.shutdown.is_requested(), Ordering::Relaxed);
         self.shutdown.trigger();
         self.status.wake_worker();
     }

@@ -371,7 +371,7 @@ impl Worker {
         (self.plan, self.options) = (deployment.plan.clone(), deployment.options.clone());
         if self.settings.fixed_identity {
             // Its supervisor has moved on by then, and a successor repeats the batch.
-            engine.cancel_on(self.status.stop_timed_out.clone());
+            engine.cancel_on(self.status.abandoned.clone());
         }
         let mut plan_writer = None;
         if self.config.is_exactly_once() {
