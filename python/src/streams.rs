@@ -228,7 +228,12 @@ impl App {
         while let Some(slice) = slices.next(py)? {
             match py.detach(|| once(&engine, slice)) {
                 Ok(()) => return Ok(true),
-                Err(e) if e.code == Code::TIMED_OUT => {}
+                // The application itself may have failed with this code.
+                Err(e) if e.code == Code::TIMED_OUT => {
+                    if let run::State::Failed(cause) = engine.state() {
+                        return Err(self.error(py, &cause));
+                    }
+                }
                 Err(e) => return Err(self.error(py, &e)),
             }
         }
