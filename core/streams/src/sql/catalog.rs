@@ -48,11 +48,10 @@ const KEY_COPY: &str = "_key_copy_";
 impl Entry {
     /// Whether its values begin with the key columns, by position: CREATE ... AS in CSV.
     pub(super) fn repeats_key(&self) -> bool {
-        self.sink.as_ref().is_some_and(|sink| matches!(sink.format, Format::Csv { .. }))
-            && self
-                .source
-                .as_ref()
-                .is_none_or(|s| s.fields.iter().any(|f| f.name.starts_with(KEY_COPY)))
+        let Some(Sink { topic, format: Format::Csv { .. }, .. }) = &self.sink else { return false };
+        // A reloaded `SELECT *` has the source of its input.
+        let own = self.source.as_ref().filter(|source| source.topic == *topic);
+        own.is_none_or(|s| s.fields.iter().any(|f| f.name.starts_with(KEY_COPY)))
     }
 }
 
