@@ -1,7 +1,8 @@
 """Differential tests of whole SQL statements: every engine must give DuckDB's result.
 
 WELLHEAD_STATEMENT_SEEDS=1000:500 runs 500 seeds from 1000 on in the test driver and the one-off
-engine. WELLHEAD_PROCESS_SEEDS does the same for real processes.
+engine. WELLHEAD_PROCESS_SEEDS does the same for real processes. Seeds from 1000000 on draw nested
+statements.
 """
 
 import os
@@ -15,18 +16,20 @@ pytest.importorskip("duckdb")
 pytest.importorskip("pyarrow")
 
 from differential.engines import difference, in_duckdb, in_one_off_engine, in_test_driver
+from differential.nested import FIRST_SEED, draw_case
 from differential.processes import Topics, check_in_processes
-from differential.statements import draw_case
 
-# The listed seeds each failed once. A change to the generator's draws needs new ones.
+# The listed seeds below FIRST_SEED each failed once. A change to the draws needs new ones.
 DRIVER_SEEDS = [
     *range(56),
+    *range(FIRST_SEED, FIRST_SEED + 42),
     64,  # migration of min() of JSON
     441,  # exact percentiles
     528,  # a window after a left join
     2744,  # Connect's logical types
     2821,  # INSERT INTO a derived stream
 ]
+ONE_OFF_SEEDS = [*range(28), *range(FIRST_SEED, FIRST_SEED + 14)]
 PROCESS_SEEDS = [
     46,  # a chain of outer joins
     58,  # a join with a table that was written with murmur2
@@ -36,6 +39,7 @@ PROCESS_SEEDS = [
     1778,  # int to float
     2240,  # an added aggregate
     31130,  # EMIT FINAL in idle partitions, without a repartition
+    FIRST_SEED + 4,  # a window Top-N
 ]
 
 
@@ -62,7 +66,7 @@ def test_driver(seed: int) -> None:
 
 
 @pytest.mark.skipif("WELLHEAD_BIN" not in os.environ, reason="WELLHEAD_BIN names the command")
-@pytest.mark.parametrize("seed", seeds("WELLHEAD_STATEMENT_SEEDS", range(28)))
+@pytest.mark.parametrize("seed", seeds("WELLHEAD_STATEMENT_SEEDS", ONE_OFF_SEEDS))
 def test_one_off_engine(seed: int, bootstrap: str) -> None:
     case, prefix = draw_case(seed), f"once{seed}-"
     Topics(case, bootstrap, prefix).write(case.records)

@@ -139,7 +139,7 @@ impl AstVisitor for QueryRewriter<'_> {
     fn pre_visit_select(&mut self, s: &mut Select) -> ControlFlow<Error> {
         let first = s.from.first().map(|from| &from.relation).filter(|table| {
             let lineage = self.lineages.lineage(table);
-            lineage.has_metadata && lineage.is_stream
+            lineage.has_metadata && lineage.in_time_order
         });
         if let Some(time) = self.times.last_mut() {
             *time = first.and_then(from::qualifier);

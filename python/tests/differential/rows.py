@@ -44,7 +44,12 @@ class Record:
     time_ms: int
 
 
-def draw_phases(rng: random.Random, sources: list[str], fractions: bool) -> list[list[Record]]:
+def draw_phases(
+    rng: random.Random,
+    sources: list[str],
+    fractions: bool,
+    counts: tuple[int, ...] = (60, 120, 400),
+) -> list[list[Record]]:
     """Records in time order, so that none is late. `fractions`: the last phase has float prices."""
 
     def nullable(value: Any) -> Any:
@@ -68,7 +73,7 @@ def draw_phases(rng: random.Random, sources: list[str], fractions: bool) -> list
         records.append(Record(source, customer(), nullable(row), START_MS - 100_000 + i))
 
     # 400 distinct values are more than a sketch counts exactly.
-    count, now = rng.choice([60, 120, 400]), START_MS
+    count, now = rng.choice(counts), START_MS
     for seq in rng.sample(range(count), count):
         # Multiples of 500 ms often fall on the bounds of windows and joins.
         now += rng.choice([0, 500, 500, 1000, 2000, 9000])

@@ -3,19 +3,19 @@
 //! A subquery that neither groups nor sorts passes on `_timestamp` and the like if its reader needs
 //! them. They are added to its select list, and excluded from the reader's `*`.
 
+use super::CAST;
 use super::from::{RelationInfo, alias, factors, factors_mut, qualifier};
 use super::wildcards::{exclude_from, expand_wildcards};
 use crate::nodes::{call, called, ident};
 use crate::walk::{AstVisitor, ExprVisitor, visit_own_expressions, walk_items};
 use sqlparser::ast::{
-    Cte, Expr, GroupByExpr, Ident, OrderBy, Query, Select, SelectItem, SetExpr, SetOperator,
-    SetQuantifier, Statement, TableAliasColumnDef, TableFactor,
+    Cte, Expr, Function, GroupByExpr, Ident, OrderBy, Query, Select, SelectItem, SetExpr,
+    SetOperator, SetQuantifier, Statement, TableAliasColumnDef, TableFactor,
 };
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use wellhead_base::Error;
-use wellhead_streams::agg;
-use wellhead_streams::expr::PSEUDO;
+use wellhead_streams::expr::{PSEUDO, functions};
 
 /// What is known about the rows of a FROM item.
 #[derive(Clone, Default)]
@@ -24,7 +24,8 @@ pub struct Lineage {
     pub columns: BTreeSet<String>,
     /// Each row stems from one record of a topic, or from a join that begins with one.
     pub has_metadata: bool,
-    pub is_stream: bool,
+    /// Aggregates take its rows in the order of their event time.
+    pub in_time_order: bool,
 }
 
 /// The WITH queries in scope, innermost last.
@@ -69,9 +70,11 @@ impl<'a> Ctes<'a> {
     pub fn lineage(&mut self, table: &TableFactor) -> Lineage {
         match (table, self.topic(table)) {
             (TableFactor::Derived { subquery, .. }, _) => self.of_query(subquery),
-            (_, Some(topic)) => {
-                Lineage { columns: BTreeSet::new(), has_metadata: true, is_stream: !topic.table }
-            }
+            (_, Some(topic)) => Lineage {
+                columns: BTreeSet::new(),
+                has_metadata: true,
+                in_time_order: !topic.table,
+            },
             _ => self.find(table).map(|(_, lineage)| lineage.clone()).unwrap_or_default(),
         }
     }
@@ -110,6 +113,12 @@ impl<'a> Ctes<'a> {
             }
         }
         lineage.has_metadata &= !merges_rows(s);
+        // Released queries aggregate these rows in the order of their list or window.
+        let is_written = |f: &Function| {
+            f.name.0.iter().filter_map(|p| p.as_ident()).any(|i| i.span.start.line > 0)
+        };
+        lineage.in_time_order &=
+            !selects_call(s, &|f, name| is_written(f) && (f.over.is_some() || name == "unnest"));
         lineage
     }
 
@@ -237,14 +246,26 @@ fn name_of(table: &TableFactor) -> Option<&String> {
 }
 
 fn merges_rows(s: &Select) -> bool {
-    let mut merges = s.distinct.is_some()
-        || !matches!(&s.group_by, GroupByExpr::Expressions(g, _) if g.is_empty());
-    let aggregates =
-        |name: String| agg::resolve_name(&name).is_some() || agg::arg_extreme(&name).is_some();
+    // The engine has more aggregates than ours, but none can be selected beside a column.
+    let has_column = s.projection.iter().any(|item| match item {
+        SelectItem::UnnamedExpr(e) | SelectItem::ExprWithAlias { expr: e, .. } => {
+            matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
+        }
+        _ => true,
+    });
+    let may_aggregate = |f: &Function, name: &str| {
+        f.over.is_none() && functions::lookup(name).is_none() && ![CAST, "unnest"].contains(&name)
+    };
+    s.distinct.is_some()
+        || !matches!(&s.group_by, GroupByExpr::Expressions(g, _) if g.is_empty())
+        || (!has_column && selects_call(s, &may_aggregate))
+}
+
+fn selects_call(s: &Select, test: &dyn Fn(&Function, &str) -> bool) -> bool {
+    let mut found = false;
     let mut each = ExprVisitor(|e: &mut Expr| {
-        merges |=
-            matches!(e, Expr::Function(f) if f.over.is_none() && called(f).is_some_and(aggregates));
+        found |= matches!(e, Expr::Function(f) if test(f, &called(f).unwrap_or_default()));
     });
     let _ = walk_items(&mut s.projection.clone(), &mut each);
-    merges
+    found
 }

@@ -11,7 +11,7 @@ use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
 use wellhead_streams::sql::{OneOffQuery, WINDOWS, WindowFunction, WindowTable};
 
-const TIMESTAMP: &str = "'Timestamp(Millisecond, None)'";
+const TIMESTAMP: &str = "'Timestamp(Millisecond, Some(\"UTC\"))'";
 
 pub struct FromRewriter<'a> {
     pub q: &'a OneOffQuery,
@@ -140,7 +140,8 @@ fn add_bounds(rows: &mut TableFactor, function: &WindowTable, mut hidden: Vec<&s
             add(format!("_ms - lag(_ms) OVER ({by} ORDER BY _ms)"), "_gap")?;
             let start = add(
                 format!(
-                    "max(CASE WHEN _gap IS NULL OR _gap > {size} THEN _ms END) OVER ({by} ORDER BY _ms)"
+                    "max(CASE WHEN _gap IS NULL OR _gap > {size} THEN _ms END) \
+                     OVER ({by} ORDER BY _ms)"
                 ),
                 "_start",
             )?;

@@ -71,15 +71,9 @@ impl Session {
                 }
                 s => {
                     self.catalog.execute(&mut Plan::default(), &s).expect("a declaration");
-                    if let Statement::Create { name, .. } = &s {
-                        let sink = self
-                            .catalog
-                            .find(name)
-                            .expect("it was made")
-                            .0
-                            .sink
-                            .clone()
-                            .expect("a topic");
+                    if let Statement::Create { name, .. } = &s
+                        && let Some(sink) = &self.catalog.find(name).expect("it was made").0.sink
+                    {
                         self.topic(&sink.topic, sink.partitions.unwrap_or(1));
                     }
                 }

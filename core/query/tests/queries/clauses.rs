@@ -8,6 +8,10 @@ use wellhead_streams::sql;
 const STREAMS: &str = "
     CREATE STREAM s (k string, n int, at timestamp) WITH (timestamp = 'at');
     CREATE STREAM `shop.orders` (n int);
+    CREATE STREAM c (k string, o int METADATA FROM 'offset', n int, t AS to_timestamp(n * 1000),
+        WATERMARK FOR t AS t);
+    CREATE VIEW v AS SELECT k, n * 10 AS n, -- a comment
+        at FROM s WHERE k <> 'it''s' EMIT CHANGES;
     CREATE STREAM u (k string, n int, at timestamp) WITH (timestamp = 'at');";
 const ROWS: [(&str, &str, i64, i64); 5] = [
     ("s", "a", 1, 1000),
@@ -28,6 +32,7 @@ fn a_clause_is_honoured_or_refused_by_name() {
     for (topic, k, n, at) in ROWS {
         one_off.is(&format!("INSERT INTO {topic} VALUES ('{k}', {n}, {at})"), &[]);
     }
+    one_off.is("INSERT INTO c VALUES ('a', 5)", &[]);
     let mut wrong = Vec::new();
     for line in CASES.replace("\n  ", " ").lines().filter(|l| !l.is_empty() && !l.starts_with('#'))
     {
@@ -53,17 +58,19 @@ fn a_clause_is_honoured_or_refused_by_name() {
 /// The final rows of the statement as a continuous query.
 fn continuous(select: &str) -> Result<Vec<String>, String> {
     let mut session = sql::Session::new();
+    let is_table = session.clone().run(&format!("{STREAMS} CREATE TABLE out AS {select}")).is_ok();
     let script = format!("{STREAMS} CREATE STREAM out AS {select}");
     session.run(&script).map_err(|e| e.message().to_owned())?;
-    session.run("SELECT * FROM s; SELECT * FROM u").expect("both topics are read");
+    session.run("SELECT * FROM s; SELECT * FROM u; SELECT * FROM c").expect("all topics are read");
     let mut driver = TestDriver::new(session.plan(), Functions::default()).expect("a driver");
     for (topic, k, n, at) in ROWS {
         let value = format!(r#"{{"k":"{k}","n":{n},"at":{at}}}"#);
         driver.pipe(topic, None, Some(value.as_bytes()), at).expect("it is processed");
     }
+    driver.pipe("c", None, Some(br#"{"k":"a","n":5}"#), 0).expect("it is processed");
     driver.advance_time(1_000_000).expect("windows close");
     let mut records = driver.read_all("out");
-    if select.contains("GROUP BY") || select.contains("WINDOW") {
+    if is_table {
         let mut keys = std::collections::HashSet::new();
         records.reverse();
         records.retain(|r| keys.insert(r.key.clone()));

@@ -29,6 +29,8 @@ mod semantics_tests;
 mod session;
 #[cfg(test)]
 mod session_tests;
+#[cfg(test)]
+mod statement_tests;
 mod values;
 mod window_call;
 #[cfg(test)]

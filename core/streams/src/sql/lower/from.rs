@@ -14,6 +14,8 @@ use wellhead_base::{Error, Result};
 
 /// The maximum nesting of subqueries, views and WITH queries. Lowering them is recursive.
 const DEPTH_MAX: usize = 32;
+/// The maximum number of joins in a SELECT. Planning time is cubic in it.
+const JOINS_MAX: usize = 64;
 
 /// The catalog, as a query sees it.
 pub(in crate::sql) trait Names {
@@ -46,6 +48,11 @@ impl Lowering<'_> {
                 "subqueries, views and WITH queries are nested more than {DEPTH_MAX} deep: compute \
                  a part with CREATE ... AS SELECT"
             )));
+        }
+        if let Some(at) = q.places.joins.get(JOINS_MAX) {
+            return Err(at.annotate(&Error::invalid_arg(format!(
+                "a SELECT can have at most {JOINS_MAX} joins: compute a part with CREATE ... AS"
+            ))));
         }
         let (ttl, first_node) = (q.extensions().state_ttl_ms, self.plan.nodes.len());
         (cx.emit, cx.ttl_ms) = (q.emit.or(cx.emit), ttl.map(|(ms, _)| ms).or(cx.ttl_ms));
@@ -130,16 +137,18 @@ impl Lowering<'_> {
         let Some(q) = self.names.definition(name)? else {
             return Ok(stored.expect("only a view has no stored rows"));
         };
+        let is_view = stored.is_none();
         let rows = match stored {
             None => self.query(&q, cx, bounds),
             Some(_) => Block { q, inputs: vec![stored], cx }.lower(self.plan),
         };
-        // The position would be one in the definition's text.
         rows.map_err(|e| {
-            Error::new(
-                e.code,
-                format!("in {name}: {}", e.message().split(" (line ").next().unwrap_or_default()),
-            )
+            let (why, at) = e.message().split_once(" (line ").unwrap_or((e.message(), ""));
+            let at = at
+                .strip_suffix(')')
+                .filter(|_| is_view)
+                .map(|at| format!("; at line {at} of the query of {name}"));
+            Error::new(e.code, format!("in {name}: {why}{}", at.unwrap_or_default()))
         })
     }
 }

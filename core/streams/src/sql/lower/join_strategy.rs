@@ -1,6 +1,6 @@
 //! Chooses the operator of a join, and splits its condition into keys, time bounds and a residual.
 
-use super::scope::{Scope, rewrite, unique, without_coalesce};
+use super::scope::{Demand, Scope, rewrite, unique, without_coalesce};
 use super::{Block, Relation, checked};
 use crate::expr::{Expr, Scalar, call, case, col};
 use crate::plan::{How, NodeOp, Plan, TimeAttribute};
@@ -85,6 +85,7 @@ impl JoinPlanner<'_> {
         };
         if let Strategy::Unbounded { ttl_ms } = &mut strategy {
             *ttl_ms = table.ttl_ms.or(*ttl_ms).or(self.clause.block.cx.ttl_ms);
+            scope.demands.borrow_mut().insert(Demand::StandardNames);
             // What WHERE removes need not be stored.
             self.left.filter(plan, &mut filters.clone(), scope)?;
             self.right.filter(plan, &mut filters.clone(), scope)?;
@@ -221,7 +222,7 @@ impl JoinPlanner<'_> {
                 return Ok(false);
             }
         }
-        if self.clause.block.inputs.iter().flatten().all(|r| r.columns.is_none()) && !left.derived {
+        if !self.clause.block.reads_query() && !left.derived {
             return Ok(true);
         }
         // The table-table join keeps windows forever, and needs inputs that change one at a time.
@@ -276,9 +277,13 @@ impl JoinPlanner<'_> {
             !self.keys.is_empty() && (join.how == How::Inner || residual.is_empty())
         };
         if let Some((before_ms, after_ms)) = join.within {
-            return fits(&self.residual).then_some(Strategy::Interval { before_ms, after_ms }).ok_or_else(|| Error::invalid_arg(
-    "WITHIN is not supported without an equality, or in an outer join with further \
-                     conditions: write ON ... AND b.time BETWEEN a.time - ... AND a.time + ..."));
+            if fits(&self.residual) {
+                return Ok(Strategy::Interval { before_ms, after_ms });
+            }
+            return Err(Error::invalid_arg(
+                "WITHIN is not supported without an equality, or in an outer join with further \
+                 conditions: write ON ... AND b.time BETWEEN a.time - ... AND a.time + ...",
+            ));
         }
         let ranges = self.residual.iter().chain(filters).filter_map(|e| self.time_range(e, scope));
         let (low, high) =

@@ -203,8 +203,8 @@ impl Block {
     fn lower(&self, plan: &mut Plan) -> Result<Relation> {
         let (nodes, demands) = (plan.nodes.len(), RefCell::new(BTreeSet::new()));
         let nested = self.cx.depth > 0;
-        if nested || !self.q.is_basic() {
-            demands.borrow_mut().insert(Demand::SeparateKeys);
+        if nested || !self.q.is_basic() || self.reads_query() {
+            demands.borrow_mut().insert(Demand::StandardNames);
         }
         // Each repetition adds a demand, of which there is at most one per column and step.
         loop {
@@ -255,6 +255,11 @@ impl Block {
         }
         unnest::in_select_list(plan, q, &mut at, &mut items)?;
         select::project(plan, self, at, &scope, items)
+    }
+
+    /// Whether an input is a subquery, a view or the like.
+    fn reads_query(&self) -> bool {
+        self.inputs.iter().flatten().any(|input| input.columns.is_some())
     }
 
     /// The rows of FROM and its joins.

@@ -32,6 +32,8 @@ pub(super) enum Demand {
     Keep(usize, Step),
     /// Both sides' keys of a join are selected, so they need a name each.
     SeparateKeys,
+    /// Releases 1 and 2 refused the query, so its columns are named as in standard SQL.
+    StandardNames,
 }
 
 #[derive(Clone, PartialEq)]
@@ -82,7 +84,7 @@ pub(super) struct Scope<'a> {
     pub columns: Vec<Column>,
     pub places: &'a QueryPositions,
     pub demands: &'a RefCell<BTreeSet<Demand>>,
-    /// In a subquery, whose columns are named as in standard SQL.
+    /// In a subquery.
     pub nested: bool,
     /// The field that holds the value of PROCTIME().
     pub proctime: Option<String>,
@@ -97,6 +99,10 @@ impl Scope<'_> {
     /// key's column, which the output schemas and store names of released programs depend on.
     pub fn separate_keys(&self) -> bool {
         !self.demands.borrow().is_empty()
+    }
+
+    pub fn standard_names(&self) -> bool {
+        self.demands.borrow().contains(&Demand::StandardNames)
     }
 
     /// The expression over the fields of the plan's current node.

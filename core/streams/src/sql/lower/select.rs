@@ -28,8 +28,7 @@ pub(super) fn project(
     } else if scope.nested {
         subquery_columns(plan, &mut at, items)?;
     } else {
-        let has_view = block.inputs.iter().flatten().any(|input| input.columns.is_some());
-        if !q.is_basic() || has_view || !(q.joins.is_empty() || q.is_aggregation()) {
+        if scope.standard_names() || !(q.joins.is_empty() || q.is_aggregation()) {
             free_key_names(plan, &mut at, &mut items)?;
         }
         at.rename_times(plan, &items)?;
@@ -124,6 +123,12 @@ pub(super) fn position_of_call(q: &Query, function: &str) -> Option<Position> {
 
 /// Expands the select list into named expressions over the input's fields.
 pub(super) fn expand(q: &Query, scope: &Scope<'_>, schema: &Schema) -> Result<Vec<(String, Expr)>> {
+    // Record the demands of all items at once, since each round lowers the joins again.
+    for item in &q.items {
+        if let Item::Expr { expr, .. } = item {
+            let _ = scope.resolve(expr);
+        }
+    }
     let mut out: Vec<(String, Expr)> = Vec::new();
     for (position, item) in q.items.iter().enumerate() {
         let at = q.places.items.get(position).copied().unwrap_or_default();
@@ -172,7 +177,7 @@ fn star(of: Option<&str>, scope: &Scope<'_>, out: &mut Vec<(String, Expr)>) -> R
             continue;
         }
         while let Some(other) = columns[index].listed_as
-            && (of.is_none() || !(scope.nested || columns[other].merges.is_some()))
+            && (of.is_none() || !(scope.standard_names() || columns[other].merges.is_some()))
         {
             index = other;
         }
@@ -191,7 +196,7 @@ fn star(of: Option<&str>, scope: &Scope<'_>, out: &mut Vec<(String, Expr)>) -> R
 /// The result's name for a column of a join. It is prefixed with its stream's alias if it is taken.
 fn label(column: usize, scope: &Scope<'_>, taken: &[(String, Expr)]) -> String {
     let column = &scope.columns[column];
-    if scope.nested && taken.iter().all(|(name, _)| *name != column.name) {
+    if scope.standard_names() && taken.iter().all(|(name, _)| *name != column.name) {
         return column.name.clone();
     }
     if taken.iter().all(|(name, _)| *name != column.label) {

@@ -262,8 +262,8 @@ pub(super) fn before_aggregate(
                 return Ok(());
             }
             Err(Error::invalid_arg(
-                "SESSION with WHERE, JOIN or other groups than its PARTITION BY is not supported in \
-                 a continuous query: filter and join in a subquery, and pass that to SESSION",
+                "SESSION with WHERE, JOIN or other groups than its PARTITION BY is not supported \
+                 in a continuous query: filter and join in a subquery, and pass that to SESSION",
             ))
         }
         _ => use_column(plan, q, windowed, from, scope),

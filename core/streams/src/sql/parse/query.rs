@@ -20,6 +20,8 @@ use wellhead_base::{Error, Result};
 
 /// The nesting levels that the parser counts for the statement around an expression.
 const STATEMENT_DEPTH: usize = 2;
+/// The maximum number of brackets around a subquery. The conversion recurses with large frames.
+const SUBQUERY_DEPTH_MAX: usize = 12;
 
 impl TokenCursor<'_> {
     pub fn at_query(&self) -> bool {
@@ -32,6 +34,12 @@ impl TokenCursor<'_> {
         }
         let start = self.location();
         let (tree, streaming) = self.query_tree(Vec::new(), DEPTH_MAX + STATEMENT_DEPTH)?;
+        let (depth, at) = streaming.deepest_query;
+        if depth > SUBQUERY_DEPTH_MAX {
+            let why =
+                format!("subqueries are nested more than {SUBQUERY_DEPTH_MAX} deep: use WITH");
+            return Err(error(at, why));
+        }
         let ast::Statement::Query(mut query) = tree else { return Err(unsupported(&tree)) };
         let mut statement =
             StatementConverter { source: self.source, streaming: &streaming, ctes: Vec::new() };

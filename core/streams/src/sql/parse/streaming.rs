@@ -33,6 +33,8 @@ pub struct StreamingClauses {
     /// Every JOIN, in the order of the text.
     pub joins: Vec<JoinBounds>,
     pub state_ttl_ms: Option<(i64, Position)>,
+    /// The number of brackets around the innermost query, and its position.
+    pub deepest_query: (usize, Position),
     /// The window of each GROUP BY, by the position of its call. Its time column is in the tree.
     pub windows: Vec<(Position, Windowed)>,
     /// Where each expression starts, after the position of its SELECT.
@@ -201,6 +203,13 @@ impl Pass<'_, '_> {
             || (self.follows("AS") && !self.text.at_word("SELECT"));
         if !is_name {
             self.refuse_match_recognize()?;
+            let opens = self.standard.last().is_some_and(|t| t.token == Token::LParen);
+            if opens
+                && self.depth() > self.found.deepest_query.0
+                && ["SELECT", "FROM", "WITH", "VALUES"].iter().any(|w| self.text.at_word(w))
+            {
+                self.found.deepest_query = (self.depth(), self.text.position());
+            }
             if self.streaming_clause()? || self.standard_clause()? {
                 return Ok(());
             }

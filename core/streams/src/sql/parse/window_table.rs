@@ -16,8 +16,8 @@ use wellhead_base::Result;
 
 /// Not an identifier that the tokenizer returns without quotes.
 const MARKER: &str = "window table";
-/// Bounds the recursion of the token pass. The parser's own limits are lower.
-const BRACKETS_MAX: usize = 200;
+/// Bounds the recursion of the token pass.
+const BRACKETS_MAX: usize = 32;
 
 /// Each function with the names of its durations.
 const FUNCTIONS: [(&str, WindowFunction, &[&str]); 4] = [
