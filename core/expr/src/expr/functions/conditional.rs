@@ -24,7 +24,7 @@ pub(super) const TABLE: &[Function] = &[
         "as_value",
         &[],
         (1, 1),
-        "as_value(key): the same value; with an alias, it copies a key column to the record's value",
+        "as_value(key): the same value; with an alias, it copies a key column to the value",
         coalesce,
     ),
     row("nullif", &[], (2, 2), "nullif(a, b): null if a = b, otherwise a", nullif),

@@ -144,17 +144,17 @@ impl MapRows {
     }
 }
 
-/// A function that returns a map. `entries` returns the keys and values of all rows.
+/// A function that returns a map. `fill` returns the keys and values of all rows.
 fn build(
     (key, value): (Type, Type),
-    entries: impl Fn(&[Value], usize, &mut MapRows) -> Result<[ArrayRef; 2]> + Send + Sync + 'static,
+    fill: impl Fn(&[Value], usize, &mut MapRows) -> Result<[ArrayRef; 2]> + Send + Sync + 'static,
 ) -> Result<BoundCall> {
     Ok(BoundCall::Kernel(
         Type::map(key.clone(), value.clone())?,
         Arc::new(move |args, rows| {
             check_rows("a map function", args, rows)?;
             let mut out = MapRows { offsets: vec![0], valid: Vec::new() };
-            let [keys, values] = entries(args, rows, &mut out)?;
+            let [keys, values] = fill(args, rows, &mut out)?;
             let nulls = out.valid.into();
             Ok(nested::map_array((&key, &keys), (&value, &values), &out.offsets, Some(&nulls)))
         }),

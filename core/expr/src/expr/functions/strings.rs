@@ -61,8 +61,8 @@ pub(super) const TABLE: &[Function] = &[
 pub(super) fn coerce_strings(args: &mut Args<'_>, n: usize) -> Result<()> {
     (0..n.min(args.len())).try_for_each(|i| args.coerce(i, &Type::String))
 }
-/// A strict kernel that writes one string per row. `f` returns false for a null result. A loop in `f`
-/// may stop once its string exceeds `RESULT_BYTES_MAX`, since the kernel then fails.
+/// A strict kernel that writes one string per row. `f` returns false for a null result. A loop in
+/// `f` may stop once its string exceeds `RESULT_BYTES_MAX`, since the kernel then fails.
 pub(super) fn write_text(
     f: impl Fn(&[Value], usize, &mut String) -> bool + Send + Sync + 'static,
 ) -> Kernel {
@@ -90,7 +90,7 @@ pub(super) fn write_text_with<S: Default>(
     })
 }
 
-/// A function that returns a list of strings. `f` appends a row's strings, or returns None for null.
+/// A function that returns a list of strings. `f` appends a row's strings, or gives None for null.
 pub(super) fn write_strings<S: Default>(
     f: impl Fn(&mut S, &[Value], usize, &mut StringBuilder) -> Option<()> + Send + Sync + 'static,
 ) -> BoundCall {
