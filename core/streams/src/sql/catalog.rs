@@ -269,8 +269,6 @@ impl Catalog {
     /// Applies a statement to the plan. On error, the plan and the catalog are unchanged.
     pub fn execute(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
         let (nodes, objects) = (plan.nodes.len(), self.objects.len());
-        // Views are parsed when they are read.
-        let _declared = crate::expr::udf::declare(&self.functions);
         self.newly_read.clear();
         let result = self.register_sources(plan).and_then(|()| self.statement(plan, s));
         if result.is_err() {

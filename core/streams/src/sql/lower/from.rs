@@ -111,6 +111,7 @@ impl Lowering<'_> {
             Input::Named => self.named(&from.name, cx, bounds)?,
             Input::Subquery(q) => self.query(q, cx, bounds)?,
             Input::UnionAll(queries) => {
+                let cx = Context { creates_table: false, ..cx };
                 let branches =
                     queries.iter().map(|q| self.query(q, cx, &[])).collect::<Result<_>>()?;
                 sets::union_all(self.plan, queries, branches)?

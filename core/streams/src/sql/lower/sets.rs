@@ -19,7 +19,7 @@ pub(super) fn distinct(
     mut items: Items,
     cx: Context,
 ) -> Result<()> {
-    if at.table && cx.depth > 0 {
+    if (at.table || cx.creates_table) && cx.depth > 0 {
         // An aggregate skips a key of only nulls.
         items.push(("_distinct".to_owned(), lit(true)));
     }
