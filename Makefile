@@ -186,7 +186,8 @@ sim-bugs: sims ## the simulations must find each deliberate bug
 # ---- Lint
 
 LINT := $(CURDIR)/build/lint/bin
-TYPED := tests/tools/run.py bench/compare/processes.py examples/flights/python/windows.py
+TYPED := tests/tools/run.py bench/compare/processes.py examples/flights/python/windows.py \
+	bench/failover.py bench/spill.py
 
 lint-tools:
 	@$(STEP) "lint tools" tests/tools/cached-venv tests/tools/requirements-lint.txt build/lint
