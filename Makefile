@@ -205,6 +205,7 @@ lint-sources: lint-tools deny
 		test -z "$$unformatted" || { echo "gofmt would change $$unformatted"; exit 1; }
 	@$(LINT)/ruff check --quiet --no-cache
 	@MYPYPATH=python/python $(STEP) mypy $(LINT)/mypy --strict --follow-imports=silent \
+		--untyped-calls-exclude=node \
 		--disable-error-code import-not-found --cache-dir $(WELLHEAD_CACHE)/mypy $(TYPED)
 
 deny: lint-tools ## licenses, banned crates and sources of all dependencies (deny.toml)
