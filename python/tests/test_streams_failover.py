@@ -109,7 +109,7 @@ def program(
         yield program
 
 
-def test_any_process_answers_any_key_and_range(program: WordCount) -> None:
+def test_any_process_answers_any_key(program: WordCount) -> None:
     program.spawn({})
     apps = [program.start({}), program.start({})]
     assert not program.has_endpoints(), "nothing is published before the first remote lookup"
@@ -120,7 +120,8 @@ def test_any_process_answers_any_key_and_range(program: WordCount) -> None:
         table = app.result
         assert counts(app) == {n}
         assert table.get("absent") is None
-        assert list(table.range("w03", "w12").column("word")) == WORDS[3:13]
+        assert [table.range(word, word).column("word")[0] for word in WORDS] == WORDS
+        assert len(table.range(WORDS[0], WORDS[-1])) == len(table.frame()), "as in release 0.2"
         assert 0 < len(table.frame()) < len(WORDS), "a scan stays local"
 
 

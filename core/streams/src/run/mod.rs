@@ -513,7 +513,7 @@ impl App {
     }
     /// An interactive query for a key, a range or a page of a table, sorted by key.
     ///
-    /// A selection with `from` or `to` covers the whole table: it is routed to the processes that
+    /// A lookup, whose `from` and `to` start with the same value, is routed to the processes that
     /// own the other partitions, and fails with TIMED_OUT while one is unavailable. Without a bound
     /// it covers the tasks of this process.
     ///

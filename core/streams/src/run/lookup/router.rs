@@ -130,8 +130,9 @@ impl Router {
     fn attempt(&self, query: Query<'_>) -> Result<Result<Chunk, BTreeSet<i32>>> {
         let PartialRows { rows, missing, replicated, ownership } =
             self.ask_worker(query, Scope::Local)?;
-        // Programs add up the scans of their processes, so a scan covers only the local tasks.
-        let is_scan = query.keys.from.is_none() && query.keys.to.is_none();
+        // Programs add up the scans and ranges of their processes, so these cover only local tasks.
+        let [from, to] = [&query.keys.from, &query.keys.to].map(|key| key.as_ref()?.first());
+        let is_scan = from.is_none() || from != to;
         if missing.is_empty() || is_scan && ownership != Ownership::Idle {
             return Ok(Ok(rows));
         }
