@@ -12,7 +12,7 @@ from stranger import REPO, at_home, commit, one, run, serving
 CRATES = {
     "": 70,
     "broker": 112,
-    "streams": 140,
+    "streams": 143,  # with ring, which encrypts the lookups between processes
     "broker,streams": 162,
     "broker,streams,tls": 235,
     "broker,sql": 301,

@@ -514,8 +514,8 @@ impl App {
     /// An interactive query for a key, a range or a page of a table, sorted by key.
     ///
     /// A lookup, whose `from` and `to` start with the same value, is routed to the processes that
-    /// own the other partitions, and fails with TIMED_OUT while one is unavailable. Without a bound
-    /// it covers the tasks of this process.
+    /// own the other partitions, and fails with TIMED_OUT while one is unavailable. Any other
+    /// selection covers the tasks of this process.
     ///
     /// Each process reads a consistent snapshot between two batches, including uncommitted updates.
     /// Processing pauses meanwhile, so read large tables in pages.
