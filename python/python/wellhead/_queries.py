@@ -85,7 +85,7 @@ class QueryClient:
         self.close()
 
 
-def _key_value(value: Any) -> int | str:
+def _key_value(value: Any) -> int | str | None:
     if is_moment(value):
         return moment_ms(value)
     if isinstance(value, (bytes, bytearray)):
