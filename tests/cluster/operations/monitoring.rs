@@ -1,6 +1,8 @@
 //! Metrics and health.
 
-use crate::harness::{Cluster, Node, command, wait_for};
+use crate::harness::{Cluster, Node, command, free_address, wait_for};
+use std::io::{Read, Write};
+use std::net::TcpStream;
 
 const ALERTS: &str = include_str!("../../../packaging/monitoring/alerts.yml");
 const DASHBOARD: &str = include_str!("../../../packaging/monitoring/dashboard.json");
@@ -32,6 +34,23 @@ fn assert_all_metrics_are_documented(node: &Node) {
         let row = format!("| `{name}` | {kind} | {} |", labels.join(", "));
         assert!(MANUAL.contains(&row), "docs/reference/metrics.md lacks {row}");
     }
+}
+
+/// A node with the series of HTTP ingest and of a stored query.
+fn node_with_a_pipeline() -> Cluster {
+    let ingest = free_address();
+    let cluster = Cluster::start(1, &format!("--ingest {ingest}"));
+    let script =
+        "CREATE STREAM a (n int) WITH (partitions = 1); CREATE STREAM b AS SELECT n FROM a;";
+    let created = command(&cluster.servers(), "sql --server", script);
+    assert!(created.ok, "{created:?}");
+    let request = "POST /topics/a HTTP/1.0\r\nContent-Type: application/x-ndjson\r\n\
+                   Content-Length: 7\r\n\r\n{\"n\":1}";
+    let (mut stream, mut response) = (TcpStream::connect(ingest).unwrap(), String::new());
+    stream.write_all(request.as_bytes()).unwrap();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.contains(" 200 "), "{response}");
+    cluster
 }
 
 fn wait_until_all_can_restart(cluster: &Cluster) {
@@ -98,17 +117,21 @@ fn lag_is_complete_and_every_documented_series_exists() {
     });
 
     serde_json::from_str::<serde_json::Value>(DASHBOARD).unwrap();
+    let pipeline = node_with_a_pipeline();
     for text in [ALERTS, DASHBOARD, MANUAL] {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         let is_metric = |word: &&str| word.starts_with("wellhead_") || word.starts_with("process_");
         let metrics: Vec<&str> = words.filter(is_metric).collect();
         assert!(metrics.len() > 10);
         for metric in metrics {
-            wait_for(metric, || !values(&cluster.nodes, metric).is_empty());
+            let is_pipeline =
+                ["wellhead_ingest_", "wellhead_query_"].iter().any(|p| metric.starts_with(p));
+            let nodes = if is_pipeline { &pipeline.nodes } else { &cluster.nodes };
+            wait_for(metric, || !values(nodes, metric).is_empty());
         }
     }
 
-    cluster.nodes.iter().for_each(assert_all_metrics_are_documented);
+    cluster.nodes.iter().chain(&pipeline.nodes).for_each(assert_all_metrics_are_documented);
 
     cluster.node(3).kill();
     wait_for("the gap is reported", || {
