@@ -21,6 +21,7 @@ from common import BUILD, OURS, Figures, Wellhead, machine, section, spread, tab
 KEYS = 100_000
 LOOKUPS = 3_000
 RATE = 1_000
+UPDATE_RATES = (0, 100, RATE)
 # The measuring clients must not add their own back-off to the failover time.
 SHORT_BACKOFF = {"retry.backoff.ms": 20, "retry.backoff.max.ms": 100}
 SCRIPT = """
@@ -79,6 +80,7 @@ def pipeline() -> Iterator[Pipeline]:
         started = Pipeline(cluster)
         with started.queries:
             yield started
+            started.producer.flush(60)
 
 
 def query_failover(f: Figures) -> None:
@@ -117,24 +119,30 @@ def pull_queries(f: Figures) -> None:
         for key in range(KEYS):
             p.send(key)
         p.settle()
-        for node in p.cluster.nodes:
+        for updates, node in itertools.product(UPDATE_RATES, p.cluster.nodes):
             with wellhead.QueryClient(node.address) as queries:
                 queries.get("totals", "0", timeout=120)
                 began, times_ms = time.monotonic(), []
                 for n in range(LOOKUPS):
                     time.sleep(max(0, began + n / RATE - time.monotonic()))
-                    p.send(random.randrange(KEYS))
+                    if n * updates % RATE < updates:
+                        p.send(random.randrange(KEYS))
                     start = time.perf_counter()
                     assert queries.get("totals", str(random.randrange(KEYS)))
                     times_ms.append((time.perf_counter() - start) * 1000)
             percentiles = statistics.quantiles(times_ms, n=100)
-            f.note("pull_queries", OURS, p50_ms=percentiles[49], p99_ms=percentiles[98])
+            p50_ms, p99_ms = percentiles[49], percentiles[98]
+            f.note("pull_queries", OURS, updates=updates, p50_ms=p50_ms, p99_ms=p99_ms)
     text = (
-        f"Lookups from Python in a table of {KEYS:,} keys, at {RATE:,} lookups and as many updates "
+        f"Lookups from Python in a table of {KEYS:,} keys, at {RATE:,} lookups "
         f"a second, with each node as the bootstrap server. {machine()}, which three nodes share."
     )
-    rows = [[spread(f.values("pull_queries", key)) for key in ("p50_ms", "p99_ms")]]
-    section("pull_queries", "Pull queries", [text, "", *table(["p50 ms", "p99 ms"], rows)])
+    rows = [
+        [n, *(spread(f.values("pull_queries", key, updates=n)) for key in ("p50_ms", "p99_ms"))]
+        for n in UPDATE_RATES
+    ]
+    head = ["updates/s (fsync)", "p50 ms", "p99 ms"]
+    section("pull_queries", "Pull queries", [text, "", *table(head, rows)])
     f.at_most("pull query: p99", max(f.values("pull_queries", "p99_ms")), 5, "ms")
 
 
