@@ -166,9 +166,12 @@ fn a_query_waits_until_a_node_has_memory_for_it() {
     user.await_state("totals", "pending", "wellhead.queries.node.memory.bytes");
     user.run("PAUSE copies");
     assert_eq!(user.order("tea", 1)["n"], 1);
+    // A query's state reaches the catalog's leader with a later heartbeat.
+    user.await_state("totals", "running", "");
     user.run("RESUME copies");
     assert_eq!(user.column("SHOW QUERIES", "state"), ["pending", "running"]);
     user.run("CREATE OR REPLACE STREAM copies WITH (memory = '8 MiB') AS SELECT * FROM orders");
+    user.await_state("copies", "running", "");
     assert_eq!(user.column("SHOW QUERIES", "state"), ["running", "running"]);
 }
 
