@@ -103,7 +103,7 @@ impl Host {
         self.authorizer(identity).is_ok_and(|a| a.permits(operation, kind, name))
     }
 
-    /// Whether no ACL restricts the client. That holds for everybody while none is enforced.
+    /// Whether no ACL restricts the client. That is always so while ACLs are not enforced.
     pub fn is_super_user(&self, identity: &Identity) -> bool {
         self.authorizer(identity).is_ok_and(|a| a.is_unrestricted())
     }

@@ -1,5 +1,5 @@
-//! The rules of the catalog topic, which holds stored queries and their owners. Whoever could
-//! change it could run a query as any user.
+//! The rules of the catalog topic, which holds stored queries and their owners. A client that
+//! changed it could run a query as any user.
 
 use super::features::protects_catalog;
 use super::{Broker, MetadataImage, Topic, api_error};

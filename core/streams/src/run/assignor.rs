@@ -2,7 +2,7 @@
 //!
 //! The unit is a partition number, which stands for its tasks in all subtopologies. The group's
 //! strategy remains `copartitioned`, and everything else travels as user data. A member without
-//! user data gets active tasks only; under such a leader nobody gets standby tasks.
+//! user data gets active tasks only; such a leader assigns no standby tasks.
 
 use bytes::Bytes;
 use parking_lot::Mutex;

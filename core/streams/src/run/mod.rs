@@ -306,7 +306,7 @@ pub(crate) struct SharedStatus {
     dropped_records: Mutex<DroppedRecords>,
     /// Interrupts the worker's poll.
     waker: Mutex<Option<port::Waker>>,
-    /// The handle was dropped after a `stop`, so nobody waits for the final commit.
+    /// The handle was dropped after a `stop`, so no caller waits for the final commit.
     abandoned: Arc<AtomicBool>,
 }
 impl SharedStatus {

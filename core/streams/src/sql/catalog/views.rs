@@ -1,4 +1,4 @@
-//! Views and computed columns. Both are the text of a query, which each reader plans anew.
+//! Views and computed columns. Both are the text of a query, which each reader plans again.
 
 use super::{Catalog, CatalogObject, Entry};
 use crate::expr::Scalar;
