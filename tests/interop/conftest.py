@@ -109,6 +109,16 @@ def jvm(tmp_path_factory):
 
 
 @pytest.fixture(scope="session")
+def newest_jvm(tmp_path_factory):
+    """Like `jvm`, with the clients and tools of the newest Kafka."""
+    from jvm import NEWEST, Jvm
+
+    j = Jvm(tmp_path_factory.mktemp("newest-jvm") / "log", NEWEST)
+    yield j
+    j.stop()
+
+
+@pytest.fixture(scope="session")
 def kafka_node(tmp_path_factory, jvm):
     """The one Apache Kafka of a session. It takes snapshots of its metadata early, so that there are some to read."""
     from jvm import Kafka

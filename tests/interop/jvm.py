@@ -21,6 +21,8 @@ from conftest import REPO, need, until
 HERE = Path(__file__).resolve().parent / "java"
 BUILD = Path(os.environ.get("WELLHEAD_CACHE", REPO / "build")) / "java"
 LOGGING = ["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
+# The release whose metadata and files we share, and the reference for the group protocols.
+BASELINE, NEWEST = "4.3.1", "4.4.0"
 # Short runs: the second compiler would take more time than it saves.
 FAST = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"]
 
@@ -49,12 +51,12 @@ def _run(command, **kw):
     assert r.returncode == 0, f"{command[0]} failed:\n{(r.stdout + r.stderr)[-3000:]}"
 
 
-def jars() -> Path:
+def jars(version: str = BASELINE) -> Path:
     """Kafka's jars. The first call on a machine lets Maven fetch them."""
     need("java")
     mvn = need("mvn")
     return _made(
-        "jars",
+        f"jars{version}",
         [HERE / "pom.xml"],
         lambda to: _run(
             [
@@ -65,13 +67,14 @@ def jars() -> Path:
                 str(HERE / "pom.xml"),
                 "dependency:copy-dependencies",
                 f"-DoutputDirectory={to}",
+                f"-Dkafka.version={version}",
             ],
             timeout=900,
         ),
     )
 
 
-def classpath() -> str:
+def classpath(version: str = BASELINE) -> str:
     """Kafka's jars and our checks, compiled."""
     lib = jars()
     javac = need("javac")
@@ -84,12 +87,12 @@ def classpath() -> str:
             timeout=300,
         ),
     )
-    return f"{classes}:{lib}/*"
+    return f"{classes}:{jars(version)}/*"
 
 
-def java(*args, heap="256m") -> list:
+def java(*args, heap="256m", version=BASELINE) -> list:
     """The command line of a Java process with everything on its class path."""
-    return [need("java"), f"-Xmx{heap}", *FAST, *LOGGING, "-cp", classpath(), *args]
+    return [need("java"), f"-Xmx{heap}", *FAST, *LOGGING, "-cp", classpath(version), *args]
 
 
 class Outcome:
@@ -104,14 +107,14 @@ class Jvm:
     """One process that runs main methods; see Runner.java. It is started anew when a call did not
     end in time."""
 
-    def __init__(self, log: Path):
-        self.log_path, self.process = log, None
+    def __init__(self, log: Path, version: str = BASELINE):
+        self.log_path, self.process, self.version = log, None, version
 
     def call(self, main: str, *args, stdin="", seconds=60) -> Outcome:
         if self.process is None:
             with open(self.log_path, "ab") as log:
                 self.process = subprocess.Popen(
-                    java("Runner", heap="512m"),
+                    java("Runner", heap="512m", version=self.version),
                     stdin=subprocess.PIPE,
                     stdout=subprocess.PIPE,
                     stderr=log,
