@@ -120,6 +120,16 @@ pub enum Bug {
     MarkerExpiresEarly,
     /// OffsetFetch returns the offsets of an open transaction.
     PendingOffsetsServed,
+    /// A member gets a partition that its previous owner has not revoked.
+    AssignedBeforeRevoked,
+    /// A heartbeat is answered before the group's records are durable (KAFKA-16973).
+    HeartbeatBeforeDurable,
+    /// A member that missed a heartbeat response is fenced (KAFKA-19233).
+    LostResponseFences,
+    /// A partition's previous owner can commit with its old member epoch.
+    FormerOwnerCommits,
+    /// A load drops assignments that precede their member's record, as they can after compaction.
+    ReplayTrustsOrder,
 }
 
 /// Single-node bugs, by name.
@@ -167,6 +177,15 @@ pub const CLUSTER: &[(&str, Bug)] = &[
     ("eligible-after-loss", Bug::EligibleAfterLoss),
     ("move-drops-copies", Bug::MoveDropsCopies),
     ("failed-directory-leads", Bug::FailedDirectoryLeads),
+];
+
+/// Group coordinator bugs, detected by the group simulation in `state`.
+pub const GROUPS: &[(&str, Bug)] = &[
+    ("assigned-before-revoked", Bug::AssignedBeforeRevoked),
+    ("heartbeat-before-durable", Bug::HeartbeatBeforeDurable),
+    ("lost-response-fences", Bug::LostResponseFences),
+    ("former-owner-commits", Bug::FormerOwnerCommits),
+    ("replay-trusts-order", Bug::ReplayTrustsOrder),
 ];
 
 /// Bugs detected by the cluster simulation (`tests/cluster-sim`).
