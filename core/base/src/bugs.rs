@@ -120,6 +120,18 @@ pub enum Bug {
     MarkerExpiresEarly,
     /// OffsetFetch returns the offsets of an open transaction.
     PendingOffsetsServed,
+    /// A share acknowledgement is confirmed before its state write is durable.
+    ShareAckBeforeDurable,
+    /// A share acknowledgement is accepted after its lock has expired.
+    ExpiredLockAcknowledged,
+    /// The share coordinator accepts a state write from an earlier leader epoch.
+    StaleShareWriteAccepted,
+    /// A share-partition's start offset passes a record that waits for its due time.
+    StartPassesWaitingRecord,
+    /// A record is stored as archived before its dead letter is durable.
+    ArchivedBeforeDeadLetter,
+    /// A new leader delivers the gaps in the stored state without reading their due times.
+    DelayForgottenAtFailover,
     /// A member gets a partition that its previous owner has not revoked.
     AssignedBeforeRevoked,
     /// A heartbeat is answered before the group's records are durable (KAFKA-16973).
@@ -220,6 +232,16 @@ pub const TRANSACTIONS: &[(&str, Bug)] = &[
     ("aborted-key-compacts", Bug::AbortedKeyCompacts),
     ("marker-expires-early", Bug::MarkerExpiresEarly),
     ("pending-offsets-served", Bug::PendingOffsetsServed),
+];
+
+/// Share group bugs, detected by the simulation in `state/src/share`.
+pub const SHARE: &[(&str, Bug)] = &[
+    ("share-ack-before-durable", Bug::ShareAckBeforeDurable),
+    ("expired-lock-acknowledged", Bug::ExpiredLockAcknowledged),
+    ("stale-share-write-accepted", Bug::StaleShareWriteAccepted),
+    ("start-passes-waiting-record", Bug::StartPassesWaitingRecord),
+    ("archived-before-dead-letter", Bug::ArchivedBeforeDeadLetter),
+    ("delay-forgotten-at-failover", Bug::DelayForgottenAtFailover),
 ];
 
 #[cfg(feature = "bugs")]
