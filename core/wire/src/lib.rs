@@ -3,6 +3,8 @@
 //!
 //! This crate does no I/O. Record batches are in `record`; sockets and framing are in `net`.
 //!
+//! Tagged fields from 10000 on are Wellhead's additions, which Kafka and its clients skip.
+//!
 //! # Naming
 //! - `messages::ProduceRequest` is the message; its inner structs are beside it in
 //!   `messages::produce_request::TopicProduceData`. Records of internal topics and of the metadata

@@ -166,6 +166,13 @@ pub mod describe_share_group_offsets_response {
         pub lag: i64,
         pub error_code: i16,
         pub error_message: Option<String>,
+        pub in_flight: i64,
+        pub waiting: i64,
+        pub dead_lettered: i64,
+        pub discarded: i64,
+        pub lost: i64,
+        pub dead_letter_pending: i64,
+        pub warnings: Vec<String>,
     }
     impl Default for DescribeShareGroupOffsetsResponsePartition {
         fn default() -> Self {
@@ -176,6 +183,13 @@ pub mod describe_share_group_offsets_response {
                 lag: -1,
                 error_code: Default::default(),
                 error_message: Default::default(),
+                in_flight: -1,
+                waiting: -1,
+                dead_lettered: -1,
+                discarded: -1,
+                lost: -1,
+                dead_letter_pending: -1,
+                warnings: Default::default(),
             }
         }
     }
@@ -191,7 +205,20 @@ pub mod describe_share_group_offsets_response {
             }
             x.error_code = r.i16()?;
             x.error_message = r.opt_string(f, true)?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.in_flight = r.i64()?,
+                    10001 => x.waiting = r.i64()?,
+                    10002 => x.dead_lettered = r.i64()?,
+                    10003 => x.discarded = r.i64()?,
+                    10004 => x.lost = r.i64()?,
+                    10005 => x.dead_letter_pending = r.i64()?,
+                    10006 => x.warnings = r.array(v, f)?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
@@ -203,7 +230,42 @@ pub mod describe_share_group_offsets_response {
             }
             w.i16(self.error_code);
             w.opt_string(self.error_message.as_deref(), f, true, "error_message")?;
-            w.u8(0);
+            let t = w.tags();
+            if self.in_flight != -1 {
+                let at = w.tag(t, 10000);
+                w.i64(self.in_flight);
+                w.end_tag(at)?;
+            }
+            if self.waiting != -1 {
+                let at = w.tag(t, 10001);
+                w.i64(self.waiting);
+                w.end_tag(at)?;
+            }
+            if self.dead_lettered != -1 {
+                let at = w.tag(t, 10002);
+                w.i64(self.dead_lettered);
+                w.end_tag(at)?;
+            }
+            if self.discarded != -1 {
+                let at = w.tag(t, 10003);
+                w.i64(self.discarded);
+                w.end_tag(at)?;
+            }
+            if self.lost != -1 {
+                let at = w.tag(t, 10004);
+                w.i64(self.lost);
+                w.end_tag(at)?;
+            }
+            if self.dead_letter_pending != -1 {
+                let at = w.tag(t, 10005);
+                w.i64(self.dead_letter_pending);
+                w.end_tag(at)?;
+            }
+            if !self.warnings.is_empty() {
+                let at = w.tag(t, 10006);
+                w.array(&self.warnings, v, f)?;
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }

@@ -119,7 +119,7 @@ pub mod read_share_group_state_response {
         }
     }
 
-    #[derive(Debug, Clone, PartialEq, Default)]
+    #[derive(Debug, Clone, PartialEq)]
     pub struct PartitionResult {
         pub partition: i32,
         pub error_code: i16,
@@ -127,6 +127,26 @@ pub mod read_share_group_state_response {
         pub state_epoch: i32,
         pub start_offset: i64,
         pub state_batches: Vec<StateBatch>,
+        pub dead_lettered: i64,
+        pub discarded: i64,
+        pub lost: i64,
+        pub leader_epoch: i32,
+    }
+    impl Default for PartitionResult {
+        fn default() -> Self {
+            Self {
+                partition: Default::default(),
+                error_code: Default::default(),
+                error_message: Default::default(),
+                state_epoch: Default::default(),
+                start_offset: Default::default(),
+                state_batches: Default::default(),
+                dead_lettered: Default::default(),
+                discarded: Default::default(),
+                lost: Default::default(),
+                leader_epoch: -1,
+            }
+        }
     }
     impl Element for PartitionResult {
         const MIN_SIZE: usize = 21;
@@ -138,7 +158,17 @@ pub mod read_share_group_state_response {
             x.state_epoch = r.i32()?;
             x.start_offset = r.i64()?;
             x.state_batches = r.array(v, f)?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.dead_lettered = r.i64()?,
+                    10001 => x.discarded = r.i64()?,
+                    10002 => x.lost = r.i64()?,
+                    10003 => x.leader_epoch = r.i32()?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
@@ -148,7 +178,27 @@ pub mod read_share_group_state_response {
             w.i32(self.state_epoch);
             w.i64(self.start_offset);
             w.array(&self.state_batches, v, f)?;
-            w.u8(0);
+            let t = w.tags();
+            if self.dead_lettered != 0 {
+                let at = w.tag(t, 10000);
+                w.i64(self.dead_lettered);
+                w.end_tag(at)?;
+            }
+            if self.discarded != 0 {
+                let at = w.tag(t, 10001);
+                w.i64(self.discarded);
+                w.end_tag(at)?;
+            }
+            if self.lost != 0 {
+                let at = w.tag(t, 10002);
+                w.i64(self.lost);
+                w.end_tag(at)?;
+            }
+            if self.leader_epoch != -1 {
+                let at = w.tag(t, 10003);
+                w.i32(self.leader_epoch);
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
@@ -159,24 +209,37 @@ pub mod read_share_group_state_response {
         pub last_offset: i64,
         pub delivery_state: i8,
         pub delivery_count: i16,
+        pub reason: Option<String>,
     }
     impl Element for StateBatch {
         const MIN_SIZE: usize = 20;
-        fn read(r: &mut Reader<'_>, _: i16, _: bool) -> Result<Self, DecodeError> {
+        fn read(r: &mut Reader<'_>, _: i16, f: bool) -> Result<Self, DecodeError> {
             let mut x = Self::default();
             x.first_offset = r.i64()?;
             x.last_offset = r.i64()?;
             x.delivery_state = r.i8()?;
             x.delivery_count = r.i16()?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.reason = r.opt_string(f, true)?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
-        fn write(&self, w: &mut Writer, _: i16, _: bool) -> Result<(), EncodeError> {
+        fn write(&self, w: &mut Writer, _: i16, f: bool) -> Result<(), EncodeError> {
             w.i64(self.first_offset);
             w.i64(self.last_offset);
             w.i8(self.delivery_state);
             w.i16(self.delivery_count);
-            w.u8(0);
+            let t = w.tags();
+            if self.reason.is_some() {
+                let at = w.tag(t, 10000);
+                w.opt_string(self.reason.as_deref(), f, true, "reason")?;
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }

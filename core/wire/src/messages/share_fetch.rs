@@ -132,6 +132,7 @@ pub mod share_fetch_request {
         pub first_offset: i64,
         pub last_offset: i64,
         pub acknowledge_types: Vec<i8>,
+        pub reason: Option<String>,
     }
     impl Element for AcknowledgementBatch {
         const MIN_SIZE: usize = 18;
@@ -140,14 +141,26 @@ pub mod share_fetch_request {
             x.first_offset = r.i64()?;
             x.last_offset = r.i64()?;
             x.acknowledge_types = r.array(v, f)?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.reason = r.opt_string(f, true)?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
             w.i64(self.first_offset);
             w.i64(self.last_offset);
             w.array(&self.acknowledge_types, v, f)?;
-            w.u8(0);
+            let t = w.tags();
+            if self.reason.is_some() {
+                let at = w.tag(t, 10000);
+                w.opt_string(self.reason.as_deref(), f, true, "reason")?;
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }

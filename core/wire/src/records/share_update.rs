@@ -39,6 +39,9 @@ pub mod share_update_value {
         pub start_offset: i64,
         pub delivery_complete_count: i32,
         pub state_batches: Vec<StateBatch>,
+        pub dead_lettered: i64,
+        pub discarded: i64,
+        pub lost: i64,
     }
     impl Default for ShareUpdateValue {
         fn default() -> Self {
@@ -48,6 +51,9 @@ pub mod share_update_value {
                 start_offset: Default::default(),
                 delivery_complete_count: -1,
                 state_batches: Default::default(),
+                dead_lettered: Default::default(),
+                discarded: Default::default(),
+                lost: Default::default(),
             }
         }
     }
@@ -63,6 +69,9 @@ pub mod share_update_value {
             while let Some(tag) = r.next_tag(&mut t)? {
                 match tag {
                     0 => x.delivery_complete_count = r.i32()?,
+                    10000 => x.dead_lettered = r.i64()?,
+                    10001 => x.discarded = r.i64()?,
+                    10002 => x.lost = r.i64()?,
                     _ => r.skip_tag(),
                 }
                 r.end_tag(&t)?;
@@ -80,6 +89,21 @@ pub mod share_update_value {
                 w.i32(self.delivery_complete_count);
                 w.end_tag(at)?;
             }
+            if self.dead_lettered != 0 {
+                let at = w.tag(t, 10000);
+                w.i64(self.dead_lettered);
+                w.end_tag(at)?;
+            }
+            if self.discarded != 0 {
+                let at = w.tag(t, 10001);
+                w.i64(self.discarded);
+                w.end_tag(at)?;
+            }
+            if self.lost != 0 {
+                let at = w.tag(t, 10002);
+                w.i64(self.lost);
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
@@ -90,24 +114,37 @@ pub mod share_update_value {
         pub last_offset: i64,
         pub delivery_state: i8,
         pub delivery_count: i16,
+        pub reason: Option<String>,
     }
     impl Element for StateBatch {
         const MIN_SIZE: usize = 20;
-        fn read(r: &mut Reader<'_>, _: i16, _: bool) -> Result<Self, DecodeError> {
+        fn read(r: &mut Reader<'_>, _: i16, f: bool) -> Result<Self, DecodeError> {
             let mut x = Self::default();
             x.first_offset = r.i64()?;
             x.last_offset = r.i64()?;
             x.delivery_state = r.i8()?;
             x.delivery_count = r.i16()?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.reason = r.opt_string(f, true)?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
-        fn write(&self, w: &mut Writer, _: i16, _: bool) -> Result<(), EncodeError> {
+        fn write(&self, w: &mut Writer, _: i16, f: bool) -> Result<(), EncodeError> {
             w.i64(self.first_offset);
             w.i64(self.last_offset);
             w.i8(self.delivery_state);
             w.i16(self.delivery_count);
-            w.u8(0);
+            let t = w.tags();
+            if self.reason.is_some() {
+                let at = w.tag(t, 10000);
+                w.opt_string(self.reason.as_deref(), f, true, "reason")?;
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
