@@ -59,8 +59,8 @@ def test_kafkas_own_server_properties_starts_a_broker(tmp_path):
     assert len(said) == 1 and "num.io.threads" in said[0] and "num.partitions" not in said[0], said
 
 
-def test_kafkas_list_of_properties_is_the_one_that_ours_is_held_against(jvm):
-    outcome = jvm.call("ConfigTable", seconds=120)
+def test_kafkas_list_of_properties_is_the_one_that_ours_is_held_against(newest_jvm):
+    outcome = newest_jvm.call("ConfigTable", seconds=120)
     assert outcome.code == 0, outcome
     listed = REPO / "tests" / "vectors" / "kafka_properties.tsv"
     assert outcome.out == listed.read_text(), f"{listed} is not what tests/interop/java/src/ConfigTable.java prints"

@@ -288,11 +288,14 @@ impl LocalNode {
         }
     }
 
-    /// Once transactions or stored queries are in use, marks the directories so that earlier
-    /// releases refuse them. After a failure, the next metadata change tries again.
+    /// Once transactions, stored queries or share groups are in use, marks the directories so that
+    /// earlier releases refuse them. After a failure, the next metadata change tries again.
     pub(crate) fn upgrade_data_format(&self) {
         let in_use = |image: &MetadataImage| {
-            (image.transactions_in_use() || image.catalog().is_some()) && self.is_current(image)
+            (image.transactions_in_use()
+                || image.catalog().is_some()
+                || image.group_protocols_in_use())
+                && self.is_current(image)
         };
         if self.dirs.format().transactions || !in_use(&self.metadata.image()) {
             return;

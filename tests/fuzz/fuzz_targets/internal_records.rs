@@ -1,7 +1,7 @@
 //! Records of the metadata log and of __consumer_offsets, as a start reads them from the disk.
 #![no_main]
 use wellhead_fuzz::parts;
-use wellhead_state::image::{ImageSettings, MetadataImage};
+use wellhead_state::image::{GroupDefaults, ImageSettings, MetadataImage};
 use wellhead_state::{group, image};
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
@@ -13,6 +13,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         node_id: 1,
         default_partitions: 1,
         default_replication_factor: 1,
+        groups: GroupDefaults::default(),
     });
     let mut good = true;
     for record in [key, value, more] {
@@ -27,6 +28,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
             node_id: 1,
             default_partitions: 1,
             default_replication_factor: 1,
+            groups: GroupDefaults::default(),
         });
         for r in i.snapshot() {
             again.replay(&r).expect("a record of a snapshot");

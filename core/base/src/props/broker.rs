@@ -1,9 +1,10 @@
-//! Broker properties (Kafka's `KafkaConfig`), with Kafka 4.3's names and, unless noted, its
+//! Broker properties (Kafka's `KafkaConfig`), with Kafka 4.4's names and, unless noted, its
 //! defaults.
 //!
 //! `TABLE` has the properties that a node reads. Kafka's others (`unused`) are validated, logged
 //! and ignored, so that an existing server.properties works.
 
+mod groups;
 mod network;
 mod pipelines;
 mod records;
@@ -22,7 +23,7 @@ const fn row(name: &'static str, kind: Kind, default: &'static str, doc: &'stati
     Property::new(Side::Broker, name, kind, default, doc)
 }
 
-const PARTS: &[&[Property]] = &[network::ROWS, records::ROWS, pipelines::ROWS];
+const PARTS: &[&[Property]] = &[network::ROWS, records::ROWS, groups::ROWS, pipelines::ROWS];
 pub const TABLE: &[Property] = &joined::<{ rows(PARTS) }>(PARTS);
 
 /// Properties of older Kafka versions and of Kafka distributions. A trailing dot marks a prefix.
@@ -79,7 +80,9 @@ pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
         outcome => outcome.map(|_| PropertyLookup::Row(p)),
     };
     if let Some(p) = super::find(TABLE, name) {
-        return checked(p, tolerated::ignored_by_first_release(p));
+        // Releases without the new group protocols started with any value of their properties.
+        let was_ignored = !name.starts_with("errors.") && super::find(groups::ROWS, name).is_some();
+        return checked(p, tolerated::ignored_by_first_release(p) || was_ignored);
     }
     if let Some((_, _, property)) = parse_listener_property(name) {
         if !value.is_empty() {

@@ -3,6 +3,7 @@
 
 pub mod broker;
 pub mod client;
+pub mod group;
 mod tolerated;
 pub mod topic;
 mod unused;
@@ -41,6 +42,7 @@ pub enum Kind {
 pub enum Side {
     Broker,
     Topic,
+    Group,
     Producer,
     Consumer,
     /// Producer, consumer and admin.
@@ -319,7 +321,7 @@ mod tests {
 
     #[test]
     fn every_table_holds_its_own_defaults_and_names_nothing_twice() {
-        for table in [client::TABLE, topic::TABLE, broker::TABLE, broker::UNUSED] {
+        for table in [client::TABLE, topic::TABLE, group::TABLE, broker::TABLE, broker::UNUSED] {
             let mut seen = std::collections::BTreeSet::new();
             for p in table {
                 assert!(

@@ -1,4 +1,4 @@
-//! Topic properties (Kafka's `LogConfig`): Kafka 4.3's names and defaults, plus
+//! Topic properties (Kafka's `LogConfig`): Kafka 4.4's names and defaults, plus
 //! `wellhead.durability`. An unset property falls back to the broker's (`broker_synonyms`), then to
 //! the default here.
 
@@ -48,6 +48,12 @@ pub const TABLE: &[Property] = &[
         Kind::Int(0, MAX),
         "86400000",
         "How long a compacted topic keeps tombstones for its readers, in milliseconds.",
+    ),
+    row(
+        "errors.deadletterqueue.group.enable",
+        Kind::Bool,
+        "false",
+        "Whether share groups may write their dead letters to this topic.",
     ),
     row(
         "file.delete.delay.ms",
@@ -109,6 +115,13 @@ pub const TABLE: &[Property] = &[
         "A record older than this makes its log due for compaction, in milliseconds.",
     ),
     row(
+        "max.decompressed.message.bytes",
+        Kind::Int(1, 2_147_483_639),
+        "2147483639",
+        "Has no effect: decompression has a fixed limit.",
+    )
+    .without_effect(),
+    row(
         "max.message.bytes",
         Kind::Int(0, INT_MAX),
         "1048588",
@@ -152,6 +165,20 @@ pub const TABLE: &[Property] = &[
     ),
     row("preallocate", Kind::Bool, "false", "Whether segment files are preallocated.")
         .without_effect(),
+    row(
+        "remote.copy.lag.bytes",
+        Kind::Int(-1, MAX),
+        "-1",
+        "Has no effect: tiered storage is not supported.",
+    )
+    .without_effect(),
+    row(
+        "remote.copy.lag.ms",
+        Kind::Int(-1, MAX),
+        "0",
+        "Has no effect: tiered storage is not supported.",
+    )
+    .without_effect(),
     row("remote.log.copy.disable", Kind::Bool, "false", "Whether tiered data becomes read-only.")
         .without_effect(),
     row(
@@ -233,6 +260,7 @@ pub fn broker_synonyms(topic_property: &str) -> &'static [(&'static str, i64)] {
         "local.retention.bytes" => &[("log.local.retention.bytes", 1)],
         "local.retention.ms" => &[("log.local.retention.ms", 1)],
         "max.compaction.lag.ms" => &[("log.cleaner.max.compaction.lag.ms", 1)],
+        "max.decompressed.message.bytes" => &[("max.decompressed.message.bytes", 1)],
         "max.message.bytes" => &[("message.max.bytes", 1)],
         "message.timestamp.after.max.ms" => &[("log.message.timestamp.after.max.ms", 1)],
         "message.timestamp.before.max.ms" => &[("log.message.timestamp.before.max.ms", 1)],
@@ -241,6 +269,8 @@ pub fn broker_synonyms(topic_property: &str) -> &'static [(&'static str, i64)] {
         "min.compaction.lag.ms" => &[("log.cleaner.min.compaction.lag.ms", 1)],
         "min.insync.replicas" => &[("min.insync.replicas", 1)],
         "preallocate" => &[("log.preallocate", 1)],
+        "remote.copy.lag.bytes" => &[("log.remote.copy.lag.bytes", 1)],
+        "remote.copy.lag.ms" => &[("log.remote.copy.lag.ms", 1)],
         "retention.bytes" => &[("log.retention.bytes", 1)],
         "retention.ms" => &[
             ("log.retention.ms", 1),

@@ -1,4 +1,4 @@
-//! AlterConfigs: replaces all dynamic configs of a topic or broker.
+//! AlterConfigs: replaces all dynamic configs of a topic, broker or group.
 
 use super::codes::{code_and_message, default_message};
 use super::request::{RequestBody, RequestContext};

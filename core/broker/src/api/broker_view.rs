@@ -153,7 +153,7 @@ fn endpoint(broker: &image::Broker, listener: Option<&str>) -> Option<(String, i
 mod tests {
     use super::*;
     use wellhead_base::TopicId;
-    use wellhead_state::image::{ImageSettings, Record};
+    use wellhead_state::image::{GroupDefaults, ImageSettings, Record};
 
     fn broker(id: i32, listeners: &[(&str, u16)], fenced: bool) -> Record {
         let endpoint = |(name, port): &(&str, u16)| image::Endpoint {
@@ -194,6 +194,7 @@ mod tests {
             node_id: 1,
             default_partitions: 1,
             default_replication_factor: 1,
+            groups: GroupDefaults::default(),
         });
         let response = |image: &MetadataImage, peer: &Peer| {
             let view = BrokerView::for_client(node, image, peer);

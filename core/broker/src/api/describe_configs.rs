@@ -1,14 +1,14 @@
-//! DescribeConfigs: the configs of a topic, this broker or its loggers, with their sources.
+//! DescribeConfigs: the configs of a topic, a group, this broker or its loggers, with their sources.
 
 use super::codes::default_message;
 use super::request::{RequestBody, RequestContext};
-use crate::config::{Source, Synonym, broker_synonyms, topic_synonyms, type_id};
+use crate::config::{Source, Synonym, broker_synonyms, group_synonyms, topic_synonyms, type_id};
 use crate::node::Node;
 use std::sync::Arc;
 use tracing::{Level, enabled};
 use wellhead_auth::acl::Operation;
 use wellhead_base::loggers;
-use wellhead_base::props::{Kind, Property, broker, topic};
+use wellhead_base::props::{Kind, Property, broker, group, topic};
 use wellhead_base::{Code, Error};
 use wellhead_net::ServiceReply;
 use wellhead_state::image::MetadataImage;
@@ -61,8 +61,9 @@ pub(super) fn handle(
                     &r.resource_name,
                     r.configuration_keys.as_deref().unwrap_or_default(),
                 ),
-                // Valid resource types that have no configs here.
-                CLIENT_METRICS | GROUP => Ok(Vec::new()),
+                GROUP => describe_group(node, &r.resource_name, wanted, options),
+                // A valid resource type that has no configs here.
+                CLIENT_METRICS => Ok(Vec::new()),
                 other => Err(Error::new(
                     Code::INVALID_REQUEST,
                     format!("Unsupported resource type: {other}"),
@@ -114,6 +115,20 @@ fn describe_topic(
         config_entry(p, topic_synonyms(&node.config, &image, Some(topic), p), false, options)
     };
     Ok(topic::TABLE.iter().filter(|p| wanted(p.name)).map(describe).collect())
+}
+
+fn describe_group(
+    node: &Node,
+    id: &str,
+    wanted: impl Fn(&str) -> bool,
+    options: DescribeOptions,
+) -> Described {
+    if id.is_empty() {
+        return Err(Error::new(Code::INVALID_REQUEST, "Group name must not be empty"));
+    }
+    let image = node.metadata.image();
+    let describe = |p| config_entry(p, group_synonyms(&node.config, &image, id, p), false, options);
+    Ok(group::TABLE.iter().filter(|p| wanted(p.name)).map(describe).collect())
 }
 
 /// Includes properties without effect, because Kafka tools request them.

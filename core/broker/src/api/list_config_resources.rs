@@ -51,6 +51,9 @@ pub(super) fn handle(
     if types.contains(&TOPIC) {
         node.metadata.image().topics().for_each(|t| add(TOPIC, t.name.to_string()));
     }
+    if types.contains(&GROUP) {
+        node.metadata.image().configured_groups().for_each(|(id, _)| add(GROUP, id.to_owned()));
+    }
     for t in [BROKER, BROKER_LOGGER] {
         if types.contains(&t) {
             add(t, node.node_id().to_string());

@@ -84,7 +84,7 @@ fn ongoing(
 mod tests {
     use super::*;
     use wellhead_base::TopicId;
-    use wellhead_state::image::{ImageSettings, Partition, Record};
+    use wellhead_state::image::{GroupDefaults, ImageSettings, Partition, Record};
 
     #[test]
     fn only_moves_are_listed() {
@@ -93,6 +93,7 @@ mod tests {
             node_id: 1,
             default_partitions: 1,
             default_replication_factor: 1,
+            groups: GroupDefaults::default(),
         };
         let topic = TopicId([1; 16]);
         let still =

@@ -178,7 +178,7 @@ impl Cluster {
 mod tests {
     use super::*;
     use wellhead_base::TopicId;
-    use wellhead_state::image::{Broker, ImageSettings, Record};
+    use wellhead_state::image::{Broker, GroupDefaults, ImageSettings, Record};
 
     fn image(epoch: i64, fenced: bool) -> MetadataImage {
         with(epoch, fenced, false)
@@ -189,6 +189,7 @@ mod tests {
             node_id: 1,
             default_partitions: 1,
             default_replication_factor: 1,
+            groups: GroupDefaults::default(),
         });
         let broker = Broker {
             id: 2,

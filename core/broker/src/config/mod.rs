@@ -21,7 +21,7 @@ use wellhead_base::props::broker::{self, PropertyLookup};
 use wellhead_base::props::{Kind, Properties, Property};
 use wellhead_base::{Error, Result};
 use wellhead_net::{Address, ConnectionQuotas};
-use wellhead_state::image::MetadataImage;
+use wellhead_state::image::{GroupDefaults, MetadataImage};
 
 /// Static configuration of a node.
 pub struct Config {
@@ -90,8 +90,8 @@ impl Config {
         for (name, value) in pairs {
             let (name, value) = (name.as_ref().trim(), value.as_ref().trim());
             let known = broker::look_up(name, value)?;
-            // An empty value is how server.properties says "not set".
-            if value.is_empty() {
+            // An empty value is how server.properties says "not set", except for this prefix.
+            if value.is_empty() && name != "errors.deadletterqueue.topic.name.prefix" {
                 continue;
             }
             match known {
@@ -284,6 +284,10 @@ impl Config {
         );
     }
 
+    pub(crate) fn group_defaults(&self) -> GroupDefaults {
+        GroupDefaults::new(self.properties.iter())
+    }
+
     /// An integer property, or -1 if it is unset. `name` must be in the table.
     pub fn int(&self, name: &str) -> i64 {
         PropertyReader(&self.properties).int(name)
@@ -401,6 +405,7 @@ mod tests {
             node_id: 1,
             default_partitions: 1,
             default_replication_factor: 1,
+            groups: GroupDefaults::default(),
         })
     }
 

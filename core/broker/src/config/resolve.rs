@@ -1,7 +1,7 @@
 //! The one resolver of settings: which source (topic, broker, cluster, file, default) gives a
 //! property its value. The log, the replicas and DescribeConfigs all read through it.
 use super::Config;
-use wellhead_base::props::{self, Property, broker, topic};
+use wellhead_base::props::{self, Property, broker, group, topic};
 use wellhead_log::{CleanupPolicy, Compression, Durability, LogConfig};
 use wellhead_state::image::{
     FeatureRange, MetadataImage, REPLICATION_SETTINGS, ReplicationRules, TRANSACTIONS_TOPIC, Topic,
@@ -19,6 +19,7 @@ pub enum Source {
     DynamicDefaultBroker = 3,
     StaticBroker = 4,
     Default = 5,
+    Group = 8,
 }
 
 /// One source of a config value. `text` is as configured under `name`; `value` is converted to the
@@ -63,6 +64,25 @@ pub fn topic_synonyms(
     out.sort_by_key(|s| s.source as i8);
     if out.last().is_none_or(|s| s.source != Source::Default) {
         out.push(Synonym::new(p.name, p.default, Source::Default));
+    }
+    out
+}
+
+/// All sources of a group config in order of precedence. The first has the effective value.
+pub fn group_synonyms(
+    config: &Config,
+    image: &MetadataImage,
+    id: &str,
+    p: &'static Property,
+) -> Vec<Synonym> {
+    let own = image.group_configs(id).get(p.name);
+    let mut out = Vec::from_iter(own.map(|value| Synonym::new(p.name, value, Source::Group)));
+    match group::broker_synonym(p.name).filter(|row| row.has_effect) {
+        Some(row) => out.extend(broker_synonyms(config, image, row)),
+        None => out.push(Synonym::new(p.name, p.default, Source::Default)),
+    }
+    if let Some(first) = out.first_mut() {
+        first.value = image.group_config(id, p.name);
     }
     out
 }
@@ -225,7 +245,7 @@ mod tests {
     use super::*;
     use wellhead_base::TopicId;
     use wellhead_base::props::Kind;
-    use wellhead_state::image::{Broker, ImageSettings, Record, Resource};
+    use wellhead_state::image::{Broker, GroupDefaults, ImageSettings, Record, Resource};
 
     /// A valid value other than the default.
     fn sample(p: &Property) -> String {
@@ -262,6 +282,7 @@ mod tests {
             node_id: config.node_id,
             default_partitions: 1,
             default_replication_factor: 1,
+            groups: GroupDefaults::default(),
         };
         let mut image =
             MetadataImage::restore(own, &[vec![node(1), node(2), topic], settings].concat())

@@ -2,7 +2,7 @@
 //! because Kafka's responses cannot carry warnings.
 
 use std::collections::{BTreeMap, BTreeSet};
-use wellhead_base::props::{self, broker, topic};
+use wellhead_base::props::{self, broker, group, topic};
 use wellhead_state::image::{Record, Resource};
 
 /// One warning of each kind per command, however many topics it changes.
@@ -15,6 +15,12 @@ pub fn config_warnings(records: &[Record]) -> Vec<String> {
         let (row, owner) = match resource {
             Resource::Topic(t) => (props::find(topic::TABLE, name), t.as_str()),
             Resource::Broker(_) => (broker::find(name), ""),
+            Resource::Group(_) => {
+                if props::find(group::TABLE, name).is_some_and(|p| !p.has_effect) {
+                    warnings.insert(format!("the group setting {name} has no effect here"));
+                }
+                continue;
+            }
         };
         warnings.extend(row.and_then(|p| p.warning(value)));
         if row.is_some_and(|p| !p.has_effect && p.default != value) {

@@ -25,7 +25,7 @@ use wellhead_quorum::{
     Blocking, Member, QUORUM_TOPIC, Quorum, QuorumDamage, QuorumOptions, QuorumTiming,
     is_initialized, under_repair,
 };
-use wellhead_state::image::{ImageSettings, METADATA_TOPIC};
+use wellhead_state::image::{GroupDefaults, ImageSettings, METADATA_TOPIC};
 
 /// Options for [`recover`].
 #[derive(Debug, Clone, Default)]
@@ -211,6 +211,7 @@ impl StoppedMember {
             node_id: self.me.node_id,
             default_partitions: 1,
             default_replication_factor: 1,
+            groups: GroupDefaults::default(),
         };
         let read = |name: &str, tail: &[u8]| {
             salvage::read(&*self.disk, &self.root().join(name), tail, &settings).map_err(failed)

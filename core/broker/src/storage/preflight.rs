@@ -135,6 +135,7 @@ pub fn settings(config: &Config, dirs: &LogDirs) -> ImageSettings {
         node_id: config.node_id,
         default_partitions: config.int("num.partitions") as i32,
         default_replication_factor: config.int("default.replication.factor") as i16,
+        groups: config.group_defaults(),
     }
 }
 

@@ -209,8 +209,9 @@ fn features_match_api_versions() {
         assert!(r.finalized_features_epoch >= 0);
         (supported, finalized)
     };
-    let want =
-        vec![("metadata.version".to_owned(), 30, 30), ("transaction.version".to_owned(), 2, 2)];
+    let want = [("metadata", 30), ("transaction", 2), ("group", 1), ("share", 2), ("streams", 1)]
+        .map(|(name, level)| (format!("{name}.version"), level, level))
+        .to_vec();
     assert_eq!(response(&mut c), (want.clone(), want.clone()));
     let rows: &[(&str, i16, i8, Code)] = &[
         ("metadata.version", 30, 1, Code::NONE),
@@ -218,8 +219,10 @@ fn features_match_api_versions() {
         ("metadata.version", 29, 2, Code::INVALID_UPDATE_VERSION),
         ("metadata.version", -1, 1, Code::INVALID_UPDATE_VERSION),
         ("metadata.version", 30, 0, Code::INVALID_UPDATE_VERSION),
-        ("group.version", 1, 1, Code::INVALID_UPDATE_VERSION),
-        ("group.version", 0, 2, Code::NONE),
+        ("group.version", 1, 1, Code::NONE),
+        ("group.version", 0, 2, Code::INVALID_UPDATE_VERSION),
+        ("eligible.leader.replicas.version", 1, 1, Code::INVALID_UPDATE_VERSION),
+        ("eligible.leader.replicas.version", 0, 2, Code::NONE),
     ];
     for version in versions(ApiKey::UpdateFeatures) {
         for (feature, max_version_level, upgrade_type, code) in

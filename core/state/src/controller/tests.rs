@@ -6,8 +6,8 @@ mod convergence;
 
 use super::*;
 use crate::image::{
-    AlterConfig, AlterOp, AlterResource, CreateTopics, Election, FeatureUpdate, ImageSettings,
-    METADATA_VERSION, NewTopic, Partition, Resource, UpgradeType, levels,
+    AlterConfig, AlterOp, AlterResource, CreateTopics, Election, FeatureUpdate, GroupDefaults,
+    ImageSettings, METADATA_VERSION, NewTopic, Partition, Resource, UpgradeType, levels,
 };
 use wellhead_base::env::Rng;
 
@@ -28,6 +28,7 @@ impl Cluster {
             node_id: 1,
             default_partitions: 1,
             default_replication_factor: 1,
+            groups: GroupDefaults::default(),
         };
         let image = MetadataImage::new(settings);
         Self { controller: Controller::new(0, SESSION_MS, &image), image, now: 0, offset: 0 }

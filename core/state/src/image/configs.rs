@@ -1,5 +1,5 @@
-//! Dynamic configs of topics and brokers: AlterConfigs replaces them all, IncrementalAlterConfigs
-//! changes some.
+//! Dynamic configs of topics, brokers and groups: AlterConfigs replaces them all,
+//! IncrementalAlterConfigs changes some.
 
 use super::catalog::check_config_change;
 use super::names::name_error;
@@ -14,6 +14,7 @@ pub enum Resource {
     Topic(String),
     /// A broker's id in decimal, or "" for all brokers.
     Broker(String),
+    Group(String),
 }
 
 impl Resource {
@@ -22,11 +23,12 @@ impl Resource {
         match self {
             Self::Topic(_) => 2,
             Self::Broker(_) => 4,
+            Self::Group(_) => 32,
         }
     }
     pub fn name(&self) -> &str {
         match self {
-            Self::Topic(n) | Self::Broker(n) => n,
+            Self::Topic(n) | Self::Broker(n) | Self::Group(n) => n,
         }
     }
     /// None for a type that has no dynamic configs here.
@@ -34,6 +36,7 @@ impl Resource {
         match type_id {
             2 => Some(Self::Topic(name)),
             4 => Some(Self::Broker(name)),
+            32 => Some(Self::Group(name)),
             _ => None,
         }
     }
@@ -316,6 +319,8 @@ impl MetadataImage {
                     if let Resource::Topic(name) = resource {
                         check_together(&next)?;
                         self.topic(name).map_or(Ok(()), |t| check_config_change(t, &next))?;
+                    } else if let Resource::Group(id) = resource {
+                        self.check_group_configs(id, &next)?;
                     }
                     Ok(next)
                 })
@@ -357,6 +362,7 @@ impl MetadataImage {
         match resource {
             Resource::Topic(name) => self.topic(name).map_or(&NONE, |t| &t.configs),
             Resource::Broker(name) => self.brokers.get(name).unwrap_or(&NONE),
+            Resource::Group(id) => self.group_configs(id),
         }
     }
 
@@ -372,6 +378,11 @@ impl MetadataImage {
                         format!("The topic '{name}' does not exist."),
                     )
                 })),
+            Resource::Group(id) if id.is_empty() => {
+                Err(api_error(Code::INVALID_REQUEST, "Default group resources are not allowed."))
+            }
+            // An earlier release would drop the configs from its snapshots.
+            Resource::Group(_) => self.check_nodes_support_groups("Group configs"),
             Resource::Broker(name) if !name.is_empty() => match name.parse::<i32>() {
                 Err(_) => Err(api_error(
                     Code::INVALID_REQUEST,
@@ -412,6 +423,8 @@ fn check_one(resource: &Resource, name: &str, value: &str) -> Result<String, Err
 fn row_of(resource: &Resource, name: &str) -> Result<&'static Property, Error> {
     match resource {
         Resource::Topic(_) => topic_row(name),
+        Resource::Group(_) => props::find(props::group::TABLE, name)
+            .ok_or_else(|| invalid_config(format!("Unknown group config name: {name}"))),
         Resource::Broker(_) => broker::find(name)
             .or_else(|| broker::parse_listener_property(name).map(|(.., p)| p))
             .ok_or_else(|| invalid_config(format!("Unknown broker config name: {name}"))),

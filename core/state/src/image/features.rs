@@ -1,8 +1,9 @@
-//! Feature levels and UpdateFeatures (KIP-584). `metadata.version`, `transaction.version` and
-//! `wellhead.version` are supported; other features written by Kafka are preserved but not
-//! advertised.
+//! Feature levels and UpdateFeatures (KIP-584). `metadata.version`, `transaction.version`,
+//! `wellhead.version` and those of the group protocols are supported; other features written by
+//! Kafka are preserved but not advertised.
 
 use super::brokers::APACHE_KAFKA_MARKER;
+use super::group_protocols::{GroupProtocol, supports_groups};
 use super::{
     Broker, Decision, FeatureRange, METADATA_VERSION, MetadataImage, Record, TRANSACTIONS_TOPIC,
     api_error,
@@ -17,12 +18,13 @@ pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 3);
 const TRANSACTIONS_LEVEL: i16 = 2;
 /// The level of `wellhead.version` whose nodes protect the catalog.
 const CATALOG_LEVEL: i16 = 3;
+/// The level of `wellhead.version` that has group configs and the heartbeat protocols.
+pub(super) const GROUPS_LEVEL: i16 = 3;
 /// Tells clients that they may use protocol v2 (KIP-890).
 const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);
 
 /// Unsupported Kafka features, which can only be set to level 0.
-const SWITCHED_OFF: [&str; 4] =
-    ["group.version", "share.version", "streams.version", "eligible.leader.replicas.version"];
+const SWITCHED_OFF: [&str; 1] = ["eligible.leader.replicas.version"];
 
 /// The ranges that this node registers. Unsupported features are accepted at any level and ignored,
 /// since a directory from Kafka may have them.
@@ -33,22 +35,20 @@ pub fn levels() -> Vec<FeatureRange> {
         min: 0,
         max: i16::MAX,
     });
-    let supported = [WELLHEAD_VERSION, TRANSACTION_VERSION].map(|(name, max)| FeatureRange {
-        feature: name.to_owned(),
-        min: 0,
-        max,
-    });
+    let groups = GroupProtocol::ALL.map(GroupProtocol::feature);
+    let supported = [WELLHEAD_VERSION, TRANSACTION_VERSION]
+        .into_iter()
+        .chain(groups)
+        .map(|(name, max)| FeatureRange { feature: name.to_owned(), min: 0, max });
     std::iter::once(FeatureRange { feature: name.to_owned(), min: 1, max: newest })
         .chain(supported)
         .chain(off)
         .collect()
 }
 
-/// The ranges registered with Apache Kafka's controllers. A cluster that uses KIP-848 groups must
-/// reject this node, which would otherwise coordinate them.
+/// The ranges registered with Apache Kafka's controllers.
 pub fn levels_under_kafka() -> Vec<FeatureRange> {
     let mut levels = levels();
-    levels.iter_mut().filter(|l| l.feature == "group.version").for_each(|l| l.max = 0);
     levels.push(FeatureRange { feature: "kraft.version".to_owned(), min: 0, max: 1 });
     levels
 }
@@ -122,6 +122,9 @@ impl MetadataImage {
         if self.catalog().is_some() && !protects_catalog(levels) && !known(APACHE_KAFKA_MARKER, 1) {
             return Some((WELLHEAD_VERSION.0, CATALOG_LEVEL));
         }
+        if self.group_protocols_in_use() && !supports_groups(levels) {
+            return Some((WELLHEAD_VERSION.0, GROUPS_LEVEL));
+        }
         self.features
             .iter()
             .filter(|(name, _)| *name != WELLHEAD_VERSION.0 || !known(APACHE_KAFKA_MARKER, 1))
@@ -148,7 +151,12 @@ impl MetadataImage {
         let metadata = Feature { name, min: level.min(newest), max: level.max(newest), level };
         let ((name, max), level) = (WELLHEAD_VERSION, self.feature_level());
         let ours = (level > 0).then_some(Feature { name, min: level, max: max.max(level), level });
-        std::iter::once(metadata).chain(self.transaction_version()).chain(ours).collect()
+        let groups = GroupProtocol::ALL.map(|protocol| self.group_feature(protocol));
+        std::iter::once(metadata)
+            .chain(self.transaction_version())
+            .chain(groups)
+            .chain(ours)
+            .collect()
     }
 
     /// The newest level, unless there are Apache Kafka brokers, which follow the finalized one.

@@ -19,6 +19,9 @@ mod defaults;
 mod desired;
 mod election;
 mod features;
+mod group_configs;
+mod group_protocols;
+mod group_settings;
 mod names;
 mod quotas;
 mod replay;
@@ -28,6 +31,8 @@ mod topics;
 
 #[cfg(test)]
 mod access_tests;
+#[cfg(test)]
+mod group_tests;
 #[cfg(test)]
 mod tests;
 
@@ -46,6 +51,12 @@ pub use configs::{AlterConfig, AlterOp, AlterResource, NewConfigs, Resource, Res
 pub use defaults::{REPLICATION_SETTINGS, declared_defaults};
 pub use election::{DataLoss, Election, PartitionRole, PartitionTarget, ReplicationRules};
 pub use features::{Feature, FeatureUpdate, UpgradeType, levels, levels_under_kafka};
+pub use group_configs::{DEAD_LETTER_OPT_IN, GroupDefaults};
+pub use group_protocols::GroupProtocol;
+pub use group_settings::{
+    ConsumerSettings, GroupSettings, SessionSettings, ShareOffsetReset, ShareSettings,
+    StreamsSettings,
+};
 pub use quotas::{AlterQuota, QuotaEntity, Rate};
 pub use replay::{ImageLoader, UnsupportedMetadata};
 pub use tokens::{NewToken, Token, TokenLifetimes, TokenRequest};
@@ -60,6 +71,8 @@ pub const METADATA_TOPIC: &str = "__cluster_metadata";
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// Where transactions live.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// Holds the delivery state of share groups.
+pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
 /// The feature without whose record Kafka does not read a metadata log, and its level for Kafka
 /// 4.3, whose records are written here (`MetadataVersion.IBP_4_3_IV0`).
 pub const METADATA_VERSION: (&str, i16) = ("metadata.version", 30);
@@ -72,7 +85,7 @@ const MESSAGE_LEN_MAX: usize = 4_000;
 
 /// Whether responses call this topic internal.
 pub fn is_internal(topic: &str) -> bool {
-    topic == OFFSETS_TOPIC || topic == TRANSACTIONS_TOPIC || topic == CATALOG_TOPIC
+    matches!(topic, OFFSETS_TOPIC | TRANSACTIONS_TOPIC | SHARE_STATE_TOPIC | CATALOG_TOPIC)
 }
 
 /// A command's result: append `records` as one batch, and once they are durable replay them and
@@ -300,9 +313,12 @@ pub struct Topic {
 }
 
 impl Topic {
-    /// A config that no setting overrides. A lost decision would break a transaction's atomicity.
+    /// A config that no setting overrides. A lost decision would break a transaction's atomicity,
+    /// and a lost acknowledgement would deliver its record again.
     pub fn fixed_config(&self, name: &str) -> Option<&'static str> {
-        (&*self.name == TRANSACTIONS_TOPIC && name == "wellhead.durability").then_some("fsync")
+        (matches!(&*self.name, TRANSACTIONS_TOPIC | SHARE_STATE_TOPIC)
+            && name == "wellhead.durability")
+            .then_some("fsync")
     }
 }
 
@@ -315,6 +331,7 @@ pub struct ImageSettings {
     pub default_partitions: i32,
     /// `default.replication.factor`: for a topic created with replication factor -1.
     pub default_replication_factor: i16,
+    pub groups: GroupDefaults,
 }
 
 /// The cluster's metadata. Clones share their topics, so publishing a copy to readers is cheap.
@@ -327,6 +344,10 @@ pub struct MetadataImage {
     collisions: HashMap<String, Arc<str>>,
     /// Dynamic broker configs; key "" is the cluster-wide default, else a broker id in decimal.
     brokers: BTreeMap<String, BTreeMap<String, String>>,
+    /// Those of `settings`, with the dynamic broker configs applied.
+    group_defaults: Arc<GroupDefaults>,
+    /// Dynamic group configs, shared between clones.
+    groups: Arc<BTreeMap<Arc<str>, Arc<group_configs::ConfiguredGroup>>>,
     nodes: BTreeMap<i32, Arc<Broker>>,
     next_producer_id: i64,
     features: BTreeMap<String, i16>,
@@ -343,11 +364,13 @@ impl MetadataImage {
     /// An empty cluster.
     pub fn new(settings: ImageSettings) -> Self {
         Self {
+            group_defaults: Arc::new(settings.groups.clone()),
             settings: Arc::new(settings),
             topics: BTreeMap::new(),
             by_id: HashMap::new(),
             collisions: HashMap::new(),
             brokers: BTreeMap::new(),
+            groups: Arc::default(),
             nodes: BTreeMap::new(),
             next_producer_id: 0,
             features: BTreeMap::new(),
@@ -518,6 +541,10 @@ impl MetadataImage {
                 if configs.is_empty() {
                     self.brokers.remove(broker);
                 }
+                self.refresh_group_defaults(name);
+            }
+            Record::Config { resource: Resource::Group(group), name, value } => {
+                self.replay_group_config(group, name, value.as_deref());
             }
             Record::Acl { .. }
             | Record::RemoveAcl { .. }
@@ -563,9 +590,11 @@ impl MetadataImage {
                 value: Some(value.clone()),
             }));
         }
-        for (broker, configs) in &self.brokers {
+        let brokers = self.brokers.iter().map(|(id, c)| (Resource::Broker(id.clone()), c));
+        let groups = self.configured_groups().map(|(id, c)| (Resource::Group(id.into()), c));
+        for (resource, configs) in brokers.chain(groups) {
             out.extend(configs.iter().map(|(name, value)| Record::Config {
-                resource: Resource::Broker(broker.clone()),
+                resource: resource.clone(),
                 name: name.clone(),
                 value: Some(value.clone()),
             }));
@@ -692,6 +721,7 @@ impl PartialEq for MetadataImage {
     fn eq(&self, other: &Self) -> bool {
         self.topics == other.topics
             && self.brokers == other.brokers
+            && self.configured_groups().eq(other.configured_groups())
             && self.nodes == other.nodes
             && self.next_producer_id == other.next_producer_id
             && self.features == other.features

@@ -10,6 +10,7 @@ pub(super) fn settings() -> ImageSettings {
         node_id: 1,
         default_partitions: 3,
         default_replication_factor: 1,
+        groups: GroupDefaults::default(),
     }
 }
 fn topic(name: &str, partitions: i32) -> NewTopic {

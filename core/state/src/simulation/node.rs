@@ -3,7 +3,9 @@
 
 use super::network::{CONTROLLER, Key, Message, Network};
 use crate::controller::{AlterPartition, BrokerHeartbeat, BrokerRegistration, DirAssignment};
-use crate::image::{FeatureRange, ImageSettings, METADATA_VERSION, MetadataImage, Record};
+use crate::image::{
+    FeatureRange, GroupDefaults, ImageSettings, METADATA_VERSION, MetadataImage, Record,
+};
 use crate::replica::{EpochEnd, FollowerStep, LogMatch, Replica, ReplicaEnds, ReplicaFetch};
 use std::collections::BTreeMap;
 use wellhead_base::env::Rng;
@@ -108,6 +110,7 @@ impl Node {
             node_id: id,
             default_partitions: 1,
             default_replication_factor: 3,
+            groups: GroupDefaults::default(),
         };
         Self {
             id,

@@ -334,10 +334,9 @@ pub const ROWS: &[Property] = &[
         "replica.alter.log.dirs.io.max.bytes.per.second",
         Kind::Int(0, MAX),
         "9223372036854775807",
-        "Has no effect: replicas are not moved between directories.",
+        "The maximum rate at which replicas are copied between log directories, in bytes per second.",
     )
-    .dynamic()
-    .without_effect(),
+    .dynamic(),
     // Producers and fetches.
     row(
         "fetch.max.bytes",
@@ -365,14 +364,31 @@ pub const ROWS: &[Property] = &[
          milliseconds.",
     )
     .dynamic(),
-    // Groups.
     row(
-        "group.coordinator.rebalance.protocols",
-        Kind::ListOf(&["classic", "consumer", "share", "streams"]),
-        "classic",
-        "The enabled group protocols. Only classic is supported.",
+        "max.decompressed.message.bytes",
+        Kind::Int(1, 2_147_483_639),
+        "2147483639",
+        "Has no effect: decompression has a fixed limit.",
     )
+    .dynamic()
     .without_effect(),
+    row(
+        "log.remote.copy.lag.bytes",
+        Kind::Int(-1, MAX),
+        "-1",
+        "Has no effect: tiered storage is not supported.",
+    )
+    .dynamic()
+    .without_effect(),
+    row(
+        "log.remote.copy.lag.ms",
+        Kind::Int(-1, MAX),
+        "0",
+        "Has no effect: tiered storage is not supported.",
+    )
+    .dynamic()
+    .without_effect(),
+    // Groups.
     row(
         "group.initial.rebalance.delay.ms",
         Kind::Int(0, INT_MAX),

@@ -1,0 +1,87 @@
+//! The upgrade gate of consumer, share and streams groups. Any node may become a group's
+//! coordinator, so a protocol is enabled only if all nodes implement it.
+
+use super::features::{GROUPS_LEVEL, WELLHEAD_VERSION};
+use super::{Feature, FeatureRange, MetadataImage, SHARE_STATE_TOPIC, api_error};
+use wellhead_base::{Code, Error};
+
+/// A group protocol that is based on heartbeats.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GroupProtocol {
+    Consumer,
+    Share,
+    Streams,
+}
+
+impl GroupProtocol {
+    pub(super) const ALL: [Self; 3] = [Self::Consumer, Self::Share, Self::Streams];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Consumer => "consumer",
+            Self::Share => "share",
+            Self::Streams => "streams",
+        }
+    }
+
+    /// Kafka's feature and its newest level. Level 2 of `share.version` has dead letters.
+    pub(super) fn feature(self) -> (&'static str, i16) {
+        match self {
+            Self::Consumer => ("group.version", 1),
+            Self::Share => ("share.version", 2),
+            Self::Streams => ("streams.version", 1),
+        }
+    }
+}
+
+/// Our earlier releases declare every level of `share.version`, and implement none. Other nodes
+/// declare what they implement.
+pub(super) fn supports_groups(levels: &[FeatureRange]) -> bool {
+    let (name, _) = GroupProtocol::Share.feature();
+    !levels.iter().any(|l| l.feature == name && l.max == i16::MAX)
+}
+
+impl MetadataImage {
+    /// Fails with UNSUPPORTED_VERSION and the remedy unless the protocol is enabled.
+    pub fn check_group_protocol(&self, protocol: GroupProtocol) -> Result<(), Error> {
+        const ENABLED: &str = "group.coordinator.rebalance.protocols";
+        self.check_nodes_support_groups("Consumer, share and streams groups")?;
+        let (name, feature) = (protocol.name(), self.group_feature(protocol));
+        let remedy = if feature.level == 0 {
+            format!("finalize the feature {}=1", feature.name)
+        } else if protocol != GroupProtocol::Share && !self.broker_property(ENABLED).contains(name)
+        {
+            format!("add it to {ENABLED}")
+        } else {
+            return Ok(());
+        };
+        let message = format!("The {name} group protocol is disabled: {remedy}");
+        Err(api_error(Code::UNSUPPORTED_VERSION, message))
+    }
+
+    /// Whether there is state that an earlier release would lose or expose. Consumer and streams
+    /// groups do not count: it ignores their members and keeps their offsets.
+    pub fn group_protocols_in_use(&self) -> bool {
+        (self.topic(SHARE_STATE_TOPIC).is_some() || !self.groups.is_empty())
+            && self.nodes().all(|b| supports_groups(&b.features))
+    }
+
+    pub(super) fn check_nodes_support_groups(&self, what: &str) -> Result<(), Error> {
+        let Some(old) = self.nodes().find(|b| !supports_groups(&b.features)) else { return Ok(()) };
+        let message = format!(
+            "{what} need Wellhead 0.3 or later on all nodes: upgrade or remove node {}",
+            old.id
+        );
+        Err(api_error(Code::UNSUPPORTED_VERSION, message))
+    }
+
+    /// The newest level, unless there are Apache Kafka brokers, which follow the finalized one.
+    pub(super) fn group_feature(&self, protocol: GroupProtocol) -> Feature {
+        let (name, newest) = protocol.feature();
+        let max = if self.nodes().all(|b| supports_groups(&b.features)) { newest } else { 0 };
+        let only_ours = self.nodes().all(|b| b.supports(WELLHEAD_VERSION.0, GROUPS_LEVEL));
+        let finalized = self.features.get(name).map_or(0, |level| max.min(*level));
+        let level = if only_ours { max } else { finalized };
+        Feature { name, min: level, max, level }
+    }
+}
