@@ -386,6 +386,22 @@ impl Connection {
         }
         self.0.shared.fail(&NetError::Closed);
     }
+    /// Closes the connection when `event` completes. The future ends with the connection, and does
+    /// not keep it open.
+    pub fn close_on<F: Future<Output = ()>>(&self, event: F) -> impl Future<Output = ()> + use<F> {
+        let (weak, ended) = (Arc::downgrade(&self.0), self.ended());
+        async move {
+            tokio::select! {
+                biased;
+                () = ended => {}
+                () = event => {
+                    if let Some(inner) = weak.upgrade() {
+                        Connection(inner).close();
+                    }
+                }
+            }
+        }
+    }
     /// The address, for messages.
     pub fn peer(&self) -> &str {
         &self.0.peer
