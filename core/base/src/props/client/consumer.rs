@@ -58,9 +58,17 @@ pub const ROWS: &[Property] = &[
         &[],
         OneOf(&["classic", "consumer"]),
         "classic",
-        "The group protocol. Only classic is supported.",
+        "With consumer (KIP-848), the broker assigns partitions incrementally, and sets the \
+         session timeout and the heartbeat interval.",
     ),
-    ignored(Consumer, "group.remote.assignor", Str, ""),
+    row(
+        Consumer,
+        "group.remote.assignor",
+        &[],
+        Str,
+        "",
+        "The broker's assignor for group.protocol=consumer: uniform (its default) or range.",
+    ),
     row(
         Consumer,
         "coordinator.query.interval.ms",
@@ -212,9 +220,26 @@ pub const ROWS: &[Property] = &[
         &[],
         Int(1, I32_MAX),
         "500",
-        "Accepted for compatibility; each poll call has its own limit.",
+        "Each poll call has its own limit. If set, this caps the limit of a share consumer.",
     ),
-    ignored(Consumer, "share.acknowledgement.mode", OneOf(&["implicit", "explicit"]), "implicit"),
+    row(
+        Consumer,
+        "share.acknowledgement.mode",
+        &[],
+        OneOf(&["implicit", "explicit"]),
+        "implicit",
+        "With implicit, a share consumer's next poll or commit accepts all unacknowledged \
+         records. Concurrent workers need explicit.",
+    ),
+    row(
+        Consumer,
+        "share.acquire.mode",
+        &[],
+        OneOf(&["record_limit", "batch_optimized"]),
+        "record_limit",
+        "Whether a share consumer acquires at most the records that it polls for, or whole \
+         batches (Java: batch_optimized).",
+    ),
     ignored(Consumer, "offset.store.method", OneOf(&["none", "file", "broker"]), "broker"),
     ignored(Consumer, "offset.store.path", Str, "."),
     ignored(Consumer, "offset.store.sync.interval.ms", Int(-1, MS_MAX), "-1"),
