@@ -10,6 +10,7 @@ mod call;
 mod configs;
 mod extension;
 mod groups;
+mod log_dirs;
 mod members;
 mod quotas;
 mod reassignments;
@@ -24,6 +25,7 @@ use crate::security::Token;
 use crate::stats::{Stats, Throttled};
 use crate::types::{BrokerMetadata, Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
 use call::AdminCall;
+pub use log_dirs::LogDirDescription;
 pub use quotas::Quota;
 pub use reassignments::PartitionReassignment;
 pub use scaling::WantedState;
@@ -347,7 +349,20 @@ impl Admin {
     ) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
         reject_duplicates("resource", resources)?;
         let resources = resources.into();
-        self.run("describing configs", timeout, |call| configs::describe(call, resources))
+        self.run("describing configs", timeout, |call| configs::describe(call, resources, None))
+    }
+
+    /// Like [`Self::describe_configs`], for one config and without its documentation.
+    #[doc(hidden)]
+    pub fn describe_config(
+        &self,
+        resources: &[ConfigResource],
+        name: &'static str,
+        timeout: Duration,
+    ) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
+        reject_duplicates("resource", resources)?;
+        let (resources, only) = (resources.into(), Some(name));
+        self.run("describing configs", timeout, |call| configs::describe(call, resources, only))
     }
     /// Replaces all configs of each resource.
     pub fn alter_configs(

@@ -1,10 +1,9 @@
 //! `COPY (SELECT ...) TO 'out.csv'`. This module parses the options and writes the text formats,
 //! with the same encoders as topics. DataFusion writes Parquet.
 
-mod formulas;
-
 use crate::columns::{columns, to_stream_types};
 use crate::errors::external;
+use crate::formulas;
 use datafusion::arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use datafusion::arrow::compute::is_not_null;
 use datafusion::arrow::compute::kernels::zip::zip;

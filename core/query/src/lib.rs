@@ -19,6 +19,7 @@ mod engine;
 mod errors;
 #[cfg(feature = "sql")]
 mod files;
+pub mod formulas;
 #[cfg(feature = "sql")]
 mod functions;
 #[cfg(feature = "sql")]

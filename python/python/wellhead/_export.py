@@ -1,4 +1,4 @@
-"""`COPY ... (ESCAPE_FORMULAS)`, by the rule of `core/query/src/copy/formulas.rs`."""
+"""`COPY ... (ESCAPE_FORMULAS)`, by the rule of `core/query/src/formulas.rs`."""
 
 import re
 from typing import Any

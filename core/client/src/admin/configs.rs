@@ -143,6 +143,7 @@ fn entry(c: DescribeConfigsResourceResult, of: i8) -> ConfigEntry {
 pub(super) async fn describe(
     mut call: AdminCall,
     resources: Arc<[ConfigResource]>,
+    only: Option<&'static str>,
 ) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
     let response = call
         .retry_items(resources.len(), |call, pending| {
@@ -153,11 +154,11 @@ pub(super) async fn describe(
                     .map(|&i| DescribeConfigsResource {
                         resource_type: all[i].kind as i8,
                         resource_name: all[i].name.clone(),
-                        configuration_keys: None,
+                        configuration_keys: only.map(|name| vec![name.to_owned()]),
                     })
                     .collect(),
                 include_synonyms: version >= WITH_SYNONYMS,
-                include_documentation: version >= DOCUMENTED,
+                include_documentation: version >= DOCUMENTED && only.is_none(),
             };
             // Each resource returns hundreds of settings.
             request_by_node(call, resources.clone(), pending, (DESCRIBED_MAX, |_| 1), make, |r| {

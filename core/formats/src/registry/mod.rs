@@ -7,6 +7,10 @@
 #[cfg(any(test, feature = "test-util"))]
 #[doc(hidden)]
 pub mod mock;
+mod scoped;
+
+#[doc(hidden)]
+pub use scoped::ScopedRegistry;
 
 use crate::avro_schema;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -117,6 +121,11 @@ impl Registry {
         if let Some(cached) = CLIENTS.lock().get(url) {
             return Ok(cached.clone());
         }
+        let new = Arc::new(Registry::new(url)?);
+        Ok(CLIENTS.lock().entry(url.to_owned()).or_insert(new).clone())
+    }
+    fn new(url: &str) -> Result<Registry> {
+        let url = url.trim().trim_end_matches('/');
         let endpoint = |one: &str| match HttpEndpoint::parse(one) {
             Ok(endpoint) if endpoint.has_query() => Err("it must not have a query string"),
             parsed => parsed,
@@ -133,13 +142,7 @@ impl Registry {
             .map(|one| endpoint(one).map_err(|why| wrong(one, why)))
             .collect::<Result<_>>()?;
         let redacted_url = url.split(',').map(http::redact_url).collect::<Vec<_>>().join(",");
-        let new = Arc::new(Registry {
-            addresses,
-            redacted_url,
-            auth: Mutex::default(),
-            cache: Mutex::default(),
-        });
-        Ok(CLIENTS.lock().entry(url.to_owned()).or_insert(new).clone())
+        Ok(Registry { addresses, redacted_url, auth: Mutex::default(), cache: Mutex::default() })
     }
     /// The URL without credentials.
     pub fn redacted_url(&self) -> &str {

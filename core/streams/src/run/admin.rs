@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result};
+use wellhead_client::TopicPartitionOffset;
 
 /// An application as the cluster knows it.
 #[derive(Clone, Debug, Serialize)]
@@ -48,6 +49,12 @@ pub struct InputInfo {
     pub offset: i64,
     pub lag: i64,
     pub watermark: Option<i64>,
+}
+
+/// The watermark that an application committed together with an offset.
+#[doc(hidden)]
+pub fn committed_watermark(committed: &TopicPartitionOffset) -> Option<i64> {
+    checkpoint(committed).watermark()
 }
 
 /// Administers streams applications.
@@ -190,7 +197,7 @@ impl Applications {
                 partition: tp.partition,
                 offset: committed[&tp].offset,
                 lag: (extent.end - committed[&tp].offset).max(0),
-                watermark: checkpoint(&committed[&tp]).watermark(),
+                watermark: committed_watermark(&committed[&tp]),
             });
         Ok(Description {
             application: application.to_owned(),
