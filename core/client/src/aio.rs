@@ -5,9 +5,11 @@
 //! return is returned by the next call.
 
 mod admin;
+mod share;
 mod transaction;
 
 pub use admin::AsyncAdmin;
+pub use share::AsyncShareConsumer;
 
 use crate::consumer::{BorrowedBatch, Consumer, Event, RecordRef, RecordSet};
 use crate::producer::{DeliveryReport, Producer, ProducerRecord};

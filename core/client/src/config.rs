@@ -1,5 +1,9 @@
 //! Typed client configuration, and validation of conflicting properties.
 
+mod groups;
+
+pub(crate) use groups::ShareConfig;
+
 use crate::assignor::Assignor;
 use crate::partitioner::Partitioner;
 use crate::security::{self, PropertySource, SaslAuthenticator};
@@ -91,6 +95,8 @@ pub(crate) enum OffsetReset {
 pub(crate) struct ConsumerConfig {
     pub group_id: Option<String>,
     pub instance_id: Option<String>,
+    /// Set with `group.protocol=consumer`.
+    pub consumer_protocol: Option<groups::ConsumerProtocolConfig>,
     pub assignors: Vec<Assignor>,
     pub session_timeout_ms: i64,
     pub heartbeat_ms: i64,
@@ -241,16 +247,20 @@ impl Config {
                 first_ms: self.int("reconnect.backoff.ms") as u64,
                 max_ms: self.int("reconnect.backoff.max.ms") as u64,
             },
-            retry_backoff: Backoff {
-                first_ms: self.int("retry.backoff.ms") as u64,
-                max_ms: self.int("retry.backoff.max.ms") as u64,
-            },
+            retry_backoff: self.retry_backoff(),
             metadata_refresh: u64::try_from(refresh)
                 .ok()
                 .filter(|&n| n > 0)
                 .map(|n| Duration::from_millis(n.min(self.int("metadata.max.age.ms") as u64))),
             metadata_fast: self.ms("topic.metadata.refresh.fast.interval.ms"),
         })
+    }
+
+    fn retry_backoff(&self) -> Backoff {
+        Backoff {
+            first_ms: self.int("retry.backoff.ms") as u64,
+            max_ms: self.int("retry.backoff.max.ms") as u64,
+        }
     }
 
     fn transaction(&self) -> Result<Option<TransactionConfig>> {
@@ -353,12 +363,7 @@ impl Config {
     }
 
     pub fn consumer(&self) -> Result<ConsumerConfig> {
-        if self.text("group.protocol") == "consumer" {
-            return Err(Error::new(
-                Code::UNSUPPORTED_FEATURE,
-                "group.protocol=consumer is not supported; use classic",
-            ));
-        }
+        let consumer_protocol = self.consumer_protocol()?;
         let non_empty = |name: &str| Some(self.text(name)).filter(|s| !s.is_empty());
         let mut assignors = Vec::new();
         for word in self.text("partition.assignment.strategy").split(',').filter(|s| !s.is_empty())
@@ -389,7 +394,7 @@ impl Config {
             );
         }
         let (session, poll) = (self.int("session.timeout.ms"), self.int("max.poll.interval.ms"));
-        if poll < session {
+        if poll < session && consumer_protocol.is_none() {
             return Err(Error::invalid_arg(
                 "max.poll.interval.ms must be at least session.timeout.ms",
             ));
@@ -397,6 +402,7 @@ impl Config {
         Ok(ConsumerConfig {
             group_id: non_empty("group.id"),
             instance_id: non_empty("group.instance.id"),
+            consumer_protocol,
             assignors,
             session_timeout_ms: session,
             heartbeat_ms: self.int("heartbeat.interval.ms").min((session / 3).max(1)),
@@ -476,8 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn unsupported_features_are_rejected() {
-        assert!(Config::read([("group.protocol", "consumer")]).and_then(|c| c.consumer()).is_err());
+    fn eager_and_cooperative_assignors_cannot_be_mixed() {
         let mixed = Config::read([("partition.assignment.strategy", "range,cooperative-sticky")])
             .unwrap()
             .consumer();

@@ -16,14 +16,14 @@ mod group;
 mod inner;
 mod legacy;
 mod membership;
-mod missing;
+pub(crate) mod missing;
 mod offsets;
 mod poll;
 mod queue;
-mod records;
+pub(crate) mod records;
 mod session;
 mod state;
-mod subscription;
+pub(crate) mod subscription;
 
 pub use crate::types::GroupMetadata;
 pub use borrowed_batch::BorrowedBatch;

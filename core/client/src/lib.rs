@@ -11,11 +11,13 @@ mod config;
 pub mod consumer;
 #[cfg(test)]
 mod failover_tests;
+mod heartbeat;
 pub mod offset;
 mod offset_requests;
 pub mod producer;
 pub mod registry_auth;
 mod security;
+pub mod share;
 pub mod stats;
 pub mod types;
 
@@ -27,6 +29,9 @@ pub use consumer::{
 pub use offset::Offset;
 pub use producer::{DeliveryReport, Mark, Persisted, Producer, ProducerRecord};
 pub use security::Token;
+pub use share::{
+    AcknowledgeResult, AcknowledgeType, ShareBatch, ShareConsumer, ShareEvent, ShareRecord,
+};
 pub use types::{
     BrokerMetadata, Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED,
     OFFSET_TAIL_BASE, PARTITION_ANY, PartitionMetadata, TimestampType, TopicMetadata,

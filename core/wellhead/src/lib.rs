@@ -34,9 +34,12 @@ pub type Broker = wellhead_broker::ExtendedBroker<pipelines::QueryServer>;
 pub use wellhead_client::Token;
 /// An async client API, for any runtime.
 pub use wellhead_client::aio::{
-    AsyncAdmin, AsyncConsumer, AsyncProducer, Delivery, Received, Written,
+    AsyncAdmin, AsyncConsumer, AsyncProducer, AsyncShareConsumer, Delivery, Received, Written,
 };
 pub use wellhead_client::producer::flush_dropped_producers;
+pub use wellhead_client::share::{
+    AcknowledgeResult, AcknowledgeType, ShareBatch, ShareConsumer, ShareEvent, ShareRecord,
+};
 pub use wellhead_client::{
     Admin, BorrowedBatch, BrokerMetadata, Consumer, DeliveryReport, Done, Event, GroupMetadata,
     Mark, Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED, OFFSET_TAIL_BASE,

@@ -192,6 +192,10 @@ impl MetadataCache {
     pub fn broker(&self, node: i32) -> Option<BrokerMetadata> {
         self.brokers.get(&node).map(|b| b.1.clone())
     }
+    /// None if the id is unknown, or its topic was deleted or recreated.
+    pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<TopicInfo>> {
+        self.topics.get(self.ids.get(&id)?).filter(|topic| topic.id == id)
+    }
     pub fn leader(&self, topic: &str, partition: i32) -> Option<PartitionInfo> {
         let i = usize::try_from(partition).ok()?;
         self.topics.get(topic)?.partitions.get(i).copied()

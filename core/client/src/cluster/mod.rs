@@ -599,12 +599,7 @@ impl Cluster {
             Some(c) => (c.error_code, c.error_message, c.node_id, c.host, c.port),
             None => (r.error_code, r.error_message, r.node_id, r.host, r.port),
         };
-        if error != 0 {
-            return Err(match message.filter(|m| !m.is_empty()) {
-                Some(m) => Error::new(Code(error), m),
-                None => Error::code(Code(error)),
-            });
-        }
+        check_response(error, message)?;
         self.cache.lock().add_node(&connection.address, node, &host, port);
         self.coordinators.lock().insert((kind, key.to_owned()), node);
         Ok(node)
@@ -656,6 +651,15 @@ pub(crate) fn may_be_stale(controller: i32, brokers: usize) -> bool {
 /// An error for a code from the wire; None for 0.
 pub(crate) fn error_of(code: i16) -> Option<Error> {
     (code != 0).then(|| Error::code(Code(code)))
+}
+
+/// Fails with a response's error code and message, if it has a code.
+pub(crate) fn check_response(code: i16, message: Option<String>) -> Result<()> {
+    match message.filter(|m| !m.is_empty()) {
+        _ if code == 0 => Ok(()),
+        Some(message) => Err(Error::new(Code(code), message)),
+        None => Err(Error::code(Code(code))),
+    }
 }
 
 /// Maps network errors to `TRANSPORT`, except those that the user can fix.

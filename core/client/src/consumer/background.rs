@@ -91,7 +91,7 @@ fn interests(inner: &Inner) -> Interests {
     };
     let stale = {
         let state = lock(inner);
-        inner.cluster.with_cache(|c| state.has_stale_topic_id(c))
+        state.awaits_topic_ids || inner.cluster.with_cache(|c| state.has_stale_topic_id(c))
     };
     let leaderless = stale || !assigned.iter().all(led);
     let topics: BTreeSet<String> =

@@ -26,22 +26,22 @@ use wellhead_wire::{Reader, headers};
 const NAMED_VERSION_MAX: i16 = 12;
 
 /// Wakes a task when the consumer state or the metadata changes.
-struct ChangeWatcher {
+pub(super) struct ChangeWatcher {
     tick: watch::Receiver<u64>,
     metadata: watch::Receiver<u64>,
 }
 
 impl ChangeWatcher {
-    fn of(inner: &Inner) -> ChangeWatcher {
+    pub fn of(inner: &Inner) -> ChangeWatcher {
         ChangeWatcher { tick: inner.tick.subscribe(), metadata: inner.cluster.watch() }
     }
     /// Call before reading the state.
-    fn mark_seen(&mut self) {
+    pub fn mark_seen(&mut self) {
         self.tick.borrow_and_update();
         self.metadata.borrow_and_update();
     }
     /// Waits for a change. Returns false if the channels are closed.
-    async fn changed(&mut self) -> bool {
+    pub async fn changed(&mut self) -> bool {
         tokio::select! {
             r = self.tick.changed() => r.is_ok(),
             r = self.metadata.changed() => r.is_ok(),

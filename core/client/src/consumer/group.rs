@@ -4,6 +4,10 @@
 //! An eager rebalance commits, revokes all partitions, joins, syncs and assigns. A cooperative
 //! rebalance (KIP-429) revokes only unsubscribed partitions before the join. It revokes reassigned
 //! ones after the sync, and then rejoins.
+//!
+//! `consumer_protocol` drives KIP-848 with the same steps of assignment and revocation.
+
+mod consumer_protocol;
 
 use super::Event;
 use super::inner::{Inner, lock};
@@ -44,17 +48,14 @@ pub(super) async fn run(inner: Arc<Inner>, group: String) {
         previous_assignment: Vec::new(),
         claims: BTreeSet::new(),
     };
+    if let Some(protocol) = driver.inner.cfg.consumer_protocol.clone() {
+        return consumer_protocol::run(driver, protocol.member_id).await;
+    }
     let mut tick = driver.inner.tick.subscribe();
     loop {
         // Mark as seen before reading the state, so that no change is lost. All loops here do this.
         tick.borrow_and_update();
-        let subscribed = {
-            let s = lock(&driver.inner);
-            if s.closed || s.fatal.is_some() {
-                return;
-            }
-            !s.subscription.topics.is_empty()
-        };
+        let Some(subscribed) = driver.is_subscribed() else { return };
         if subscribed && !driver.poll_overdue() {
             driver.rebalance().await;
         } else {
@@ -90,6 +91,11 @@ struct GroupDriver {
 }
 
 impl GroupDriver {
+    /// None once the consumer has closed or failed.
+    fn is_subscribed(&self) -> Option<bool> {
+        let s = lock(&self.inner);
+        (!s.closed && s.fatal.is_none()).then(|| !s.subscription.topics.is_empty())
+    }
     fn poll_overdue(&self) -> bool {
         lock(&self.inner).overdue(self.inner.cluster.now_ms(), self.inner.cfg.max_poll_interval_ms)
     }
@@ -488,7 +494,8 @@ impl GroupDriver {
 
     async fn heartbeat(&mut self) -> Result<GroupAction> {
         let mut member = self.inner.membership();
-        if member.outside_generation() {
+        // The consumer protocol has its own heartbeat loop.
+        if member.outside_generation() || self.inner.cfg.consumer_protocol.is_some() {
             return Ok(GroupAction::Proceed);
         }
         let node = self.coordinator().await?;
@@ -616,6 +623,9 @@ impl GroupDriver {
 /// Sends LeaveGroup, so that the group need not wait for the session timeout. Static members do not
 /// leave.
 pub(super) async fn leave(inner: &Arc<Inner>, group: &str, why: &str) {
+    if inner.cfg.consumer_protocol.is_some() {
+        return consumer_protocol::leave(inner, group).await;
+    }
     // Otherwise a close right after an unsubscribe would cancel the in-flight LeaveGroup.
     let _one_at_a_time = inner.leaving.lock().await;
     let member = std::mem::take(&mut *inner.member.lock());

@@ -35,7 +35,7 @@ pub(crate) struct Inner {
     pub tick: watch::Sender<u64>,
     pub metadata_wanted: tokio::sync::Notify,
     pub member: Mutex<Membership>,
-    /// Held while LeaveGroup is in flight.
+    /// Held while LeaveGroup or ConsumerGroupHeartbeat is in flight.
     pub leaving: tokio::sync::Mutex<()>,
     pub cooperative: AtomicBool,
     pub custom_assignor: OnceLock<Arc<dyn CustomAssignor>>,
@@ -228,7 +228,7 @@ impl Inner {
             let moved = any(&offset_requests::coordinator_moved);
             // This member still owns the partitions, and their revocation waits for this commit.
             let rebalancing = any(&|c| {
-                c == Code::REBALANCE_IN_PROGRESS
+                matches!(c, Code::REBALANCE_IN_PROGRESS | Code::STALE_MEMBER_EPOCH)
                     || c == Code::ILLEGAL_GENERATION
                         && self.membership().generation > committer.generation
             });

@@ -9,13 +9,13 @@ use wellhead_base::{Code, Error};
 
 /// A topic's status in a Metadata response.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct TopicStatus {
+pub(crate) struct TopicStatus {
     pub code: Code,
     pub partitions: usize,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct MissingTopics {
+pub(crate) struct MissingTopics {
     topics: BTreeSet<String>,
     /// The number of responses that lacked each partition.
     partitions: BTreeMap<TopicPartition, u32>,

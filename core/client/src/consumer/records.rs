@@ -276,6 +276,8 @@ pub(crate) struct Corruption {
     pub resume_offset: Option<i64>,
     /// Names the partition, the offsets and how to skip them.
     pub error: Error,
+    /// What is wrong with the data.
+    pub cause: String,
 }
 
 impl Corruption {
@@ -298,7 +300,12 @@ impl Corruption {
             "{place} cannot be read: {reason}; to skip the corrupt data, seek to {past} or \
              reset the group to it. `wellhead doctor` checks the broker's data directory"
         );
-        Corruption { at, resume_offset, error: Error::new(Code::BAD_MSG, message) }
+        Corruption {
+            at,
+            resume_offset,
+            error: Error::new(Code::BAD_MSG, message),
+            cause: reason.to_string(),
+        }
     }
 }
 

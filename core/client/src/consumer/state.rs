@@ -94,6 +94,8 @@ pub(crate) struct ConsumerState {
     pub assignment_lost: bool,
     /// The member was removed from the group, and has had no assignment since.
     pub expelled: bool,
+    /// The group assigned a topic id that is not in the metadata yet.
+    pub awaits_topic_ids: bool,
     pub last_poll_ms: i64,
     /// `max.poll.interval.ms` was exceeded. The next poll clears it.
     pub poll_timed_out: bool,
@@ -112,7 +114,8 @@ impl ConsumerState {
             last_poll_ms: now_ms,
             grouped,
             auto_commit: grouped && cfg.auto_commit,
-            eager: !cfg.assignors.iter().all(|a| a.cooperative()),
+            eager: cfg.consumer_protocol.is_none()
+                && !cfg.assignors.iter().all(|a| a.cooperative()),
             subscription: Subscription::new(cfg.blacklist.clone()),
             ..Self::default()
         }

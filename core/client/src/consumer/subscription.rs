@@ -27,12 +27,10 @@ impl Subscription {
                         Error::invalid_arg(format!("invalid topic pattern {t}: {e}"))
                     })?,
                 );
-            } else if !wellhead_base::ids::topic_name_valid(t) {
-                return Err(Error::invalid_arg(format!(
-                    "\"{t}\" is not a valid topic name: use 1 to 249 characters from a-z, \
-                     A-Z, 0-9, '.', '_' and '-'"
-                )));
-            } else if self.excludes(t) {
+                continue;
+            }
+            check_topic_name(t)?;
+            if self.excludes(t) {
                 tracing::warn!("the subscribed topic {t} is not read: topic.blacklist matches it");
             }
         }
@@ -74,6 +72,16 @@ impl Subscription {
         out.dedup();
         out
     }
+}
+
+pub(crate) fn check_topic_name(name: &str) -> Result<()> {
+    if wellhead_base::ids::topic_name_valid(name) {
+        return Ok(());
+    }
+    Err(Error::invalid_arg(format!(
+        "\"{name}\" is not a valid topic name: use 1 to 249 characters from a-z, A-Z, 0-9, '.', \
+         '_' and '-'"
+    )))
 }
 
 #[cfg(test)]

@@ -146,6 +146,12 @@ impl ClientConfig {
                 "bootstrap.servers is missing: set it to the address of a broker",
             ));
         }
+        if self.get("group.protocol") == Some("consumer") {
+            return Err(Error::invalid_arg(
+                "group.protocol=consumer does not apply to a streams application, which assigns \
+                 its own tasks: remove that property",
+            ));
+        }
         if self.fixed_transactional_id.is_some()
             && (self.transactional_suffix.is_none() || self.instance_id().is_none())
         {

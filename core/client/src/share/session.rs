@@ -1,0 +1,212 @@
+//! A share session with one broker (Kafka's `ShareSessionHandler`), and its requests.
+//!
+//! A session has one request in flight. Its first request is a ShareFetch with epoch 0 and without
+//! acknowledgements. Locks belong to the session, so acknowledgements never go to another broker or
+//! into a later session.
+
+use super::acknowledgements::{AckRange, AckRanges};
+use crate::config::ShareConfig;
+use crate::heartbeat::{Assignment, PartitionId, by_topic_id};
+use std::collections::BTreeMap;
+use wellhead_base::limits::CLIENT_REQUEST_ELEMENTS_MAX;
+use wellhead_wire::messages::{
+    ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse,
+    share_acknowledge_request as acknowledge, share_acknowledge_response,
+    share_fetch_request as fetch, share_fetch_response as fetched,
+};
+
+const CLOSE_EPOCH: i32 = -1;
+
+#[derive(Clone, Debug)]
+pub(super) enum ShareRequest {
+    Fetch(ShareFetchRequest),
+    Acknowledge(ShareAcknowledgeRequest),
+}
+
+/// The acknowledgements of one request.
+#[derive(Debug, Default)]
+pub(super) struct Acknowledgements {
+    pub partitions: BTreeMap<PartitionId, AckRanges>,
+    /// The sequence number of the oldest one.
+    pub oldest: Option<u64>,
+}
+
+impl Acknowledgements {
+    pub fn is_empty(&self) -> bool {
+        self.oldest.is_none()
+    }
+    /// Removes and returns the acknowledgements of these offsets.
+    pub fn remove(&mut self, partition: PartitionId, first: i64, last: i64) -> Vec<AckRange> {
+        let Some(ranges) = self.partitions.get_mut(&partition) else { return Vec::new() };
+        let removed = ranges.remove(first, last);
+        if ranges.as_slice().is_empty() {
+            self.partitions.remove(&partition);
+            self.oldest.take_if(|_| self.partitions.is_empty());
+        }
+        removed
+    }
+    fn has_renewals(&self) -> bool {
+        self.partitions.values().flat_map(AckRanges::as_slice).any(AckRange::is_renewal)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RequestKind {
+    Fetch,
+    Acknowledge,
+    Close,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ShareSession {
+    /// The epoch of the next request; 0 if there is no session.
+    pub epoch: i32,
+    /// The assigned partitions that this broker leads.
+    pub assigned: Assignment,
+    /// The partitions in the broker's copy of the session.
+    added: Assignment,
+    pub pending: Acknowledgements,
+    /// When `pending` is sent even without a fetch.
+    pub pending_due_ms: i64,
+    pub in_flight: Option<(RequestKind, Acknowledgements)>,
+    pub supports_renewal: bool,
+    pub failures: u32,
+    /// No fetch is sent before this time.
+    pub retry_at_ms: i64,
+    /// Orders the sessions by their last fetch.
+    pub last_fetch: u64,
+    /// The last fetch acquired records.
+    pub had_records: bool,
+    /// Until this time, the fetch in flight covers the whole demand.
+    pub exclusive_until_ms: i64,
+}
+
+impl ShareSession {
+    pub fn can_fetch(&self, now_ms: i64) -> bool {
+        !self.assigned.is_empty() && self.in_flight.is_none() && self.retry_at_ms <= now_ms
+    }
+    /// Whether a fetch can carry the pending acknowledgements. It cannot renew locks, and would add
+    /// an unassigned partition to the session again.
+    pub fn can_piggyback(&self) -> bool {
+        !self.pending.has_renewals()
+            && self.pending.partitions.keys().all(|p| self.assigned.contains(p))
+    }
+    /// Whether an acknowledgement up to this sequence number has no result yet.
+    pub fn awaits(&self, sequence: u64) -> bool {
+        let sent = self.in_flight.as_ref().and_then(|(_, sent)| sent.oldest);
+        sent.or(self.pending.oldest).is_some_and(|oldest| oldest <= sequence)
+    }
+
+    pub fn fetch(&mut self, cfg: &ShareConfig, max_records: i32, max_wait_ms: i32) -> ShareRequest {
+        let sent = std::mem::take(&mut self.pending);
+        debug_assert!(self.epoch > 0 || sent.is_empty(), "a lost session has no acknowledgements");
+        let forgotten: Vec<_> = self.added.difference(&self.assigned).copied().collect();
+        let new = self.assigned.difference(&self.added).take(CLIENT_REQUEST_ELEMENTS_MAX);
+        let listed: Assignment = new.chain(sent.partitions.keys()).copied().collect();
+        for p in &forgotten {
+            self.added.remove(p);
+        }
+        self.added.extend(&listed);
+        let batch = |r: &AckRange| fetch::AcknowledgementBatch {
+            first_offset: r.first,
+            last_offset: r.last,
+            acknowledge_types: types_of(r),
+            reason: r.reason.as_deref().map(str::to_owned),
+        };
+        let partitions = listed.iter().map(|p| {
+            let ranges = sent.partitions.get(p).map_or(&[][..], AckRanges::as_slice);
+            let acknowledgement_batches = ranges.iter().map(batch).collect();
+            (p.0, fetch::FetchPartition { partition_index: p.1, acknowledgement_batches })
+        });
+        let request = ShareFetchRequest {
+            group_id: Some(cfg.group_id.clone()),
+            member_id: Some(cfg.member_id.clone()),
+            share_session_epoch: self.epoch,
+            max_wait_ms,
+            min_bytes: cfg.fetch_min_bytes,
+            max_bytes: cfg.fetch_bytes.max(1),
+            max_records,
+            batch_size: max_records,
+            share_acquire_mode: i8::from(cfg.record_limit),
+            is_renew_ack: false,
+            topics: by_topic_id(partitions)
+                .map(|(topic_id, partitions)| fetch::FetchTopic { topic_id, partitions })
+                .collect(),
+            forgotten_topics_data: by_topic_id(forgotten)
+                .map(|(topic_id, partitions)| fetch::ForgottenTopic { topic_id, partitions })
+                .collect(),
+        };
+        self.in_flight = Some((RequestKind::Fetch, sent));
+        ShareRequest::Fetch(request)
+    }
+
+    /// Sends the pending acknowledgements, and with `close` ends the session.
+    pub fn acknowledge(&mut self, cfg: &ShareConfig, close: bool) -> ShareRequest {
+        let sent = std::mem::take(&mut self.pending);
+        let batch = |r: &AckRange| acknowledge::AcknowledgementBatch {
+            first_offset: r.first,
+            last_offset: r.last,
+            acknowledge_types: types_of(r),
+            reason: r.reason.as_deref().map(str::to_owned),
+        };
+        let partitions = sent.partitions.iter().map(|(p, ranges)| {
+            let acknowledgement_batches = ranges.as_slice().iter().map(batch).collect();
+            (
+                p.0,
+                acknowledge::AcknowledgePartition { partition_index: p.1, acknowledgement_batches },
+            )
+        });
+        let request = ShareAcknowledgeRequest {
+            group_id: Some(cfg.group_id.clone()),
+            member_id: Some(cfg.member_id.clone()),
+            share_session_epoch: if close { CLOSE_EPOCH } else { self.epoch },
+            is_renew_ack: sent.has_renewals(),
+            topics: by_topic_id(partitions)
+                .map(|(topic_id, partitions)| acknowledge::AcknowledgeTopic {
+                    topic_id,
+                    partitions,
+                })
+                .collect(),
+        };
+        let kind = if close { RequestKind::Close } else { RequestKind::Acknowledge };
+        self.in_flight = Some((kind, sent));
+        ShareRequest::Acknowledge(request)
+    }
+
+    pub fn advance(&mut self) {
+        self.epoch = self.epoch.checked_add(1).unwrap_or(1);
+    }
+    /// Ends the session, and returns its acknowledgements that have no result.
+    pub fn reset(&mut self) -> impl Iterator<Item = (PartitionId, AckRanges)> + use<> {
+        (self.epoch, self.had_records, self.exclusive_until_ms) = (0, false, 0);
+        self.added.clear();
+        let sent = self.in_flight.take().map(|(_, sent)| sent).unwrap_or_default();
+        sent.partitions.into_iter().chain(std::mem::take(&mut self.pending).partitions)
+    }
+}
+
+/// A single type applies to the whole range.
+fn types_of(range: &AckRange) -> Vec<i8> {
+    vec![range.kind.map_or(0, |kind| kind as i8)]
+}
+
+/// Converts a ShareAcknowledge response to the equivalent ShareFetch response without records.
+pub(super) fn as_fetch_response(r: ShareAcknowledgeResponse) -> ShareFetchResponse {
+    let partition = |p: share_acknowledge_response::PartitionData| fetched::PartitionData {
+        partition_index: p.partition_index,
+        acknowledge_error_code: p.error_code,
+        acknowledge_error_message: p.error_message,
+        ..Default::default()
+    };
+    let topics = r.responses.into_iter().map(|t| fetched::ShareFetchableTopicResponse {
+        topic_id: t.topic_id,
+        partitions: t.partitions.into_iter().map(partition).collect(),
+    });
+    ShareFetchResponse {
+        error_code: r.error_code,
+        error_message: r.error_message,
+        acquisition_lock_timeout_ms: r.acquisition_lock_timeout_ms,
+        responses: topics.collect(),
+        ..Default::default()
+    }
+}
