@@ -8,14 +8,18 @@
 
 mod call;
 mod configs;
+mod describe_groups;
 mod extension;
 mod groups;
 mod log_dirs;
 mod members;
+mod queues;
 mod quotas;
 mod reassignments;
+mod redrive;
 mod scaling;
 mod security;
+mod share_offsets;
 mod topics;
 mod transactions;
 
@@ -25,11 +29,15 @@ use crate::security::Token;
 use crate::stats::{Stats, Throttled};
 use crate::types::{BrokerMetadata, Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
 use call::AdminCall;
+pub use describe_groups::{GroupDetails, GroupType, MemberDetails};
 pub use log_dirs::LogDirDescription;
+pub use queues::{DELIVER_AT_HEADER, NewQueue};
 pub use quotas::Quota;
 pub use reassignments::PartitionReassignment;
+pub use redrive::{RedriveOptions, RedriveReport};
 pub use scaling::WantedState;
 pub use security::{Acl, AclFilter, DeletedAcls, ScramChange, ScramCredential};
+pub use share_offsets::SharePartitionOffset;
 use std::collections::HashSet;
 use std::fmt::{self, Display};
 use std::future::Future;
@@ -130,7 +138,7 @@ pub struct GroupListing {
     pub protocol_type: String,
     /// Kafka's state name, such as `Stable` or `Empty`; empty if unknown.
     pub state: String,
-    /// `classic` or `consumer`; empty if unknown.
+    /// `classic`, `consumer`, `share` or `streams`; empty if unknown.
     pub group_type: String,
 }
 #[derive(Clone, Debug)]
@@ -192,6 +200,8 @@ pub struct Admin {
 struct Inner {
     cluster: Arc<Cluster>,
     client_id: Arc<str>,
+    /// For the producer and consumer of a redrive.
+    properties: Vec<(&'static str, String)>,
     /// The cluster's connections end with this client.
     owned: bool,
     closed: watch::Sender<bool>,
@@ -203,12 +213,14 @@ impl Admin {
     pub fn new<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Admin> {
-        let cluster = Cluster::new(Config::read(pairs)?.cluster()?)?;
+        let config = Config::read(pairs)?;
+        let cluster = Cluster::new(config.cluster()?)?;
         let client_id = cluster.cfg.client_id.as_str().into();
         Ok(Self {
             inner: Arc::new(Inner {
                 cluster,
                 client_id,
+                properties: config.pairs().map(|(name, value)| (name, value.to_owned())).collect(),
                 owned: true,
                 closed: watch::channel(false).0,
             }),
@@ -240,6 +252,7 @@ impl Admin {
             inner: Arc::new(Inner {
                 cluster,
                 client_id: client_id.into(),
+                properties: Vec::new(),
                 owned: false,
                 closed: watch::channel(false).0,
             }),
@@ -400,16 +413,6 @@ impl Admin {
     ) -> Result<(Vec<GroupListing>, Vec<Error>)> {
         let (states, types) = (owned(states), owned(types));
         self.run("listing groups", timeout, |call| groups::list(call, states, types))
-    }
-    /// Describes groups. A missing group has the state `Dead`, on every broker version.
-    pub fn describe_groups(
-        &self,
-        groups: &[&str],
-        timeout: Duration,
-    ) -> Result<Outcomes<GroupDescription>> {
-        reject_duplicates("group", groups)?;
-        let groups = owned(groups);
-        self.run("describing groups", timeout, |call| groups::describe(call, groups))
     }
     pub fn delete_groups(&self, groups: &[&str], timeout: Duration) -> Result<Outcomes<()>> {
         reject_duplicates("group", groups)?;

@@ -139,6 +139,8 @@ pub fn check_properties<K: AsRef<str>, V: AsRef<str>>(
 #[derive(Clone)]
 pub(crate) struct Config {
     props: Properties,
+    /// Another client's authenticator, whose credentials and tokens this client shares.
+    pub shared_sasl: Option<Arc<SaslAuthenticator>>,
 }
 
 impl Config {
@@ -146,7 +148,7 @@ impl Config {
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Config> {
         let props = Properties::read(&[TABLE], pairs)?;
-        let c = Config { props };
+        let c = Config { props, shared_sasl: None };
         if !c.text("plugin.library.paths").is_empty() {
             return Err(Error::new(
                 Code::UNSUPPORTED_FEATURE,
@@ -241,7 +243,7 @@ impl Config {
                     _ => Family::Any,
                 },
             },
-            sasl: SaslAuthenticator::read(&self.source())?,
+            sasl: self.shared_sasl.clone().or(SaslAuthenticator::read(&self.source())?),
             request_timeout: self.ms("socket.timeout.ms"),
             reconnect_backoff: Backoff {
                 first_ms: self.int("reconnect.backoff.ms") as u64,

@@ -150,7 +150,7 @@ impl Consumer {
         Self::with(Config::read(pairs)?)
     }
     /// Not generic, or every crate that makes a consumer would compile its tasks again.
-    fn with(config: Config) -> Result<Consumer> {
+    pub(crate) fn with(config: Config) -> Result<Consumer> {
         let cfg = config.consumer()?;
         let cluster = Cluster::new(config.cluster()?)?;
         let fd = WakeFd::new()

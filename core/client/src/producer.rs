@@ -211,7 +211,7 @@ impl Producer {
     ) -> Result<Producer> {
         Self::with(Config::read(pairs)?)
     }
-    fn with(config: Config) -> Result<Producer> {
+    pub(crate) fn with(config: Config) -> Result<Producer> {
         let cfg = config.producer()?;
         let cluster = Cluster::new(config.cluster()?)?;
         let limits = BatchLimits {

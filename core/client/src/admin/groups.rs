@@ -3,29 +3,20 @@
 use super::call::{
     AdminCall, all_failed, concurrently, is_transient, match_results, outcome, weighted_chunks,
 };
-use super::{GroupDescription, GroupListing, MemberDescription, Outcomes};
-use crate::assignor::decode_assignment;
+use super::{GroupListing, Outcomes};
 use crate::cluster::{Cluster, CoordinatorType, Target};
 use crate::offset_requests::{self, Committer};
-use crate::types::{BrokerMetadata, OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
+use crate::types::{OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
 use std::sync::Arc;
 use wellhead_base::limits::CLIENT_REQUEST_ELEMENTS_MAX;
 use wellhead_base::{Code, Error, Result};
-use wellhead_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use wellhead_wire::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use wellhead_wire::messages::offset_delete_response::OffsetDeleteResponseTopic;
-use wellhead_wire::messages::{
-    DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest, OffsetDeleteRequest,
-};
-
-/// The first DescribeGroups version with authorized operations.
-const WITH_OPERATIONS: i16 = 3;
-/// The protocol type of consumer groups.
-const CONSUMER: &str = "consumer";
+use wellhead_wire::messages::{DeleteGroupsRequest, ListGroupsRequest, OffsetDeleteRequest};
 
 pub(super) async fn list(
     mut call: AdminCall,
@@ -99,76 +90,6 @@ where
         }
     })
     .await
-}
-
-fn member(m: DescribedGroupMember, consumer: bool) -> MemberDescription {
-    // An undecodable assignment belongs to another protocol.
-    let assigned = if consumer {
-        decode_assignment(&m.member_assignment).unwrap_or_default()
-    } else {
-        Vec::new()
-    };
-    MemberDescription {
-        member_id: m.member_id,
-        group_instance_id: m.group_instance_id,
-        client_id: m.client_id,
-        client_host: m.client_host,
-        assignment: assigned
-            .into_iter()
-            .map(|(topic, partition)| TopicPartition::new(topic, partition))
-            .collect(),
-    }
-}
-
-fn description(g: DescribedGroup, coordinator: &BrokerMetadata) -> Result<GroupDescription> {
-    // Since KIP-1043 an unknown group is an error. Report it as `Dead`, as older brokers do.
-    let unknown = Code(g.error_code) == Code::GROUP_ID_NOT_FOUND;
-    if !unknown {
-        outcome(g.error_code, g.error_message)?;
-    }
-    let consumer = g.protocol_type == CONSUMER;
-    Ok(GroupDescription {
-        group_id: g.group_id,
-        state: if unknown { "Dead".to_owned() } else { g.group_state },
-        protocol_type: g.protocol_type,
-        protocol: g.protocol_data,
-        members: g.members.into_iter().map(|m| member(m, consumer)).collect(),
-        coordinator: coordinator.clone(),
-        authorized_operations: g.authorized_operations,
-    })
-}
-
-pub(super) async fn describe(
-    mut call: AdminCall,
-    groups: Arc<[String]>,
-) -> Result<Outcomes<GroupDescription>> {
-    let response = by_coordinator(
-        &mut call,
-        CoordinatorType::Group,
-        &groups,
-        |call, node, groups, items| async move {
-            let make = |version| DescribeGroupsRequest {
-                groups: items.iter().map(|&i| groups[i].clone()).collect(),
-                include_authorized_operations: version >= WITH_OPERATIONS,
-            };
-            match call.request(Target::Node(node), make).await {
-                Ok(r) => {
-                    let coordinator = call
-                        .cluster
-                        .broker(node)
-                        .unwrap_or(BrokerMetadata { id: node, ..Default::default() });
-                    let responses = r
-                        .groups
-                        .into_iter()
-                        .map(|g| (g.group_id.clone(), description(g, &coordinator)));
-                    match_results(&items, |i| groups[i].clone(), responses)
-                }
-                Err(e) => all_failed(&items, &e),
-            }
-        },
-    );
-    let response = response.await?;
-    Ok(groups.iter().cloned().zip(response).collect())
 }
 
 pub(super) async fn delete(mut call: AdminCall, groups: Arc<[String]>) -> Result<Outcomes<()>> {

@@ -2,9 +2,10 @@
 
 use crate::admin::{
     Acl, AclFilter, Admin, ClusterDescription, ConfigChange, ConfigEntry, ConfigResource,
-    ConfigValue, DeletedAcls, GroupDescription, GroupListing, ListedOffset, NewTopic, OffsetSpec,
-    Outcomes, PartitionReassignment, ProducerState, Quota, ScramChange, ScramCredential,
-    TransactionDescription, TransactionListing, WantedState,
+    ConfigValue, DeletedAcls, GroupDescription, GroupDetails, GroupListing, ListedOffset, NewQueue,
+    NewTopic, OffsetSpec, Outcomes, PartitionReassignment, ProducerState, Quota, RedriveOptions,
+    RedriveReport, ScramChange, ScramCredential, SharePartitionOffset, TransactionDescription,
+    TransactionListing, WantedState,
 };
 use crate::types::{Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
 use std::time::Duration;
@@ -155,6 +156,89 @@ impl AsyncAdmin {
     ) -> Result<Outcomes<GroupDescription>> {
         let groups = owned(groups);
         self.call(move |a| a.describe_groups(&borrowed(&groups), timeout)).await
+    }
+    /// Like [`Admin::describe_group_details`].
+    pub async fn describe_group_details(
+        &self,
+        groups: &[&str],
+        timeout: Duration,
+    ) -> Result<Outcomes<GroupDetails>> {
+        let groups = owned(groups);
+        self.call(move |a| a.describe_group_details(&borrowed(&groups), timeout)).await
+    }
+    /// Like [`Admin::group_configs`].
+    pub async fn group_configs(&self, group: &str, timeout: Duration) -> Result<Vec<ConfigEntry>> {
+        let group = group.to_owned();
+        self.call(move |a| a.group_configs(&group, timeout)).await
+    }
+    /// Like [`Admin::set_group_configs`].
+    pub async fn set_group_configs(
+        &self,
+        group: &str,
+        configs: &[(&str, Option<&str>)],
+        timeout: Duration,
+    ) -> Result<()> {
+        let group = group.to_owned();
+        let configs: Vec<_> =
+            configs.iter().map(|c| (c.0.to_owned(), c.1.map(str::to_owned))).collect();
+        self.call(move |a| {
+            let configs: Vec<_> = configs.iter().map(|c| (&*c.0, c.1.as_deref())).collect();
+            a.set_group_configs(&group, &configs, timeout)
+        })
+        .await
+    }
+    /// Like [`Admin::dead_letter_topic`].
+    pub async fn dead_letter_topic(
+        &self,
+        group: &str,
+        timeout: Duration,
+    ) -> Result<Option<String>> {
+        let group = group.to_owned();
+        self.call(move |a| a.dead_letter_topic(&group, timeout)).await
+    }
+    /// Like [`Admin::create_queue`].
+    pub async fn create_queue(&self, queue: &NewQueue, timeout: Duration) -> Result<()> {
+        let queue = queue.clone();
+        self.call(move |a| a.create_queue(&queue, timeout)).await
+    }
+    /// Like [`Admin::list_share_group_offsets`].
+    pub async fn list_share_group_offsets(
+        &self,
+        group: &str,
+        timeout: Duration,
+    ) -> Result<Vec<SharePartitionOffset>> {
+        let group = group.to_owned();
+        self.call(move |a| a.list_share_group_offsets(&group, timeout)).await
+    }
+    /// Like [`Admin::alter_share_group_offsets`].
+    pub async fn alter_share_group_offsets(
+        &self,
+        group: &str,
+        offsets: &[TopicPartitionOffset],
+        timeout: Duration,
+    ) -> Result<Vec<TopicPartitionOffset>> {
+        let (group, offsets) = (group.to_owned(), offsets.to_vec());
+        self.call(move |a| a.alter_share_group_offsets(&group, &offsets, timeout)).await
+    }
+    /// Like [`Admin::delete_share_group_offsets`].
+    pub async fn delete_share_group_offsets(
+        &self,
+        group: &str,
+        topics: &[&str],
+        timeout: Duration,
+    ) -> Result<Outcomes<()>> {
+        let (group, topics) = (group.to_owned(), owned(topics));
+        self.call(move |a| a.delete_share_group_offsets(&group, &borrowed(&topics), timeout)).await
+    }
+    /// Like [`Admin::redrive`].
+    pub async fn redrive(
+        &self,
+        group: &str,
+        options: &RedriveOptions,
+        timeout: Duration,
+    ) -> Result<RedriveReport> {
+        let (group, options) = (group.to_owned(), options.clone());
+        self.call(move |a| a.redrive(&group, &options, timeout)).await
     }
     /// Like [`Admin::delete_groups`].
     pub async fn delete_groups(&self, groups: &[&str], timeout: Duration) -> Result<Outcomes<()>> {

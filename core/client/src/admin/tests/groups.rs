@@ -93,6 +93,8 @@ fn a_group_is_described_by_its_coordinator_wherever_it_moved() {
             ..Default::default()
         })
     });
+    // A broker without the newer group types.
+    s.fleet.map.lock().only = &[(3, 0, 12), (10, 0, 4), (15, 0, 6), (18, 0, 3)];
     let rows = s.admin.describe_groups(&["g", "gone", "secret", "connect"], LONG).unwrap();
     assert_eq!(
         summarize(&rows),
@@ -287,4 +289,52 @@ fn a_groups_offsets_are_committed_and_deleted_per_partition() {
         s.admin.delete_group_offsets("gone", &[tp("t", 0)], LONG).unwrap_err().code,
         Code::GROUP_ID_NOT_FOUND
     );
+}
+
+#[test]
+fn a_streams_group_is_found_after_the_other_types_and_its_tasks_become_partitions() {
+    use streams_group_describe_response as streams;
+    let fleet = fleet(1, |_, _, h, _| {
+        macro_rules! response {
+            ($response:ident, $module:ident, $($field:ident: $value:expr),*) => {{
+                let group = $module::DescribedGroup {
+                    group_id: "app".into(), $($field: $value,)* ..Default::default()
+                };
+                answer(h, &$response { groups: vec![group], ..Default::default() })
+            }};
+        }
+        let tasks = |p| vec![streams::TaskIds { subtopology_id: "0".into(), partitions: vec![p] }];
+        let assignment = streams::Assignment {
+            active_tasks: tasks(2),
+            standby_tasks: tasks(3),
+            ..Default::default()
+        };
+        let subtopology = streams::Subtopology {
+            subtopology_id: "0".into(),
+            source_topics: vec!["in".into()],
+            repartition_source_topics: vec![streams::TopicInfo {
+                name: "keyed".into(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        Some(match h.api_key {
+            15 => response!(DescribeGroupsResponse, describe_groups_response,
+                group_state: "Dead".into()),
+            69 => response!(ConsumerGroupDescribeResponse, consumer_group_describe_response,
+                error_code: Code::GROUP_ID_NOT_FOUND.get()),
+            77 => response!(ShareGroupDescribeResponse, share_group_describe_response,
+                error_code: Code::UNSUPPORTED_VERSION.get()),
+            _ => response!(StreamsGroupDescribeResponse, streams, group_epoch: 7,
+            members: vec![streams::Member { assignment, ..Default::default() }],
+            topology: Some(streams::Topology {
+                epoch: 0, subtopologies: Some(vec![subtopology])
+            })),
+        })
+    });
+    let admin = Admin::with_cluster(cluster(&fleet.first), "tests");
+    let g = admin.describe_group_details(&["app"], LONG).unwrap().remove(0).1.unwrap();
+    assert_eq!((g.group_type, g.group_epoch), (GroupType::Streams, Some(7)));
+    assert_eq!(g.description.members[0].assignment, [tp("in", 2), tp("keyed", 2)]);
+    assert_eq!(g.members[0].standby_tasks, ["0_3"]);
 }
