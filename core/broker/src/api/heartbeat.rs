@@ -21,7 +21,9 @@ pub fn handle(
             ..HeartbeatResponse::default()
         }));
     }
-    let beat = node.coordinator.read(&group, move |groups, now| groups.heartbeat(now, &request));
+    let beat = node
+        .coordinator
+        .update(&group, false, move |groups, now, fx| groups.heartbeat(now, &request, fx));
     Ok(context.respond_later(async move {
         let code = beat.await.unwrap_or_else(|code| code);
         HeartbeatResponse { error_code: code.get(), ..HeartbeatResponse::default() }

@@ -9,9 +9,6 @@ use wellhead_wire::DecodeError;
 use wellhead_wire::messages::list_groups_response::ListedGroup;
 use wellhead_wire::messages::{ListGroupsRequest, ListGroupsResponse};
 
-/// The only supported group type. Filters are case-insensitive.
-const CLASSIC: &str = "classic";
-
 pub fn handle(
     node: &Arc<Node>,
     context: RequestContext,
@@ -37,8 +34,8 @@ pub fn handle(
         let groups = all
             .into_iter()
             .filter(|g| {
-                wanted(&request.states_filter, g.state.name())
-                    && wanted(&request.types_filter, CLASSIC)
+                wanted(&request.states_filter, g.state)
+                    && wanted(&request.types_filter, g.group_type.name())
             })
             .filter(|g| {
                 all_of_them || authorizer.permits(Operation::Describe, Kind::Group, &g.group)
@@ -46,8 +43,8 @@ pub fn handle(
             .map(|g| ListedGroup {
                 group_id: g.group.to_string(),
                 protocol_type: g.protocol_type,
-                group_state: g.state.name().to_owned(),
-                group_type: CLASSIC.to_owned(),
+                group_state: g.state.to_owned(),
+                group_type: g.group_type.name().to_owned(),
             })
             .collect();
         ListGroupsResponse { groups, ..ListGroupsResponse::default() }

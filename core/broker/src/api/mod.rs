@@ -21,6 +21,7 @@ mod broker_registration;
 mod broker_view;
 mod client_quotas;
 mod codes;
+mod consumer_group_heartbeat;
 mod create_partitions;
 mod create_topics;
 mod delegation_tokens;
@@ -42,6 +43,8 @@ mod fetch;
 mod fetch_snapshot;
 mod find_coordinator;
 mod forward;
+mod group_describe;
+mod group_heartbeat;
 mod heartbeat;
 mod incremental_alter_configs;
 mod init_producer_id;
@@ -66,6 +69,7 @@ mod request;
 mod sasl;
 mod scram_users;
 mod service;
+mod share_group_heartbeat;
 mod sync_group;
 mod throttling;
 mod transactions;
@@ -151,6 +155,8 @@ use Operation::{
 /// For APIs that reveal only the caller's own data or the broker's identity.
 const NO_PERMISSIONS: &[RequiredPermission] = &[];
 const READ_GROUP: &[RequiredPermission] = &[(Read, Group)];
+const GROUP_HEARTBEAT: &[RequiredPermission] = &[(Read, Group), (Describe, Topic)];
+const GROUP_DESCRIBE: &[RequiredPermission] = &[(Describe, Group), (Describe, Topic)];
 const DESCRIBE_CLUSTER: &[RequiredPermission] = &[(Describe, Cluster)];
 const ALTER_CLUSTER: &[RequiredPermission] = &[(Alter, Cluster)];
 const ALTER_CONFIGS: &[RequiredPermission] =
@@ -270,9 +276,13 @@ pub const TABLE: &[ApiHandler] = &[
     ),
     any(ApiKey::ListTransactions, &[(Describe, TransactionalId)], transactions::list),
     nodes(ApiKey::AllocateProducerIds, allocate_producer_ids::handle),
+    any(ApiKey::ConsumerGroupHeartbeat, GROUP_HEARTBEAT, consumer_group_heartbeat::handle),
+    any(ApiKey::ConsumerGroupDescribe, GROUP_DESCRIBE, group_describe::consumer),
     nodes(ApiKey::AssignReplicasToDirs, assign_replicas_to_dirs::handle),
     any(ApiKey::ListConfigResources, &[(DescribeConfigs, Cluster)], list_config_resources::handle),
     any(ApiKey::DescribeTopicPartitions, &[(Describe, Topic)], describe_topic_partitions::handle),
+    any(ApiKey::ShareGroupHeartbeat, GROUP_HEARTBEAT, share_group_heartbeat::handle),
+    any(ApiKey::ShareGroupDescribe, GROUP_DESCRIBE, group_describe::share),
 ];
 
 fn find_handler(key: ApiKey) -> Option<&'static ApiHandler> {

@@ -110,7 +110,8 @@ fn fetch(
     require_stable: bool,
     authorizer: &RequestAuthorizer,
 ) -> GroupFuture {
-    let OffsetFetchRequestGroup { group_id, topics, .. } = requested;
+    let OffsetFetchRequestGroup { group_id, topics, member_id, member_epoch } = requested;
+    let member = (member_id, member_epoch);
     if let Err(code) = authorizer.group(Operation::Describe, &group_id) {
         let refused = |t: OffsetFetchRequestTopics| OffsetFetchResponseTopics {
             partitions: t.partition_indexes.iter().map(|p| partition(*p, Err(code))).collect(),
@@ -133,10 +134,16 @@ fn fetch(
     let (node, authorizer) = (node.clone(), authorizer.clone());
     let read = move || -> GroupFuture {
         match topics {
-            Some(topics) => {
-                Box::pin(fetch_named(&node, group_id, topics, version, require_stable, authorizer))
-            }
-            None => Box::pin(fetch_all(&node, group_id, require_stable, authorizer)),
+            Some(topics) => Box::pin(fetch_named(
+                &node,
+                group_id,
+                member,
+                topics,
+                version,
+                require_stable,
+                authorizer,
+            )),
+            None => Box::pin(fetch_all(&node, group_id, member, require_stable, authorizer)),
         }
     };
     let Some(markers) = markers else { return read() };
@@ -164,6 +171,7 @@ fn pending_markers(node: &Node, group: &str) -> Option<PendingAppends> {
 fn fetch_named(
     node: &Arc<Node>,
     group_id: String,
+    (member_id, epoch): (Option<String>, i32),
     requested: Vec<OffsetFetchRequestTopics>,
     version: i16,
     require_stable: bool,
@@ -187,6 +195,7 @@ fn fetch_named(
     let group = group_id.clone();
     let wanted = names.clone();
     let found = node.coordinator.read(&group_id, move |groups, _| {
+        groups.validate_fetch(&group, member_id.as_deref(), epoch)?;
         let each = wanted.iter().zip(&partitions).map(|(name, partitions)| {
             let of = |p: &i32| {
                 let Some((name, id)) = name else { return Ok(None) };
@@ -195,10 +204,11 @@ fn fetch_named(
             };
             partitions.iter().map(of).collect::<Vec<Fetched>>()
         });
-        each.collect::<Vec<_>>()
+        Ok(each.collect::<Vec<_>>())
     });
     async move {
-        let found: CoordinatorResult<Vec<Vec<Fetched>>> = found.await;
+        let found: CoordinatorResult<Vec<Vec<Fetched>>> =
+            found.await.and_then(|validated| validated);
         let error = found.as_ref().err().copied().unwrap_or(Code::NONE);
         let mut out = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
         if !error.is_ok() && version >= GROUP_ERROR_FROM {
@@ -236,19 +246,21 @@ fn fetch_named(
 fn fetch_all(
     node: &Arc<Node>,
     group_id: String,
+    (member_id, epoch): (Option<String>, i32),
     require_stable: bool,
     authorizer: RequestAuthorizer,
 ) -> impl Future<Output = OffsetFetchResponseGroup> + Send + use<> {
     let group = group_id.clone();
     let node = node.clone();
     let found = node.coordinator.read(&group_id, move |groups, _| {
+        groups.validate_fetch(&group, member_id.as_deref(), epoch)?;
         let offsets = groups.get(&group).into_iter().flat_map(|g| g.offsets());
         let stable = |topic: &str, p| check_stable(groups, require_stable, &group, topic, p);
-        offsets.map(|(t, p, c)| (t.clone(), p, c.clone(), stable(t, p))).collect::<Vec<_>>()
+        Ok(offsets.map(|(t, p, c)| (t.clone(), p, c.clone(), stable(t, p))).collect::<Vec<_>>())
     });
     async move {
         let mut out = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
-        match found.await {
+        match found.await.and_then(|validated| validated) {
             Err(code) => out.error_code = code.get(),
             Ok(offsets) => {
                 let image = node.metadata.image();

@@ -25,6 +25,7 @@ use wellhead_base::limits::METADATA_SNAPSHOT_BYTES_MAX;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::{AppendOrigin, CleanupPolicy, LogConfig, LogDir, PartitionLog, ReadUpTo};
 use wellhead_record::{BatchBuilder, BatchRef, Batches, BuilderOptions, NO_HEADERS};
+use wellhead_state::group::ImageSnapshot;
 use wellhead_state::image::{
     Decision, ImageLoader, ImageSettings, METADATA_TOPIC, MetadataImage, Record, encode_records,
 };
@@ -48,6 +49,9 @@ pub struct MetadataStore {
     pub(crate) revocation: Revocation,
     /// Notified when the image changes.
     pub(crate) changed: tokio::sync::Notify,
+    /// The last version of [`Self::image_snapshot`], and its copy if it is current. Locked after
+    /// `image`.
+    copy: Mutex<(u64, Option<Arc<MetadataImage>>)>,
     partition: Partition,
     clock: Arc<dyn Clock>,
     disk: Arc<dyn Disk>,
@@ -216,6 +220,7 @@ impl MetadataStore {
             image: Arc::new(RwLock::new(replayed.image)),
             revocation: Revocation::default(),
             changed: tokio::sync::Notify::new(),
+            copy: Mutex::new((1, None)),
             partition: Partition::new(log, epoch),
             clock,
             disk,
@@ -252,6 +257,15 @@ impl MetadataStore {
     pub fn image(&self) -> RwLockReadGuard<'_, MetadataImage> {
         // Readers may nest, which would otherwise deadlock with a waiting writer.
         self.image.read_recursive()
+    }
+
+    /// Copies the image, unless only leaders and ISRs have changed since the last call.
+    pub(crate) fn image_snapshot(&self) -> ImageSnapshot {
+        let current = self.image();
+        let (version, copy) = &mut *self.copy.lock();
+        *version += u64::from(copy.is_none());
+        let image = copy.get_or_insert_with(|| Arc::new(current.clone())).clone();
+        ImageSnapshot { version: *version, image }
     }
 
     /// Checks `condition` now and after each change of the image.
@@ -299,6 +313,7 @@ impl MetadataStore {
         self.update_flags(&image);
         self.revocation.snapshot_installed(&current, &image);
         *current = image;
+        self.copy.lock().1 = None;
         drop(current);
         self.changed.notify_waiters();
         self.set_applied(offset);
@@ -314,6 +329,9 @@ impl MetadataStore {
     /// Applies committed records. After an error, the image is unusable.
     pub fn apply(&self, records: Vec<Record>) -> std::result::Result<AppliedRecords, String> {
         let mut image = self.image.write();
+        if !records.iter().all(|r| matches!(r, Record::PartitionChange(_))) {
+            self.copy.lock().1 = None;
+        }
         let removed = records
             .iter()
             .filter_map(|r| match r {

@@ -1,16 +1,20 @@
 //! Groups and offsets as the records of `__consumer_offsets`, in Kafka's own form: a key begins
-//! with its type (1: offset, 2: group), a value with its version, both 16 bits big-endian.
+//! with its type and a value with its version, both 16 bits big-endian.
 
+use super::membership::GroupType;
 use super::offsets::OffsetAndMetadata;
 use bytes::Bytes;
 use wellhead_wire::records::{
-    GroupMetadataKey, GroupMetadataValue, LegacyOffsetCommitKey, LegacyOffsetCommitValue,
-    OffsetCommitKey, OffsetCommitValue,
+    ConsumerGroupMemberMetadataKey, GroupMetadataKey, GroupMetadataValue, LegacyOffsetCommitKey,
+    LegacyOffsetCommitValue, OffsetCommitKey, OffsetCommitValue,
 };
 use wellhead_wire::{DecodeError, Message, Reader, Writer};
 
 /// The version in which a group is written: the newest that is not flexible, as Kafka writes it.
 const GROUP_VALUE_VERSION: i16 = 3;
+
+/// The record types whose key has a second string after the group id.
+const NAMED_TYPES: [i16; 10] = [5, 7, 8, 10, 13, 14, 16, 19, 21, 22];
 
 /// A decoded record of `__consumer_offsets`.
 #[derive(Debug, Clone, PartialEq)]
@@ -25,7 +29,15 @@ pub enum GroupRecord {
         group: String,
         value: Option<GroupMetadataValue>,
     },
-    /// An unsupported record type, such as those of newer group protocols.
+    /// A record of a consumer, share or streams group. Only a key's last value is decoded.
+    Membership {
+        group: String,
+        record_type: i16,
+        /// A member id or a pattern.
+        name: Option<String>,
+        value: Option<Bytes>,
+    },
+    /// An unknown record type.
     Other,
 }
 
@@ -68,6 +80,32 @@ pub(super) fn group_value(value: &GroupMetadataValue) -> Bytes {
     frame(GROUP_VALUE_VERSION, GROUP_VALUE_VERSION, value)
 }
 
+/// The key of a consumer, share or streams group's record. There are only two layouts.
+pub(super) fn record_key(record_type: i16, group: &str, name: Option<&str>) -> Bytes {
+    debug_assert_eq!(name.is_some(), NAMED_TYPES.contains(&record_type));
+    let group_id = group.to_owned();
+    match name.map(str::to_owned) {
+        None => frame(record_type, 0, &GroupMetadataKey { group: group_id }),
+        Some(member_id) => {
+            frame(record_type, 0, &ConsumerGroupMemberMetadataKey { group_id, member_id })
+        }
+    }
+}
+
+pub(super) fn record_value<M: Message>(value: &M) -> Bytes {
+    frame(0, 0, value)
+}
+
+/// The protocol that writes a record type. None for offsets and classic groups.
+pub(super) fn group_type_of(record_type: i16) -> Option<GroupType> {
+    match record_type {
+        3..=8 | 16 => Some(GroupType::Consumer),
+        10..=15 => Some(GroupType::Share),
+        17 | 19..=23 => Some(GroupType::Streams),
+        _ => None,
+    }
+}
+
 /// Reads a record of the log; `value` is None for a tombstone.
 pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<GroupRecord, DecodeError> {
     let mut k = Reader::from_slice(key);
@@ -94,17 +132,25 @@ pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<GroupRecord, DecodeErr
         }
         2 => {
             let key = GroupMetadataKey::decode(&mut k, 0)?;
-            let value = value.map(group).transpose()?;
+            let value = value.map(decode_value).transpose()?;
             Ok(GroupRecord::Group { group: key.group, value })
+        }
+        record_type if group_type_of(record_type).is_some() => {
+            let (group, name) = if NAMED_TYPES.contains(&record_type) {
+                let key = ConsumerGroupMemberMetadataKey::decode(&mut k, 0)?;
+                (key.group_id, Some(key.member_id))
+            } else {
+                (GroupMetadataKey::decode(&mut k, 0)?.group, None)
+            };
+            let value = value.map(Bytes::copy_from_slice);
+            Ok(GroupRecord::Membership { group, record_type, name, value })
         }
         _ => Ok(GroupRecord::Other),
     }
 }
 
 fn offset(value: &[u8]) -> Result<OffsetAndMetadata, DecodeError> {
-    let mut r = Reader::from_slice(value);
-    let version = r.i16()?;
-    let v = OffsetCommitValue::decode(&mut r, version)?;
+    let v: OffsetCommitValue = decode_value(value)?;
     Ok(OffsetAndMetadata {
         offset: v.offset,
         leader_epoch: v.leader_epoch,
@@ -116,9 +162,7 @@ fn offset(value: &[u8]) -> Result<OffsetAndMetadata, DecodeError> {
 }
 
 fn legacy_offset(value: &[u8]) -> Result<OffsetAndMetadata, DecodeError> {
-    let mut r = Reader::from_slice(value);
-    let version = r.i16()?;
-    let v = LegacyOffsetCommitValue::decode(&mut r, version)?;
+    let v: LegacyOffsetCommitValue = decode_value(value)?;
     Ok(OffsetAndMetadata {
         offset: v.offset,
         leader_epoch: -1,
@@ -129,8 +173,15 @@ fn legacy_offset(value: &[u8]) -> Result<OffsetAndMetadata, DecodeError> {
     })
 }
 
-fn group(value: &[u8]) -> Result<GroupMetadataValue, DecodeError> {
+pub(super) fn decode_value<M: Message>(value: &[u8]) -> Result<M, DecodeError> {
     let mut r = Reader::from_slice(value);
     let version = r.i16()?;
-    GroupMetadataValue::decode(&mut r, version)
+    M::decode(&mut r, version)
+}
+
+/// Decodes a classic consumer's subscription or assignment. Later versions only add fields.
+pub(super) fn decode_embedded<M: Message>(bytes: &Bytes) -> Option<M> {
+    let mut r = Reader::new(bytes);
+    let version = r.i16().ok()?.clamp(M::MIN_VERSION, M::MAX_VERSION);
+    M::decode(&mut r, version).ok()
 }

@@ -7,6 +7,11 @@ pub const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 /// The maximum length of a client-supplied id within a message or member id.
 pub(super) const ID_SHOWN_LEN_MAX: usize = 1_000;
 
+/// Shortens an id for an error message.
+pub(super) fn shown(id: &str) -> &str {
+    crate::clip(id, ID_SHOWN_LEN_MAX)
+}
+
 /// The broker's settings for groups.
 #[derive(Debug, Clone)]
 pub struct GroupConfig {

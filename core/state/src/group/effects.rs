@@ -27,7 +27,7 @@ pub enum Reply {
     Leave(LeaveGroupResponse),
     /// One code per offset of the request, in its order.
     Commit(Vec<Code>),
-    /// For OffsetDelete and DeleteGroups: whether it is durable.
+    /// Whether a deletion or a membership change is durable.
     Done(Code),
 }
 
@@ -42,10 +42,13 @@ pub struct Append {
     pub after: AfterAppend,
 }
 
-/// The action that completes an append. Opaque to the caller.
+/// The action that completes an append.
 #[derive(Debug)]
 pub enum AfterAppend {
     Nothing,
+    /// Records of a change that is already applied in memory. If they cannot be appended, the
+    /// caller must append nothing more, and must load the partition again.
+    Membership,
     Reply {
         token: Token,
         reply: Reply,

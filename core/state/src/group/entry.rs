@@ -1,10 +1,11 @@
 //! One group: committed offsets, and a membership that decides when they may change.
 
-use super::classic::{ClassicGroup, GroupState};
+use super::classic::ClassicGroup;
 use super::codec::{offset_key, offset_value};
 use super::effects::{AfterAppend, Append, Effects, KeyValue, Now, Reply, Token};
-use super::membership::Membership;
+use super::membership::{GroupSummary, GroupType, Membership};
 use super::offsets::{OffsetAndMetadata, OffsetCommit, OffsetStore};
+use std::any::Any;
 use std::sync::Arc;
 use wellhead_base::Code;
 
@@ -15,37 +16,22 @@ pub struct Group {
     /// Distinguishes this group from a deleted one with the same id.
     pub(super) incarnation: u64,
     pub(super) offsets: OffsetStore,
-    protocol: GroupProtocol,
-}
-
-/// A group's membership state, by protocol.
-#[derive(Debug)]
-enum GroupProtocol {
-    Classic(ClassicGroup),
+    pub(super) membership: Box<dyn Membership>,
 }
 
 impl Group {
     /// As in Kafka, a group without members is an empty classic group.
     pub(super) fn new(id: Arc<str>, incarnation: u64, wall_ms: i64) -> Self {
-        let protocol = GroupProtocol::Classic(ClassicGroup::new(id.clone(), wall_ms));
-        Self { id, incarnation, offsets: OffsetStore::default(), protocol }
+        let membership = Box::new(ClassicGroup::new(id.clone(), wall_ms));
+        Self { id, incarnation, offsets: OffsetStore::default(), membership }
     }
 
-    pub fn state(&self) -> GroupState {
-        self.classic().state()
+    pub fn summary(&self) -> GroupSummary<'_> {
+        self.membership.summary()
     }
 
-    /// Empty for a group that only commits offsets.
-    pub fn protocol_type(&self) -> &str {
-        self.classic().protocol_type()
-    }
-
-    pub fn generation(&self) -> i32 {
-        self.classic().generation()
-    }
-
-    pub fn member_ids(&self) -> impl Iterator<Item = &str> {
-        self.classic().member_ids()
+    pub fn group_type(&self) -> GroupType {
+        self.membership.group_type()
     }
 
     /// The durable offsets, by topic and partition.
@@ -53,35 +39,31 @@ impl Group {
         self.offsets.iter()
     }
 
-    fn membership(&self) -> &dyn Membership {
-        self.classic()
+    /// The membership, if it has the type `M`.
+    pub(super) fn downcast<M: Membership>(&self) -> Option<&M> {
+        (&*self.membership as &dyn Any).downcast_ref()
     }
 
-    pub(super) fn classic(&self) -> &ClassicGroup {
-        let GroupProtocol::Classic(classic) = &self.protocol;
-        classic
+    pub(super) fn downcast_mut<M: Membership>(&mut self) -> Option<&mut M> {
+        (&mut *self.membership as &mut dyn Any).downcast_mut()
     }
 
-    /// Runs a step of the classic protocol, which must preserve its invariants. They are not
-    /// required beforehand, because a record in the log can describe any state.
-    pub(super) fn update_classic<T>(&mut self, step: impl FnOnce(&mut ClassicGroup) -> T) -> T {
-        let GroupProtocol::Classic(classic) = &mut self.protocol;
-        let was_valid = cfg!(debug_assertions) && classic.violated_invariant().is_none();
-        let result = step(classic);
-        if was_valid {
-            debug_assert_eq!(classic.violated_invariant(), None, "{classic:?}");
+    /// Runs `step` if this is a classic group.
+    pub(super) fn update_classic(&mut self, step: impl FnOnce(&mut ClassicGroup)) {
+        if let Some(classic) = self.downcast_mut::<ClassicGroup>() {
+            classic.checked(step);
         }
-        result
     }
 
-    /// Replaces the membership during replay.
-    pub(super) fn set_classic(&mut self, classic: ClassicGroup) {
-        self.protocol = GroupProtocol::Classic(classic);
+    /// Changes the group's type, and returns the tombstones of the previous membership.
+    pub(super) fn convert(&mut self, membership: Box<dyn Membership>) -> Vec<KeyValue> {
+        let previous = std::mem::replace(&mut self.membership, membership);
+        if previous.is_persisted() { previous.tombstones() } else { Vec::new() }
     }
 
     /// Whether the group has no state in memory or in the log.
     pub(super) fn is_blank(&self) -> bool {
-        let membership = self.membership();
+        let membership = &self.membership;
         membership.is_unused() && !membership.is_persisted() && self.offsets.is_empty()
     }
 
@@ -93,7 +75,7 @@ impl Group {
         metadata_bytes_max: usize,
         fx: &mut Effects,
     ) {
-        if let Err(code) = self.update_classic(|c| c.admit_commit(now, request)) {
+        if let Err(code) = self.membership.admit_commit(now, request) {
             return fx.reply(token, Reply::Commit(vec![code; request.offsets.len()]));
         }
         let expire_ms =
@@ -141,10 +123,10 @@ impl Group {
         partitions: &[(&str, i32)],
         fx: &mut Effects,
     ) -> Result<(Vec<Code>, bool), Code> {
-        self.membership().validate_offset_delete()?;
+        self.membership.validate_offset_delete()?;
         let (mut codes, mut deleted) = (Vec::with_capacity(partitions.len()), Vec::new());
         for &(topic, partition) in partitions {
-            if self.membership().is_subscribed(topic) {
+            if self.membership.is_subscribed(topic) {
                 codes.push(Code::GROUP_SUBSCRIBED_TO_TOPIC);
                 continue;
             }
@@ -167,7 +149,7 @@ impl Group {
     /// Deletes expired offsets, or returns true if the caller should delete the whole group.
     pub(super) fn expire(&self, now: Now, retention_ms: i64, fx: &mut Effects) -> bool {
         let is_expired = |topic: &str, c: &OffsetAndMetadata| {
-            let start_ms = self.membership().retention_start_ms(topic, c.commit_ms);
+            let start_ms = self.membership.retention_start_ms(topic, c.commit_ms);
             start_ms.is_some_and(|start_ms| match c.expire_ms {
                 Some(expire_ms) => now.wall_ms >= expire_ms,
                 None => now.wall_ms.saturating_sub(start_ms) >= retention_ms,
@@ -178,7 +160,7 @@ impl Group {
             .filter(|(t, p, c)| !self.offsets.is_pending(t, *p) && is_expired(t, c))
             .map(|(t, p, _)| (t.clone(), p))
             .collect();
-        if self.membership().is_unused() && expired.len() == self.offsets.partitions().count() {
+        if self.membership.is_unused() && expired.len() == self.offsets.partitions().count() {
             return true;
         }
         self.append_tombstones(expired, None, fx);
@@ -189,7 +171,7 @@ impl Group {
     /// leaves a group that can be deleted again.
     pub(super) fn tombstones(&self) -> Vec<KeyValue> {
         let offsets = self.offsets.partitions().map(|(t, p)| (offset_key(&self.id, &t, p), None));
-        offsets.chain(self.membership().tombstones()).collect()
+        offsets.chain(self.membership.tombstones()).collect()
     }
 
     fn append_tombstones(

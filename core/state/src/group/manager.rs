@@ -1,22 +1,19 @@
-//! Routes requests, timers, append results and replayed records to the groups of one partition
-//! (Kafka's `GroupMetadataManager`).
+//! The groups of one partition (Kafka's `GroupMetadataManager`): their offsets, deletion, timers
+//! and append results.
 
-use super::classic::{self, ClassicGroup, GroupState, JoinContext};
-use super::codec::GroupRecord;
-use super::config::{GroupConfig, ID_SHOWN_LEN_MAX};
+use super::barrier::AppendBarrier;
+use super::classic::{ClassicGroup, GroupState};
+use super::config::{GroupConfig, shown};
 use super::effects::{AfterAppend, Append, Effects, Now, Reply, Token};
 use super::entry::Group;
+use super::load::LoadingGroup;
+use super::membership::{GroupType, Membership};
 use super::offsets::{OffsetAndMetadata, OffsetCommit};
+use super::routing::ImageSnapshot;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use wellhead_base::env::Rng;
-use wellhead_base::{Code, TopicId};
+use wellhead_base::{Code, Error, TopicId};
 use wellhead_wire::messages::describe_groups_response::DescribedGroup;
-use wellhead_wire::messages::leave_group_request::MemberIdentity;
-use wellhead_wire::messages::leave_group_response::MemberResponse;
-use wellhead_wire::messages::{
-    HeartbeatRequest, LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest,
-};
 
 /// These groups never expire: a stored query that lost its offsets during a long pause would repeat
 /// its output. Dropping the query deletes its group.
@@ -27,15 +24,20 @@ const STORED_QUERY_PREFIX: &str = "wellhead-query-";
 pub struct GroupOverview {
     pub group: Arc<str>,
     pub protocol_type: String,
-    pub state: GroupState,
+    pub group_type: GroupType,
+    pub state: &'static str,
 }
 
 /// The groups of one offsets partition.
 #[derive(Debug)]
 pub struct GroupMetadataManager {
-    config: GroupConfig,
+    pub(super) config: GroupConfig,
+    pub(super) snapshot: ImageSnapshot,
+    pub(super) barrier: AppendBarrier,
+    /// Empty after the load.
+    pub(super) loading: BTreeMap<String, LoadingGroup>,
     /// Ordered for determinism.
-    groups: BTreeMap<Arc<str>, Group>,
+    pub(super) groups: BTreeMap<Arc<str>, Group>,
     /// Groups whose tombstones are being appended, by incarnation.
     deleting: BTreeMap<u64, Group>,
     incarnations: u64,
@@ -47,6 +49,9 @@ impl GroupMetadataManager {
     pub fn new(config: GroupConfig) -> Self {
         Self {
             config,
+            snapshot: ImageSnapshot::default(),
+            barrier: AppendBarrier::default(),
+            loading: BTreeMap::new(),
             groups: BTreeMap::new(),
             deleting: BTreeMap::new(),
             incarnations: 0,
@@ -66,7 +71,7 @@ impl GroupMetadataManager {
         self.groups.values()
     }
 
-    fn get_or_create(&mut self, id: &str, now: Now) -> &mut Group {
+    pub(super) fn get_or_create(&mut self, id: &str, now: Now) -> &mut Group {
         if !self.groups.contains_key(id) {
             self.incarnations += 1;
             let id: Arc<str> = id.into();
@@ -75,88 +80,17 @@ impl GroupMetadataManager {
         self.groups.get_mut(id).expect("it was inserted just now")
     }
 
-    /// JoinGroup. Responds through `fx`, at once or later. `rng` makes member ids.
-    pub fn join(&mut self, now: Now, joining: &JoinContext<'_>, rng: &mut Rng, fx: &mut Effects) {
-        let JoinContext { token, request, .. } = *joining;
-        let refuse = |code: Code, fx: &mut Effects| {
-            fx.reply(token, Reply::Join(classic::join_error(&request.member_id, code)));
-        };
-        if request.group_id.is_empty() {
-            return refuse(Code::INVALID_GROUP_ID, fx);
-        }
-        if request.session_timeout_ms < self.config.session_min_ms
-            || request.session_timeout_ms > self.config.session_max_ms
-        {
-            return refuse(Code::INVALID_SESSION_TIMEOUT, fx);
-        }
-        let config = self.config.clone();
-        if !request.member_id.is_empty() && !self.groups.contains_key(request.group_id.as_str()) {
-            return refuse(Code::UNKNOWN_MEMBER_ID, fx);
-        }
-        let group = self.get_or_create(&request.group_id, now);
-        group.update_classic(|c| c.join(now, joining, &config, rng, fx));
-        self.forget_if_blank(&request.group_id);
-    }
-
-    /// SyncGroup. Responds through `fx`, at once or when the assignment is durable.
-    pub fn sync(&mut self, now: Now, token: Token, request: &SyncGroupRequest, fx: &mut Effects) {
-        let refuse =
-            |code: Code, fx: &mut Effects| fx.reply(token, Reply::Sync(classic::sync_error(code)));
-        if request.group_id.is_empty() {
-            return refuse(Code::INVALID_GROUP_ID, fx);
-        }
-        match self.groups.get_mut(request.group_id.as_str()) {
-            Some(group) => group.update_classic(|c| c.sync(now, token, request, fx)),
-            None => refuse(Code::UNKNOWN_MEMBER_ID, fx),
-        }
-    }
-
-    /// Heartbeat: keeps the member's session and tells whether it must rejoin.
-    pub fn heartbeat(&mut self, now: Now, request: &HeartbeatRequest) -> Code {
-        if request.group_id.is_empty() {
-            return Code::INVALID_GROUP_ID;
-        }
-        self.groups.get_mut(request.group_id.as_str()).map_or(Code::UNKNOWN_MEMBER_ID, |group| {
-            group.update_classic(|c| c.heartbeat(now, request))
-        })
-    }
-
-    /// LeaveGroup, in the form of version 3 and later (one or several members).
-    pub fn leave(&mut self, now: Now, token: Token, request: &LeaveGroupRequest, fx: &mut Effects) {
-        let refuse = |code: Code, fx: &mut Effects| {
-            fx.reply(
-                token,
-                Reply::Leave(LeaveGroupResponse {
-                    error_code: code.get(),
-                    ..LeaveGroupResponse::default()
-                }),
-            );
-        };
-        if request.group_id.is_empty() {
-            return refuse(Code::INVALID_GROUP_ID, fx);
-        }
-        match self.groups.get_mut(request.group_id.as_str()) {
-            Some(group) => group.update_classic(|c| c.leave(now, token, request, fx)),
-            // Only per-member errors, so that a consumer can close after its group was deleted.
-            None => {
-                let gone = |m: &MemberIdentity| MemberResponse {
-                    member_id: m.member_id.clone(),
-                    group_instance_id: m.group_instance_id.clone(),
-                    error_code: Code::UNKNOWN_MEMBER_ID.get(),
-                };
-                let members = request.members.iter().map(gone).collect();
-                fx.reply(
-                    token,
-                    Reply::Leave(LeaveGroupResponse { members, ..LeaveGroupResponse::default() }),
-                );
-            }
-        }
-        self.forget_if_blank(&request.group_id);
+    /// The membership of a group of the given type, or GROUP_ID_NOT_FOUND.
+    pub(super) fn find<M: Membership>(&self, id: &str, expected: GroupType) -> Result<&M, Error> {
+        let group = self.groups.get(id).ok_or_else(|| {
+            Error::new(Code::GROUP_ID_NOT_FOUND, format!("Group {} not found.", shown(id)))
+        })?;
+        group.downcast().ok_or_else(|| expected.mismatch(id))
     }
 
     /// OffsetCommit and TxnOffsetCommit. The caller has already rejected unknown topics.
     pub fn commit(&mut self, now: Now, token: Token, request: &OffsetCommit<'_>, fx: &mut Effects) {
-        let metadata_bytes_max = self.config.metadata_bytes_max;
+        let (metadata_bytes_max, first_reply) = (self.config.metadata_bytes_max, fx.replies.len());
         if request.generation < 0 {
             // A commit outside of any membership makes the group when there is none.
             self.get_or_create(request.group, now);
@@ -172,7 +106,18 @@ impl GroupMetadataManager {
                 fx.reply(token, Reply::Commit(vec![code; request.offsets.len()]));
             }
         }
+        self.barrier.hold(request.group, first_reply, fx);
         self.forget_if_blank(request.group);
+    }
+
+    /// Checks the member id and epoch of an OffsetFetch.
+    pub fn validate_fetch(
+        &self,
+        group: &str,
+        member: Option<&str>,
+        epoch: i32,
+    ) -> Result<(), Code> {
+        self.groups.get(group).map_or(Ok(()), |g| g.membership.validate_offset_fetch(member, epoch))
     }
 
     /// The committed and durable offset of one partition. `topic_id` is the present id of the
@@ -208,7 +153,7 @@ impl GroupMetadataManager {
         producer_ids.len()
     }
 
-    fn track_transaction(&mut self, producer_id: Option<i64>, group: &str) {
+    pub(super) fn track_transaction(&mut self, producer_id: Option<i64>, group: &str) {
         if let Some(id) = producer_id {
             self.open_transactions.entry(id).or_default().insert(group.to_owned());
         }
@@ -239,7 +184,7 @@ impl GroupMetadataManager {
     /// code is NONE.
     pub fn delete_group(&mut self, token: Token, group: &str, fx: &mut Effects) -> Code {
         let Some(found) = self.groups.get(group) else { return Code::GROUP_ID_NOT_FOUND };
-        if found.state() != GroupState::Empty {
+        if found.summary().state != GroupState::Empty.name() {
             return Code::NON_EMPTY_GROUP;
         }
         self.remove(group, Some(token), fx);
@@ -260,28 +205,26 @@ impl GroupMetadataManager {
     }
 
     /// An empty group that never was written and holds nothing is dropped without a trace.
-    fn forget_if_blank(&mut self, id: &str) {
+    pub(super) fn forget_if_blank(&mut self, id: &str) {
         if self.groups.get(id).is_some_and(Group::is_blank) {
             self.groups.remove(id);
         }
     }
 
-    /// DescribeGroups for one group. From version 6 on an unknown group is an error, before it is a
-    /// dead one.
+    /// DescribeGroups, which covers only classic groups. Any other id is an error from version 6,
+    /// and a dead group before.
     pub fn describe(&self, group: &str, version: i16) -> DescribedGroup {
-        match self.groups.get(group) {
-            Some(g) => g.classic().describe(),
-            None => {
+        match self.find::<ClassicGroup>(group, GroupType::Classic) {
+            Ok(classic) => classic.describe(),
+            Err(e) => {
                 let mut out = DescribedGroup {
                     group_id: group.to_owned(),
                     group_state: GroupState::Dead.name().to_owned(),
                     ..DescribedGroup::default()
                 };
                 if version >= 6 {
-                    out.error_code = Code::GROUP_ID_NOT_FOUND.get();
-                    // An id of the greatest length would leave the message no room.
-                    let shown = crate::clip(group, ID_SHOWN_LEN_MAX);
-                    out.error_message = Some(format!("Group {shown} not found."));
+                    out.error_code = e.code.get();
+                    out.error_message = Some(e.message().to_owned());
                 }
                 out
             }
@@ -292,8 +235,9 @@ impl GroupMetadataManager {
     pub fn list(&self) -> impl Iterator<Item = GroupOverview> + '_ {
         self.groups.values().map(|g| GroupOverview {
             group: g.id.clone(),
-            protocol_type: g.protocol_type().to_owned(),
-            state: g.state(),
+            protocol_type: g.summary().protocol_type.to_owned(),
+            group_type: g.group_type(),
+            state: g.summary().state,
         })
     }
 
@@ -320,15 +264,15 @@ impl GroupMetadataManager {
     /// When the group next needs [`Self::on_time`], in monotonic milliseconds. May be early,
     /// never late.
     pub fn wake_at(&self, group: &str) -> Option<i64> {
-        self.groups.get(group)?.classic().wake_at()
+        self.groups.get(group)?.membership.next_deadline()
     }
 
     /// Handles a group's expired session, join and sync timeouts.
     pub fn on_time(&mut self, now: Now, group: &str, fx: &mut Effects) {
         if let Some(g) = self.groups.get_mut(group) {
-            g.update_classic(|c| c.on_time(now, fx));
+            g.membership.on_deadline(now, fx);
         }
-        self.forget_if_blank(group);
+        self.append_changes(now, group, fx);
     }
 
     /// Completes an append that is durable or has failed. Must be called in append order.
@@ -343,8 +287,9 @@ impl GroupMetadataManager {
         let code = result.err().unwrap_or(Code::NONE);
         match stored {
             AfterAppend::Nothing => {}
+            AfterAppend::Membership => self.barrier.on_appended(group, result, fx),
             AfterAppend::Reply { token, reply } => {
-                fx.reply(token, if code.is_ok() { reply } else { failed_reply(reply, code) });
+                fx.reply(token, if code.is_ok() { reply } else { reply.failed(code) });
             }
             AfterAppend::Deleted { incarnation, token } => {
                 let deleted = self.deleting.remove(&incarnation);
@@ -397,46 +342,12 @@ impl GroupMetadataManager {
         }
     }
 
-    /// Applies one record of the log while loading. `producer_id` is set if it is transactional.
-    pub fn replay(&mut self, now: Now, entry: GroupRecord, producer_id: Option<i64>) {
-        match entry {
-            GroupRecord::Offset { group, topic, partition, value: Some(value) } => {
-                let change = (topic.into(), partition, Some(value));
-                self.get_or_create(&group, now).offsets.apply(change, producer_id);
-                self.track_transaction(producer_id, &group);
-            }
-            GroupRecord::Offset { group, topic, partition, value: None } => {
-                if let Some(g) = self.groups.get_mut(group.as_str()) {
-                    g.offsets.apply((topic.into(), partition, None), None);
-                }
-                self.forget_if_blank(&group);
-            }
-            GroupRecord::Group { group, value } => {
-                let entry = self.get_or_create(&group, now);
-                let mut classic = ClassicGroup::new(entry.id.clone(), now.wall_ms);
-                if let Some(value) = value {
-                    classic.replay_metadata(value);
-                }
-                entry.set_classic(classic);
-                self.forget_if_blank(&group);
-            }
-            GroupRecord::Other => {}
-        }
-    }
-
-    /// Restarts the members' sessions after the log is replayed.
-    pub fn loaded(&mut self, now: Now, fx: &mut Effects) {
-        let config = self.config.clone();
-        for group in self.groups.values_mut() {
-            group.update_classic(|c| c.loaded(now, &config, fx));
-        }
-    }
-
     /// Evicts all members on `host`, which are known to be dead, and rebalances their groups. This
     /// includes static members, which must rejoin anyway.
     pub fn evict_host(&mut self, host: &str, now: Now, fx: &mut Effects) {
         for group in self.groups.values_mut() {
-            group.update_classic(|c| c.evict_host(host, now, fx));
+            group.membership.remove_host(host, now, fx);
+            self.barrier.append(&group.id, group.membership.take_records(), fx);
         }
     }
 
@@ -445,18 +356,5 @@ impl GroupMetadataManager {
         for group in self.groups.values_mut() {
             group.update_classic(|c| c.fail_pending(code, fx));
         }
-    }
-}
-
-fn failed_reply(reply: Reply, code: Code) -> Reply {
-    match reply {
-        Reply::Join(r) => Reply::Join(classic::join_error(&r.member_id, code)),
-        Reply::Sync(_) => Reply::Sync(classic::sync_error(code)),
-        Reply::Leave(_) => Reply::Leave(LeaveGroupResponse {
-            error_code: code.get(),
-            ..LeaveGroupResponse::default()
-        }),
-        Reply::Commit(codes) => Reply::Commit(vec![code; codes.len()]),
-        Reply::Done(_) => Reply::Done(code),
     }
 }

@@ -1,11 +1,13 @@
 //! The decisions of Kafka's `GroupCoordinator` for one partition of `__consumer_offsets`.
 //!
-//! Each module uses only those below it:
-//!
 //! | module | purpose |
 //! |---|---|
-//! | `manager` | routes requests, timers and replayed records to groups |
+//! | `manager`, `routing`, `load` | pass requests, timers and replayed records to groups |
+//! | `barrier` | holds responses until the group's records are durable |
 //! | `entry` | one group: commits, deletes and expires offsets as its membership allows |
+//! | `consumer`, `share` | consumer groups (KIP-848) and share group membership (KIP-932) |
+//! | `assignor` | their partition assignors |
+//! | `heartbeat` | sessions, epochs and reconciliation for all protocols but the classic one |
 //! | `classic` | the classic protocol: members, sessions and rebalances |
 //! | `membership` | the interface between offsets and the group protocols |
 //! | `effects`, `codec`, `config` | replies and appends, record formats, settings |
@@ -15,14 +17,21 @@
 //! the results, in order, to [`GroupMetadataManager::on_appended`]. Only then are the waiting
 //! requests completed and the committed offsets visible.
 
+mod assignor;
+mod barrier;
 mod classic;
 mod codec;
 mod config;
+mod consumer;
 mod effects;
 mod entry;
+mod heartbeat;
+mod load;
 mod manager;
 mod membership;
 mod offsets;
+mod routing;
+mod share;
 
 #[cfg(test)]
 mod tests;
@@ -30,8 +39,11 @@ mod tests;
 pub use classic::{GroupState, JoinContext, MemberClient};
 pub use codec::{GroupRecord, decode};
 pub use config::{GROUP_OPERATIONS, GroupConfig};
+pub use consumer::{ConsumerHeartbeat, ResolvedPattern};
 pub use effects::{AfterAppend, Append, Effects, KeyValue, Now, Reply, Token, append_failure};
 pub use entry::Group;
 pub use manager::{GroupMetadataManager, GroupOverview};
+pub use membership::{GroupSummary, GroupType};
 pub use offsets::{NewOffset, OffsetAndMetadata, OffsetCommit};
+pub use routing::ImageSnapshot;
 pub use wellhead_wire::messages::describe_groups_response::DescribedGroup;

@@ -76,7 +76,9 @@ fn describe_key(key: &[u8]) -> String {
         Ok(GroupRecord::Offset { group, topic, partition, .. }) => {
             format!("the offset of group {group} in {topic}-{partition}")
         }
-        Ok(GroupRecord::Group { group, .. }) => format!("the members of group {group}"),
+        Ok(GroupRecord::Group { group, .. } | GroupRecord::Membership { group, .. }) => {
+            format!("the members of group {group}")
+        }
         _ => "a record of another kind".to_owned(),
     }
 }

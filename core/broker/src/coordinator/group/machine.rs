@@ -16,8 +16,8 @@ use wellhead_base::Code;
 use wellhead_base::env::Rng;
 use wellhead_record::RecordRef;
 use wellhead_state::group::{
-    AfterAppend, Effects, GroupConfig, GroupMetadataManager, GroupOverview, KeyValue, Now, Reply,
-    Token, decode,
+    AfterAppend, Effects, GroupConfig, GroupMetadataManager, GroupOverview, ImageSnapshot,
+    KeyValue, Now, Reply, Token, decode,
 };
 use wellhead_state::image::OFFSETS_TOPIC;
 
@@ -36,6 +36,13 @@ pub(crate) struct GroupContext {
     pub handovers: Mutex<BTreeMap<i32, Handover>>,
 }
 
+impl GroupContext {
+    /// Takes the image's lock, so it must not be called under a shard's.
+    pub fn image(&self) -> ImageSnapshot {
+        self.membership.upgrade().map(|m| m.local.metadata.image_snapshot()).unwrap_or_default()
+    }
+}
+
 /// The groups of a partition that this node has just stopped leading. A client may ask the new
 /// leader before it has applied the election, and the old one afterwards. Neither would list the
 /// groups, so the old one continues to for a moment.
@@ -51,6 +58,7 @@ pub(crate) struct GroupMachine {
     partition: i32,
     rng: Rng,
     damage: Damage,
+    replay_started: bool,
     last_token: Token,
     waiting: HashMap<Token, oneshot::Sender<CoordinatorResult<Reply>>>,
     /// An entry that differs from its group's in `deadlines` is obsolete.
@@ -154,6 +162,7 @@ impl StateMachine for GroupMachine {
             partition,
             rng: Rng::seeded(seed),
             damage: Damage::default(),
+            replay_started: false,
             last_token: 0,
             waiting: HashMap::new(),
             timers: BinaryHeap::new(),
@@ -168,6 +177,10 @@ impl StateMachine for GroupMachine {
     /// Skips corruption; see [`Damage`].
     fn replay(&mut self, now: Now, entry: LogEntry<'_>) -> Result<(), String> {
         let partition = self.partition;
+        // Restored groups need their settings. Unlike `on_loaded`, this runs without any lock.
+        if !std::mem::replace(&mut self.replay_started, true) {
+            self.groups.set_image(self.context.image());
+        }
         match entry {
             LogEntry::Record(record) => self.replay_record(now, &record, None),
             LogEntry::Transactional { producer_id, record } => {
@@ -199,7 +212,9 @@ impl StateMachine for GroupMachine {
         if let Some(summary) = std::mem::take(&mut self.damage).summary() {
             tracing::error!(partition = self.partition, "the offsets topic is damaged: {summary}");
         }
-        self.groups.loaded(now, &mut self.effects);
+        for group in self.groups.loaded(now, &mut self.effects) {
+            tracing::warn!(group, "deleted membership records that cannot be decoded");
+        }
         // In a cluster, embedded members may belong to another broker's process.
         let standalone = || self.context.membership.upgrade().is_some_and(|m| !m.is_member());
         if self.context.evict_embedded.load(Ordering::Acquire) && standalone() {
@@ -219,13 +234,17 @@ impl StateMachine for GroupMachine {
         if let Some(marker) = self.marker.take() {
             return Some((Vec::new(), marker));
         }
-        let batch_kind = std::mem::take(&mut self.batch_kind);
+        let mut batch_kind = std::mem::take(&mut self.batch_kind);
         if self.effects.appends.is_empty() {
             self.schedule_timers();
             return None;
         }
         let (mut records, mut then) = (Vec::new(), Vec::new());
         for append in self.effects.appends.drain(..) {
+            if matches!(append.after, AfterAppend::Membership) {
+                debug_assert!(!matches!(batch_kind, BatchKind::Transactional { .. }));
+                batch_kind = BatchKind::Applied;
+            }
             records.extend(append.records);
             then.push((append.group, append.after));
         }

@@ -4,6 +4,7 @@
 mod damage;
 mod list;
 mod machine;
+mod share_topics;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use machine::{GroupContext, GroupMachine};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::sync::oneshot;
 use wellhead_base::Code;
 use wellhead_base::env::Rng;
 use wellhead_record::Codec;
@@ -98,9 +100,41 @@ impl GroupCoordinator {
     where
         F: FnOnce(&mut GroupMetadataManager, Now, Token, &mut Rng, &mut Effects) + Send + 'static,
     {
-        let (operation, receiver) = GroupMachine::operation(group, kind, f);
+        let image = self.runtime.context().image();
+        let (operation, receiver) =
+            GroupMachine::operation(group, kind, |groups, now, token, rng, fx| {
+                groups.set_image(image);
+                f(groups, now, token, rng, fx);
+            });
         self.runtime.submit(group, create, operation);
         response(receiver)
+    }
+
+    /// Returns the result of `f` once the membership that it has read or changed is durable.
+    pub(crate) fn update<T, F>(
+        &self,
+        group: &str,
+        create: bool,
+        f: F,
+    ) -> impl Future<Output = CoordinatorResult<T>> + Send + 'static + use<T, F>
+    where
+        T: Send + 'static,
+        F: FnOnce(&mut GroupMetadataManager, Now, &mut Effects) -> T + Send + 'static,
+    {
+        let ((sender, result), id) = (oneshot::channel(), group.to_owned());
+        let durable = self.write(group, create, move |groups, now, token, _, fx| {
+            // The client may have disconnected.
+            drop(sender.send(Ok(f(groups, now, fx))));
+            groups.reply_when_durable(&id, token, fx);
+        });
+        let timeout = self.commit_timeout;
+        async move {
+            match tokio::time::timeout(timeout, durable).await {
+                Ok(Ok(Reply::Done(Code::NONE))) => response(result).await,
+                Ok(Ok(Reply::Done(code)) | Err(code)) => Err(code),
+                _ => Err(Code::COORDINATOR_NOT_AVAILABLE),
+            }
+        }
     }
 
     /// Commits or aborts a producer's pending offsets in one partition of the offsets topic.

@@ -77,7 +77,7 @@ fn the_driver_sleeps_while_timers_are_far_away() {
                 group_instance_id: None,
             };
             assert_eq!(
-                coordinator.read("g", move |groups, now| groups.heartbeat(now, &beat)).await,
+                coordinator.update("g", false, move |g, now, fx| g.heartbeat(now, &beat, fx)).await,
                 Ok(Code::NONE)
             );
         }

@@ -169,7 +169,11 @@ impl<S: StateMachine> CoordinatorRuntime<S> {
     }
 
     pub fn submit_all(&self, mut operation: impl FnMut() -> Operation<S>) {
-        self.all().iter().for_each(|shard| shard.submit(operation()));
+        let membership = self.running();
+        for shard in self.all() {
+            membership.iter().for_each(|m| Self::start_load(&m.local, &shard));
+            shard.submit(operation());
+        }
     }
 
     /// No shard is added or resigns while `read` runs.
@@ -245,11 +249,15 @@ impl<S: StateMachine> CoordinatorRuntime<S> {
     /// Returns the leader's shard, and starts loading it unless that has happened.
     fn load(&self, local: &LocalNode, partition: i32) -> CoordinatorResult<Arc<Shard<S>>> {
         let shard = self.leader_shard(local, partition)?;
+        Self::start_load(local, &shard);
+        Ok(shard)
+    }
+
+    fn start_load(local: &LocalNode, shard: &Arc<Shard<S>>) {
         if shard.begin_load() {
             let shard = shard.clone();
             local.spawn_blocking(move || shard.load());
         }
-        Ok(shard)
     }
 
     fn leader_shard(&self, local: &LocalNode, index: i32) -> CoordinatorResult<Arc<Shard<S>>> {

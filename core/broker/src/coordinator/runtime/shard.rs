@@ -19,6 +19,9 @@ use wellhead_state::group::{KeyValue, Now};
 /// After this, requests for a loading shard fail with COORDINATOR_LOAD_IN_PROGRESS.
 pub(crate) const LOAD_WAIT_MS: i64 = 2_000;
 
+/// The size at which a [`BatchKind::Applied`] write is split.
+const APPLIED_BATCH_BYTES: usize = 256 * 1024;
+
 /// A machine's response, or the reason why it is unavailable.
 pub type CoordinatorResult<T> = Result<T, Code>;
 
@@ -204,8 +207,7 @@ impl<S: StateMachine> Shard<S> {
                 // The driver may lag behind, and the operation must see all committed writes.
                 self.complete_writes(state, now);
                 self.flush(state, now);
-                operation(Ok((&mut state.machine, now)));
-                self.flush(state, now);
+                self.run(state, now, operation);
             }
         }
     }
@@ -274,8 +276,11 @@ impl<S: StateMachine> Shard<S> {
     /// Nothing is appended afterwards. An event-driven machine is dropped, which fails the requests
     /// that still wait. A log-driven one stays for reads in progress.
     pub fn close(&self) {
-        let mut state = self.state.lock();
-        state.phase = Phase::Closed;
+        self.reset(&mut self.state.lock(), Phase::Closed);
+    }
+
+    fn reset(&self, state: &mut State<S>, phase: Phase<S>) {
+        (state.phase, state.deadline) = (phase, i64::MAX);
         state.pending.clear();
         if !S::LOG_DRIVEN {
             state.machine = S::new(&self.env.context, self.partition.log.partition(), self.seed);
@@ -303,9 +308,17 @@ impl<S: StateMachine> Shard<S> {
         state.machine.on_loaded(now);
         self.flush(state, now);
         for operation in queued {
-            operation(Ok((&mut state.machine, now)));
-            self.flush(state, now);
+            self.run(state, now, operation);
         }
+    }
+
+    fn run(&self, state: &mut State<S>, now: Now, operation: Operation<S>) {
+        // The previous flush may have dropped the machine.
+        if !matches!(state.phase, Phase::Active) {
+            return operation(Err(Code::COORDINATOR_NOT_AVAILABLE));
+        }
+        operation(Ok((&mut state.machine, now)));
+        self.flush(state, now);
     }
 
     /// Appends the machine's queued writes and schedules its next timer.
@@ -322,6 +335,9 @@ impl<S: StateMachine> Shard<S> {
                     e.code
                 }
             });
+            if last.is_err() && matches!(kind, BatchKind::Applied) {
+                return self.reset(state, Phase::Unloaded);
+            }
             if let (Some((Ok(previous), _)), Ok(last)) = (state.pending.back(), last) {
                 debug_assert!(*previous < last, "writes out of log order: {previous}, {last}");
             }
@@ -354,11 +370,12 @@ impl<S: StateMachine> Shard<S> {
 
     /// Takes one batch from the front of `records`.
     fn append_batch(&self, records: &mut &[KeyValue], kind: BatchKind) -> Result<i64, AppendError> {
-        let (RuntimeConfig { codec, mut origin, batch_bytes, .. }, clock) =
+        let (RuntimeConfig { codec, mut origin, mut batch_bytes, .. }, clock) =
             (self.env.config, &*self.env.clock);
         let mut options = BuilderOptions { codec, ..BuilderOptions::default() };
         match kind {
             BatchKind::Plain => {}
+            BatchKind::Applied => batch_bytes = batch_bytes.min(APPLIED_BATCH_BYTES),
             BatchKind::Transactional { producer_id, producer_epoch, guard } => {
                 origin = AppendOrigin::TransactionalCoordinator { guard };
                 options = BuilderOptions {

@@ -211,8 +211,8 @@ fn groups_of(groups: &GroupMetadataManager) -> Vec<GroupMetrics> {
         |topic: &str, partition, offset| CommittedOffset { topic: topic.into(), partition, offset };
     let read = |g: &Group| GroupMetrics {
         name: g.id.clone(),
-        state: g.state().name(),
-        members: g.member_ids().count(),
+        state: g.summary().state,
+        members: g.summary().members,
         lags: g.offsets().map(|(t, p, c)| (position(t, p, c.offset), None)).collect(),
     };
     groups.iter().map(read).collect()

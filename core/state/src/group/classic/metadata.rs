@@ -1,5 +1,6 @@
 //! Converts a classic group to and from its metadata record, and describes it for DescribeGroups.
 
+use super::conversion::CONVERTED;
 use super::{ClassicGroup, GroupState, Member, MemberClient, NEVER, detach};
 use crate::group::codec::{group_key, group_value};
 use crate::group::config::{GROUP_OPERATIONS, GroupConfig, JoinDelay};
@@ -89,7 +90,8 @@ impl ClassicGroup {
         for id in ids {
             self.renew_session(now, &id);
         }
-        if self.state == GroupState::Stable && self.members.len() > config.size_max {
+        let is_outdated = self.state_since_ms == CONVERTED || self.members.len() > config.size_max;
+        if self.state == GroupState::Stable && is_outdated {
             self.prepare_rebalance(now, JoinDelay::default(), fx);
         }
     }

@@ -13,10 +13,14 @@
 //! The generation increases with each rebalance. [`ClassicGroup::violated_invariant`] lists the
 //! other invariants.
 
+mod conversion;
 mod metadata;
 mod offset_rules;
 mod rebalance;
 mod sessions;
+
+pub(super) use conversion::ConvertedMember;
+pub(super) use rebalance::{MEMBER_ID_REQUIRED_FROM, member_id, rebalance_timeout};
 
 use super::effects::Token;
 use bytes::Bytes;
@@ -27,7 +31,7 @@ use wellhead_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use wellhead_wire::messages::{JoinGroupRequest, JoinGroupResponse, SyncGroupResponse};
 
 /// The protocol type of consumers; their subscriptions can be read.
-const CONSUMER: &str = "consumer";
+pub(super) const CONSUMER: &str = "consumer";
 /// A deadline that is not set.
 const NEVER: i64 = i64::MAX;
 
@@ -132,10 +136,10 @@ struct InitialDelay {
 
 /// The members and rebalance state of a classic group.
 #[derive(Debug)]
-pub(super) struct ClassicGroup {
+pub struct ClassicGroup {
     id: Arc<str>,
     state: GroupState,
-    /// The wall-clock time of the last transition; -1 if an old record omits it.
+    /// The wall-clock time of the last transition; -1 in an old record, or after a conversion.
     state_since_ms: i64,
     protocol_type: Option<String>,
     protocol: Option<String>,
@@ -205,6 +209,9 @@ impl ClassicGroup {
         }
     }
 
+    pub(super) fn id(&self) -> &Arc<str> {
+        &self.id
+    }
     pub(super) fn state(&self) -> GroupState {
         self.state
     }
@@ -218,6 +225,7 @@ impl ClassicGroup {
     fn leader(&self) -> Option<&str> {
         self.leader.as_deref()
     }
+    #[cfg(test)]
     pub(super) fn member_ids(&self) -> impl Iterator<Item = &str> {
         self.members.keys().map(String::as_str)
     }
@@ -226,9 +234,6 @@ impl ClassicGroup {
     }
     pub(super) fn has_pending_members(&self) -> bool {
         !self.pending.is_empty()
-    }
-    pub(super) fn wake_at(&self) -> Option<i64> {
-        (self.wake_at != NEVER).then_some(self.wake_at)
     }
     /// Called when the group's tombstones are appended.
     pub(super) fn mark_dead(&mut self) {
@@ -256,6 +261,17 @@ impl ClassicGroup {
     }
     fn rebalance_ms(&self) -> i64 {
         self.members.values().map(|m| i64::from(m.rebalance_ms)).max().unwrap_or(0)
+    }
+
+    /// Runs a step of the protocol, which must preserve the invariants. They are not required
+    /// beforehand, because a record in the log can describe any state.
+    pub(super) fn checked<T>(&mut self, step: impl FnOnce(&mut Self) -> T) -> T {
+        let was_valid = cfg!(debug_assertions) && self.violated_invariant().is_none();
+        let result = step(self);
+        if was_valid {
+            debug_assert_eq!(self.violated_invariant(), None, "{self:?}");
+        }
+        result
     }
 
     /// The first invariant that does not hold between two steps, if any.

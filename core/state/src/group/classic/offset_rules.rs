@@ -1,13 +1,26 @@
 //! When a classic group's offsets may be committed, deleted and expired.
 
-use super::{ClassicGroup, GroupState};
+use super::{ClassicGroup, GroupState, NEVER};
 use crate::group::codec::group_key;
-use crate::group::effects::{KeyValue, Now};
-use crate::group::membership::Membership;
+use crate::group::effects::{Effects, KeyValue, Now};
+use crate::group::membership::{GroupSummary, GroupType, Membership};
 use crate::group::offsets::OffsetCommit;
 use wellhead_base::Code;
 
 impl Membership for ClassicGroup {
+    fn summary(&self) -> GroupSummary<'_> {
+        GroupSummary {
+            protocol_type: self.protocol_type(),
+            state: self.state.name(),
+            epoch: self.generation,
+            members: self.members.len(),
+        }
+    }
+
+    fn group_type(&self) -> GroupType {
+        GroupType::Classic
+    }
+
     fn admit_commit(&mut self, now: Now, request: &OffsetCommit<'_>) -> Result<(), Code> {
         if request.generation < 0 && self.state() == GroupState::Empty {
             return Ok(());
@@ -72,5 +85,17 @@ impl Membership for ClassicGroup {
 
     fn tombstones(&self) -> Vec<KeyValue> {
         vec![(group_key(&self.id), None)]
+    }
+
+    fn next_deadline(&self) -> Option<i64> {
+        (self.wake_at != NEVER).then_some(self.wake_at)
+    }
+
+    fn on_deadline(&mut self, now: Now, fx: &mut Effects) {
+        self.checked(|group| group.on_time(now, fx));
+    }
+
+    fn remove_host(&mut self, host: &str, now: Now, fx: &mut Effects) {
+        self.checked(|group| group.evict_host(host, now, fx));
     }
 }

@@ -5,20 +5,20 @@ use super::{
     ClassicGroup, GroupState, InitialDelay, JoinContext, Member, NEVER, detach, join_error,
     sync_error,
 };
+use crate::group::codec::decode_embedded;
 use crate::group::config::{GroupConfig, ID_SHOWN_LEN_MAX, JoinDelay};
 use crate::group::effects::{AfterAppend, Append, Effects, Now, Reply, append_failure};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Code;
 use wellhead_base::env::Rng;
-use wellhead_wire::Reader;
 use wellhead_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use wellhead_wire::messages::join_group_response::JoinGroupResponseMember;
 use wellhead_wire::messages::{ConsumerProtocolSubscription, JoinGroupRequest, JoinGroupResponse};
 
 /// From this version of JoinGroup on a new dynamic member first gets its id and comes again with it
 /// (KIP-394).
-const MEMBER_ID_REQUIRED_FROM: i16 = 4;
+pub(crate) const MEMBER_ID_REQUIRED_FROM: i16 = 4;
 /// From this version on a static member's return may skip the assignment (KIP-814).
 const SKIP_ASSIGNMENT_FROM: i16 = 9;
 impl ClassicGroup {
@@ -414,7 +414,7 @@ impl ClassicGroup {
 
     /// Every member votes for the first of its protocols that all support; most votes win, and of
     /// equals the one the longest-standing member likes better.
-    fn select_protocol(&self) -> Option<String> {
+    pub(super) fn select_protocol(&self) -> Option<String> {
         let eldest = self.members.values().min_by_key(|m| m.seq)?;
         let common: Vec<&str> = eldest
             .protocols
@@ -444,12 +444,7 @@ impl ClassicGroup {
         let mut topics = BTreeSet::new();
         for m in self.members.values() {
             let metadata = m.metadata(protocol);
-            let mut r = Reader::new(&metadata);
-            let version = r.i16().ok()?.clamp(
-                ConsumerProtocolSubscription::MIN_VERSION,
-                ConsumerProtocolSubscription::MAX_VERSION,
-            );
-            topics.extend(ConsumerProtocolSubscription::decode(&mut r, version).ok()?.topics);
+            topics.extend(decode_embedded::<ConsumerProtocolSubscription>(&metadata)?.topics);
         }
         Some(topics)
     }
@@ -493,7 +488,7 @@ impl ClassicGroup {
     }
 }
 
-fn rebalance_timeout(request: &JoinGroupRequest, version: i16) -> i32 {
+pub(crate) fn rebalance_timeout(request: &JoinGroupRequest, version: i16) -> i32 {
     if version == 0 || request.rebalance_timeout_ms < 0 {
         request.session_timeout_ms
     } else {
@@ -513,7 +508,7 @@ fn update(m: &mut Member, j: &JoinContext<'_>, fx: &mut Effects) {
 }
 
 /// The client's id and a random UUID, as Kafka makes them.
-fn member_id(prefix: &str, rng: &mut Rng) -> String {
+pub(crate) fn member_id(prefix: &str, rng: &mut Rng) -> String {
     let mut b: [u8; 16] = rng.bytes();
     b[6] = b[6] & 0x0f | 0x40;
     b[8] = b[8] & 0x3f | 0x80;

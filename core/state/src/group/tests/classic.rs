@@ -206,7 +206,10 @@ fn a_leader_that_never_syncs_is_evicted() {
         w.pass(5_000);
     }
     assert_eq!(w.synced(waiting), Err(Code::REBALANCE_IN_PROGRESS));
-    assert_eq!(w.groups.get(G).unwrap().member_ids().collect::<Vec<_>>(), [ids[1].as_str()]);
+    assert_eq!(
+        w.groups.get(G).unwrap().classic().member_ids().collect::<Vec<_>>(),
+        [ids[1].as_str()]
+    );
 }
 
 #[test]

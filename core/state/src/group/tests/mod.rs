@@ -6,6 +6,7 @@ mod model;
 mod offsets;
 mod transactions;
 
+use super::classic::ClassicGroup;
 use super::*;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -22,6 +23,12 @@ use wellhead_wire::messages::{
 };
 
 const G: &str = "g";
+
+impl Group {
+    fn classic(&self) -> &ClassicGroup {
+        self.downcast().expect("a classic group")
+    }
+}
 
 /// The machine with its shell: a log, and the appends that are not durable yet.
 struct World {
@@ -194,7 +201,7 @@ impl World {
             member_id: member.into(),
             group_instance_id: None,
         };
-        self.groups.heartbeat(self.now, &request)
+        self.groups.heartbeat(self.now, &request, &mut Effects::default())
     }
     fn leave(&mut self, members: &[(&str, Option<&str>)]) -> Vec<Code> {
         let token = self.token();
@@ -253,7 +260,7 @@ impl World {
         self.groups.fetch(G, topic, TopicId::ZERO, 0).map(|c| c.offset)
     }
     fn state(&self) -> GroupState {
-        self.groups.get(G).map_or(GroupState::Dead, Group::state)
+        self.groups.get(G).map_or(GroupState::Dead, |g| g.classic().state())
     }
     /// A new dynamic member's id, by a refused first join.
     fn new_id(&mut self) -> String {
@@ -291,7 +298,7 @@ impl World {
         ids
     }
     fn generation(&self) -> i32 {
-        self.groups.get(G).unwrap().generation()
+        self.groups.get(G).unwrap().summary().epoch
     }
     /// The machine that a restart would build from the log.
     fn restarted(&self) -> GroupMetadataManager {

@@ -70,7 +70,7 @@ proptest! {
                 Act::Sync(m) => {
                     let (id, generation) = ids[m].clone();
                     let everyone: Vec<String> = w.groups.get(G)
-                        .map(|g| g.member_ids().map(str::to_owned).collect())
+                        .map(|g| g.classic().member_ids().map(str::to_owned).collect())
                         .unwrap_or_default();
                     let assign: Vec<(&str, &str)> =
                         everyone.iter().map(|m| (m.as_str(), &m[m.len() - 4..])).collect();
@@ -124,7 +124,7 @@ proptest! {
                     }
                 }
             }
-            let rests = |g: &Group| matches!(g.state(), GroupState::Stable | GroupState::Empty);
+            let rests = |g: &Group| matches!(g.classic().state(), GroupState::Stable | GroupState::Empty);
             let at_rest = w.waiting.is_empty() && w.groups.get(G).is_none_or(rests);
             if at_rest && !failed {
                 let mut known = World::view(&w.groups);

@@ -258,7 +258,7 @@ fn records_have_kafkas_bytes() {
         [0, 3, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 1, 0, 1, b'm', 0, 0, 0, 0, 0, 0, 0, 9]
     );
     assert_eq!(&codec::group_key("g")[..], [0, 2, 0, 1, b'g']);
-    assert_eq!(decode(&[0, 3, 0, 1, b'g'], None), Ok(GroupRecord::Other));
+    assert_eq!(decode(&[0, 99, 0, 1, b'g'], None), Ok(GroupRecord::Other));
     assert!(decode(&[0], None).is_err() && decode(&key, Some(&[0, 9])).is_err());
 }
 

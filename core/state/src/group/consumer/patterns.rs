@@ -1,0 +1,128 @@
+//! Pattern subscriptions. The broker resolves a pattern outside the shard's lock, with the ACLs of
+//! each member, so two members with one pattern may match different topics.
+//!
+//! The log has the union of each pattern's matches. After a load it stands in for a member's own
+//! matches until that member's first heartbeat.
+
+use super::{Consumer, ConsumerGroup, Metadata};
+use crate::group::assignor::normalize;
+use crate::group::codec::record_key;
+use crate::group::heartbeat::StoredRecords;
+use crate::group::manager::GroupMetadataManager;
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use wellhead_base::Error;
+use wellhead_wire::messages::ConsumerGroupHeartbeatRequest;
+use wellhead_wire::records::ConsumerGroupRegularExpressionValue as PatternValue;
+
+const PATTERN_RECORD: i16 = 16;
+
+/// The topics that match a member's pattern, and that it may describe.
+#[derive(Debug, Clone)]
+pub struct ResolvedPattern {
+    pattern: String,
+    image_version: u64,
+    topics: Vec<String>,
+}
+
+impl ResolvedPattern {
+    /// Fails if there are too many topics to store.
+    pub fn new(pattern: String, image_version: u64, topics: &[String]) -> Result<Self, Error> {
+        Ok(Self { pattern, image_version, topics: normalize(topics)? })
+    }
+}
+
+/// The matches of a group's patterns.
+#[derive(Debug, Default)]
+pub(super) struct Patterns {
+    by_member: BTreeMap<String, ResolvedPattern>,
+    /// By pattern, as in the log.
+    stored: BTreeMap<String, Vec<String>>,
+}
+
+/// An empty pattern is none.
+pub(super) fn pattern_of(metadata: &Metadata) -> Option<&str> {
+    metadata.subscribed_topic_regex.as_deref().filter(|pattern| !pattern.is_empty())
+}
+
+impl Patterns {
+    pub fn topics(&self, member_id: &str, metadata: &Metadata) -> &[String] {
+        let Some(pattern) = pattern_of(metadata) else { return &[] };
+        let own = self.resolved(member_id, pattern).map(|resolved| &resolved.topics);
+        own.or_else(|| self.stored.get(pattern)).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns whether the member's matches have changed.
+    pub fn update(&mut self, id: &str, metadata: &Metadata, new: Option<&ResolvedPattern>) -> bool {
+        let Some(new) = new.filter(|new| pattern_of(metadata) == Some(&new.pattern)) else {
+            return false;
+        };
+        let changed = self.topics(id, metadata) != new.topics;
+        self.by_member.insert(id.to_owned(), new.clone());
+        changed
+    }
+
+    /// Includes replaced static members, until the next `store_patterns`.
+    pub fn resolved_members(&self) -> usize {
+        self.by_member.len()
+    }
+
+    pub fn keys(&self, group_id: &str) -> Vec<Bytes> {
+        self.stored.keys().map(|p| record_key(PATTERN_RECORD, group_id, Some(p))).collect()
+    }
+
+    pub fn restore(&mut self, records: &mut StoredRecords) {
+        for pattern in records.names(PATTERN_RECORD) {
+            let value = records.take::<PatternValue>(PATTERN_RECORD, Some(&pattern));
+            self.stored.extend(value.map(|value| (pattern, value.topics)));
+        }
+    }
+
+    fn resolved(&self, member_id: &str, pattern: &str) -> Option<&ResolvedPattern> {
+        self.by_member.get(member_id).filter(|resolved| resolved.pattern == pattern)
+    }
+}
+
+impl ConsumerGroup {
+    /// Writes the patterns whose matches have changed, and deletes those without members.
+    pub(super) fn store_patterns(&mut self) {
+        let mut patterns = std::mem::take(&mut self.protocol.patterns);
+        if patterns.by_member.is_empty() && patterns.stored.is_empty() {
+            return;
+        }
+        patterns.by_member.retain(|id, _| self.members().contains_key(id.as_str()));
+        let mut matches: BTreeMap<&str, BTreeSet<&[String]>> = BTreeMap::new();
+        for (id, member) in self.members() {
+            if let Some(pattern) = pattern_of(&member.metadata) {
+                matches.entry(pattern).or_default().insert(patterns.topics(id, &member.metadata));
+            }
+        }
+        let unions = matches.into_iter().map(|(pattern, lists)| {
+            let topics: BTreeSet<&String> = lists.into_iter().flatten().collect();
+            (pattern.to_owned(), topics.into_iter().cloned().collect())
+        });
+        let stored: BTreeMap<String, Vec<String>> = unions.collect();
+        for (pattern, topics) in &stored {
+            if patterns.stored.remove(pattern).as_ref() != Some(topics) {
+                let value = PatternValue { topics: topics.clone(), ..PatternValue::default() };
+                self.write(PATTERN_RECORD, Some(pattern), Some(&value));
+            }
+        }
+        for unused in patterns.stored.keys() {
+            self.write::<PatternValue>(PATTERN_RECORD, Some(unused), None);
+        }
+        self.protocol.patterns = Patterns { stored, ..patterns };
+    }
+}
+
+impl GroupMetadataManager {
+    /// The sender's pattern, if it is new or the metadata has changed since it was resolved.
+    pub fn unresolved_pattern(&self, request: &ConsumerGroupHeartbeatRequest) -> Option<String> {
+        let (group, id) = (self.typed::<Consumer>(&request.group_id).ok(), &*request.member_id);
+        let known = || pattern_of(&group?.members().get(id)?.metadata);
+        let pattern = request.subscribed_topic_regex.as_deref().or_else(known)?;
+        let resolved = group.and_then(|group| group.protocol.patterns.resolved(id, pattern));
+        let is_current = resolved.is_some_and(|r| r.image_version >= self.snapshot.version);
+        (request.member_epoch >= 0 && !pattern.is_empty() && !is_current).then(|| pattern.into())
+    }
+}
