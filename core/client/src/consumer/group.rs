@@ -35,6 +35,8 @@ const PROTOCOL_TYPE: &str = "consumer";
 const JOIN_GRACE: Duration = Duration::from_secs(5);
 /// The timeout of the final commit and of LeaveGroup.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a waiting KIP-848 rebalance checks its deadlines.
+const DEADLINE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs while the consumer lives.
 pub(super) async fn run(inner: Arc<Inner>, group: String) {
@@ -481,6 +483,11 @@ impl GroupDriver {
 
     /// Waits for a state change, or sends a heartbeat when one is due, to keep the session alive.
     async fn wait_heartbeating(&mut self, tick: &mut tokio::sync::watch::Receiver<u64>) {
+        if self.inner.cfg.consumer_protocol.is_some() {
+            // That protocol has its own heartbeat loop.
+            let _ = tokio::time::timeout(DEADLINE_CHECK_INTERVAL, tick.changed()).await;
+            return;
+        }
         tokio::select! {
             _ = tick.changed() => {}
             () = tokio::time::sleep(Duration::from_millis(self.inner.cfg.heartbeat_ms as u64)) => {
@@ -494,8 +501,7 @@ impl GroupDriver {
 
     async fn heartbeat(&mut self) -> Result<GroupAction> {
         let mut member = self.inner.membership();
-        // The consumer protocol has its own heartbeat loop.
-        if member.outside_generation() || self.inner.cfg.consumer_protocol.is_some() {
+        if member.outside_generation() {
             return Ok(GroupAction::Proceed);
         }
         let node = self.coordinator().await?;

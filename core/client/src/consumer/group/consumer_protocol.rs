@@ -71,6 +71,10 @@ pub(super) async fn run(mut driver: GroupDriver, member_id: String) {
         match exit {
             Exit::Unsubscribed => leave(&inner, &group).await,
             Exit::PollTimeout => driver.leave_on_poll_timeout().await,
+            // The coordinator's rebalance timeout may detect the same stall first.
+            Exit::Removed(GroupAction::Lost) if driver.poll_overdue() => {
+                driver.leave_on_poll_timeout().await;
+            }
             Exit::Removed(action) => driver.after(action).await,
         }
         shared.member.lock().reset();
