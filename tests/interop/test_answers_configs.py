@@ -6,6 +6,8 @@ from judge import ask, both, judge, topic, with_wanted
 
 TOPIC, BROKER = 2, 4
 SET, DELETE, APPEND, SUBTRACT = range(4)
+# The Kafka under comparison is 4.3.
+ADDED_IN_4_4 = ("errors.deadletterqueue.", "max.decompressed.message.bytes", "remote.copy.lag.")
 
 
 def describe(kind, name, *keys, version=range(1, 5), only=None, **more):
@@ -18,7 +20,8 @@ def names(answer):
     """All settings but those that Kafka cannot have."""
     found = [(r["ErrorCode"], [c["Name"] for c in r["Configs"]]) for r in answer["Results"]]
     return [
-        (code, sorted(n for n in all_ if not n.startswith("wellhead."))) for code, all_ in found
+        (code, sorted(n for n in all_ if not n.startswith(("wellhead.", *ADDED_IN_4_4))))
+        for code, all_ in found
     ]
 
 

@@ -220,7 +220,7 @@ fn features_match_api_versions() {
         ("metadata.version", -1, 1, Code::INVALID_UPDATE_VERSION),
         ("metadata.version", 30, 0, Code::INVALID_UPDATE_VERSION),
         ("group.version", 1, 1, Code::NONE),
-        ("group.version", 0, 2, Code::INVALID_UPDATE_VERSION),
+        ("group.version", 2, 1, Code::INVALID_UPDATE_VERSION),
         ("eligible.leader.replicas.version", 1, 1, Code::INVALID_UPDATE_VERSION),
         ("eligible.leader.replicas.version", 0, 2, Code::NONE),
     ];

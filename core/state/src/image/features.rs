@@ -81,7 +81,7 @@ pub struct Feature {
 pub enum UpgradeType {
     Unknown,
     Upgrade,
-    /// A downgrade, safe or not: none is possible here.
+    /// A downgrade, safe or not: only a group protocol can be switched off.
     Downgrade,
 }
 
@@ -176,6 +176,10 @@ impl MetadataImage {
     ) -> Decision<Result<(), Error>> {
         let mut records = Vec::new();
         for update in updates {
+            if let Some(disabling) = self.disable_group_protocol(update) {
+                records.extend(disabling);
+                continue;
+            }
             match self.update_feature(update) {
                 Ok(record) => records.extend(record),
                 Err(why) => {

@@ -2,7 +2,10 @@
 //! coordinator, so a protocol is enabled only if all nodes implement it.
 
 use super::features::{GROUPS_LEVEL, WELLHEAD_VERSION};
-use super::{Feature, FeatureRange, MetadataImage, SHARE_STATE_TOPIC, api_error};
+use super::{
+    Feature, FeatureRange, FeatureUpdate, MetadataImage, Record, SHARE_STATE_TOPIC, UpgradeType,
+    api_error,
+};
 use wellhead_base::{Code, Error};
 
 /// A group protocol that is based on heartbeats.
@@ -21,6 +24,14 @@ impl GroupProtocol {
             Self::Consumer => "consumer",
             Self::Share => "share",
             Self::Streams => "streams",
+        }
+    }
+
+    fn manual_key(self) -> &'static str {
+        match self {
+            Self::Consumer => "manual/group.version",
+            Self::Share => "manual/share.version",
+            Self::Streams => "manual/streams.version",
         }
     }
 
@@ -48,7 +59,7 @@ impl MetadataImage {
         self.check_nodes_support_groups("Consumer, share and streams groups")?;
         let (name, feature) = (protocol.name(), self.group_feature(protocol));
         let remedy = if feature.level == 0 {
-            format!("finalize the feature {}=1", feature.name)
+            format!("finalize the feature {}={}", feature.name, feature.max)
         } else if protocol != GroupProtocol::Share && !self.broker_property(ENABLED).contains(name)
         {
             format!("add it to {ENABLED}")
@@ -75,13 +86,27 @@ impl MetadataImage {
         Err(api_error(Code::UNSUPPORTED_VERSION, message))
     }
 
-    /// The newest level, unless there are Apache Kafka brokers, which follow the finalized one.
+    /// The records that switch a protocol off, if the update asks for that.
+    pub(super) fn disable_group_protocol(&self, update: &FeatureUpdate) -> Option<[Record; 2]> {
+        let protocol = GroupProtocol::ALL.into_iter().find(|p| p.feature().0 == update.name)?;
+        let disables = (update.level, update.upgrade) == (0, UpgradeType::Downgrade);
+        (disables && self.group_feature(protocol).level > 0).then(|| {
+            [
+                Record::Feature { name: update.name.clone(), level: 0 },
+                Record::controller_state(protocol.manual_key(), Some("true".into())),
+            ]
+        })
+    }
+
+    /// The newest level. The finalized one applies if there are Apache Kafka brokers, which follow
+    /// it, or once an operator has switched the protocol off.
     pub(super) fn group_feature(&self, protocol: GroupProtocol) -> Feature {
         let (name, newest) = protocol.feature();
         let max = if self.nodes().all(|b| supports_groups(&b.features)) { newest } else { 0 };
         let only_ours = self.nodes().all(|b| b.supports(WELLHEAD_VERSION.0, GROUPS_LEVEL));
         let finalized = self.features.get(name).map_or(0, |level| max.min(*level));
-        let level = if only_ours { max } else { finalized };
+        let is_manual = self.controller_state(protocol.manual_key()).is_some();
+        let level = if only_ours && !is_manual { max } else { finalized };
         Feature { name, min: level, max, level }
     }
 }

@@ -148,3 +148,16 @@ fn group_protocols_wait_for_all_nodes_and_then_keep_earlier_releases_out() {
     let classic_only = broker_with(&[("group.coordinator.rebalance.protocols", "classic")]);
     assert_eq!(enabled(&classic_only), [false, true, false]);
 }
+
+#[test]
+fn an_operator_switches_a_protocol_off_and_on() {
+    let mut image = broker_with(&[]);
+    for (level, upgrade) in [(0, UpgradeType::Downgrade), (1, UpgradeType::Upgrade)] {
+        let decision = image.update_features(
+            &[FeatureUpdate { name: "group.version".into(), level, upgrade }],
+            false,
+        );
+        decision.records.iter().for_each(|record| image.replay(record).unwrap());
+        assert_eq!(image.check_group_protocol(GroupProtocol::Consumer).is_ok(), level == 1);
+    }
+}
