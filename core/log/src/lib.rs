@@ -10,6 +10,7 @@
 //! | modules | purpose |
 //! |---|---|
 //! | `inspect`, `salvage`, `preflight` | offline checks and repair |
+//! | `future` | moves between directories |
 //! | `dir`, `commit`, `remove`, `shared` | the open directory and its commit thread |
 //! | `partition` | the partition API, retention and the log cleaner |
 //! | `state`, `recover`, `gap` | changes under a partition's state lock |
@@ -38,6 +39,7 @@ mod epochs;
 mod error;
 mod files;
 mod findings;
+mod future;
 mod gap;
 mod index;
 mod inspect;
@@ -78,6 +80,7 @@ pub use disk::{open_files_limit, raise_open_files_limit, real_disk};
 pub use epochs::EpochEnd;
 pub use error::{AppendError, LogError, ReadError, RecordError};
 pub use findings::{Finding, Severity};
+pub use future::{FutureLog, recover_moves};
 pub use inspect::inspect;
 pub use overlay::OverlayDisk;
 pub use partition::PartitionLog;

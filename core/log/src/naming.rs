@@ -6,6 +6,9 @@ use std::fmt::Write;
 use wellhead_base::TopicId;
 use wellhead_base::ids::topic_name_valid;
 
+/// Marks the source of a move between data directories. It holds the name of the copy.
+pub(crate) const MOVE_MARKER: &str = "wellhead-moved";
+
 /// `topic-0` to its parts.
 pub(crate) fn parse_dir_name(name: &str) -> Option<(&str, i32)> {
     let (topic, partition) = name.rsplit_once('-')?;
@@ -33,7 +36,12 @@ pub(crate) fn suffixed_dir_name(
 
 /// Whether a folder of this name was left by a deletion: `topic-0.<id>-delete`.
 pub(crate) fn is_deleted_name(name: &str) -> bool {
-    let parts = name.strip_suffix("-delete").and_then(|n| n.rsplit_once('.'));
+    has_suffix(name, "delete")
+}
+
+/// Whether this is a [`suffixed_dir_name`] with `suffix`.
+pub(crate) fn has_suffix(name: &str, suffix: &str) -> bool {
+    let parts = name.strip_suffix(suffix).and_then(|n| n.strip_suffix('-')?.rsplit_once('.'));
     parts.is_some_and(|(of, id)| {
         !id.is_empty() && of.rsplit_once('-').is_some_and(|(_, n)| n.parse::<i32>().is_ok())
     })

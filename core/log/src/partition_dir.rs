@@ -36,6 +36,8 @@ pub(crate) struct PartitionDir {
     config: RwLock<Arc<LogConfig>>,
     /// The directory was there when this object was made.
     on_disk: bool,
+    /// A move has just written the files, so they need no recovery.
+    pub is_synced_copy: bool,
     /// Whether a link or mount puts the directory on another file system. Computed once.
     on_other_file_system: OnceLock<bool>,
     failed: OnceLock<LogError>,
@@ -56,6 +58,7 @@ impl PartitionDir {
         Self {
             path: store.path.join(&dir_name),
             on_disk: store.has(&dir_name),
+            is_synced_copy: false,
             dir_name,
             store,
             topic: topic.into(),

@@ -65,6 +65,15 @@ impl DirShared {
         map.insert(name.to_owned(), p.clone());
         (p, true)
     }
+    /// Runs `f` unless the partition is open. No partition is opened meanwhile.
+    pub(crate) fn unless_open(
+        &self,
+        name: &str,
+        f: impl FnOnce() -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
+        let open = self.partitions.lock();
+        if open.contains_key(name) { Ok(()) } else { f() }
+    }
     /// The name is free again.
     pub(crate) fn remove(&self, name: &str) {
         self.partitions.lock().remove(name);

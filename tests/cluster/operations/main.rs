@@ -2,8 +2,10 @@
 
 mod groups;
 mod harness;
+mod log_dirs;
 mod monitoring;
 mod recovery;
 mod replicas;
 mod scaling;
 mod startup;
+mod voters;

@@ -58,9 +58,18 @@ fn describe_one(
     }
     let size = |name: &str, partition_index: i32| {
         let p = node.partition(name, partition_index).ok()?;
-        let here = p.log.path().parent() == Some(&*dir.path);
+        if p.log.path().parent() != Some(&*dir.path) {
+            let future = node.dirs.moves.get((p.log.topic_id(), partition_index), dir.id)?;
+            let offsets = p.log.offsets().ok()?;
+            return Some(DescribeLogDirsPartition {
+                partition_index,
+                partition_size: future.copied_bytes as i64,
+                offset_lag: (offsets.log_end - future.copied_offset.max(offsets.log_start)).max(0),
+                is_future_key: true,
+            });
+        }
         let partition_size = p.log.size_bytes() as i64;
-        here.then_some(DescribeLogDirsPartition {
+        Some(DescribeLogDirsPartition {
             partition_index,
             partition_size,
             offset_lag: 0,

@@ -13,6 +13,7 @@ mod allocate_producer_ids;
 mod alter_configs;
 mod alter_partition;
 mod alter_partition_reassignments;
+mod alter_replica_log_dirs;
 mod api_versions;
 mod assign_replicas_to_dirs;
 mod audited;
@@ -65,6 +66,7 @@ mod offset_fetch;
 mod offset_for_leader_epoch;
 mod operations;
 mod produce;
+mod raft_voters;
 mod request;
 mod sasl;
 mod scram_users;
@@ -230,6 +232,7 @@ pub const TABLE: &[ApiHandler] = &[
         describe_configs::handle,
     ),
     controller(ApiKey::AlterConfigs, ALTER_CONFIGS, alter_configs::handle),
+    any(ApiKey::AlterReplicaLogDirs, ALTER_CLUSTER, alter_replica_log_dirs::handle),
     any(ApiKey::DescribeLogDirs, DESCRIBE_CLUSTER, describe_log_dirs::handle),
     any(ApiKey::SaslAuthenticate, NO_PERMISSIONS, sasl::authenticate),
     controller(ApiKey::CreatePartitions, &[(Alter, Topic)], create_partitions::handle),
@@ -283,6 +286,8 @@ pub const TABLE: &[ApiHandler] = &[
     any(ApiKey::DescribeTopicPartitions, &[(Describe, Topic)], describe_topic_partitions::handle),
     any(ApiKey::ShareGroupHeartbeat, GROUP_HEARTBEAT, share_group_heartbeat::handle),
     any(ApiKey::ShareGroupDescribe, GROUP_DESCRIBE, group_describe::share),
+    controller(ApiKey::AddRaftVoter, ALTER_CLUSTER, raft_voters::add),
+    controller(ApiKey::RemoveRaftVoter, ALTER_CLUSTER, raft_voters::remove),
 ];
 
 fn find_handler(key: ApiKey) -> Option<&'static ApiHandler> {

@@ -24,11 +24,12 @@ const REPLICAS_PER_REQUEST: usize = 2_000;
 /// Shorter than a session, because it delays the next heartbeat.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// `reported_at` is the metadata offset and damage count at which nothing was left to report.
+/// `reported_at` is the metadata offset and event count at which nothing was left to report.
 pub(super) async fn report(cluster: &Cluster, reported_at: &mut Option<(i64, u64)>) -> Result<()> {
     let local =
         cluster.local.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
-    let state = Some((cluster.applied(), local.dirs.damage_events()));
+    let state =
+        Some((cluster.applied(), local.dirs.damage_events() + local.dirs.moves.switches.get()));
     // Before metadata.version 3.7 the registration has no directories.
     let under_kafka = cluster.quorum.is_kafka()
         && local.metadata.image().node(cluster.node_id).is_some_and(|b| !b.directories.is_empty());

@@ -44,7 +44,7 @@ impl Membership {
         debug_assert!(previous.is_none(), "{topic} has two coordinators");
     }
 
-    pub(super) fn leadership_changed(&self, topic: &str, partition: i32, is_leader: bool) {
+    pub(crate) fn leadership_changed(&self, topic: &str, partition: i32, is_leader: bool) {
         let Some(listener) = self.listeners.lock().get(topic).and_then(Weak::upgrade) else {
             return;
         };

@@ -17,6 +17,7 @@ mod isolation;
 pub(crate) mod join;
 mod kafka;
 mod liveness;
+pub(crate) mod manual_voters;
 mod membership;
 mod publisher;
 mod replica_repair;

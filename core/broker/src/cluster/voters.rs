@@ -2,6 +2,7 @@
 //! `wellhead.voters`. A voter that stays down is replaced by a spare node, which restores fault
 //! tolerance. No change reduces the number of live voters.
 
+use super::manual_voters::ManualVoters;
 use crate::inter_broker::quorum::MetadataQuorum;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,6 +16,8 @@ pub(super) struct VoterManager {
     /// Monotonic times.
     absent_since_ms: BTreeMap<i32, i64>,
     racks: BTreeMap<i32, String>,
+    /// The voters that were down for too long at the last call of `reconcile`.
+    pub expired: BTreeSet<i32>,
     changing: Option<JoinHandle<()>>,
 }
 
@@ -40,14 +43,22 @@ impl VoterManager {
         absence_max_ms: i64,
         configured: usize,
         active: &BTreeSet<i32>,
+        manual: Option<ManualVoters>,
     ) {
         let status = quorum.status();
-        let expired = self.expired_voters(&status, now_ms, absence_max_ms, active);
+        self.expired = self.expired_voters(&status, now_ms, absence_max_ms, active);
         if self.changing.as_ref().is_some_and(|c| !c.is_finished()) {
             return;
         }
+        if let Some(manual) = manual {
+            let voters = manual.members(&status, active).filter(|_| !manual.is_reached(&status));
+            let leader_stays = status.leader.is_some_and(|l| manual.ids.contains(&l.node_id));
+            self.changing = voters
+                .map(|voters| tokio::spawn(apply_manual(quorum.clone(), voters, leader_stays)));
+            return;
+        }
         let Some(VoterChange { voters, replaced }) =
-            next_change(&status, configured, active, &expired, &self.racks)
+            next_change(&status, configured, active, &self.expired, &self.racks)
         else {
             return;
         };
@@ -88,6 +99,18 @@ impl VoterManager {
             .filter(|(_, since)| now_ms - **since > absence_max_ms)
             .map(|(id, _)| *id)
             .collect()
+    }
+}
+
+/// A leader that loses its vote hands over first, and its successor makes the change.
+async fn apply_manual(quorum: Arc<MetadataQuorum>, voters: Vec<Member>, leader_stays: bool) {
+    let done = if leader_stays {
+        quorum.change_voters(voters).await
+    } else {
+        quorum.transfer_leadership().await
+    };
+    if let Err(e) = done {
+        tracing::debug!("cannot change the voters yet: {e}");
     }
 }
 

@@ -3,6 +3,7 @@
 
 pub mod changes;
 pub mod fetch_session;
+mod handover;
 pub(crate) mod open_transactions;
 pub mod replica;
 pub mod replica_state;
@@ -46,10 +47,12 @@ pub struct Partition {
 
 impl Partition {
     pub fn new(log: Arc<PartitionLog>, leader_epoch: i32) -> Partition {
-        let (waiters, followers) =
-            (Arc::new(Waiters::default()), Arc::new(FollowerSessions::default()));
-        let replica_state =
-            Arc::new(ReplicaState::new(leader_epoch, waiters.clone(), followers.clone()));
+        Self::with_state(log, ReplicaState::new(leader_epoch, Arc::default(), Arc::default()))
+    }
+
+    fn with_state(log: Arc<PartitionLog>, state: ReplicaState) -> Partition {
+        let (waiters, followers) = (state.waiters.clone(), state.followers.clone());
+        let (leader_epoch, replica_state) = (state.leader_state().leader_epoch(), Arc::new(state));
         let (hook, weak) = (replica_state.clone(), Arc::downgrade(&log));
         log.set_on_advance(Arc::new(move || hook.on_log_advance(&weak)));
         Partition {
@@ -321,6 +324,9 @@ impl Partitions {
         let p = Arc::new(make()?);
         map.insert((topic, partition), p.clone());
         Ok(p)
+    }
+    pub(crate) fn replace(&self, topic: TopicId, partition: i32, with: Arc<Partition>) {
+        self.open.write().insert((topic, partition), with);
     }
     pub fn remove(&self, topic: TopicId, partition: i32) -> Option<Arc<Partition>> {
         self.open.write().remove(&(topic, partition))

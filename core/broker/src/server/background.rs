@@ -46,6 +46,9 @@ pub fn start(node: &Arc<Node>) -> Vec<JoinHandle<()>> {
         tasks.push(node.runtime.spawn(run_log_cleaner(node.clone())));
     }
     tasks.push(node.runtime.spawn(scrub(node.clone())));
+    if node.dirs.is_jbod() {
+        tasks.push(node.runtime.spawn(super::replica_mover::run(node.clone())));
+    }
     warn_stray_partitions(node);
     report_missing(node);
     // A member reports them to the controller instead (`cluster::dir_assignments`).

@@ -201,7 +201,13 @@ impl Node {
             None => self.metadata.snapshot_if_grown(SNAPSHOT_AT_CLOSE_BYTES).await,
         }
         let node = self.clone();
-        let closed = self.spawn_blocking(move || node.dirs.close()).await;
+        let closed = self
+            .spawn_blocking(move || {
+                // Waits for a replica that is switching to another log directory.
+                drop(node.assigning.lock());
+                node.dirs.close()
+            })
+            .await;
         closed.unwrap_or_else(|e| Err(LogError::Offline(e.to_string().into())))
     }
 }

@@ -9,3 +9,4 @@ mod hanging_transactions;
 mod ingest;
 pub mod lifecycle;
 mod registry;
+mod replica_mover;

@@ -10,6 +10,7 @@
 
 use crate::config::Config;
 use crate::storage::identity::{DataFormat, DirIdentity, FORMAT_KEY, backup, new_id};
+use crate::storage::moves::ReplicaMoves;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -18,7 +19,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use wellhead_base::env::{Clock, Disk, Rng};
 use wellhead_base::meter::HistogramSnapshot;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_log::{LogConfig, LogDir, LogDirOptions, LogError, PartitionLog, preflight};
+use wellhead_log::{
+    LogConfig, LogDir, LogDirOptions, LogError, PartitionLog, preflight, recover_moves,
+};
 use wellhead_state::image::{METADATA_TOPIC, MetadataImage, Partition, Topic};
 
 /// The paths of a node's directories.
@@ -94,6 +97,7 @@ pub struct LogDirs {
     /// Some of the Kafka broker's directories are missing, and may hold any partition that is not
     /// found.
     kafka_dirs_missing: bool,
+    pub(crate) moves: ReplicaMoves,
 }
 
 impl DataDir {
@@ -188,6 +192,7 @@ impl LogDirs {
             joined: AtomicBool::new(false),
             format: Mutex::new(format),
             kafka_dirs_missing: false,
+            moves: ReplicaMoves::default(),
         };
         match dirs.find_metadata(paths) {
             Ok(at) => dirs.metadata = at,
@@ -195,6 +200,12 @@ impl LogDirs {
                 close_all(&dirs.all);
                 return Err(e);
             }
+        }
+        let online: Vec<&LogDir> = dirs.online().map(|(_, log)| log).collect();
+        if dirs.is_jbod()
+            && let Err(e) = recover_moves(&online, online.len() == dirs.all.len())
+        {
+            tracing::error!("cannot resolve an interrupted move between log directories: {e}");
         }
         Ok(dirs)
     }
@@ -398,6 +409,18 @@ impl LogDirs {
             first.wrapping_add(usize::try_from(partition).unwrap_or(0)).checked_rem(takes.len());
         at.map(|at| takes[at])
             .ok_or_else(|| LogError::Offline("no directory for partitions is in service".into()))
+    }
+
+    /// The id of the directory at `path`, if replicas can move there.
+    pub(crate) fn destination(&self, path: &Path) -> Result<TopicId, Code> {
+        let is_named =
+            |d: &DataDir| d.path == path || std::path::absolute(&d.path).is_ok_and(|p| p == path);
+        let dir = self
+            .all
+            .iter()
+            .find(|d| d.takes_partitions && is_named(d))
+            .ok_or(Code::LOG_DIR_NOT_FOUND)?;
+        if dir.is_online() { Ok(dir.id) } else { Err(Code::KAFKA_STORAGE_ERROR) }
     }
 
     pub fn dir_id_of(&self, log: &PartitionLog) -> Option<TopicId> {

@@ -3,4 +3,5 @@
 
 pub mod identity;
 pub mod log_dirs;
+pub(crate) mod moves;
 pub mod preflight;

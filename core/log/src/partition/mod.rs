@@ -10,6 +10,7 @@
 
 pub(crate) mod compact;
 mod compact_producers;
+mod freeze;
 mod read;
 pub(crate) mod repair;
 mod replica;

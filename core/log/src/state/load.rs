@@ -13,7 +13,7 @@ use crate::error::LogError;
 use crate::files::{LogFile, read_derived, remove_if_exists, replace};
 use crate::gap::{self, advice};
 use crate::marker;
-use crate::naming::is_partition_file;
+use crate::naming::{MOVE_MARKER, is_partition_file};
 use crate::partition_dir::PartitionDir;
 use crate::recover;
 use crate::segment::{Segment, file_name, parse_name};
@@ -46,6 +46,13 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
         .filter(|e| !e.1)
         .filter_map(|e| e.0.to_str().map(str::to_owned))
         .collect();
+    if listing.iter().any(|name| name == MOVE_MARKER) {
+        let what = format!(
+            "it was moved to a log directory that is missing now. Restore that directory, or delete \
+             the file {MOVE_MARKER} to continue without the records written since the move"
+        );
+        return Err(LogError::corrupt(p.path(), what));
+    }
     let bases = segment_bases(p, &listing)?;
 
     let recovery_point = p.store.checkpoints.recovery_point(p.topic(), p.partition());
@@ -72,7 +79,7 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
         segments.push(Arc::new(Segment::existing(&p.store.pool, p.path(), base, now)?));
     }
 
-    let clean = if p.store.unclean() {
+    let clean = if p.store.unclean() && !p.is_synced_copy {
         None
     } else {
         clean_end(p, &segments)?

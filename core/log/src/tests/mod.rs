@@ -9,6 +9,7 @@ mod directory;
 mod faults;
 mod format;
 mod journal;
+mod moves;
 mod regressions;
 mod repair;
 mod replica;

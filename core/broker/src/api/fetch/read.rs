@@ -139,10 +139,9 @@ pub(super) fn resolve_partition(
     node: &Node,
     e: &mut CachedPartition,
 ) -> Result<Arc<Partition>, Code> {
-    // A repair replaces a damaged partition.
-    if let Some(handle) =
-        e.handle.upgrade().filter(|p| p.check_leader().is_ok() || p.log.defect().is_none())
-    {
+    // A repair or a move between log directories replaces the partition.
+    let is_usable = |p: &Partition| p.log.defect().is_none() && p.log.failed().is_none();
+    if let Some(handle) = e.handle.upgrade().filter(|p| p.check_leader().is_ok() || is_usable(p)) {
         return Ok(handle);
     }
     let found = if e.topic.id.is_zero() {

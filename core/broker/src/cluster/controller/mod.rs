@@ -8,6 +8,7 @@ mod retire;
 
 use super::Cluster;
 use super::internal_topics::policy;
+use super::manual_voters::ManualVoters;
 use super::voters::VoterManager;
 use crate::inter_broker::links::{Lane, LinkError, NodeAddress};
 use crate::local::LocalNode;
@@ -205,6 +206,7 @@ impl Cluster {
         drop(local);
         // Missing heartbeats say nothing about the brokers while this node is unreachable.
         let reachable = self.quorum.probed_by_majority();
+        let expired = voters.expired.clone();
         let decided = self.decide(move |controller, at, image, _| {
             let active: BTreeSet<i32> =
                 image.nodes().filter(|b| b.active()).map(|b| b.id).collect();
@@ -217,10 +219,21 @@ impl Cluster {
             if records.is_empty() {
                 records = controller.reconcile(at, image, &policy);
             }
-            Decision { records, response: (suspects, active, image.decommissioning_nodes()) }
+            let mut manual = ManualVoters::read(image);
+            if manual.take_if(|choice| choice.is_obsolete(image, voters_wanted, &expired)).is_some()
+            {
+                tracing::warn!(
+                    "the operator's choice of voters is obsolete, so the controller chooses"
+                );
+                records.push(ManualVoters::record(None));
+            }
+            Decision {
+                records,
+                response: (suspects, active, image.decommissioning_nodes(), manual),
+            }
         });
         match decided.await {
-            Ok((suspects, mut active, leaving)) => {
+            Ok((suspects, mut active, leaving, manual)) => {
                 for id in suspects {
                     let cluster = self.clone();
                     tokio::spawn(async move { cluster.probe_node(id).await });
@@ -230,7 +243,14 @@ impl Cluster {
                 let staying = status.members().filter(|m| !leaving.contains(&m.node_id));
                 let voters_wanted = voters_wanted.min(staying.count());
                 if !retirement.step(&self.quorum, &leaving, &active, voters_wanted) {
-                    voters.reconcile(&self.quorum, now_ms, absence_max_ms, voters_wanted, &active);
+                    voters.reconcile(
+                        &self.quorum,
+                        now_ms,
+                        absence_max_ms,
+                        voters_wanted,
+                        &active,
+                        manual,
+                    );
                 }
             }
             Err(e) if e.code == Code::NOT_CONTROLLER => {}
