@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 /// The state timestamp of a group that has not rebalanced since its conversion. Some partitions may
 /// have no owner, so a coordinator that loads it must start that rebalance again.
-pub(super) const CONVERTED: i64 = -1;
+pub(super) const CONVERTED: i64 = -2;
 
 /// What a migration preserves of a classic member.
 pub(crate) struct ConvertedMember {

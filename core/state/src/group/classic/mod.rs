@@ -139,7 +139,7 @@ struct InitialDelay {
 pub struct ClassicGroup {
     id: Arc<str>,
     state: GroupState,
-    /// The wall-clock time of the last transition; -1 in an old record, or after a conversion.
+    /// The wall-clock time of the last transition; negative in an old or converted record.
     state_since_ms: i64,
     protocol_type: Option<String>,
     protocol: Option<String>,

@@ -106,9 +106,12 @@ impl ConsumerGroup {
         }
         let names = request.subscribed_topic_names.as_deref().map(normalize).transpose()?;
         self.admit(cx, heartbeat)?;
-        // A join has every field, so a static member inherits no subscription.
-        let is_join = request.member_epoch == 0;
-        let old = if is_join { Metadata::default() } else { self.members()[id].metadata.clone() };
+        let mut old = self.members()[id].metadata.clone();
+        // In a join, null means none, not unchanged.
+        if request.member_epoch == 0 {
+            (old.instance_id, old.rack_id, old.server_assignor) = (None, None, None);
+            (old.subscribed_topic_names, old.subscribed_topic_regex) = (Vec::new(), None);
+        }
         let pattern = request.subscribed_topic_regex.clone().or(old.subscribed_topic_regex);
         let timeout_ms = Some(request.rebalance_timeout_ms).filter(|ms| *ms >= 0);
         let metadata = Metadata {

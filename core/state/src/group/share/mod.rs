@@ -54,7 +54,7 @@ impl GroupMetadataManager {
                 group.bump_epoch();
             }
             let metadata = Metadata {
-                rack_id: request.rack_id.clone().or(old.rack_id),
+                rack_id: request.rack_id.clone().or(old.rack_id.filter(|_| !is_join)),
                 client_id: client.id.clone(),
                 client_host: client.host.clone(),
                 subscribed_topic_names: names.unwrap_or(old.subscribed_topic_names),
