@@ -72,6 +72,7 @@ mod sasl;
 mod scram_users;
 mod service;
 mod share_group_heartbeat;
+mod streams_groups;
 mod sync_group;
 mod throttling;
 mod transactions;
@@ -288,6 +289,16 @@ pub const TABLE: &[ApiHandler] = &[
     any(ApiKey::ShareGroupDescribe, GROUP_DESCRIBE, group_describe::share),
     controller(ApiKey::AddRaftVoter, ALTER_CLUSTER, raft_voters::add),
     controller(ApiKey::RemoveRaftVoter, ALTER_CLUSTER, raft_voters::remove),
+    any(
+        ApiKey::StreamsGroupHeartbeat,
+        &[(Read, Group), (Describe, Topic), (Create, Topic), (Create, Cluster)],
+        streams_groups::heartbeat,
+    ),
+    any(
+        ApiKey::StreamsGroupDescribe,
+        &[(Describe, Group), (Describe, Topic)],
+        streams_groups::describe,
+    ),
 ];
 
 fn find_handler(key: ApiKey) -> Option<&'static ApiHandler> {

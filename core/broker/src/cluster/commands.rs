@@ -125,8 +125,18 @@ pub(crate) async fn create_missing(
 ) -> Result<Vec<CreatedTopic>> {
     let local = &membership.local;
     let topics = names.into_iter().map(|name| new_topic(local, name)).collect();
+    create_through_controller(membership, topics).await
+}
+
+/// Creates topics from any node. The caller has checked the ACLs.
+pub(crate) async fn create_through_controller(
+    membership: &Arc<Membership>,
+    topics: Vec<NewTopic>,
+) -> Result<Vec<CreatedTopic>> {
     match membership.cluster() {
-        Some(cluster) => controller_client::create_missing(local, cluster, topics).await,
+        Some(cluster) => {
+            controller_client::create_missing(&membership.local, cluster, topics).await
+        }
         None => create_topics(membership, CreateTopics { topics, validate_only: false }).await,
     }
 }

@@ -8,6 +8,7 @@ use super::heartbeat::{HeartbeatGroup, Protocol, StoredRecords};
 use super::manager::GroupMetadataManager;
 use super::membership::{GroupType, Membership};
 use super::share::Share;
+use super::streams::Streams;
 use crate::bugs::{self, Bug};
 
 /// The records of a consumer, share or streams group, until the end of the log.
@@ -72,6 +73,7 @@ impl GroupMetadataManager {
                 _ if superseded => None,
                 Some(GroupType::Consumer) => Some(self.restore::<Consumer>(now, &id, &mut records)),
                 Some(GroupType::Share) => Some(self.restore::<Share>(now, &id, &mut records)),
+                Some(GroupType::Streams) => Some(self.restore::<Streams>(now, &id, &mut records)),
                 _ => None,
             };
             let mut repairs = records.tombstones(&id);

@@ -7,6 +7,7 @@
 //! | `entry` | one group: commits, deletes and expires offsets as its membership allows |
 //! | `consumer`, `share` | consumer groups (KIP-848) and share group membership (KIP-932) |
 //! | `assignor` | their partition assignors |
+//! | `streams` | streams groups (KIP-1071) and their task assignor |
 //! | `heartbeat` | sessions, epochs and reconciliation for all protocols but the classic one |
 //! | `classic` | the classic protocol: members, sessions and rebalances |
 //! | `membership` | the interface between offsets and the group protocols |
@@ -32,6 +33,7 @@ mod membership;
 mod offsets;
 mod routing;
 mod share;
+mod streams;
 
 #[cfg(test)]
 mod tests;
@@ -46,4 +48,5 @@ pub use manager::{GroupMetadataManager, GroupOverview};
 pub use membership::{GroupSummary, GroupType};
 pub use offsets::{NewOffset, OffsetAndMetadata, OffsetCommit};
 pub use routing::ImageSnapshot;
+pub use streams::{StreamsHeartbeat, StreamsHeartbeatResult};
 pub use wellhead_wire::messages::describe_groups_response::DescribedGroup;
