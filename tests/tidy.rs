@@ -146,6 +146,8 @@ const BROKER_LAYERS: &[&str] = &[
     "coordinator::transaction",
     "coordinator::schema_registry",
     "coordinator::catalog",
+    "coordinator::share",
+    "share",
     "node",
     "authentication",
     "extension",

@@ -10,6 +10,7 @@
 //! | `extension` | the interface for stored queries |
 //! | `authentication` | SASL, mTLS and HTTP credentials |
 //! | `node` | the state that handlers share |
+//! | `share` | record delivery to share groups |
 //! | `coordinator` | the coordinator runtime, consumer groups, transactions, the schema registry |
 //! | `repair` | offline repair and disaster recovery |
 //! | `cluster` | the controller, heartbeats, failover, joining |
@@ -40,6 +41,7 @@ pub mod repair;
 mod replication;
 mod security;
 mod server;
+mod share;
 mod storage;
 mod task;
 

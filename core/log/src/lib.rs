@@ -64,6 +64,7 @@ mod segment;
 mod shared;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
+mod slice_batches;
 mod state;
 mod store;
 mod sync;
@@ -92,6 +93,7 @@ pub use partition_dir::ReplicaDefect;
 pub use producers::{ActiveProducer, VerificationGuard};
 pub use read::{FileRange, ReadSlice, ReadUpTo, TimestampOffset};
 pub use salvage::{Passed, skip_corrupt, skip_corrupt_dry_run};
+pub use slice_batches::BatchLocation;
 pub use sync::{LogEnds, OnAdvance};
 pub use view::LogOffsets;
 

@@ -1,6 +1,6 @@
 //! The broker's deterministic state machines: cluster metadata (`image`), the `controller`,
-//! partition replication (`replica`) and the coordinators of groups (`group`) and transactions
-//! (`txn`).
+//! partition replication (`replica`), delivery to share groups (`share`), and the coordinators of
+//! groups (`group`) and transactions (`txn`).
 //!
 //! Each takes a request and the time, and returns records to append and responses to send. The
 //! broker supplies the clock and does all I/O.
@@ -11,6 +11,7 @@ pub mod group;
 pub mod image;
 pub mod placement;
 pub mod replica;
+pub mod share;
 pub mod txn;
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
+use crate::task::join::join_all;
 use std::collections::HashSet;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
@@ -19,36 +20,34 @@ pub fn handle(
 ) -> Result<ServiceReply, DecodeError> {
     let request: DeleteGroupsRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
-    let delete = |group_id: String| {
-        let group = group_id.clone();
-        if let Err(code) = authorizer.group(Operation::Delete, &group_id) {
-            return (group_id, Err(code));
-        }
-        let done = node.coordinator.write(&group_id, false, move |groups, _, token, _, fx| {
-            let code = groups.delete_group(token, &group, fx);
-            if !code.is_ok() {
-                fx.replies.push((token, Reply::Done(code)));
+    let start = |group_id: String| {
+        let (node, access) = (node.clone(), authorizer.group(Operation::Delete, &group_id));
+        async move {
+            let result = async {
+                access?;
+                delete(&node, &group_id).await
             }
-        });
-        (group_id, Ok(done))
+            .await;
+            DeletableGroupResult { group_id, error_code: result.unwrap_or_else(|code| code).get() }
+        }
     };
     let mut seen = HashSet::new();
-    let deleted: Vec<_> =
-        request.groups_names.into_iter().filter(|g| seen.insert(g.clone())).map(delete).collect();
+    let deletions =
+        request.groups_names.into_iter().filter(|g| seen.insert(g.clone())).map(start).collect();
     Ok(context.respond_exclusive(async move {
-        let mut response = DeleteGroupsResponse::default();
-        for (group_id, done) in deleted {
-            let done = match done {
-                Ok(done) => done.await,
-                Err(code) => Err(code),
-            };
-            let code = match done {
-                Ok(Reply::Done(code)) => code,
-                Ok(_) => Code::UNKNOWN_SERVER_ERROR,
-                Err(code) => code,
-            };
-            response.results.push(DeletableGroupResult { group_id, error_code: code.get() });
-        }
-        response
+        DeleteGroupsResponse { results: join_all(deletions).await, ..Default::default() }
     }))
+}
+
+async fn delete(node: &Arc<Node>, group_id: &str) -> Result<Code, Code> {
+    Box::pin(super::share::alter_offsets::delete_group_state(node, group_id)).await?;
+    let group = group_id.to_owned();
+    let done = node.coordinator.write(group_id, false, move |groups, _, token, _, fx| {
+        let code = groups.delete_group(token, &group, fx);
+        if !code.is_ok() {
+            fx.replies.push((token, Reply::Done(code)));
+        }
+    });
+    let Reply::Done(code) = done.await? else { return Err(Code::UNKNOWN_SERVER_ERROR) };
+    Ok(code)
 }

@@ -1,6 +1,6 @@
-//! FindCoordinator: the leader of a group's `__consumer_offsets` partition, or of a transactional
-//! id's `__transaction_state` partition. The topics are created on demand. If this node is the
-//! coordinator, the response waits until the partition is loaded.
+//! FindCoordinator: the leader of the internal partition that stores a group, a transactional id or
+//! a share-partition. The topics are created on demand. If this node is the coordinator, the
+//! response waits until the partition is loaded.
 
 use super::broker_view::{BrokerInfo, BrokerView};
 use super::request::{RequestBody, RequestContext};
@@ -11,7 +11,8 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::Code;
 use wellhead_net::ServiceReply;
-use wellhead_state::image::{MetadataImage, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use wellhead_state::image::{MetadataImage, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use wellhead_state::share::SharePartitionKey;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::find_coordinator_response::Coordinator;
 use wellhead_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
@@ -20,6 +21,8 @@ use wellhead_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 const BATCHED_FROM: i16 = 4;
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
+const SHARE: i8 = 2;
+const SHARE_FROM: i16 = 6;
 const NOT_ENABLED: &str = "Transactions are disabled until every node of the cluster supports \
                            them. Upgrade or remove the nodes of earlier releases.";
 
@@ -46,11 +49,26 @@ pub fn handle(
                 }
                 Ok(node.transactions.ready(key))
             }
+            SHARE if version >= SHARE_FROM => {
+                authorizer.cluster(Operation::ClusterAction).map_err(described)?;
+                if SharePartitionKey::parse(key).is_none() {
+                    return Err((
+                        Code::INVALID_REQUEST,
+                        "The key must be group:topicId:partition.",
+                    ));
+                }
+                super::share::check_enabled(node).map_err(|e| described(e.code))?;
+                Ok(node.shares.coordinator.ready(key))
+            }
             _ => Err((Code::INVALID_REQUEST, "This coordinator type is not supported.")),
         }
     };
     let ready: Vec<_> = keys.iter().map(load).collect();
-    let topic = if request.key_type == GROUP { OFFSETS_TOPIC } else { TRANSACTIONS_TOPIC };
+    let topic = match request.key_type {
+        GROUP => OFFSETS_TOPIC,
+        SHARE => SHARE_STATE_TOPIC,
+        _ => TRANSACTIONS_TOPIC,
+    };
     let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.respond_later(async move {
         let mut requested = Vec::with_capacity(keys.len());

@@ -12,7 +12,9 @@ use wellhead_auth::acl::{CLUSTER, Kind, Operation};
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::{Code, TopicId};
 use wellhead_net::ServiceReply;
-use wellhead_state::image::{CATALOG_TOPIC, Partition, TRANSACTIONS_TOPIC, Topic, is_internal};
+use wellhead_state::image::{
+    CATALOG_TOPIC, Partition, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic, is_internal,
+};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -71,6 +73,7 @@ fn missing_topics(
             && t.topic_id.is_zero()
             && topic_name_valid(name)
             && name != TRANSACTIONS_TOPIC
+            && name != SHARE_STATE_TOPIC
             && name != CATALOG_TOPIC
             && image.topic(name).is_none()
             && !out.contains(name)

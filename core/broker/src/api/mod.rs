@@ -71,6 +71,7 @@ mod request;
 mod sasl;
 mod scram_users;
 mod service;
+mod share;
 mod share_group_heartbeat;
 mod streams_groups;
 mod sync_group;
@@ -162,6 +163,7 @@ const GROUP_HEARTBEAT: &[RequiredPermission] = &[(Read, Group), (Describe, Topic
 const GROUP_DESCRIBE: &[RequiredPermission] = &[(Describe, Group), (Describe, Topic)];
 const DESCRIBE_CLUSTER: &[RequiredPermission] = &[(Describe, Cluster)];
 const ALTER_CLUSTER: &[RequiredPermission] = &[(Alter, Cluster)];
+const CLUSTER_ACTION: &[RequiredPermission] = &[(ClusterAction, Cluster)];
 const ALTER_CONFIGS: &[RequiredPermission] =
     &[(AlterConfigs, Topic), (AlterConfigs, Cluster), (AlterConfigs, Group)];
 
@@ -179,7 +181,7 @@ pub const TABLE: &[ApiHandler] = &[
     any(ApiKey::OffsetFetch, &[(Describe, Group), (Describe, Topic)], offset_fetch::handle),
     any(
         ApiKey::FindCoordinator,
-        &[(Describe, Group), (Describe, TransactionalId)],
+        &[(Describe, Group), (Describe, TransactionalId), (ClusterAction, Cluster)],
         find_coordinator::handle,
     ),
     any(ApiKey::JoinGroup, READ_GROUP, join_group::handle),
@@ -287,8 +289,15 @@ pub const TABLE: &[ApiHandler] = &[
     any(ApiKey::DescribeTopicPartitions, &[(Describe, Topic)], describe_topic_partitions::handle),
     any(ApiKey::ShareGroupHeartbeat, GROUP_HEARTBEAT, share_group_heartbeat::handle),
     any(ApiKey::ShareGroupDescribe, GROUP_DESCRIBE, group_describe::share),
+    any(ApiKey::ShareFetch, &[(Read, Group), (Read, Topic)], share::fetch::handle),
+    any(ApiKey::ShareAcknowledge, &[(Read, Group), (Read, Topic)], share::acknowledge::handle),
     controller(ApiKey::AddRaftVoter, ALTER_CLUSTER, raft_voters::add),
     controller(ApiKey::RemoveRaftVoter, ALTER_CLUSTER, raft_voters::remove),
+    any(ApiKey::InitializeShareGroupState, CLUSTER_ACTION, share::state::initialize),
+    any(ApiKey::ReadShareGroupState, CLUSTER_ACTION, share::state::read),
+    any(ApiKey::WriteShareGroupState, CLUSTER_ACTION, share::state::write),
+    any(ApiKey::DeleteShareGroupState, CLUSTER_ACTION, share::state::delete),
+    any(ApiKey::ReadShareGroupStateSummary, CLUSTER_ACTION, share::state::read_summary),
     any(
         ApiKey::StreamsGroupHeartbeat,
         &[(Read, Group), (Describe, Topic), (Create, Topic), (Create, Cluster)],
@@ -298,6 +307,21 @@ pub const TABLE: &[ApiHandler] = &[
         ApiKey::StreamsGroupDescribe,
         &[(Describe, Group), (Describe, Topic)],
         streams_groups::describe,
+    ),
+    any(
+        ApiKey::DescribeShareGroupOffsets,
+        &[(Describe, Group), (Describe, Topic)],
+        share::describe_offsets::handle,
+    ),
+    any(
+        ApiKey::AlterShareGroupOffsets,
+        &[(Read, Group), (Read, Topic)],
+        share::alter_offsets::alter,
+    ),
+    any(
+        ApiKey::DeleteShareGroupOffsets,
+        &[(Delete, Group), (Read, Topic)],
+        share::alter_offsets::delete,
     ),
 ];
 

@@ -56,6 +56,7 @@ impl Service for NodeService {
     fn disconnected(&self, peer: &Peer) {
         self.0.sasl_exchanges.forget(peer);
         self.0.metadata.revocation.forget(peer);
+        self.0.shares.on_disconnect(peer.id);
         // The kernel closes a killed process's connections, so this detects a crash at once.
         if let (Some(id), Some(cluster)) = (peer.node.get().copied(), self.0.cluster().cloned()) {
             cluster.suspect(id);

@@ -180,6 +180,26 @@ fn new_topic(local: &LocalNode, name: String) -> NewTopic {
             let factor = internal_topics::transactions_factor(&local.config).unwrap_or_else(factor);
             (local.config.int("transaction.state.log.num.partitions") as i32, factor, configs)
         }
+        // Compaction would drop updates. The coordinator deletes what is obsolete.
+        image::SHARE_STATE_TOPIC => {
+            let segment_bytes = local.config.text("share.coordinator.state.topic.segment.bytes");
+            let mut configs = vec![
+                config("cleanup.policy", "delete".into()),
+                config("compression.type", "producer".into()),
+                config("retention.bytes", "-1".into()),
+                config("retention.ms", "-1".into()),
+                config("segment.bytes", segment_bytes),
+            ];
+            let min_isr = local.config.given("share.coordinator.state.topic.min.isr");
+            configs.extend(min_isr.map(|value| config("min.insync.replicas", value.into())));
+            let factor =
+                internal_topics::share_state_factor(&local.config).unwrap_or_else(available_factor);
+            (
+                local.config.int("share.coordinator.state.topic.num.partitions") as i32,
+                factor,
+                configs,
+            )
+        }
         wellhead_registry::TOPIC => (1, available_factor(), vec![compact()]),
         image::CATALOG_TOPIC => {
             let configs = CATALOG_CONFIGS.map(|(name, value)| config(name, value.into()));

@@ -15,6 +15,7 @@ pub(super) fn policy(config: &Config, image: &MetadataImage) -> ReconcilePolicy 
         is_internal: |name| is_internal(name) || name == wellhead_registry::TOPIC,
         internal_factor: usize::try_from(offsets_factor(config, image)).unwrap_or(0),
         transactions_factor: transactions_factor(config).map(|factor| factor as usize),
+        share_state_factor: share_state_factor(config).map(|factor| factor as usize),
         return_leaders: config.text("auto.leader.rebalance.enable") == "true",
     }
 }
@@ -32,5 +33,11 @@ pub(crate) fn offsets_factor(config: &Config, image: &MetadataImage) -> i16 {
 /// Replicas of the transaction topic, if they are configured. Otherwise as [`offsets_factor`].
 pub(super) fn transactions_factor(config: &Config) -> Option<i16> {
     const PROPERTY: &str = "transaction.state.log.replication.factor";
+    config.given(PROPERTY).map(|_| config.int(PROPERTY) as i16)
+}
+
+/// The same for the share state topic.
+pub(super) fn share_state_factor(config: &Config) -> Option<i16> {
+    const PROPERTY: &str = "share.coordinator.state.topic.replication.factor";
     config.given(PROPERTY).map(|_| config.int(PROPERTY) as i16)
 }

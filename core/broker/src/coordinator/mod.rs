@@ -5,4 +5,5 @@ pub mod group;
 pub(crate) mod markers;
 pub mod runtime;
 pub mod schema_registry;
+pub(crate) mod share;
 pub mod transaction;

@@ -127,6 +127,12 @@ pub enum Lane {
     Markers,
     /// AddPartitionsToTxn. A verification does not wait for the syncs of enrolments.
     Enrolment { verify_only: bool },
+    /// The share state APIs, by the coordinator's partition.
+    ShareState(u8),
+    /// DescribeShareGroupOffsets, from a group's coordinator to the partitions' leaders.
+    ShareOffsets,
+    /// Produce requests with the dead letters of share groups.
+    DeadLetters,
     /// One fetcher of replicas.
     Replicas(u8),
     /// A connection that has at most one request in flight.

@@ -22,6 +22,7 @@ use crate::partition::fetch_session::FetchSessionCache;
 use crate::partition::open_transactions::OpenTransactions;
 use crate::security::quotas::{Quota, QuotaType, Quotas};
 use crate::security::sasl_state::SaslExchanges;
+use crate::share::ShareManager;
 use crate::storage::log_dirs::ReplicaDir;
 use crate::task::append_order::AppendOrder;
 use crate::task::waiters::Waiters;
@@ -49,6 +50,7 @@ pub struct Node {
     has_new_connections: AtomicBool,
     pub coordinator: GroupCoordinator,
     pub(crate) transactions: Arc<TransactionCoordinator>,
+    pub(crate) shares: Arc<ShareManager>,
     pub(crate) schemas: Arc<SchemaRegistry>,
     pub(crate) catalog: Catalog,
     pub(crate) extension: OnceLock<extension::ExtensionHandle>,
@@ -98,6 +100,7 @@ impl Node {
             has_new_connections: AtomicBool::new(false),
             coordinator: GroupCoordinator::new(&membership),
             transactions: TransactionCoordinator::new(&membership),
+            shares: ShareManager::new(&membership),
             schemas: SchemaRegistry::new(&membership),
             catalog: Catalog::new(&membership),
             extension: OnceLock::new(),

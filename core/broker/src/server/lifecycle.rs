@@ -179,6 +179,7 @@ impl Node {
         self.coordinator.runtime.start();
         let mut tasks = background::start(self);
         tasks.extend(self.transactions.start(&self.coordinator));
+        tasks.push(self.shares.start());
         if let Some(cluster) = self.cluster() {
             cluster.start();
         }
@@ -195,7 +196,11 @@ impl Node {
     /// Syncs and unlocks the directories. Call it after `begin_stop`, with no request in flight.
     pub async fn close(self: &Arc<Self>, tasks: &[JoinHandle<()>]) -> Result<(), LogError> {
         tasks.iter().for_each(JoinHandle::abort);
-        tokio::join!(self.transactions.runtime.stop(), self.coordinator.runtime.stop());
+        tokio::join!(
+            self.transactions.runtime.stop(),
+            self.coordinator.runtime.stop(),
+            self.shares.stop()
+        );
         match self.cluster() {
             Some(cluster) => cluster.close().await,
             None => self.metadata.snapshot_if_grown(SNAPSHOT_AT_CLOSE_BYTES).await,

@@ -2,4 +2,5 @@
 
 pub(crate) mod append_order;
 pub mod blocking;
+pub(crate) mod join;
 pub mod waiters;

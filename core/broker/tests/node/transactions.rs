@@ -2,8 +2,11 @@
 
 #[path = "txn_coordinator.rs"]
 mod coordinator;
+#[path = "share.rs"]
+mod share;
 
 use super::*;
+use wellhead_auth::acl::{CLUSTER, Kind, Operation};
 
 const GROUP: &str = "g";
 const UNSTABLE: (Code, i64) = (Code::UNSTABLE_OFFSET_COMMIT, -1);
@@ -125,6 +128,19 @@ fn remote<R: Request>(node: &Node, version: i16, request: &R) -> R::Response {
     let mut socket = node.socket();
     socket.send(&encode_request(request, version, 1, None).expect("a request"));
     decode_response(&socket.receive().expect("a response"), version).expect("valid").1
+}
+
+fn allow(c: &mut Client, operation: Operation, kind: Kind, name: &str) {
+    let acl = create_acls_request::AclCreation {
+        resource_type: kind as i8,
+        resource_name: name.into(),
+        resource_pattern_type: 3,
+        principal: "User:*".into(),
+        host: "*".into(),
+        operation: operation as i8,
+        permission_type: 3,
+    };
+    assert_eq!(c.call(3, &CreateAclsRequest { creations: vec![acl] }).results[0].error_code, 0);
 }
 
 fn until(mut done: impl FnMut() -> bool) {
@@ -292,21 +308,9 @@ fn only_transactions_that_no_coordinator_will_end_are_aborted_as_hanging() {
 
 #[test]
 fn transactional_writes_and_markers_need_their_acls() {
-    use wellhead_auth::acl::{CLUSTER, Kind, Operation};
     let (node, mut c) = start(&[LISTENER, AUTHORIZER]);
     let txn = Txn::init(&mut c, "a");
-    let mut allow = |operation: Operation, kind: Kind, name: &str| {
-        let acl = create_acls_request::AclCreation {
-            resource_type: kind as i8,
-            resource_name: name.into(),
-            resource_pattern_type: 3,
-            principal: "User:*".into(),
-            host: "*".into(),
-            operation: operation as i8,
-            permission_type: 3,
-        };
-        assert_eq!(c.call(3, &CreateAclsRequest { creations: vec![acl] }).results[0].error_code, 0);
-    };
+    let mut allow = |operation, kind, name| allow(&mut c, operation, kind, name);
     let writes = || {
         let offset = remote(&node, 5, &txn.offset_request(1)).topics[0].partitions[0].error_code;
         [produced(&remote(&node, 12, &txn.produce_request(0, 0, "v"))).0, Code(offset)]

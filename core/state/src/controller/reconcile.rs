@@ -7,7 +7,7 @@
 
 use super::isr::find;
 use super::{Controller, DecisionContext, reassignment};
-use crate::image::{MetadataImage, Partition, Record, TRANSACTIONS_TOPIC};
+use crate::image::{MetadataImage, Partition, Record, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::placement::Placer;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::TopicId;
@@ -31,6 +31,8 @@ pub struct ReconcilePolicy {
     pub internal_factor: usize,
     /// Overrides `internal_factor` for the transaction topic.
     pub transactions_factor: Option<usize>,
+    /// The same for the share state topic.
+    pub share_state_factor: Option<usize>,
     /// `auto.leader.rebalance.enable`.
     pub return_leaders: bool,
 }
@@ -139,7 +141,11 @@ fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32
     let mut records = Vec::new();
     for topic in image.topics() {
         let internal = (policy.is_internal)(&topic.name);
-        let own_factor = policy.transactions_factor.filter(|_| &*topic.name == TRANSACTIONS_TOPIC);
+        let own_factor = match &*topic.name {
+            TRANSACTIONS_TOPIC => policy.transactions_factor,
+            SHARE_STATE_TOPIC => policy.share_state_factor,
+            _ => None,
+        };
         let minimum = if internal { own_factor.unwrap_or(policy.internal_factor) } else { 0 };
         let factors = image.remembered_factors(topic);
         for (index, p) in (0..).zip(&topic.partitions) {

@@ -6,6 +6,8 @@ mod read;
 mod response;
 mod session;
 
+pub(super) use read::read_error_code;
+
 use crate::api::metadata_log;
 use crate::api::request::{RequestBody, RequestContext};
 use crate::node::Node;

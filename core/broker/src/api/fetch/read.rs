@@ -292,6 +292,14 @@ fn read_error_header(
     {
         return PartitionHeader::of(e, Code::NOT_LEADER_OR_FOLLOWER);
     }
+    match read_error_code(node, partition, error) {
+        code @ Code::NOT_LEADER_OR_FOLLOWER => PartitionHeader::of(e, code),
+        code => PartitionHeader::with_offsets(e, code, partition, follower),
+    }
+}
+
+/// Reports a failed read to the operator, and returns the client's error.
+pub(crate) fn read_error_code(node: &Node, partition: &Partition, error: &ReadError) -> Code {
     if let ReadError::Log(error) = error {
         partition.log.report(error);
         // An intact replica will take over (`cluster::replica_repair`), so the consumer retries.
@@ -300,17 +308,12 @@ fn read_error_header(
             && partition.log.defect().is_some()
             && node.metadata.image().feature_level() > 0
         {
-            return PartitionHeader::of(e, Code::NOT_LEADER_OR_FOLLOWER);
+            return Code::NOT_LEADER_OR_FOLLOWER;
         }
     }
     // Consumers report CORRUPT_MESSAGE to the application, but would retry a storage error forever.
     let damaged = matches!(error, ReadError::Log(LogError::Corrupt { .. }));
-    PartitionHeader::with_offsets(
-        e,
-        if damaged { Code::CORRUPT_MESSAGE } else { error.code() },
-        partition,
-        follower,
-    )
+    if damaged { Code::CORRUPT_MESSAGE } else { error.code() }
 }
 
 /// Detects truncation for a consumer that sends its last fetched epoch.

@@ -97,6 +97,30 @@ pub(crate) enum LogEntry<'a> {
     },
 }
 
+impl LogEntry<'_> {
+    /// For a machine without transactions, to which corruption is fatal. `keys` names its keys.
+    pub fn replay_strictly(
+        self,
+        keys: &str,
+        replay: impl FnOnce(&[u8], Option<&[u8]>) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let (offset, result) = match self {
+            Self::Record(record) => {
+                (record.offset, replay(record.key.unwrap_or_default(), record.value))
+            }
+            Self::Corrupt(record) => (record.offset, Err("its checksum is wrong".to_owned())),
+            Self::Unreadable { offset, reason, .. } => (offset, Err(reason.to_owned())),
+            Self::Transactional { .. } | Self::Marker { .. } => return Ok(()),
+        };
+        result.map_err(|reason| {
+            format!(
+                "the record at offset {offset} cannot be read: {reason}. Its {keys} are \
+                 unavailable; `wellhead doctor --data DIR` lists the options"
+            )
+        })
+    }
+}
+
 /// How a runtime reads and writes its topic.
 #[derive(Clone, Copy)]
 pub(crate) struct RuntimeConfig {

@@ -54,21 +54,8 @@ impl StateMachine for TransactionMachine {
 
     /// Corruption is fatal: without its decision, a partly committed transaction would be aborted.
     fn replay(&mut self, _now: Now, entry: LogEntry<'_>) -> Result<(), String> {
-        let (offset, result) = match entry {
-            LogEntry::Record(record) => (
-                record.offset,
-                self.transactions.replay(record.key.unwrap_or_default(), record.value),
-            ),
-            LogEntry::Corrupt(record) => (record.offset, Err("its checksum is wrong".to_owned())),
-            LogEntry::Unreadable { offset, reason, .. } => (offset, Err(reason.to_owned())),
-            LogEntry::Transactional { .. } | LogEntry::Marker { .. } => return Ok(()),
-        };
-        result.map_err(|reason| {
-            format!(
-                "the record at offset {offset} cannot be read: {reason}. Its transactional ids are \
-                 unavailable; `wellhead doctor --data DIR` lists the options"
-            )
-        })
+        entry
+            .replay_strictly("transactional ids", |key, value| self.transactions.replay(key, value))
     }
 
     fn on_loaded(&mut self, now: Now) {

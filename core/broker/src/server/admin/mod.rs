@@ -4,6 +4,7 @@
 mod cluster;
 pub(crate) mod lag;
 mod openmetrics;
+mod share;
 mod snapshot;
 
 use crate::config::Listener;

@@ -116,7 +116,7 @@ impl Collector for MetricsSnapshot {
         self.cluster(&mut encoder)?;
         self.topics(&mut encoder)?;
         self.groups(&mut encoder)?;
-        self.extension(&mut encoder)?;
+        self.listed(&mut encoder)?;
         self.process(&mut encoder)
     }
 }
@@ -222,8 +222,8 @@ impl MetricsSnapshot {
         Ok(())
     }
 
-    fn extension(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        for metric in &self.extension {
+    fn listed(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        for metric in self.share.iter().chain(&self.extension) {
             let kind = if metric.counter { Value::CounterF } else { Value::GaugeF };
             let rows = metric.samples.iter().map(|(labels, value)| {
                 (labels.iter().map(|(name, text)| (*name, &**text)).collect(), kind(*value))

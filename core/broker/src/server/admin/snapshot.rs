@@ -28,6 +28,7 @@ pub struct MetricsSnapshot {
     pub disk: Option<(u64, u64)>,
     pub cluster: Vec<Gauge>,
     pub extension: Vec<Metric>,
+    pub share: Vec<Metric>,
     pub replicas_repaired: u64,
     pub scrubbed_bytes: u64,
     /// Of this node's transaction coordinator.
@@ -111,6 +112,7 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Met
         requests: node.meters.read(),
         ingest_responses: node.meters.ingest_responses.lock().clone().into_iter().collect(),
         extension: node.extension.get().map(|e| e.hooks.metrics()).unwrap_or_default(),
+        share: super::share::metrics(node),
         commits: node.dirs.commits(),
         online: node.dirs.offline().is_none(),
         recovering: node.recovering(),

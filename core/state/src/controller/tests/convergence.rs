@@ -8,6 +8,7 @@ const POLICY: ReconcilePolicy = ReconcilePolicy {
     is_internal: |name| name == "internal",
     internal_factor: 3,
     transactions_factor: None,
+    share_state_factor: None,
     return_leaders: true,
 };
 

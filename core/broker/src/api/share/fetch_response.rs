@@ -1,0 +1,69 @@
+//! Encodes a ShareFetch response, with the records as ranges of segment files.
+
+use super::error_fields;
+use super::member_request::MemberRequest;
+use std::collections::BTreeMap;
+use wellhead_log::FileRange;
+use wellhead_net::{Frame, Part};
+use wellhead_wire::headers::encode_response_header;
+use wellhead_wire::messages::share_fetch_response::{LeaderIdAndEpoch, NodeEndpoint};
+use wellhead_wire::{Element, EncodeError, Writer};
+
+/// A range up to this size is cheaper to copy than to send separately.
+const INLINE_BYTES: u64 = 16 * 1024;
+const FLEXIBLE: bool = true;
+const NO_TAGS: u8 = 0;
+
+pub(super) fn encode(request: &MemberRequest, throttle_ms: i32) -> Result<Frame, EncodeError> {
+    let (header, version) = (&request.context.header, request.context.version());
+    let (mut w, mut parts, mut nodes) = (Writer::with_capacity(256), Vec::new(), BTreeMap::new());
+    let write_error = |w: &mut Writer, error| {
+        let (code, message) = error_fields(error);
+        w.i16(code);
+        w.opt_string(message.as_deref(), FLEXIBLE, true, "error_message")
+    };
+    encode_response_header(&mut w, header.api_key, version, header.correlation_id);
+    w.i32(throttle_ms);
+    write_error(&mut w, None)?;
+    w.i32(request.lock_duration_ms());
+    w.length(request.results.len(), FLEXIBLE)?;
+    for (&topic, results) in &request.results {
+        w.uuid(topic);
+        w.length(results.len(), FLEXIBLE)?;
+        for (&partition, result) in results {
+            w.i32(partition);
+            write_error(&mut w, result.fetch_error.as_ref())?;
+            write_error(&mut w, result.acknowledge_error.as_ref())?;
+            let (leader_id, leader_epoch) =
+                request.current_leader((topic, partition), result, &mut nodes);
+            LeaderIdAndEpoch { leader_id, leader_epoch }.write(&mut w, version, FLEXIBLE)?;
+            w.length(result.batches.iter().map(|range| range.len as usize).sum(), FLEXIBLE)?;
+            result.batches.iter().for_each(|range| write_records(&mut w, &mut parts, range));
+            w.array(&result.acquired, version, FLEXIBLE)?;
+            w.u8(NO_TAGS);
+        }
+        w.u8(NO_TAGS);
+    }
+    w.length(nodes.len(), FLEXIBLE)?;
+    for (node_id, n) in nodes {
+        NodeEndpoint { node_id, host: n.host, port: n.port, rack: n.rack }
+            .write(&mut w, version, FLEXIBLE)?;
+    }
+    w.u8(NO_TAGS);
+    parts.push(Part::Bytes(w.into_bytes()));
+    Ok(Frame(parts))
+}
+
+/// An unreadable range fails the connection when it is sent, which releases the records.
+fn write_records(w: &mut Writer, parts: &mut Vec<Part>, range: &FileRange) {
+    if range.len <= INLINE_BYTES {
+        let mut bytes = vec![0; range.len as usize];
+        if range.file.read_exact_at(&mut bytes, range.position).is_ok() {
+            return w.raw(&bytes);
+        }
+    }
+    if !w.is_empty() {
+        parts.push(Part::Bytes(w.take()));
+    }
+    parts.push(Part::File { file: range.file.clone(), offset: range.position, len: range.len });
+}

@@ -1,0 +1,61 @@
+//! Loads a share-partition from its coordinator, and reconciles the state with the log.
+
+use super::leader::{ShareLeader, now};
+use super::reader;
+use super::warnings::Warning;
+use crate::coordinator::share::ShareCoordinator;
+use wellhead_base::{Code, Result};
+use wellhead_state::image::ShareOffsetReset;
+use wellhead_state::share::{SharePartition, ShareState, StateRequest};
+
+pub(super) async fn load(
+    coordinator: &ShareCoordinator,
+    leader: &ShareLeader,
+) -> Result<SharePartition> {
+    let (local, key, log) = (&coordinator.membership.local, &leader.key, &leader.partition.log);
+    let settings = local.metadata.image().group_settings(&key.group).clone();
+    // Taken first, so that `latest` includes the records that arrive during the load.
+    let latest = reader::end_offset(log, &settings.share);
+
+    // This read fences nobody, and so returns the epoch of the leader that wrote the state.
+    let stored = coordinator.call(key, &StateRequest::Read { leader_epoch: -1 }).await?;
+    if let Some(end) = truncation_point(leader, &stored)? {
+        let start_offset = stored.start_offset.min(end);
+        let state_epoch = stored.state_epoch.saturating_add(1);
+        coordinator.call(key, &StateRequest::Initialize { state_epoch, start_offset }).await?;
+        let message = format!(
+            "The group had reached offset {}, but the log ended at {end}. Delivery restarted at \
+             offset {start_offset}.",
+            stored.end_offset()
+        );
+        leader.warn(Warning::Truncated, message);
+    }
+
+    let mut state =
+        coordinator.call(key, &StateRequest::Read { leader_epoch: leader.epoch }).await?;
+    if state.start_offset < 0 {
+        state.start_offset = match settings.share.offset_reset {
+            ShareOffsetReset::Latest => latest,
+            ShareOffsetReset::Earliest => log.log_start_offset(),
+            ShareOffsetReset::ByDuration(ms) => {
+                let found = log.offset_for_timestamp((local.clock.wall_ms() - ms).max(0))?;
+                found.map_or(latest, |record| record.offset)
+            }
+        };
+    }
+    Ok(SharePartition::new(now(local), settings, state))
+}
+
+/// Detects state about offsets that the log has lost, as after an unclean election. New records
+/// reuse those offsets, and would count as finished.
+fn truncation_point(leader: &ShareLeader, stored: &ShareState) -> Result<Option<i64>> {
+    let log = &leader.partition.log;
+    let end = match log.offset_for_leader_epoch(stored.leader_epoch)?.end_offset {
+        ..0 => log.offsets()?.log_end,
+        epoch_end => epoch_end,
+    };
+    if stored.leader_epoch > leader.epoch || !leader.is_open() {
+        return Err(Code::FENCED_LEADER_EPOCH.into());
+    }
+    Ok((end < stored.end_offset()).then_some(end))
+}
