@@ -9,6 +9,7 @@ import broker
 import clients
 import cluster
 import common
+import groups
 import package
 import queries
 import secure
@@ -18,7 +19,10 @@ import transactions
 
 PARTS = {
     part.__name__: part
-    for part in (broker, secure, cluster, transactions, clients, package, streams, sql, queries)
+    for part in (
+        *(broker, secure, cluster, transactions, groups),
+        *(clients, package, streams, sql, queries),
+    )
 }
 
 

@@ -21,6 +21,7 @@ class Cluster(Nodes):
     def __init__(self, home: Path, size: int, *properties: str) -> None:
         defaults = ["offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3"]
         defaults += [f"default.replication.factor={size}", "group.min.session.timeout.ms=500"]
+        defaults += ["share.coordinator.state.topic.num.partitions=3"]
         super().__init__(home, size, [a for p in (*defaults, *properties) for a in ("-c", p)])
         self.size = size
         self.address = ",".join(node.address for node in self.all)

@@ -19,7 +19,6 @@ CHECKS = [
     *(f"records with codec {c}" for c in _codecs),
     *(f"members come and go with {a}" for a in _assignors),
     *re.findall(r'all\.put\("([^"]*[^" ])", ', _source),
-    *("not served: " + n for n in re.findall(r'(?:refuse|admin)\(all, "([^"]*)"', _source)),
 ]
 
 
@@ -271,19 +270,6 @@ def test_leaders_and_reassignments(tool, tmp_path):
     assert all(f"Reassignment of partition tools-l-{p} is completed." in out for p in (0, 1)), out
     out = tool(reassign, "--execute", "--reassignment-json-file", elsewhere, code=1)
     assert "2" in out.out + out.err and "Successfully" not in out.out, out
-
-
-@pytest.mark.parametrize(
-    "command",
-    [
-        ["streams.StreamsGroupCommand", "--describe", "--group", "none"],
-        ["consumer.group.ShareGroupCommand", "--describe", "--group", "none"],
-    ],
-    ids=lambda c: c[0],
-)
-def test_tools_for_what_is_not_served_say_so(tool, command):
-    outcome = tool(*command, code=None)
-    assert re.search(r"does not support|Unsupported|not supported", outcome.out + outcome.err), outcome
 
 
 def test_tools_for_what_is_switched_off_answer_as_at_kafka(tool):

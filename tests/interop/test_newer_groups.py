@@ -40,5 +40,6 @@ def test_a_newer_group_goes_on_here(jvm, tmp_path):
     ours = Server(tmp_path / "data", ["-c", "node.id=1"])
     try:
         assert read(ours.address, 3) == [b"4", b"5", b"6"]
+        assert read(ours.address, 3, **{"group.protocol": "consumer"}) == [b"7", b"8", b"9"]
     finally:
         ours.stop()

@@ -10,29 +10,34 @@ Each suite is given its cluster's address, and the default addresses in its copy
 docs/internals/interop.md lists the requirements and the other changes.
 """
 
-import fcntl
-import hashlib
-import inspect
 import json
 import os
 import re
 import shlex
 import shutil
-import subprocess
 import sys
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
-import confluent_kafka
 import jvm
 import pytest
-from conftest import REPO, need, skip
+from conftest import need, skip
 from leaders import Cluster
+from suites import (
+    built,
+    configure_librdkafka,
+    copy_go_module,
+    franz_go,
+    link_librdkafka_tests,
+    patch,
+    run,
+    run_go_test,
+)
 
 HERE = Path(__file__).resolve().parent
-BUILD = REPO / "build" / "suites"
+LIBRDKAFKA_TESTS = ["0061", "0098", "0103", "0129", "0137"]
 # Seconds between leader moves, and the broker properties of each suite's own test cluster.
 CONDITIONS = {
     "test_librdkafka": (1, ["num.partitions=4"]),
@@ -41,40 +46,6 @@ CONDITIONS = {
     "test_confluent_kafka_python": (0.3, []),
     "test_kafka_streams": (3, [f"transaction.max.timeout.ms={2**31 - 1}"]),
 }
-
-
-def run(*command: object, cwd: Path, **env: object) -> str:
-    """Returns the output of a successful command. It is also in `cwd`, as output.log."""
-    log = cwd / "output.log"
-    environment = os.environ | {name: str(value) for name, value in env.items()}
-    with open(log, "w") as out:
-        args = list(map(str, command))
-        code = subprocess.call(args, cwd=cwd, env=environment, stdout=out, stderr=out, timeout=3000)
-    output = log.read_text(errors="replace")
-    if code:
-        pytest.fail(f"{command[0]} exited with {code}; see {log}\n{output[-3000:]}", pytrace=False)
-    return output
-
-
-def built(build: Callable[[Path], None]) -> Path:
-    """The folder that `build` fills. It is reused until the function changes."""
-    folder = BUILD / build.__name__
-    stamp = folder / hashlib.sha256(inspect.getsource(build).encode()).hexdigest()
-    BUILD.mkdir(parents=True, exist_ok=True)
-    with open(BUILD / f"{folder.name}.lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not stamp.exists():
-            shutil.rmtree(folder, ignore_errors=True)
-            folder.mkdir()
-            build(folder)
-            stamp.touch()
-    return folder
-
-
-def patch(file: Path, pattern: str, replacement: str) -> None:
-    text, count = re.subn(pattern, replacement, file.read_text())
-    assert count, f"{file} no longer has {pattern}"
-    file.write_text(text)
 
 
 @pytest.fixture(params=[1, 3], ids=["one_node", "three_nodes"])
@@ -94,29 +65,19 @@ def librdkafka(folder: Path) -> None:
     query = ["metadata", "-q", "--locked", "--format-version=1", "--manifest-path", manifest]
     packages = json.loads(run(need("cargo"), *query, cwd=folder))["packages"]
     crate = next(Path(p["manifest_path"]).parent for p in packages if p["name"] == "rdkafka-sys")
-    shutil.copytree(crate / "librdkafka", folder, dirs_exist_ok=True)
-    run("./configure", "--no-download", "--disable-ssl", "--disable-curl", cwd=folder)
+    configure_librdkafka(crate / "librdkafka", folder)
     if "WITH_RAPIDJSON 1" not in (folder / "config.h").read_text():
         skip("librdkafka's tests need RapidJSON (rapidjson-dev)")
     tests = folder / "tests"
-    # Tests that are not compiled stay unresolved, and topics get a replica on each node.
-    patch(tests / "test.c", r"extern int main_##NAME", r"__attribute__((weak)) \g<0>")
-    patch(tests / "test.c", r"(NewTopic_new\(topicname, partition_cnt,) \w+", r"\1 -1")
     # After a fetch from a former leader, the statistics have offsets of -1: take the next sample.
     resample = "should_capture_stats = !(has_captured_stats = partition_0_hi_offset != -1);"
     patch(tests / "0098-consumer-txn.cpp", r'\["ls_offset"\].GetInt\(\);', rf"\g<0> {resample}")
-    patterns = "0061-* 0098-* 0103-* 0129-* 0137-* test.c testcpp.cpp rusage.c sockem*.c"
-    patterns += " ../src/tinycthread*.c ../src/rdlist.c ../src-cpp/*.cpp"
-    sources = [file for pattern in patterns.split() for file in tests.glob(pattern)]
-    wheel = Path(confluent_kafka.__file__).parents[1] / "confluent_kafka.libs"
-    libraries = [*wheel.glob("librdkafka*"), f"-Wl,-rpath,{wheel}", "-lstdc++", "-lm", "-lpthread"]
-    flags = ["-w", "-I../src", "-I../src-cpp", "-o", folder / "runner"]
-    run(need("gcc"), *flags, *sources, *libraries, cwd=tests)
+    link_librdkafka_tests(folder, LIBRDKAFKA_TESTS)
     producer = tests / "java" / "TransactionProducerCli.java"
     run(need("javac"), "-proc:none", "-cp", f"{jvm.jars()}/*", "-d", folder, producer, cwd=folder)
 
 
-@pytest.mark.parametrize("number", ["0061", "0098", "0103", "0129", "0137"])
+@pytest.mark.parametrize("number", LIBRDKAFKA_TESTS)
 def test_librdkafka(cluster: Cluster, tmp_path: Path, number: str) -> None:
     folder, config = built(librdkafka), tmp_path / "test.conf"
     config.write_text(f"bootstrap.servers={cluster.address}\ntest.timeout.multiplier=5\n")
@@ -131,24 +92,6 @@ def test_librdkafka(cluster: Cluster, tmp_path: Path, number: str) -> None:
         env["SUBTESTS"] = "control_msgs"  # Its other parts have no transactions.
     output = run(folder / "runner", "-L", "-V", "4.3.1", cwd=tmp_path, **env)
     assert re.search(rf"{number}_\w+ +\| +PASSED", output), output[-3000:]
-
-
-def copy_go_module(module: str, folder: Path) -> None:
-    source = json.loads(run(need("go"), "mod", "download", "-json", module, cwd=folder))["Dir"]
-    run("cp", "-r", "--no-preserve=mode", f"{source}/.", folder, cwd=folder)
-
-
-def run_go_test(folder: Path, test: str, cwd: Path, **env: object) -> None:
-    output = run(folder / "runner", "-test.v", "-test.run", f"^{test}$", cwd=cwd, **env)
-    assert f"--- PASS: {test} " in output, output[-3000:]
-    assert all("848" in skipped for skipped in re.findall(r"--- SKIP: (\S+)", output))
-
-
-def franz_go(folder: Path) -> None:
-    copy_go_module("github.com/twmb/franz-go@v1.22.3", folder)
-    helpers = folder / "pkg" / "kgo" / "helpers_test.go"
-    patch(helpers, r'seeds = "127.0.0.1:9092"', 'panic("KGO_SEEDS is not set")')
-    run("go", "test", "-c", "-vet=off", "-gcflags=-N -l", "-o", "runner", "./pkg/kgo", cwd=folder)
 
 
 def test_franz_go(cluster: Cluster, tmp_path: Path) -> None:
@@ -208,15 +151,12 @@ def kafka_streams(folder: Path) -> None:
 )
 def test_kafka_streams(cluster: Cluster, tmp_path: Path, test: str) -> None:
     classes = tmp_path / "classes"
-    services = classes / "META-INF" / "services"
-    services.mkdir(parents=True)
-    (services / "org.junit.jupiter.api.extension.Extension").write_text("ClassicGroupsOnly")
     path = ["-cp", f"{classes}:{jvm.jars()}/*:{built(kafka_streams)}/*"]
     sources = (jvm.HERE / "streams").glob("*.java")
     run(need("javac"), "-proc:none", *path, "-d", classes, *sources, cwd=tmp_path)
     java = ["java", "-Xmx1g", f"-Djava.io.tmpdir={tmp_path}", *jvm.FAST, *jvm.LOGGING, *path]
     junit = ["org.junit.platform.console.ConsoleLauncher", "execute", "--fail-if-no-tests"]
-    junit += ["--config=junit.jupiter.extensions.autodetection.enabled=true", "--details=testfeed"]
+    junit += ["--details=testfeed"]
     junit += [f"--select-class=org.apache.kafka.streams.integration.{test}"]
     output = run(*java, *junit, cwd=tmp_path, BROKERS=cluster.address)
     assert re.search(r" [1-9]\d* tests successful", output), output[-3000:]

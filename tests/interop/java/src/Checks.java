@@ -59,7 +59,6 @@ public class Checks {
         PositionChecks.into(ALL);
         GroupChecks.into(ALL);
         AdminChecks.into(ALL);
-        RefusalChecks.into(ALL);
     }
 
     public static void main(String[] args) throws Exception {
@@ -114,6 +113,9 @@ public class Checks {
         Map<String, Object> p = properties("bootstrap.servers", bootstrap, "auto.offset.reset", "earliest", "enable.auto.commit", false,
             "heartbeat.interval.ms", 100, "fetch.max.wait.ms", 100);
         p.putAll(properties(pairs));
+        if ("consumer".equals(p.get("group.protocol"))) {
+            p.remove("heartbeat.interval.ms"); // The broker sets it.
+        }
         return p;
     }
 

@@ -19,6 +19,7 @@ import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
+import org.apache.kafka.clients.consumer.SubscriptionPattern;
 import org.apache.kafka.common.GroupState;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.FencedInstanceIdException;
@@ -29,11 +30,13 @@ import org.apache.kafka.common.errors.UnknownMemberIdException;
 
 /** Groups whose members come and go. */
 class GroupChecks {
-    private static final int PARTITIONS = 6;
+    static final int PARTITIONS = 6;
 
     static void into(Map<String, Checks.Body> all) {
         for (String assignor : List.of("Range", "RoundRobin", "Sticky", "CooperativeSticky")) {
-            all.put("members come and go with " + assignor, c -> comeAndGo(c, "org.apache.kafka.clients.consumer." + assignor + "Assignor"));
+            all.put("members come and go with " + assignor, c -> comeAndGo(c,
+                "group.id", c.name, "partition.assignment.strategy",
+                "org.apache.kafka.clients.consumer." + assignor + "Assignor"));
         }
         all.put("static members", GroupChecks::staticMembers);
         all.put("a fenced static member", GroupChecks::fenced);
@@ -67,6 +70,8 @@ class GroupChecks {
             try (consumer) {
                 if (subscription instanceof Pattern) {
                     consumer.subscribe((Pattern) subscription, this);
+                } else if (subscription instanceof SubscriptionPattern pattern) {
+                    consumer.subscribe(pattern, this);
                 } else {
                     consumer.subscribe((Collection<String>) subscription, this);
                 }
@@ -110,7 +115,7 @@ class GroupChecks {
     }
 
     /** Every partition has exactly one of the members, and each of them some. */
-    private static void share(int partitions, Member... members) throws Exception {
+    static void share(int partitions, Member... members) throws Exception {
         Checks.until("a share for each of " + members.length, () -> {
             List<TopicPartition> all = new ArrayList<>();
             for (Member m : members) {
@@ -126,16 +131,15 @@ class GroupChecks {
         });
     }
 
-    private static void fillAll(Checks c, String topic, int n) throws Exception {
+    static void fillAll(Checks c, String topic, int n) throws Exception {
         for (int p = 0; p < PARTITIONS; p++) {
             c.fill(topic, p, n);
         }
     }
 
-    static void comeAndGo(Checks c, String assignor) throws Exception {
+    static void comeAndGo(Checks c, Object... pairs) throws Exception {
         String topic = c.topic("t", PARTITIONS);
         Map<String, AtomicInteger> seen = new ConcurrentHashMap<>();
-        Object[] pairs = {"group.id", c.name, "partition.assignment.strategy", assignor};
         fillAll(c, topic, 20);
         Member a = new Member(c, seen, List.of(topic), pairs);
         Checks.until("the first records", () -> seen.size() == 120);

@@ -1,0 +1,150 @@
+"""Consumer groups (KIP-848) and share groups beside Apache Kafka. go/groups has the load.
+
+`python bench/compare/groups.py BINARY [FIGURE...]` needs no build but the server's.
+"""
+
+import itertools
+import json
+import sys
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from functools import cache
+from pathlib import Path
+
+import common
+from broker import drop, sides
+from cluster import own
+from common import BUILD, KAFKA, OURS, Figures, Kafka, Wellhead, run, section, spread, table
+
+Server = Wellhead | Kafka
+
+QUEUE_PARTITIONS = 4
+FIXED_RATE = 1000
+TOPIC_NUMBERS = itertools.count()
+TUNED_KAFKA = "kafka, tuned"
+TUNING = {"consumer.heartbeat.interval.ms": "1000", "consumer.assignment.interval.ms": "0"}
+QUEUE_CONFIGS = {"share.auto.offset.reset": "earliest", "share.heartbeat.interval.ms": "1000"}
+
+
+@cache
+def program() -> Path:
+    return common.go_program("groups")
+
+
+@contextmanager
+def servers() -> Iterator[list[Server]]:
+    limits = {f"group.{kind}.min.heartbeat.interval.ms": "1000" for kind in ("consumer", "share")}
+    with ExitStack() as stack:
+        yield [stack.enter_context(Wellhead() if s == OURS else Kafka(**limits)) for s in sides()]
+
+
+def load(
+    server: Server, verb: str, configs: dict[str, str], partitions: int, **flags: object
+) -> dict[str, float]:
+    """One run, with a new topic and a new group that has these configs."""
+    from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
+
+    name = f"load-{next(TOPIC_NUMBERS)}"
+    if configs:
+        operation = AlterConfigOpType.SET
+        entries = [ConfigEntry(*item, incremental_operation=operation) for item in configs.items()]
+        group = ConfigResource("group", name, incremental_configs=entries)
+        admin = AdminClient({"bootstrap.servers": server.address})
+        admin.incremental_alter_configs([group])[group].result(60)
+    common.topic(server, name, partitions)
+    flags |= {"b": server.address, "topic": name, "partitions": partitions}
+    output = run([program(), *(f"-{flag}={value}" for flag, value in flags.items()), verb])
+    drop(server, name)
+    return json.loads(output)
+
+
+def rebalances(f: Figures) -> None:
+    with servers() as started:
+        cases = [(server.name, server, {}) for server in started]
+        cases += [(TUNED_KAFKA, server, TUNING) for server in started if server.name == KAFKA]
+
+        def restart(side: str, server: Server, configs: dict[str, str]) -> None:
+            f.note("rebalance", side, **load(server, "restart", configs, 60, members=20))
+
+        for side, server, configs in cases * f.rounds:
+            f.note("rebalance", side, **load(server, "join", configs, 1000, members=20))
+        # A restart waits for heartbeats for minutes, so the runs overlap.
+        with ThreadPoolExecutor(f.rounds + 1) as pool:
+            ordered = sorted(cases * f.rounds, key=lambda case: case[0])
+            for future in [pool.submit(restart, *case) for case in ordered]:
+                future.result()
+    columns = {
+        "paused_s": "restart: time without records, s",
+        "longest_s": "longest pause, s",
+        "total_s": "whole restart, s",
+        "settled_s": "join: settled after, s",
+        "needless": "needless revocations",
+    }
+    rows = [
+        [side, *(spread(f.values("rebalance", column, side=side)) for column in columns)]
+        for side, _, _ in cases
+    ]
+    text = (
+        "A group of 20 franz-go members uses the consumer protocol (KIP-848) on one node. In the "
+        "rolling restart, each member in turn is down for a second, and the group then settles. "
+        "Each of 60 partitions gets a record every 50 ms. A partition's time without records is "
+        "the sum of its gaps of over 100 ms; the table has the mean. In the join, one more member "
+        "joins a group with 1,000 partitions. Both brokers have their defaults. The tuned Kafka "
+        f"has our heartbeat interval of 1 s, and assigns without delay. {conditions(f)}"
+    )
+    section("rebalances", "Rebalances", [text, "", *table(["broker", *columns.values()], rows)])
+    ratio = f.ratio("rebalance", "paused_s", {"side": OURS}, {"side": KAFKA})
+    f.at_most("time without records", ratio, 0.2, "of Kafka's")
+    f.at_most("a join settles in", f.median("rebalance", "settled_s", side=OURS), 1.5, "s")
+
+
+def queues(f: Figures) -> None:
+    workloads = {
+        "records/s, 500 per poll": ("records_per_s", {"batch": 500, "backlog": 1_000_000}),
+        "records/s, one per poll": ("records_per_s", {"batch": 1, "backlog": 100_000}),
+        f"p99 ms at {FIXED_RATE:,} records/s": ("p99_ms", {"rate": FIXED_RATE}),
+    }
+    rows = []
+    with servers() as started:
+        for server in started:
+            warm_up = {"members": 16, "batch": 10, "backlog": 1_500_000, "duration": "30s"}
+            load(server, "queue", QUEUE_CONFIGS, QUEUE_PARTITIONS, **warm_up)
+        for (title, (metric, flags)), members in itertools.product(workloads.items(), (1, 16, 200)):
+            case = {"members": members}
+            for server in started * f.rounds:
+                values = load(server, "queue", QUEUE_CONFIGS, QUEUE_PARTITIONS, **case, **flags)
+                f.note(title, server.name, durability=own(server.name), **case, **values)
+            ratio = f.ratio(title, metric, case | {"side": OURS}, case | {"side": KAFKA})
+            runs = [spread(f.values(title, metric, side=side, **case)) for side in (OURS, KAFKA)]
+            rows.append([title, members, *runs, f"{ratio:.3g}" if ratio else ""])
+            if metric == "records_per_s":
+                f.at_least(f"queue {title}, {members} consumer(s)", ratio, 3)
+    text = (
+        f"franz-go share consumers drain {QUEUE_PARTITIONS} partitions of 100-byte records on one "
+        "node. Each polls, accepts what it got, and waits for the broker's confirmation. Wellhead "
+        "syncs acknowledgements to disk first, and Kafka does not. Latency runs from the time a "
+        f"record was due to be produced until that confirmation. Kafka is warm. {conditions(f)}"
+    )
+    head = ["figure", "consumers", "wellhead (fsync)", "kafka (page-cache)", "ratio"]
+    section("queues", "Queues", [text, "", *table(head, rows)])
+
+
+def conditions(f: Figures) -> str:
+    return f"Kafka 4.4. Median and range of {f.rounds} runs, all processes on {common.machine()}."
+
+
+def measure(f: Figures, names: list[str]) -> None:
+    for figure in (rebalances, queues):
+        if not names or figure.__name__ in names:
+            figure(f)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 2:
+        sys.exit(__doc__)
+    BUILD.mkdir(parents=True, exist_ok=True)
+    Wellhead.binary = Path(sys.argv[1]).resolve()
+    figures = Figures(rounds=3)
+    measure(figures, sys.argv[2:])
+    print(f"targets met: {figures.held}\ntargets missed: {figures.short}")
