@@ -33,6 +33,8 @@ TIME_LINES = [
 ]
 #: Rust test targets of the suite `faults`: real processes and networks, hostile peers, voters.
 FAULT_TARGETS = ("operations", "faults", "processes", "hostile", "wellhead-quorum-sim")
+#: Unit tests of the streams crate that belong to that suite too: its seeded simulations.
+STREAMS_SIMULATIONS = ("run::sim::", "spill_tests::")
 #: Simulations run on a virtual clock, so they leave the cores to tests that have real timeouts.
 NICE = ["nice", "-n", "10"]
 
@@ -79,12 +81,15 @@ def rust_binaries() -> Iterator[tuple[str, Job]]:
 
 def rust() -> list[Job]:
     docs = Job("doc tests", cargo("test", "--doc"))
-    return [*(job for target, job in rust_binaries() if target not in FAULT_TARGETS), docs]
+    jobs = list(rust_binaries())
+    dict(jobs)["wellhead_streams"].command += [f"--skip={name}" for name in STREAMS_SIMULATIONS]
+    return [*(job for target, job in jobs if target not in FAULT_TARGETS), docs]
 
 
 def faults() -> list[Job]:
     jobs = dict(rust_binaries())
-    return [jobs[target] for target in FAULT_TARGETS]
+    jobs["wellhead_streams"].command += STREAMS_SIMULATIONS
+    return [jobs[target] for target in (*FAULT_TARGETS, "wellhead_streams")]
 
 
 def pytest(name: str, workers: int, *selection: str, folder: Path = REPO) -> list[Job]:
