@@ -76,18 +76,18 @@ def jars(version: str = BASELINE) -> Path:
 
 def classpath(version: str = BASELINE) -> str:
     """Kafka's jars and our checks, compiled."""
-    lib = jars()
+    lib = jars(version)
     javac = need("javac")
     sources = sorted((HERE / "src").glob("*.java"))
     classes = _made(
-        "classes",
+        f"classes{version}",
         [HERE / "pom.xml", *sources],
         lambda to: _run(
             [javac, "-nowarn", "-Xlint:none", "-cp", f"{lib}/*", "-d", str(to), *map(str, sources)],
             timeout=300,
         ),
     )
-    return f"{classes}:{jars(version)}/*"
+    return f"{classes}:{lib}/*"
 
 
 def java(*args, heap="256m", version=BASELINE) -> list:
