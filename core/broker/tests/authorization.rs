@@ -1,13 +1,11 @@
 //! Checks that every API declares its audience and its ACL permissions.
 
+use wellhead_base::Code;
 use wellhead_broker::Broker;
 use wellhead_broker::api::{Audience, TABLE};
 use wellhead_net::{Address, ConnectOptions, Connection, NetError, runtime};
 use wellhead_wire::headers::{decode_response, encode_request, encode_request_header};
-use wellhead_wire::messages::{
-    CreateDelegationTokenRequest, DescribeDelegationTokenRequest, ExpireDelegationTokenRequest,
-    SaslAuthenticateRequest, SaslHandshakeRequest,
-};
+use wellhead_wire::messages::*;
 use wellhead_wire::{ApiKey, Request, Writer};
 
 /// Requests sent before authentication.
@@ -58,15 +56,14 @@ async fn call<R: Request>(connection: &Connection, request: R) -> R::Response {
     decode_response::<R::Response>(&response, 1).expect("a valid response").1
 }
 
-#[test]
-fn the_owner_lists_and_expires_the_tokens_of_users() {
-    let dir = tempfile::tempdir().expect("a directory");
+/// A broker, with connections of the user ann and of its owner.
+fn start_with_ann(dir: &std::path::Path) -> (Broker, Connection, Connection) {
     let properties = [
         ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
         ("sasl.jaas.config", "PlainLoginModule required user_ann=pw;"),
     ];
-    let broker = Broker::start(dir.path(), properties).expect("a broker");
-    let (owner, password) = Broker::owner_login(dir.path()).expect("the owner's password");
+    let broker = Broker::start(dir, properties).expect("a broker");
+    let (owner, password) = Broker::owner_login(dir).expect("the owner's password");
     let at = Address::Tcp { host: "127.0.0.1".into(), port: broker.listen_addrs()[0].port() };
     let connect = async |user: &str, password: &str| {
         let c = Connection::connect(&at, &ConnectOptions::default()).await.expect("connecting");
@@ -75,14 +72,79 @@ fn the_owner_lists_and_expires_the_tokens_of_users() {
         assert_eq!(call(&c, SaslAuthenticateRequest { auth_bytes }).await.error_code, 0);
         c
     };
+    runtime()
+        .expect("a runtime")
+        .block_on(async { (broker, connect("ann", "pw").await, connect(&owner, &password).await) })
+}
+
+#[test]
+fn the_owner_lists_and_expires_the_tokens_of_users() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (broker, ann, owner) = start_with_ann(dir.path());
     runtime().expect("a runtime").block_on(async {
-        let (ann, owner) = (connect("ann", "pw").await, connect(&owner, &password).await);
         assert_ne!(call(&owner, CreateDelegationTokenRequest::default()).await.error_code, 0);
         assert_eq!(call(&ann, CreateDelegationTokenRequest::default()).await.error_code, 0);
         let list = async || call(&owner, DescribeDelegationTokenRequest { owners: None }).await;
         let hmac = list().await.tokens.remove(0).hmac;
         call(&owner, ExpireDelegationTokenRequest { hmac, expiry_time_period_ms: -1 }).await;
         assert!(list().await.tokens.is_empty());
+    });
+    broker.close().expect("it ends");
+}
+
+#[test]
+fn a_group_member_is_assigned_only_topics_that_it_may_describe() {
+    const TOPIC: i8 = 2;
+    const GROUP: i8 = 3;
+    let dir = tempfile::tempdir().expect("a directory");
+    let (broker, ann, owner) = start_with_ann(dir.path());
+    let allow_read = async |resource_type, name: &str| {
+        let creations = vec![create_acls_request::AclCreation {
+            resource_type,
+            resource_name: name.into(),
+            resource_pattern_type: 3,
+            principal: "User:ann".into(),
+            host: "*".into(),
+            operation: 3,
+            permission_type: 3,
+        }];
+        assert_eq!(call(&owner, CreateAclsRequest { creations }).await.results[0].error_code, 0);
+    };
+    let join = async |connection, member: &str, name: &str| {
+        let request = ConsumerGroupHeartbeatRequest {
+            group_id: "g".into(),
+            member_id: member.into(),
+            rebalance_timeout_ms: 60_000,
+            subscribed_topic_names: Some(vec![name.into()]),
+            subscribed_topic_regex: Some(".*".into()),
+            topic_partitions: Some(Vec::new()),
+            ..Default::default()
+        };
+        let response = call(connection, request).await;
+        response.assignment.map(|a| a.topic_partitions.len()).ok_or(Code(response.error_code))
+    };
+    let describe = async |connection| {
+        let request =
+            ConsumerGroupDescribeRequest { group_ids: vec!["g".into()], ..Default::default() };
+        call(connection, request).await.groups.remove(0)
+    };
+    runtime().expect("a runtime").block_on(async {
+        let topics = ["a", "b", "c", "d", "e", "f"].map(|name| {
+            metadata_request::MetadataRequestTopic { name: Some(name.into()), ..Default::default() }
+        });
+        call(&owner, MetadataRequest { topics: Some(topics.into()), ..Default::default() }).await;
+        allow_read(TOPIC, "a").await;
+        assert_eq!(join(&ann, "ann", "a").await, Err(Code::GROUP_AUTHORIZATION_FAILED));
+        assert_eq!(Code(describe(&ann).await.error_code), Code::GROUP_AUTHORIZATION_FAILED);
+        allow_read(GROUP, "g").await;
+        assert_eq!(join(&ann, "ann", "b").await, Err(Code::TOPIC_AUTHORIZATION_FAILED));
+        assert_eq!(join(&ann, "ann", "a").await, Ok(1));
+        allow_read(TOPIC, "b").await;
+        assert_eq!(join(&ann, "ann", "a").await, Ok(2));
+        // The same pattern matches more for the owner.
+        assert_eq!(join(&owner, "owner", "a").await, Ok(4));
+        assert_eq!(Code(describe(&ann).await.error_code), Code::TOPIC_AUTHORIZATION_FAILED);
+        assert_eq!(describe(&owner).await.members.len(), 2);
     });
     broker.close().expect("it ends");
 }

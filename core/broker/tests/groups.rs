@@ -1,6 +1,9 @@
 //! Consumer groups through a whole node, in process, with Kafka's messages: every version of every
 //! API, rebalances between several clients, restarts and crashes.
 
+#[path = "groups/heartbeats.rs"]
+mod heartbeats;
+
 use bytes::Bytes;
 use std::path::Path;
 use std::time::{Duration, Instant};

@@ -28,7 +28,7 @@ fn run(seed: u64, traced: bool) -> Result<World, (String, Vec<String>)> {
     }
 }
 
-fn seeds(otherwise: std::ops::Range<u64>) -> std::ops::Range<u64> {
+pub(crate) fn seeds(otherwise: std::ops::Range<u64>) -> std::ops::Range<u64> {
     let Ok(text) = std::env::var("WELLHEAD_SEEDS") else { return otherwise };
     let (from, to) = text.split_once("..").expect("WELLHEAD_SEEDS is FROM..TO");
     from.parse().expect("a number")..to.parse().expect("a number")

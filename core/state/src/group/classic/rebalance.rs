@@ -14,7 +14,9 @@ use wellhead_base::Code;
 use wellhead_base::env::Rng;
 use wellhead_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use wellhead_wire::messages::join_group_response::JoinGroupResponseMember;
-use wellhead_wire::messages::{ConsumerProtocolSubscription, JoinGroupRequest, JoinGroupResponse};
+use wellhead_wire::messages::{
+    ConsumerProtocolAssignment, ConsumerProtocolSubscription, JoinGroupRequest, JoinGroupResponse,
+};
 
 /// From this version of JoinGroup on a new dynamic member first gets its id and comes again with it
 /// (KIP-394).
@@ -174,7 +176,7 @@ impl ClassicGroup {
     }
 
     /// Gives a returning static member its predecessor's assignment, and fences the old member id
-    /// (KIP-345). A stable group does not rebalance.
+    /// (KIP-345). A stable group does not rebalance, unless that assignment is outdated.
     fn replace_static_member(
         &mut self,
         now: Now,
@@ -205,12 +207,16 @@ impl ClassicGroup {
         }
         member.client = j.client.clone();
         member.deadline = now.mono_ms + i64::from(request.session_timeout_ms);
+        let protocol = self.protocol.as_deref().unwrap_or_default();
+        let previous = member.metadata(protocol);
         update(&mut member, j, fx);
+        let is_outdated = self.is_consumer_group()
+            && is_assignment_outdated(&previous, &member.metadata(protocol), &member.assignment);
         self.wake_by(member.deadline);
         self.members.insert(new_id.to_owned(), member);
 
         match self.state {
-            GroupState::Stable if self.protocol == self.select_protocol() => {
+            GroupState::Stable if !is_outdated && self.protocol == self.select_protocol() => {
                 let assignments =
                     self.members.iter().map(|(id, m)| (id.clone(), m.assignment.clone())).collect();
                 let records = vec![self.metadata_record(&assignments)];
@@ -494,6 +500,22 @@ pub(crate) fn rebalance_timeout(request: &JoinGroupRequest, version: i16) -> i32
     } else {
         request.rebalance_timeout_ms
     }
+}
+
+/// Whether a static consumer returns with other topics, or its predecessor stopped between the two
+/// rounds of a cooperative rebalance. Without a rebalance, some partitions would have no consumer.
+fn is_assignment_outdated(previous: &Bytes, current: &Bytes, assignment: &Bytes) -> bool {
+    let subscriptions = [previous, current].map(decode_embedded::<ConsumerProtocolSubscription>);
+    let assignment = decode_embedded::<ConsumerProtocolAssignment>(assignment);
+    let ([Some(previous), Some(current)], Some(assignment)) = (subscriptions, assignment) else {
+        return false;
+    };
+    let assigned = assignment.assigned_partitions.iter();
+    let assigned: BTreeSet<_> =
+        assigned.flat_map(|t| t.partitions.iter().map(|p| (&t.topic, p))).collect();
+    let mut owned = previous.owned_partitions.iter();
+    owned.any(|t| t.partitions.iter().any(|p| !assigned.contains(&(&t.topic, p))))
+        || BTreeSet::from_iter(previous.topics) != BTreeSet::from_iter(current.topics)
 }
 
 fn update(m: &mut Member, j: &JoinContext<'_>, fx: &mut Effects) {

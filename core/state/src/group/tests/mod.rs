@@ -1,9 +1,14 @@
 //! Group coordinator tests, with a manual clock and manually completed appends.
 
 mod classic;
+mod consumer;
 mod embedded_members;
+mod heartbeats;
+mod migration;
 mod model;
 mod offsets;
+mod share;
+mod simulation;
 mod transactions;
 
 use super::classic::ClassicGroup;
@@ -37,7 +42,8 @@ struct World {
     rng: Rng,
     token: Token,
     replies: BTreeMap<Token, Reply>,
-    waiting: VecDeque<(Arc<str>, AfterAppend)>,
+    /// Each with the index of its first record in `log`.
+    waiting: VecDeque<(Arc<str>, AfterAppend, usize)>,
     log: Vec<KeyValue>,
     /// Appends become durable at once.
     auto: bool,
@@ -77,8 +83,8 @@ impl World {
             assert!(self.replies.insert(t, r).is_none(), "token {t} is answered twice");
         }
         for a in fx.appends {
+            self.waiting.push_back((a.group, a.after, self.log.len()));
             self.log.extend(a.records);
-            self.waiting.push_back((a.group, a.after));
         }
         if self.auto {
             self.durable(Ok(()));
@@ -86,7 +92,7 @@ impl World {
     }
     /// Everything appended so far becomes durable, or fails.
     fn durable(&mut self, result: Result<(), Code>) {
-        while let Some((group, stored)) = self.waiting.pop_front() {
+        while let Some((group, stored, _)) = self.waiting.pop_front() {
             let mut fx = Effects::default();
             self.groups.on_appended(self.now, &group, stored, result, &mut fx);
             self.absorb(fx);
@@ -227,6 +233,16 @@ impl World {
         }
     }
     fn commit(&mut self, member: &str, generation: i32, topic: &str, offset: i64) -> Token {
+        self.commit_to(member, generation, topic, (TopicId::ZERO, 0), offset)
+    }
+    fn commit_to(
+        &mut self,
+        member: &str,
+        generation: i32,
+        topic: &str,
+        (topic_id, partition): (TopicId, i32),
+        offset: i64,
+    ) -> Token {
         let token = self.token();
         let request = OffsetCommit {
             producer_id: self.producer_id,
@@ -238,8 +254,8 @@ impl World {
             version: 9,
             offsets: vec![NewOffset {
                 topic: topic.into(),
-                topic_id: TopicId::ZERO,
-                partition: 0,
+                topic_id,
+                partition,
                 offset,
                 leader_epoch: -1,
                 metadata: Some("m".into()),

@@ -1,0 +1,42 @@
+//! Share group membership (KIP-932).
+
+use super::heartbeats::*;
+use super::*;
+
+#[test]
+fn members_share_a_partition_up_to_the_size_limit() {
+    let mut w = World::with_topic(1);
+    for member in 0..w.groups.snapshot.image.group_settings(G).share.session.size_max {
+        w.pass(50);
+        let beat = w.share_beat(&member.to_string(), 0, Some("t")).unwrap();
+        assert_eq!(beat.assignment, Some(of_t([0])));
+    }
+    assert_eq!(w.share_beat("last", 0, Some("t")), Err(Code::GROUP_MAX_SIZE_REACHED));
+}
+
+#[test]
+fn a_group_with_delivery_state_never_expires() {
+    let mut w = World::with_topic(1);
+    w.share_beat("a", 0, Some("tu")).unwrap();
+    assert_eq!(w.groups.share_topics(G, true), Err(Code::NON_EMPTY_GROUP));
+    w.pass(GroupConfig::default().retention_ms * 2);
+    w.fail_over();
+    w.run(GroupMetadataManager::expire);
+    assert_eq!(w.groups.share_topics(G, true), Ok(vec![topic_id("t")]));
+    w.run(|groups, now, fx| groups.remove_share_topics(now, G, &[topic_id("t")], fx)).unwrap();
+    w.run(GroupMetadataManager::expire);
+    assert!(w.live_record_types().is_empty());
+}
+
+#[test]
+fn a_share_group_never_changes_its_type() {
+    let mut w = World::with_topic(1);
+    w.run(|groups, now, fx| groups.add_share_topics(now, G, &[topic_id("t")], fx)).unwrap();
+    assert_eq!(w.consumer_beat(joining("a")), Err(Code::GROUP_ID_NOT_FOUND));
+    let (join, commit) = (w.join(Join::default()), w.commit("", -1, "t", 1));
+    assert_eq!(Code(w.joined(join).error_code), Code::INCONSISTENT_GROUP_PROTOCOL);
+    assert_eq!(w.committed(commit), Code::GROUP_ID_NOT_FOUND);
+    assert_eq!(w.delete(), Code::NONE);
+    w.commit("", -1, "t", 1);
+    assert_eq!(w.share_beat("a", 0, Some("t")), Err(Code::GROUP_ID_NOT_FOUND));
+}
