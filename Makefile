@@ -182,6 +182,7 @@ sim-bugs: sims ## the simulations must find each deliberate bug
 	@$(SIM)/wellhead-sim --bugs
 	@$(SIM)/wellhead-quorum-sim --bugs
 	@$(SIM)/wellhead-cluster-sim --bugs
+	@cargo test --locked --quiet -p wellhead-state --lib _bug -- --show-output
 
 # ---- Lint
 

@@ -6,7 +6,13 @@ use wellhead_state::{group, image};
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let [key, value, more] = parts::<3>(data);
-    let _ = group::decode(key, Some(value));
+    if let Ok(record) = group::decode(key, Some(value)) {
+        // Membership values are decoded at the end of a load.
+        let now = group::Now { mono_ms: 0, wall_ms: 0 };
+        let mut groups = group::GroupMetadataManager::new(group::GroupConfig::default());
+        groups.replay(now, record, None);
+        groups.loaded(now, &mut group::Effects::default());
+    }
     let _ = group::decode(key, None);
     let mut i = MetadataImage::new(ImageSettings {
         cluster_id: "c".into(),

@@ -395,6 +395,16 @@ impl MetricsSnapshot {
             rows: members,
         }
         .write(encoder)?;
+        let epochs = self.groups.iter().map(|g| {
+            (vec![("group", &*g.name), ("protocol", g.protocol)], Value::Gauge(g.epoch.into()))
+        });
+        MetricFamily {
+            name: "wellhead_group_epoch",
+            help: "The group epoch or generation, which increases with each rebalance",
+            unit: None,
+            rows: epochs.collect(),
+        }
+        .write(encoder)?;
         let unknown = |g: &GroupMetrics| g.lags.iter().filter(|(_, lag)| lag.is_none()).count();
         MetricFamily {
             name: "wellhead_group_lag_unknown_partitions",
@@ -487,6 +497,8 @@ mod tests {
             name: name.into(),
             state: "Empty",
             members: 0,
+            protocol: "classic",
+            epoch: 0,
             lags: vec![lag("t")],
         };
         let groups = vec![

@@ -72,6 +72,8 @@ pub struct GroupMetrics {
     pub name: Arc<str>,
     pub state: &'static str,
     pub members: usize,
+    pub protocol: &'static str,
+    pub epoch: i32,
     /// Each committed offset, with its lag if a replica of the partition answered.
     pub lags: Vec<(CommittedOffset, Option<Lag>)>,
 }
@@ -215,6 +217,8 @@ fn groups_of(groups: &GroupMetadataManager) -> Vec<GroupMetrics> {
         name: g.id.clone(),
         state: g.summary().state,
         members: g.summary().members,
+        protocol: g.group_type().name(),
+        epoch: g.summary().epoch,
         lags: g.offsets().map(|(t, p, c)| (position(t, p, c.offset), None)).collect(),
     };
     groups.iter().map(read).collect()

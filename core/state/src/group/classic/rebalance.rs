@@ -211,7 +211,12 @@ impl ClassicGroup {
         let previous = member.metadata(protocol);
         update(&mut member, j, fx);
         let is_outdated = self.is_consumer_group()
-            && is_assignment_outdated(&previous, &member.metadata(protocol), &member.assignment);
+            && is_assignment_outdated(
+                protocol,
+                &previous,
+                &member.metadata(protocol),
+                &member.assignment,
+            );
         self.wake_by(member.deadline);
         self.members.insert(new_id.to_owned(), member);
 
@@ -504,7 +509,12 @@ pub(crate) fn rebalance_timeout(request: &JoinGroupRequest, version: i16) -> i32
 
 /// Whether a static consumer returns with other topics, or its predecessor stopped between the two
 /// rounds of a cooperative rebalance. Without a rebalance, some partitions would have no consumer.
-fn is_assignment_outdated(previous: &Bytes, current: &Bytes, assignment: &Bytes) -> bool {
+fn is_assignment_outdated(
+    protocol: &str,
+    previous: &Bytes,
+    current: &Bytes,
+    assignment: &Bytes,
+) -> bool {
     let subscriptions = [previous, current].map(decode_embedded::<ConsumerProtocolSubscription>);
     let assignment = decode_embedded::<ConsumerProtocolAssignment>(assignment);
     let ([Some(previous), Some(current)], Some(assignment)) = (subscriptions, assignment) else {
@@ -514,7 +524,9 @@ fn is_assignment_outdated(previous: &Bytes, current: &Bytes, assignment: &Bytes)
     let assigned: BTreeSet<_> =
         assigned.flat_map(|t| t.partitions.iter().map(|p| (&t.topic, p))).collect();
     let mut owned = previous.owned_partitions.iter();
-    owned.any(|t| t.partitions.iter().any(|p| !assigned.contains(&(&t.topic, p))))
+    // Some eager consumers also report their previous partitions.
+    protocol == "cooperative-sticky"
+        && owned.any(|t| t.partitions.iter().any(|p| !assigned.contains(&(&t.topic, p))))
         || BTreeSet::from_iter(previous.topics) != BTreeSet::from_iter(current.topics)
 }
 

@@ -145,7 +145,7 @@ impl Client {
         writer.i16(1);
         subscription.encode(&mut writer, 1).unwrap();
         join_group_request::JoinGroupRequestProtocol {
-            name: "sticky".into(),
+            name: if self.kind == Kind::Eager { "range" } else { "cooperative-sticky" }.into(),
             metadata: writer.into_bytes(),
         }
     }

@@ -116,7 +116,7 @@ impl Simulation {
                 w.grow(topic, 1);
             }
             22 if w.partition_count("v") > 0 => {
-                w.update_image(&Record::RemoveTopic { id: topic_id("v") })
+                w.update_image(&Record::RemoveTopic { id: topic_id("v") });
             }
             23..26 => w.now.wall_ms += w.pick(&[-3_600_000, 3_600_000]),
             26..36 => return self.fail_over(),
