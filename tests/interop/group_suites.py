@@ -15,7 +15,15 @@ import jvm
 import pytest
 from conftest import skip
 from leaders import Cluster
-from suites import built, configure_librdkafka, franz_go, link_librdkafka_tests, run, run_go_test
+from suites import (
+    built,
+    configure_librdkafka,
+    franz_go,
+    link_librdkafka_tests,
+    patch,
+    run,
+    run_go_test,
+)
 
 CONSUMER_TESTS = "0018 0029 0030 0033 0045 0056 0069 0089 0091 0093 0102 0113 0118 0153".split()
 SHARE_TESTS = [f"0{number}" for number in (*range(170, 182), 184, 185)]
@@ -34,6 +42,10 @@ def librdkafka_groups(folder):
     if not checkout:
         skip("LIBRDKAFKA does not name a checkout; no package has its share consumer tests")
     configure_librdkafka(Path(checkout), folder)
+    # Kafka assigns a pattern's topics one heartbeat after the named ones. We assign both at once,
+    # which is what this test expects of a classic group.
+    branch = r'test_consumer_group_protocol_classic\(\)(?=\) {\s+await_assignment\("[^"]*topic_a")'
+    patch(folder / "tests" / "0045-subscribe_update.c", branch, "1")
     link_librdkafka_tests(folder, CONSUMER_TESTS + SHARE_TESTS)
 
 
@@ -48,7 +60,7 @@ def test_librdkafka(cluster, tmp_path, number):
     topics.chmod(0o755)
     env = {"RDKAFKA_TEST_CONF": config, "TESTS": number, "KAFKA_PATH": tmp_path, "CI": 1}
     env |= {"BROKERS": cluster.address, "TEST_CONSUMER_GROUP_PROTOCOL": "consumer"}
-    output = run(folder / "runner", "-L", "-V", jvm.NEWEST, cwd=tmp_path, **env)
+    output = run(folder / "runner", "-L", cwd=tmp_path, KAFKA_VERSION=jvm.NEWEST, **env)
     assert re.search(rf"{number}_\w+ *\| +PASSED", output), output[-3000:]
 
 

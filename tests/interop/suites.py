@@ -67,6 +67,8 @@ def franz_go(folder: Path) -> None:
     copy_go_module("github.com/twmb/franz-go@v1.22.3", folder)
     helpers = folder / "pkg" / "kgo" / "helpers_test.go"
     patch(helpers, r'seeds = "127.0.0.1:9092"', 'panic("KGO_SEEDS is not set")')
+    # Run alone, this test would skip KIP-848 before it has asked for the broker's versions.
+    patch(helpers.with_name("consumer_test.go"), r"func TestGroupSimple.*", r"\g<0> adm()")
     run("go", "test", "-c", "-vet=off", "-gcflags=-N -l", "-o", "runner", "./pkg/kgo", cwd=folder)
 
 
