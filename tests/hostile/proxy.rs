@@ -75,6 +75,7 @@ impl Proxy {
             ("listeners", "127.0.0.1:0".to_owned()),
             ("advertised.listeners", address.to_string()),
             ("offsets.topic.num.partitions", "1".to_owned()),
+            ("share.coordinator.state.topic.num.partitions", "1".to_owned()),
             ("transaction.state.log.num.partitions", "1".to_owned()),
         ];
         let properties: Vec<_> = properties.into_iter().map(|(k, v)| (k.to_owned(), v)).collect();

@@ -13,7 +13,8 @@ use std::time::{Duration, Instant};
 use wellhead_base::env::Rng;
 use wellhead_client::admin::{ConfigResource, NewTopic, OffsetSpec, ResourceType};
 use wellhead_client::{
-    Admin, Code, Consumer, Error, Event, GroupMetadata, Producer, ProducerRecord, TopicPartition,
+    Admin, Code, Consumer, Error, Event, GroupMetadata, Producer, ProducerRecord, ShareConsumer,
+    ShareEvent, TopicPartition,
 };
 
 /// Until a client works again; a busy machine is not a failure.
@@ -163,6 +164,47 @@ fn read_one(c: &Consumer, proxy: &Proxy) -> Result<(), Error> {
     );
 }
 
+/// Polls for a record. A corrupt assignment can look valid and name no usable partition, so only a
+/// member whose heartbeats were intact must get a record or an error.
+fn poll_member(proxy: &Proxy, mut poll: impl FnMut() -> Result<bool, Error>) -> Result<(), Error> {
+    let began = Instant::now();
+    while !poll()? {
+        let heartbeat = ["API 68 ", "API 76 "].iter().any(|api| proxy.words().starts_with(api));
+        if heartbeat && began.elapsed() > CALL {
+            return Err(Error::new(Code::NO_OFFSET, "nothing is assigned"));
+        }
+        assert!(began.elapsed() < PATIENCE, "no record after \"{}\"", proxy.words());
+    }
+    Ok(())
+}
+
+/// A new KIP-848 group reads a record and commits.
+fn consume_with_heartbeats(proxy: &Proxy) -> Result<(), Error> {
+    let (at, group) = (proxy.address(), next("group"));
+    let c = Consumer::new(pairs(&at, &[("group.id", &group), ("group.protocol", "consumer")]))?;
+    c.subscribe(&["abc"])?;
+    poll_member(proxy, || match c.poll(1, CALL / 20)?.pop() {
+        Some(Event::Error(e)) if e.fatal => Err(e),
+        event => Ok(matches!(event, Some(Event::Records(_)))),
+    })?;
+    c.close(CALL)
+}
+
+/// A new share group accepts a record.
+fn share(proxy: &Proxy) -> Result<(), Error> {
+    let (at, group) = (proxy.address(), next("queue"));
+    let c = ShareConsumer::new(pairs(&at, &[("group.id", &group)]))?;
+    c.subscribe(&["abc"])?;
+    poll_member(proxy, || {
+        let Some(ShareEvent::Records(batch)) = c.poll(1, CALL / 20)?.pop() else {
+            return Ok(false);
+        };
+        assert!(batch.iter().all(|r| matches!(r.value, Some(b"zero" | b"one" | b"two"))));
+        Ok(true)
+    })?;
+    c.commit_all(CALL).and(c.close(CALL))
+}
+
 fn administer(proxy: &Proxy) -> Result<(), Error> {
     let at = proxy.address();
     let a = Admin::new(pairs(&at, &[]))?;
@@ -246,6 +288,8 @@ fn cases(proxy: &Proxy, all: &[Message]) -> Vec<Case> {
         ("consume", consume),
         ("administer", administer),
         ("transact", transact),
+        ("consume with heartbeats", consume_with_heartbeats),
+        ("share", share),
     ] {
         let before = proxy.seen();
         run(proxy).unwrap_or_else(|e| panic!("{what} with an honest broker: {e}"));

@@ -10,6 +10,7 @@ import time
 
 import pytest
 from conftest import REPO, WELLHEAD, need
+from jvm import Kafka
 
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 
@@ -66,14 +67,39 @@ def test_the_go_client(kafka):
     assert r.returncode == 0 and "--- PASS: TestAgainstKafka" in r.stdout, (r.stdout + r.stderr)[-4000:]
 
 
-def test_the_rust_client(kafka):
+def run_rust_tests(kafka, *filters):
     cargo = need("cargo")
     # With the options of the test build, so that its binary is used.
     options = os.environ.get("WELLHEAD_TEST_CARGO", "--locked --quiet --workspace").split()
-    command = [cargo, "test", *options, "--test", "it", "--"]
-    command += ["--ignored", "against_kafka"]
+    command = [cargo, "test", *options, "--test", "it", "--", *filters]
     r = subprocess.run(command, cwd=REPO, env=at(kafka), capture_output=True, text=True, timeout=1800)
-    assert r.returncode == 0 and "3 passed" in r.stdout, (r.stdout + r.stderr)[-4000:]
+    assert r.returncode == 0, (r.stdout + r.stderr)[-4000:]
+    return int(re.search(r"(\d+) passed", r.stdout)[1])
+
+
+def test_the_rust_client(kafka):
+    assert run_rust_tests(kafka, "--ignored", "against_kafka") == 3
+
+
+@pytest.fixture(scope="module")
+def groups_kafka(tmp_path_factory, jvm):
+    """A Kafka that lets a group have short heartbeat intervals and locks."""
+    settings = {"group.share.min.record.lock.duration.ms": "1000"}
+    for protocol in ("consumer", "share"):
+        settings[f"group.{protocol}.min.heartbeat.interval.ms"] = "50"
+        settings[f"group.{protocol}.heartbeat.interval.ms"] = "200"
+        settings[f"group.{protocol}.assignment.interval.ms"] = "0"
+    node = Kafka(tmp_path_factory.mktemp("groups") / "node", **settings)
+    try:
+        node.start(jvm)
+        yield node
+    finally:
+        node.stop()
+
+
+def test_the_rust_consumers_of_the_new_group_protocols(groups_kafka):
+    filters = ["consumer_protocol::", "share_consumer::", "--skip", "thousand", "--skip", "delay"]
+    assert run_rust_tests(groups_kafka, *filters) >= 11
 
 
 def test_the_command(kafka):

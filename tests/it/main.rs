@@ -1,11 +1,14 @@
 //! The whole node from the inside: an embedded broker and our clients in one process.
 
 mod admin;
+mod consumer_protocol;
 mod dirs;
 mod embedded;
 mod foreign;
+mod group_fixture;
 mod groups;
 mod kafka_dir;
+mod share_consumer;
 mod shared_group;
 mod streams;
 mod transactions;

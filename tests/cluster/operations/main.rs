@@ -1,5 +1,6 @@
 //! Clusters of real processes, handled as an operator would: deployed, damaged, restored, scaled.
 
+mod consumers;
 mod groups;
 mod harness;
 mod log_dirs;

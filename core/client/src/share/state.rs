@@ -239,7 +239,7 @@ impl ShareState {
     }
 
     /// Handles buffered records whose locks are half expired. While the application is busy with
-    /// other records, they are renewed, which costs no delivery attempt. Otherwise they are released.
+    /// other records, they are renewed, which costs no delivery attempt. If not, they are released.
     fn maintain_buffer(&mut self, now_ms: i64) {
         let busy = self.delivered.values().any(|batch| batch.is_locked(now_ms));
         for buffered in std::mem::take(&mut self.buffered) {
