@@ -2,13 +2,11 @@
 //! side's column, which is null for unmatched right rows.
 
 use crate::nodes::call;
-use crate::walk::{AstVisitor, walk_expr, walk_items};
+use crate::walk::{AstVisitor, ScopeVisitor, walk_expr, walk_items};
 use sqlparser::ast::{
     ExcludeSelectItem, Expr, GroupByExpr, Ident, JoinConstraint, JoinOperator, ObjectName, OrderBy,
-    OrderByKind, Query, Select, SelectItem, SelectItemQualifiedWildcardKind,
-    WildcardAdditionalOptions,
+    OrderByKind, Select, SelectItem, SelectItemQualifiedWildcardKind, WildcardAdditionalOptions,
 };
-use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
 
 /// `sides` are the names of what FROM reads, in their order.
@@ -19,7 +17,7 @@ pub fn merge_columns(s: &mut Select, order: &mut Option<OrderBy>, sides: &[Ident
     }
     in_order_by(order, &s.projection, &shared);
     in_projection(s, sides, &shared);
-    let mut names = Names { shared: &shared, depth: 0 };
+    let mut names = column_merger(&shared);
     let mut others: Vec<&mut Expr> = s.selection.iter_mut().chain(&mut s.having).collect();
     if let GroupByExpr::Expressions(groups, _) = &mut s.group_by {
         others.extend(groups);
@@ -94,7 +92,7 @@ fn in_order_by(order: &mut Option<OrderBy>, projection: &[SelectItem], shared: &
 
 /// `*` has them first, and the others behind.
 fn in_projection(s: &mut Select, sides: &[Ident], shared: &[(Ident, Expr)]) {
-    let (mut items, mut names) = (Vec::new(), Names { shared, depth: 0 });
+    let (mut items, mut names) = (Vec::new(), column_merger(shared));
     for item in std::mem::take(&mut s.projection) {
         match item {
             SelectItem::Wildcard(o) if o == WildcardAdditionalOptions::default() => {
@@ -138,27 +136,13 @@ fn in_projection(s: &mut Select, sides: &[Ident], shared: &[(Ident, Expr)]) {
     s.projection = items;
 }
 
-/// Puts both sides in the place of a column that they share. A subquery has names of its own.
-struct Names<'a> {
-    shared: &'a [(Ident, Expr)],
-    depth: usize,
-}
-impl AstVisitor for Names<'_> {
-    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
-        self.depth += 1;
-        ControlFlow::Continue(())
-    }
-    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
-        self.depth -= 1;
-        ControlFlow::Continue(())
-    }
-    fn post_visit_expr(&mut self, e: &mut Expr) -> ControlFlow<Error> {
-        if self.depth == 0
-            && let Expr::Identifier(i) = e
-            && let Some((_, both)) = self.shared.iter().find(|(n, _)| n.value == i.value)
+/// Replaces each shared column with its `coalesce`.
+fn column_merger(shared: &[(Ident, Expr)]) -> impl AstVisitor {
+    ScopeVisitor::new(move |e| {
+        if let Expr::Identifier(i) = e
+            && let Some((_, both)) = shared.iter().find(|(n, _)| n.value == i.value)
         {
             *e = both.clone();
         }
-        ControlFlow::Continue(())
-    }
+    })
 }

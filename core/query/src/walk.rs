@@ -72,32 +72,39 @@ impl<F: FnMut(&mut Expr)> AstVisitor for ExprVisitor<F> {
     }
 }
 
+/// Like [`ExprVisitor`], but skips subqueries, which have their own scope.
+pub struct ScopeVisitor<F> {
+    depth: usize,
+    visit: F,
+}
+impl<F: FnMut(&mut Expr)> ScopeVisitor<F> {
+    pub fn new(visit: F) -> Self {
+        ScopeVisitor { depth: 0, visit }
+    }
+}
+impl<F: FnMut(&mut Expr)> AstVisitor for ScopeVisitor<F> {
+    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
+        self.depth += 1;
+        ControlFlow::Continue(())
+    }
+    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
+        self.depth -= 1;
+        ControlFlow::Continue(())
+    }
+    fn post_visit_expr(&mut self, e: &mut Expr) -> ControlFlow<Error> {
+        if self.depth == 0 {
+            (self.visit)(e);
+        }
+        ControlFlow::Continue(())
+    }
+}
+
 /// Visits the expressions of a SELECT and its ORDER BY, inner ones first, but not its subqueries'.
 pub(crate) fn visit_own_expressions(
     select: &mut Select,
     order: &mut Option<OrderBy>,
     visit: &mut dyn FnMut(&mut Expr),
 ) {
-    struct Own<'a> {
-        depth: usize,
-        visit: &'a mut dyn FnMut(&mut Expr),
-    }
-    impl AstVisitor for Own<'_> {
-        fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
-            self.depth += 1;
-            ControlFlow::Continue(())
-        }
-        fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
-            self.depth -= 1;
-            ControlFlow::Continue(())
-        }
-        fn post_visit_expr(&mut self, e: &mut Expr) -> ControlFlow<Error> {
-            if self.depth == 0 {
-                (self.visit)(e);
-            }
-            ControlFlow::Continue(())
-        }
-    }
-    let mut own = Own { depth: 0, visit };
+    let mut own = ScopeVisitor::new(visit);
     let _ = (select.visit(&mut Walk(&mut own)), order.visit(&mut Walk(&mut own)));
 }
