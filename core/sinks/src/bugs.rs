@@ -9,6 +9,10 @@ pub enum Bug {
     ZombieReclaims,
     /// A commit does not check that the topic is still the same.
     TopicIdUnchecked,
+    /// A position is not validated against the leader's epochs.
+    LeaderEpochUnchecked,
+    /// Any record at the last record's offset is taken for that record.
+    ChecksumUnchecked,
     /// A manifest overwrites another one of the same version.
     NoCompareAndSet,
     /// A file is visible before its offsets are committed.

@@ -6,6 +6,7 @@
 //!
 //! - `connections`, `sink`: the operator's and the statement's settings, read through `options`.
 //! - `task`: the commit protocol, between a `source` of `rows` and a `target`.
+//! - `history`: detects a truncated log.
 //! - `parquet`, `postgres`: the targets.
 //! - `runner`: the sink's thread and clock. `io` makes its requests interruptible.
 
@@ -14,6 +15,7 @@
 
 mod bugs;
 mod connections;
+mod history;
 mod io;
 mod options;
 #[cfg(feature = "parquet")]

@@ -3,13 +3,14 @@
 use arrow_array::{ArrayRef, BooleanArray};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use wellhead_base::Result;
+use wellhead_base::{Result, fnv};
 use wellhead_expr::Field;
 use wellhead_formats::format::{Decoder, InputCheck, SourceDecoder, SourceSchema};
 
-/// Consecutive records of one partition.
+/// Consecutive records of one partition and leader epoch.
 pub struct Rows {
     pub partition: i32,
+    pub leader_epoch: i32,
     /// The offsets that the records span, including the unreadable ones.
     pub span: Range<i64>,
     /// The readable records, with a column for each of [`fields`].
@@ -17,6 +18,14 @@ pub struct Rows {
     pub metadata: Vec<RowMetadata>,
     /// The reason for each unreadable record, by offset.
     pub unreadable: BTreeMap<i64, String>,
+    last_checksum: u32,
+}
+
+impl Rows {
+    /// The last record's offset, and a checksum of its timestamp, key and value.
+    pub fn last_record(&self) -> (i64, u32) {
+        (self.span.end - 1, self.last_checksum)
+    }
 }
 
 pub struct RowMetadata {
@@ -50,6 +59,7 @@ impl RowDecoder {
     pub fn decode(
         &mut self,
         partition: i32,
+        leader_epoch: i32,
         offsets: &[i64],
         timestamps: &[i64],
         keys: &[Option<&[u8]>],
@@ -80,7 +90,10 @@ impl RowDecoder {
                 is_tombstone: values[row].is_none() || deleted.binary_search(&row).is_ok(),
             })
             .collect();
-        let span = offsets[0]..offsets[offsets.len() - 1] + 1;
-        Ok(Rows { partition, span, columns, metadata, unreadable })
+        let last = offsets.len() - 1;
+        let span = offsets[0]..offsets[last] + 1;
+        let [key, value] = [keys, values].map(|all| all[last].unwrap_or_default());
+        let last_checksum = fnv::hash(&[&timestamps[last].to_be_bytes(), key, value]) as u32;
+        Ok(Rows { partition, leader_epoch, span, columns, metadata, unreadable, last_checksum })
     }
 }

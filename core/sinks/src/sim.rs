@@ -3,8 +3,8 @@
 //!
 //! Any request can fail, take effect while reporting an error, take effect long after its error,
 //! or stall while other instances run. Instances crash or live on as zombies. The topic gains
-//! partitions, loses records to retention, and is recreated. `WELLHEAD_SINK_SEEDS` sets the number
-//! of seeds.
+//! partitions, loses records to retention, is truncated and is recreated. `WELLHEAD_SINK_SEEDS`
+//! sets the number of seeds.
 
 use crate::bugs::{Bug, PLANTED};
 use crate::parquet::{commit::ParquetTarget, file, folder::Folder};
@@ -33,13 +33,23 @@ enum Kind {
     DatabaseWithTwoCommits,
 }
 
+/// What may happen to the topic in one run, besides retention.
+#[derive(Clone, Copy, PartialEq)]
+enum Loss {
+    None,
+    Recreation,
+    UncleanElection,
+    /// The log is truncated within its leader epoch, and all consumers are disconnected.
+    Restore,
+}
+
 struct World {
     kind: Kind,
     rng: RefCell<Rng>,
     now_ms: Cell<i64>,
     /// Faults end with the events.
     events_left: Cell<u64>,
-    recreates_topic: bool,
+    loss: Loss,
     log: RefCell<Log>,
     storage: RefCell<Storage>,
     late_writes: RefCell<Vec<LateWrite>>,
@@ -55,12 +65,24 @@ struct Log {
     id: u64,
     partitions: Vec<Partition>,
     produced: i64,
+    leader_epoch: i32,
+    restores: u64,
+}
+
+impl Log {
+    fn append(&mut self, partition: usize, is_readable: bool) {
+        self.produced += 1;
+        self.partitions[partition].records.push(is_readable.then_some(self.produced));
+        self.partitions[partition].headers.push((self.leader_epoch, self.produced));
+    }
 }
 
 #[derive(Default)]
 struct Partition {
     start: usize,
     records: Vec<Option<i64>>,
+    /// The leader epoch and timestamp of each record.
+    headers: Vec<(i32, i64)>,
 }
 
 #[derive(Default)]
@@ -106,15 +128,18 @@ impl World {
         match self.below(60) {
             0 => log.partitions.push(Partition::default()),
             1 => partition.start = partition.records.len(),
-            2..5 if self.recreates_topic => {
+            5..8 => log.leader_epoch += i32::from(self.loss != Loss::Restore),
+            2..5 if matches!(self.loss, Loss::UncleanElection | Loss::Restore) => {
+                let end = partition.records.len().saturating_sub(self.below(20));
+                partition.records.truncate(end.max(partition.start));
+                partition.headers.truncate(partition.records.len());
+                log.leader_epoch += i32::from(self.loss == Loss::UncleanElection);
+                log.restores += u64::from(self.loss == Loss::Restore);
+            }
+            2..5 if self.loss == Loss::Recreation => {
                 (log.id, log.partitions) = (log.id + 1, vec![Partition::default()]);
             }
-            n => {
-                for _ in 0..=self.below(3) {
-                    log.produced += 1;
-                    partition.records.push((n < 57).then_some(log.produced));
-                }
-            }
+            n => (0..=self.below(3)).for_each(|_| log.append(index, n < 57)),
         }
     }
 
@@ -137,7 +162,8 @@ impl World {
             _ => Box::new(Database { world, rows: Vec::new(), stored: None }),
         };
         let decoder = RowDecoder::new(&schema).unwrap();
-        let source = Consumer { world: self.clone(), decoder, positions: BTreeMap::new() };
+        let (positions, started, restores) = Default::default();
+        let source = Consumer { world: self.clone(), decoder, positions, started, restores };
         let policy = Policy { commit_interval_ms: 300, commit_bytes: 1 << 20, strict: false };
         let task = Task::new(schema.topic, Box::new(source), target, policy, writer);
         self.tasks.borrow_mut().push(task);
@@ -254,11 +280,13 @@ impl Target for Database {
     }
 }
 
-/// Fetches by topic name, so it does not notice a recreated topic.
+/// Fetches by topic name, so it does not notice a recreated topic. Nor does it validate epochs.
 struct Consumer {
     world: Rc<World>,
     decoder: RowDecoder,
     positions: BTreeMap<i32, i64>,
+    started: BTreeSet<i32>,
+    restores: u64,
 }
 
 impl Source for Consumer {
@@ -275,27 +303,48 @@ impl Source for Consumer {
         bounds.ok_or(Error::code(Code::UNKNOWN_PARTITION))
     }
 
+    fn end_of_epoch(&mut self, partition: i32, epoch: i32) -> Result<Option<(i32, i64)>> {
+        let log = self.world.log.borrow();
+        let headers =
+            &log.partitions.get(partition as usize).ok_or(Code::UNKNOWN_PARTITION)?.headers;
+        let end = headers.partition_point(|header| header.0 <= epoch);
+        let found = headers[..end].last().map_or(epoch, |header| header.0);
+        Ok((epoch < log.leader_epoch).then_some((found, end as i64)))
+    }
+
     fn seek(&mut self, offsets: &BTreeMap<i32, i64>) -> Result<()> {
         self.positions.clone_from(offsets);
+        self.started.clear();
+        self.restores = self.world.log.borrow().restores;
         Ok(())
     }
 
     fn poll(&mut self, _: i64) -> Result<Vec<Input>> {
         let mut inputs = Vec::new();
         let log = self.world.log.borrow();
+        if log.restores != self.restores {
+            return Err(Error::code(Code::TRANSPORT));
+        }
         for ((&partition, position), log) in self.positions.iter_mut().zip(&log.partitions) {
             let from = *position as usize;
             if !(log.start..=log.records.len()).contains(&from) {
                 inputs.push(Input::OutOfRange { partition, diverged_at: None });
                 continue;
             }
-            let records = log.records[from..].iter().take(self.world.below(12));
+            let Some(run) = log.headers[from..].chunk_by(|a, b| a.0 == b.0).next() else {
+                inputs.push(Input::Position { partition, offset: *position });
+                continue;
+            };
+            let count = if self.started.insert(partition) { 1 } else { self.world.below(12) };
+            let times: Vec<i64> = run.iter().take(count).map(|header| header.1).collect();
+            let records = log.records[from..].iter().take(times.len());
             let texts: Vec<_> = records.map(|r| r.map_or("?".into(), |n| n.to_string())).collect();
             let values: Vec<_> = texts.iter().map(|text| Some(text.as_bytes())).collect();
             let offsets: Vec<i64> = (*position..).take(values.len()).collect();
             *position += values.len() as i64;
             if !values.is_empty() {
-                let rows = self.decoder.decode(partition, &offsets, &offsets, &[], &values)?;
+                let rows =
+                    self.decoder.decode(partition, run[0].0, &offsets, &times, &values, &values)?;
                 inputs.push(Input::Rows(rows));
             }
         }
@@ -314,7 +363,8 @@ fn simulate(kind: Kind, seed: u64) -> Option<&'static str> {
         rng: Rng::seeded(seed).into(),
         now_ms: 0.into(),
         events_left: 0.into(),
-        recreates_topic: seed % 3 == 2,
+        loss: [Loss::None, Loss::Recreation, Loss::UncleanElection, Loss::Restore]
+            [seed as usize % 4],
         log: Log { partitions: vec![Partition::default()], ..Log::default() }.into(),
         storage: RefCell::default(),
         late_writes: RefCell::default(),
@@ -334,16 +384,23 @@ fn simulate(kind: Kind, seed: u64) -> Option<&'static str> {
     let unique: BTreeSet<i64> = output.iter().copied().collect();
     let mut retained = log.partitions.iter().flat_map(|p| &p.records[p.start..]).flatten();
     let metadata = world.storage.borrow().files.keys().filter(|n| n.starts_with('_')).count();
+    let truncates = matches!(world.loss, Loss::UncleanElection | Loss::Restore);
+    let in_log: BTreeSet<i64> =
+        log.partitions.iter().flat_map(|p| &p.records).flatten().copied().collect();
+    let has_duplicates = unique.len() < output.len();
+    let must_warn =
+        log.id > 0 || status.dropped > 0 || has_duplicates || !unique.is_subset(&in_log);
     let guarantees = [
         (status.state == State::Running, "the sink did not recover"),
-        (unique.len() == output.len(), "a record was written twice"),
+        (!has_duplicates || world.loss == Loss::Restore, "a record was written twice"),
         (retained.all(|n| unique.contains(n)), "a record was lost"),
         (status.written == output.len() as u64, "the written records are miscounted"),
         (
-            log.id > 0 || status.written + status.dropped == log.produced as u64,
+            log.id > 0 || truncates || status.written + status.dropped == log.produced as u64,
             "the dropped records are miscounted",
         ),
-        (status.warning.is_some() == (log.id > 0 || status.dropped > 0), "the warning is wrong"),
+        (status.warning.is_some() || !must_warn, "a warning is missing"),
+        (status.warning.is_none() || must_warn || truncates, "a warning has no cause"),
         (metadata <= 5, "obsolete metadata was not deleted"),
     ];
     guarantees.into_iter().find(|(holds, _)| !holds).map(|(_, violation)| violation)
@@ -351,7 +408,7 @@ fn simulate(kind: Kind, seed: u64) -> Option<&'static str> {
 
 #[test]
 fn every_record_is_written_once_or_reported() {
-    let seeds = std::env::var("WELLHEAD_SINK_SEEDS").map_or(30, |n| n.parse().unwrap());
+    let seeds = std::env::var("WELLHEAD_SINK_SEEDS").map_or(40, |n| n.parse().unwrap());
     for seed in 0..seeds {
         for kind in [Kind::Parquet, Kind::Database] {
             assert_eq!(simulate(kind, seed), None, "{kind:?}, seed {seed}");
@@ -368,6 +425,9 @@ fn planted_bugs_are_detected() {
         (Kind::Database, Some(Bug::ErrorMeansNotApplied), TWICE),
         (Kind::Database, Some(Bug::ZombieReclaims), "a zombie is still running"),
         (Kind::Database, Some(Bug::TopicIdUnchecked), TWICE),
+        // librdkafka #5158 and KAFKA-19902: a stored offset was used without its leader epoch.
+        (Kind::Database, Some(Bug::LeaderEpochUnchecked), TWICE),
+        (Kind::Database, Some(Bug::ChecksumUnchecked), LOST),
         (Kind::Parquet, Some(Bug::NoCompareAndSet), TWICE),
         (Kind::Parquet, Some(Bug::PublishedBeforeCommit), TWICE),
         (Kind::Parquet, Some(Bug::CommitNotFinished), LOST),

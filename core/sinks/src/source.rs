@@ -1,11 +1,11 @@
 //! A sink's input: the committed records of one topic, read without a consumer group.
 
 use crate::rows::{RowDecoder, Rows};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::{Consumer, Event, TopicPartition, TopicPartitionOffset};
+use wellhead_client::{Consumer, Event, RecordSet, TopicPartition, TopicPartitionOffset};
 use wellhead_formats::format::SourceSchema;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -15,7 +15,10 @@ pub trait Source {
     fn describe(&mut self) -> Result<Topic>;
     /// From the log start offset to the last stable offset.
     fn bounds(&mut self, partition: i32) -> Result<Range<i64>>;
-    /// Reads these partitions from these offsets.
+    /// The log's latest leader epoch up to `epoch`, and its end offset. None unless the leader has
+    /// a later epoch.
+    fn end_of_epoch(&mut self, partition: i32, epoch: i32) -> Result<Option<(i32, i64)>>;
+    /// Reads these partitions from these offsets. The first `Rows` of each has one record.
     fn seek(&mut self, offsets: &BTreeMap<i32, i64>) -> Result<()>;
     fn poll(&mut self, timeout_ms: i64) -> Result<Vec<Input>>;
     /// Releases connections and prefetched records until the next call.
@@ -41,11 +44,23 @@ pub enum Input {
     },
 }
 
+impl Input {
+    pub fn partition(&self) -> i32 {
+        match self {
+            Input::Rows(Rows { partition, .. })
+            | Input::Position { partition, .. }
+            | Input::OutOfRange { partition, .. } => *partition,
+        }
+    }
+}
+
 pub struct TopicSource {
     topic: String,
     properties: Vec<(String, String)>,
     decoder: RowDecoder,
     consumer: Option<Consumer>,
+    /// The partitions that have returned records since the last seek.
+    started: BTreeSet<i32>,
 }
 
 impl TopicSource {
@@ -70,6 +85,7 @@ impl TopicSource {
             properties: [client, &overrides].concat(),
             decoder: RowDecoder::new(schema)?,
             consumer: None,
+            started: BTreeSet::new(),
         })
     }
 
@@ -78,6 +94,17 @@ impl TopicSource {
             return Ok(consumer.clone());
         }
         Ok(self.consumer.insert(Consumer::new(self.properties.clone())?).clone())
+    }
+
+    fn decode(&mut self, set: &RecordSet) -> Result<Rows> {
+        self.decoder.decode(
+            set.partition,
+            set.leader_epoch,
+            set.offsets(),
+            set.timestamps(),
+            &set.keys().collect::<Vec<_>>(),
+            &set.values().collect::<Vec<_>>(),
+        )
     }
 
     fn read_error(&self, error: &Error) -> Error {
@@ -102,7 +129,14 @@ impl Source for TopicSource {
         watermarks.map(|(low, high)| low..high).map_err(|e| self.read_error(&e))
     }
 
+    fn end_of_epoch(&mut self, partition: i32, epoch: i32) -> Result<Option<(i32, i64)>> {
+        let partition = TopicPartition::new(self.topic.as_str(), partition);
+        let end = self.consumer()?.end_of_epoch(&partition, epoch, REQUEST_TIMEOUT);
+        end.map_err(|e| self.read_error(&e))
+    }
+
     fn seek(&mut self, offsets: &BTreeMap<i32, i64>) -> Result<()> {
+        self.started.clear();
         let consumer = self.consumer()?;
         let at = |(p, offset): (&i32, &i64)| TopicPartitionOffset::new(&*self.topic, *p, *offset);
         consumer.unassign()?;
@@ -113,14 +147,14 @@ impl Source for TopicSource {
         let timeout = Duration::from_millis(timeout_ms as u64);
         let mut inputs = Vec::new();
         for event in self.consumer()?.poll(POLL_RECORDS_MAX, timeout)? {
-            inputs.push(match event {
-                Event::Records(set) if !set.is_empty() => Input::Rows(self.decoder.decode(
-                    set.partition,
-                    set.offsets(),
-                    set.timestamps(),
-                    &set.keys().collect::<Vec<_>>(),
-                    &set.values().collect::<Vec<_>>(),
-                )?),
+            let input = match event {
+                Event::Records(mut set) if !set.is_empty() => {
+                    if self.started.insert(set.partition) && set.len() > 1 {
+                        inputs.push(Input::Rows(self.decode(&set.slice(0..1))?));
+                        set = set.slice(1..set.len());
+                    }
+                    Input::Rows(self.decode(&set)?)
+                }
                 Event::PartitionEof { partition, offset, .. } => {
                     Input::Position { partition, offset }
                 }
@@ -138,7 +172,8 @@ impl Source for TopicSource {
                     _ => return Err(self.read_error(&error)),
                 },
                 _ => continue,
-            });
+            };
+            inputs.push(input);
         }
         Ok(inputs)
     }

@@ -1,5 +1,6 @@
 //! What a kind of sink implements, and the checkpoint that it stores.
 
+use crate::history::History;
 use crate::io::Io;
 use crate::options::Options;
 use crate::rows::Rows;
@@ -74,6 +75,8 @@ pub struct Checkpoint {
     pub former_topic_id: Option<String>,
     /// The next offset to read, by partition.
     pub offsets: BTreeMap<i32, i64>,
+    #[serde(default)]
+    pub histories: BTreeMap<i32, History>,
     pub written: u64,
     pub dropped: u64,
     pub warning: Option<String>,

@@ -7,6 +7,7 @@ use crate::bugs::{self, Bug};
 use crate::rows::Rows;
 use crate::source::{Input, Source};
 use crate::target::{Checkpoint, Policy, Target, conflict};
+use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, Result};
 
 /// The longest wait for records, and so for a request to stop.
@@ -53,6 +54,8 @@ pub struct Task {
     /// The last checkpoint that this instance is known to have committed.
     committed: Option<Checkpoint>,
     session: Option<Session>,
+    /// The partitions whose history has not been compared with the log since the last seek.
+    unvalidated: BTreeSet<i32>,
 }
 
 /// The uncommitted progress, which any error discards.
@@ -73,8 +76,19 @@ impl Task {
         policy: Policy,
         writer: u64,
     ) -> Task {
-        let (state, committed, session) = Default::default();
-        Task { topic, source, target, policy, writer, state, backoff_ms: 0, committed, session }
+        let (state, committed, session, unvalidated) = Default::default();
+        Task {
+            topic,
+            source,
+            target,
+            policy,
+            writer,
+            state,
+            backoff_ms: 0,
+            committed,
+            session,
+            unvalidated,
+        }
     }
 
     pub fn status(&self) -> Status {
@@ -126,7 +140,7 @@ impl Task {
         } else {
             self.commit(&mut next)?;
         }
-        self.source.seek(&next.offsets)?;
+        self.seek(&next)?;
         self.check_topic(&mut next)?;
         if self.state == State::Starting {
             self.state = State::Running;
@@ -189,6 +203,7 @@ impl Task {
         if stored.topic_id != topic.id {
             next.former_topic_id = Some(std::mem::replace(&mut next.topic_id, topic.id));
             next.offsets.clear();
+            next.histories.clear();
             next.warning = Some(format!(
                 "topic {} was recreated: the sink reads it from the beginning, and the earlier \
                  rows stay in the target",
@@ -234,21 +249,84 @@ impl Task {
         Ok(session)
     }
 
+    fn seek(&mut self, next: &Checkpoint) -> Result<()> {
+        let mut offsets = next.offsets.clone();
+        offsets.extend(next.histories.iter().filter_map(|(p, h)| Some((*p, h.last?.0))));
+        self.unvalidated = offsets.keys().copied().collect();
+        self.source.seek(&offsets)
+    }
+
     fn poll(&mut self, next: &mut Checkpoint, timeout_ms: i64) -> Result<()> {
-        let mut halted = false;
+        let mut halted = BTreeSet::new();
         for input in self.source.poll(timeout_ms)? {
-            match input {
-                Input::Rows(rows) => self.append(next, &rows)?,
-                Input::Position { partition, offset } => {
-                    next.offsets.entry(partition).and_modify(|at| *at = offset.max(*at));
-                }
-                Input::OutOfRange { partition, diverged_at } => {
-                    self.reset_offset(next, partition, diverged_at)?;
-                    halted = true;
-                }
+            if !halted.contains(&input.partition()) && !self.accept(next, &input)? {
+                halted.insert(input.partition());
             }
         }
-        if halted { self.source.seek(&next.offsets) } else { Ok(()) }
+        if halted.is_empty() { Ok(()) } else { self.seek(next) }
+    }
+
+    /// Returns false if the input does not continue what was read, so that a seek is needed.
+    fn accept(&mut self, next: &mut Checkpoint, input: &Input) -> Result<bool> {
+        let partition = input.partition();
+        let position = next.offsets.entry(partition).or_default();
+        let history = next.histories.entry(partition).or_default();
+        let is_first = self.unvalidated.contains(&partition);
+        let (needs_epoch_check, fetched_epoch) = match input {
+            Input::Rows(Rows { leader_epoch, .. }) => {
+                (history.leader_epoch() != Some(*leader_epoch), Some(*leader_epoch))
+            }
+            Input::Position { .. } => (is_first, None),
+            Input::OutOfRange { .. } => (true, None),
+        };
+        if needs_epoch_check
+            && !bugs::on(Bug::LeaderEpochUnchecked)
+            && let Some(offset) =
+                history.divergence(fetched_epoch, |e| self.source.end_of_epoch(partition, e))?
+        {
+            history.truncate(offset);
+            return self.reset_offset(next, partition, offset).map(|()| false);
+        }
+        let reset_to = match (input, history.last) {
+            // The log ends just before the last record, unless the leader's high watermark lags.
+            (Input::Position { offset, .. }, Some(last))
+                if *offset <= last.0 && self.source.bounds(partition)?.end <= last.0 =>
+            {
+                history.step_back()
+            }
+            (Input::Position { offset, .. }, _) => {
+                *position = (*position).max(*offset);
+                return Ok(true);
+            }
+            (Input::Rows(rows), Some(last)) if is_first && rows.span.start < *position => {
+                if rows.last_record() == last || bugs::on(Bug::ChecksumUnchecked) {
+                    // Only transaction markers and aborted records followed it.
+                    *position = rows.span.end;
+                    self.unvalidated.remove(&partition);
+                    return Ok(true);
+                }
+                history.step_back()
+            }
+            // If the last record did not come first, compaction has removed it.
+            (Input::Rows(rows), _) => {
+                history.record(rows);
+                self.unvalidated.remove(&partition);
+                return self.append(next, rows).map(|()| true);
+            }
+            (Input::OutOfRange { diverged_at, .. }, last) => {
+                let log = self.source.bounds(partition)?;
+                match last {
+                    Some((offset, _)) if log.contains(&offset) => return Ok(false),
+                    _ if *position > log.end => history.step_back(),
+                    _ => {
+                        let offset = diverged_at.map_or(*position, |at| at.min(*position));
+                        history.truncate(offset);
+                        offset
+                    }
+                }
+            }
+        };
+        self.reset_offset(next, partition, reset_to).map(|()| false)
     }
 
     fn append(&mut self, next: &mut Checkpoint, rows: &Rows) -> Result<()> {
@@ -264,27 +342,20 @@ impl Task {
         if rows.metadata.is_empty() { Ok(()) } else { self.target.append(rows) }
     }
 
-    /// Moves a position that is outside the log to the nearest one inside it.
-    fn reset_offset(
-        &mut self,
-        next: &mut Checkpoint,
-        partition: i32,
-        diverged_at: Option<i64>,
-    ) -> Result<()> {
-        let log = self.source.bounds(partition)?;
-        let position = next.offsets.entry(partition).or_default();
-        let from = *position;
-        let to = diverged_at.unwrap_or(from).min(log.end).max(log.start);
-        *position = to;
+    /// Moves a position to `offset`, or to the log start offset if that is higher.
+    fn reset_offset(&mut self, next: &mut Checkpoint, partition: i32, offset: i64) -> Result<()> {
+        let to = offset.max(self.source.bounds(partition)?.start);
+        let from = next.offsets.insert(partition, to).unwrap_or_default();
         let change = match to.cmp(&from) {
-            std::cmp::Ordering::Equal => return Ok(()),
+            std::cmp::Ordering::Equal if offset == from => return Ok(()),
             std::cmp::Ordering::Greater => format!(
                 "offsets {from} to {} were deleted before the sink wrote them; raise the topic's \
                  retention",
                 to - 1
             ),
-            std::cmp::Ordering::Less => format!(
-                "the log was truncated from offset {from} to {to}, so the target may differ from it"
+            _ => format!(
+                "the log was truncated: the sink continues at offset {to}, and the rows that it \
+                 wrote from there on stay in the target"
             ),
         };
         let cause = format!("{} [{partition}]: {change}", self.topic);
@@ -309,7 +380,7 @@ impl Task {
         }
         tracing::info!("a sink of topic {} now reads {} partitions", self.topic, added.end);
         next.offsets.extend(added.map(|partition| (partition, 0)));
-        self.source.seek(&next.offsets)
+        self.seek(next)
     }
 
     fn commit(&mut self, next: &mut Checkpoint) -> Result<()> {

@@ -202,6 +202,29 @@ impl Consumer {
         }
         Ok((ends[0], ends[1]))
     }
+    /// Sends one OffsetForLeaderEpoch for an assigned partition. Returns the leader's latest epoch
+    /// up to `epoch` and its end offset, or None unless the leader has a later one.
+    #[doc(hidden)]
+    pub fn end_of_epoch(
+        &self,
+        partition: &TopicPartition,
+        epoch: i32,
+        timeout: Duration,
+    ) -> Result<Option<(i32, i64)>> {
+        drop(self.lock_open()?);
+        let cluster = self.inner().cluster.clone();
+        let current = cluster.with_cache(|c| c.leader(&partition.topic, partition.partition));
+        let current = current.filter(|p| p.leader >= 0).ok_or(Code::LEADER_NOT_AVAILABLE)?;
+        if current.leader_epoch <= epoch {
+            return Ok(None);
+        }
+        let requested = [(partition.clone(), epoch, current.leader_epoch)];
+        let mut ends = self.inner().cluster.block_on(timeout, async move {
+            offset_requests::epoch_ends(&cluster, current.leader, &requested, timeout).await
+        })?;
+        let (epoch, end) = ends.remove(partition).ok_or(Code::BAD_MSG)??;
+        Ok((epoch >= 0 && end >= 0).then_some((epoch, end)))
+    }
     /// The low and high watermark from the last fetch; `OFFSET_INVALID` if unknown.
     pub fn cached_watermarks(&self, partition: &TopicPartition) -> (i64, i64) {
         lock(self.inner())
