@@ -53,6 +53,10 @@ impl Content {
         self.file.metadata().and_then(|metadata| metadata.modified()).ok()
     }
 
+    pub fn created(&self) -> Option<SystemTime> {
+        self.file.metadata().and_then(|metadata| metadata.created()).ok()
+    }
+
     pub fn is_compressed(&self) -> bool {
         self.compressed.is_some()
     }

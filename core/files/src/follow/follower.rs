@@ -199,6 +199,7 @@ impl Directory {
     ) -> io::Result<()> {
         let names: Vec<&Pattern> = patterns.iter().map(|pattern| &pattern.name).collect();
         let Some(matching) = self.scan(Path::new(path), &names)? else { return Ok(()) };
+        batch.warnings.extend(matching.warnings.iter().map(|text| format!("{path}/{text}")));
         let mut added = BTreeMap::new();
         for id in &matching.new {
             let LogFile { entry, content, .. } = &self.files[id];
@@ -209,6 +210,7 @@ impl Directory {
                 directory: path.to_owned(),
                 log: entry.log.clone(),
                 file: *id,
+                stage: entry.stage,
                 read: if is_closed { content.head()? } else { Fingerprint::default() },
                 in_long_line: false,
                 is_drained: is_closed,
@@ -291,7 +293,9 @@ impl Directory {
         self.positions.retain(|number, position| {
             if let Some(found) = matching.found.get(number) {
                 (position.file, position.read) = *found;
-                position.log.clone_from(&self.files[&position.file].entry.log);
+                let entry = &self.files[&position.file].entry;
+                position.log.clone_from(&entry.log);
+                position.stage = entry.stage;
                 return true;
             }
             if !std::mem::replace(&mut position.is_drained, true) && position.read.len > 0 {

@@ -35,12 +35,23 @@ pub enum Role {
     Moved,
 }
 
+/// How far a generation of a log has been rotated. Rotation only copies it to a later stage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Stage {
+    #[default]
+    Live,
+    Rotated,
+    Compressed,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub name: String,
     /// The name of the log's live file.
     pub log: String,
     pub role: Role,
+    pub stage: Stage,
     pub matches_pattern: bool,
 }
 
@@ -86,9 +97,14 @@ pub fn list(
             (None, Some(log)) if matches(log) => (Role::Moved, log.clone()),
             _ => continue,
         };
+        let stage = match (role, compression) {
+            (Role::Live, _) => Stage::Live,
+            (_, None) => Stage::Rotated,
+            (_, Some(_)) => Stage::Compressed,
+        };
         // A file with several names, as through a symbolic link, is read once.
         if role == Role::Live || !listing.contains_key(&id) {
-            listing.insert(id, Entry { name: name.clone(), log, role, matches_pattern });
+            listing.insert(id, Entry { name: name.clone(), log, role, stage, matches_pattern });
         }
     }
     Ok(listing)

@@ -1,7 +1,7 @@
 //! How far one generation of a log has been read, and reading its next whole lines.
 
 use super::content::{Content, Fingerprint};
-use super::listing::FileId;
+use super::listing::{FileId, Stage};
 use serde::{Deserialize, Serialize};
 use std::io;
 
@@ -15,6 +15,8 @@ pub struct Position {
     /// The name of the log's live file.
     pub log: String,
     pub file: FileId,
+    #[serde(default)]
+    pub stage: Stage,
     pub read: Fingerprint,
     /// The position is inside a line that is too long.
     pub in_long_line: bool,

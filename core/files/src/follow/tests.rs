@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
+use std::time::Duration;
 use wellhead_base::env::Rng;
 
 struct Logs {
@@ -51,6 +52,15 @@ impl Logs {
     fn compress(&self, from: &str, to: &str) {
         self.write(to, self.gzipped(from));
         fs::remove_file(self.path(from)).unwrap();
+    }
+
+    /// Makes every file an hour older.
+    fn age_files(&self) {
+        for entry in fs::read_dir(&self.dir).unwrap() {
+            let file = File::open(entry.unwrap().path()).unwrap();
+            let modified = file.metadata().unwrap().modified().unwrap();
+            file.set_modified(modified - Duration::from_secs(3600)).unwrap();
+        }
     }
 
     /// Commits everything that is new, and returns the lines, each followed by a space.
@@ -130,6 +140,56 @@ fn new_files_with_equal_content_are_each_read() {
     assert_eq!(logs.restart(), "");
 }
 
+/// OpenTelemetry Collector #10481 and #43693: a generation that began like its predecessor was
+/// skipped.
+#[test]
+fn identical_generations_are_each_read() {
+    for mode in 0..16 {
+        let [copies, compresses, restarts, lags] = [1, 2, 4, 8].map(|bit| mode & bit != 0);
+        let mut logs = Logs::new("app.log");
+        logs.append("app.log", "ok\n");
+        let mut read = logs.poll();
+        let archive = |n: i32| format!("app.log.{n}{}", if compresses { ".gz" } else { "" });
+        for generation in 1..=8 {
+            let plain = format!("app.log.{generation}");
+            if copies {
+                logs.write(&plain, "ok\n");
+            } else {
+                logs.rename("app.log", &plain);
+            }
+            if compresses {
+                logs.age_files();
+                logs.compress(&plain, &archive(generation));
+            }
+            logs.age_files();
+            logs.write("app.log", "ok\n");
+            if generation > 3 {
+                fs::remove_file(logs.path(&archive(generation - 3))).unwrap();
+            }
+            if restarts {
+                logs.follower = None;
+            }
+            if !lags || generation % 2 == 0 {
+                (0..IDLE_POLLS_MAX + 2).for_each(|_| read += &logs.poll());
+            }
+        }
+        assert_eq!((read, logs.warnings), ("ok ".repeat(9), vec![]), "mode {mode}");
+    }
+}
+
+#[test]
+fn an_archive_that_may_be_a_copy_is_reported() {
+    let mut logs = Logs::new("app.log");
+    logs.append("app.log", "a\n");
+    logs.poll();
+    logs.write("app.log.1", "a\n");
+    let live = logs.append("app.log", "b\n");
+    let modified = live.metadata().unwrap().modified().unwrap();
+    live.set_modified(modified + Duration::from_secs(60)).unwrap();
+    assert_eq!(logs.poll() + &logs.poll(), "b ");
+    logs.assert_warned("taken for a copy");
+}
+
 /// Vector #18342: new content in a known inode was read from the old offset.
 #[test]
 fn a_rewritten_file_is_read_from_its_start() {
@@ -201,7 +261,9 @@ fn a_restored_directory_is_not_read_again() {
     assert_eq!(logs.restart(), "");
     fs::create_dir(logs.path("volume")).unwrap();
     logs.append("volume/app.log", "a\nb\n");
+    logs.warnings.clear();
     assert_eq!(logs.poll(), "b ");
+    logs.assert_warned("not loaded again");
 }
 
 #[test]
