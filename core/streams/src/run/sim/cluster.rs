@@ -37,6 +37,9 @@ pub struct Faults {
     pub stalls: u64,
 }
 
+/// A process during one of its assignments.
+type Writer = (Id, u32);
+
 pub struct World {
     pub clock: Arc<ManualClock>,
     pub rng: RefCell<Rng>,
@@ -49,6 +52,11 @@ pub struct World {
     pub same_identity: RefCell<BTreeSet<Id>>,
     /// Records of the dead that are still on their way.
     late: RefCell<VecDeque<(TopicPartition, SimRecord)>>,
+    /// The records that were written without a transaction, and that no commit of their writer
+    /// covers. The writer is None if it had died.
+    pub uncommitted: RefCell<BTreeMap<(TopicPartition, i64), Option<Writer>>>,
+    /// How many assignments each process has received.
+    assignments: RefCell<BTreeMap<Id, u32>>,
     /// Gives a turn to a process that is in none.
     pub other: RefCell<Option<Rc<dyn Fn()>>>,
     /// Of all that was written and committed: the same seed gives the same.
@@ -67,6 +75,8 @@ impl World {
             dead: RefCell::default(),
             same_identity: RefCell::default(),
             late: RefCell::default(),
+            uncommitted: RefCell::default(),
+            assignments: RefCell::default(),
             other: RefCell::default(),
             trace: RefCell::default(),
         }
@@ -162,6 +172,9 @@ impl World {
         let all = self.same_identity.borrow();
         all.iter().copied().filter(|other| *other != id && all.contains(&id)).collect()
     }
+    fn writer(&self, id: Id) -> Writer {
+        (id, self.assignments.borrow().get(&id).copied().unwrap_or(0))
+    }
     pub fn is_dead(&self, id: Id) -> bool {
         self.dead.borrow().contains(&id)
     }
@@ -177,8 +190,10 @@ impl World {
         while self.late_one() {}
     }
     fn late_one(&self) -> bool {
-        let next = self.late.borrow_mut().pop_front();
-        next.map(|(tp, r)| self.append(&tp, r)).is_some()
+        let Some((tp, record)) = self.late.borrow_mut().pop_front() else { return false };
+        let offset = self.append(&tp, record);
+        self.uncommitted.borrow_mut().insert((tp, offset), None);
+        true
     }
     /// Every call of a process passes here.
     fn inject_faults(&self, id: Id) -> Result<()> {
@@ -471,6 +486,7 @@ impl SimConsumer {
             }),
             Next::Take(has) => {
                 at.owns = true;
+                *self.world.assignments.borrow_mut().entry(self.id).or_default() += 1;
                 Some(Event::Assign(has.iter().map(|tp| tp.at(OFFSET_INVALID)).collect()))
             }
         }
@@ -638,6 +654,8 @@ impl Consumer for SimConsumer {
             return Err(Code::UNKNOWN_MEMBER_ID.into());
         }
         self.world.group.borrow_mut().commit(self.id, offsets)?;
+        let writer = Some(self.world.writer(self.id));
+        self.world.uncommitted.borrow_mut().retain(|_, by| *by != writer);
         for o in offsets {
             (o.tp(), o.offset).hash(&mut *self.world.trace.borrow_mut());
         }
@@ -659,16 +677,19 @@ struct SimProducer {
     id: Id,
     partitioner: Partitioner,
     transactional: bool,
-    pending: RefCell<VecDeque<(TopicPartition, SimRecord, u64)>>,
+    pending: RefCell<VecDeque<(TopicPartition, SimRecord, u64, Writer)>>,
     reports: RefCell<VecDeque<DeliveryReport>>,
 }
 
 impl SimProducer {
     /// The oldest record arrives and is acknowledged.
     fn deliver_one(&self) {
-        let Some((tp, r, token)) = self.pending.borrow_mut().pop_front() else { return };
+        let Some((tp, r, token, writer)) = self.pending.borrow_mut().pop_front() else { return };
         let time = r.time;
         let appended = self.world.append_as(&tp, r, self.transactional.then_some(self.id));
+        if let (Ok(offset), false) = (&appended, self.transactional) {
+            self.world.uncommitted.borrow_mut().insert((tp.clone(), *offset), Some(writer));
+        }
         self.reports.borrow_mut().push_back(DeliveryReport {
             topic: tp.topic,
             partition: tp.partition,
@@ -703,6 +724,7 @@ impl Producer for SimProducer {
             TopicPartition::new(r.topic, partition),
             rec,
             r.token,
+            self.world.writer(self.id),
         ));
         if self.world.below(4) == 0 {
             self.deliver_one();
@@ -748,6 +770,6 @@ impl Drop for SimProducer {
         }
         let sent = self.pending.take();
         let n = self.world.below(sent.len() as u64 + 1) as usize;
-        self.world.late.borrow_mut().extend(sent.into_iter().take(n).map(|(tp, r, _)| (tp, r)));
+        self.world.late.borrow_mut().extend(sent.into_iter().take(n).map(|(tp, r, ..)| (tp, r)));
     }
 }

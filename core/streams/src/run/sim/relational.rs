@@ -43,6 +43,13 @@ fn phases(seed: u64) -> Vec<Input> {
     phases
 }
 
+fn appends(plan: &Plan) -> bool {
+    let nodes = plan.check().unwrap().nodes;
+    crate::plan::properties::is_append_only(&nodes, nodes.len() - 1)
+}
+
+/// The output, without the updates of a table that no commit covers. Only a transaction can fence
+/// or abort those, so at-least-once may leave them as stale rows (docs/guides/state.md).
 fn simulate(plan: &Plan, seed: u64, scenario: Scenario) -> Vec<SimRecord> {
     let world = Rc::new(World::new(seed, scenario.faults));
     let program = SimApplication::new(world, Arc::new(plan.check().unwrap()), 0, scenario, None);
@@ -55,7 +62,17 @@ fn simulate(plan: &Plan, seed: u64, scenario: Scenario) -> Vec<SimRecord> {
     program.settle();
     program.world.clock.advance(10_000);
     program.settle();
-    program.committed("out")
+    if appends(plan) {
+        return program.committed("out");
+    }
+    let (topics, uncommitted) = (program.world.topics.borrow(), program.world.uncommitted.borrow());
+    let mut output = Vec::new();
+    for (tp, log) in topics.iter().filter(|(tp, _)| *tp.topic == *"out") {
+        let is_covered = |offset: &i64| !uncommitted.contains_key(&(tp.clone(), *offset));
+        let offsets = (0..log.visible_end(true)).filter(is_covered);
+        output.extend(offsets.filter_map(|offset| log.get(offset, true)).cloned());
+    }
+    output
 }
 
 fn one_at_a_time(plan: &Plan, seed: u64) -> Vec<SimRecord> {
@@ -75,15 +92,13 @@ fn compare(topology: impl Fn(&Stream, &Stream)) {
 }
 
 fn compare_seed(plan: &Plan, seed: u64) {
-    let checked = plan.check().unwrap();
-    let sink = checked.nodes.len() - 1;
-    let appends = crate::plan::properties::is_append_only(&checked.nodes, sink);
-    // Without transactions, a dead process's delayed write can overwrite a row of any table.
-    let guarantee = if appends && seed.is_multiple_of(3) {
-        Guarantee::AtLeastOnce
-    } else {
-        Guarantee::ExactlyOnce
-    };
+    for guarantee in [Guarantee::AtLeastOnce, Guarantee::ExactlyOnce] {
+        compare_guarantee(plan, seed, guarantee);
+    }
+}
+
+fn compare_guarantee(plan: &Plan, seed: u64, guarantee: Guarantee) {
+    let (checked, appends) = (plan.check().unwrap(), appends(plan));
     let rows = |mut records: Vec<SimRecord>| {
         if !appends {
             let latest: BTreeMap<_, _> = records.into_iter().map(|r| (r.key.clone(), r)).collect();
@@ -92,7 +107,7 @@ fn compare_seed(plan: &Plan, seed: u64) {
         let values = records.into_iter().filter_map(|r| String::from_utf8(r.value?).ok());
         let mut rows: Vec<String> = values.collect();
         rows.sort();
-        if guarantee == Guarantee::AtLeastOnce {
+        if appends && guarantee == Guarantee::AtLeastOnce {
             rows.dedup();
         }
         rows
