@@ -24,6 +24,7 @@ RATE = 1_000
 UPDATE_RATES = (0, 100, RATE)
 # The measuring clients must not add their own back-off to the failover time.
 SHORT_BACKOFF = {"retry.backoff.ms": 20, "retry.backoff.max.ms": 100}
+SIGNALS = (signal.SIGKILL, signal.SIGTERM, signal.SIGSTOP)
 SCRIPT = """
 CREATE STREAM events (k string KEY, sent float) WITH (partitions = 3);
 CREATE TABLE totals AS SELECT k, count(*) AS n, max(sent) AS sent FROM events GROUP BY k;
@@ -39,9 +40,24 @@ class Pipeline:
         self.cluster = cluster
         self.queries = wellhead.QueryClient(cluster.address)
         self.queries.execute(SCRIPT, timeout=120)
-        self.config = {"bootstrap.servers": cluster.address, **SHORT_BACKOFF}
-        self.producer = wellhead.Producer({**self.config, "linger.ms": 1})
+        self.connect(cluster.address)
         self.sent = 0
+
+    def connect(self, address: str) -> None:
+        import wellhead
+
+        self.config = {"bootstrap.servers": address, **SHORT_BACKOFF}
+        self.producer = wellhead.Producer({**self.config, "linger.ms": 1})
+
+    def freeze(self, node: Any) -> None:
+        """Returns when the node is fenced. A client of it would add its own second of waiting."""
+        from wellhead.admin import AdminClient
+
+        node.process.send_signal(signal.SIGSTOP)
+        other = next(n.address for n in self.cluster.nodes if n is not node)
+        while len(AdminClient({"bootstrap.servers": other}).list_topics(timeout=30).brokers) == 3:
+            time.sleep(0.02)
+        self.connect(other)
 
     def send(self, key: int) -> None:
         self.producer.produce("events", json.dumps({"sent": time.monotonic()}), str(key))
@@ -62,16 +78,22 @@ class Pipeline:
     def status(self) -> dict[str, Any]:
         return self.queries.execute("SHOW QUERIES").to_pylist()[0]
 
-    def await_output(self, consumer: Any, sent_after: float) -> None:
+    def await_output(self, sent_after: float) -> float:
         """Produces until each partition has a committed result of a record sent after this time."""
+        import wellhead
+
         partitions: set[int] = set()
-        while len(partitions) < 3:
-            if time.monotonic() > sent_after + 60:
-                raise SystemExit(f"the query does not resume: {self.status()}")
-            self.send(self.sent % 100)
-            for message in consumer.consume(1000, 0.005):
-                if not message.error() and json.loads(message.value())["sent"] > sent_after:
-                    partitions.add(message.partition())
+        config = {**self.config, "group.id": "bench", "fetch.error.backoff.ms": 20}
+        with closing(wellhead.Consumer({**config, "enable.auto.commit": False})) as consumer:
+            consumer.assign([wellhead.TopicPartition("totals", n, 0) for n in range(3)])
+            while len(partitions) < 3:
+                if time.monotonic() > sent_after + 60:
+                    raise SystemExit(f"the query does not resume: {self.status()}")
+                self.send(self.sent % 100)
+                for message in consumer.consume(100_000, 0.005):
+                    if not message.error() and json.loads(message.value())["sent"] > sent_after:
+                        partitions.add(message.partition())
+            return time.monotonic()
 
 
 @contextmanager
@@ -84,22 +106,23 @@ def pipeline() -> Iterator[Pipeline]:
 
 
 def query_failover(f: Figures) -> None:
-    import wellhead
-
     with pipeline() as p:
-        config = {**p.config, "group.id": "bench", "fetch.error.backoff.ms": 20}
-        with closing(wellhead.Consumer({**config, "enable.auto.commit": False})) as consumer:
-            consumer.assign([wellhead.TopicPartition("totals", n, 0) for n in range(3)])
-            for _, sig in itertools.product(range(f.rounds * 2), (signal.SIGKILL, signal.SIGTERM)):
-                p.settle()
-                port = p.cluster.admin.list_topics(timeout=30).brokers[p.status()["node"]].port
-                node = next(n for n in p.cluster.nodes if n.address.endswith(f":{port}"))
-                p.await_output(consumer, time.monotonic() + 2)
-                began = time.monotonic()
+        for _, sig in itertools.product(range(f.rounds * 2), SIGNALS):
+            p.settle()
+            p.connect(p.cluster.address)
+            port = p.cluster.admin.list_topics(timeout=30).brokers[p.status()["node"]].port
+            node = next(n for n in p.cluster.nodes if n.address.endswith(f":{port}"))
+            p.await_output(time.monotonic() + 2)
+            assert p.producer.flush(60) == 0
+            began = time.monotonic()
+            if sig == signal.SIGSTOP:
+                p.freeze(node)
+            else:
                 node.stop(sig)
-                p.await_output(consumer, time.monotonic())
-                f.note("query_failover", OURS, signal=sig.name, s=time.monotonic() - began)
-                node.start()
+            resumed = p.await_output(time.monotonic())
+            f.note("query_failover", OURS, signal=sig.name, s=resumed - began)
+            node.stop(signal.SIGKILL)
+            node.start()
         p.settle()
         counted = sum(row["n"] for row in p.queries.find("totals"))
         assert counted == p.sent, f"{p.sent} records were sent, and {counted} counted"
@@ -107,7 +130,7 @@ def query_failover(f: Figures) -> None:
         "The time from a signal to the query's node until every partition has a committed result "
         f"of new input. The state has 100 keys. {machine()}, which three nodes share."
     )
-    rows = [[s, spread(f.values("query_failover", "s", signal=s))] for s in ("SIGKILL", "SIGTERM")]
+    rows = [[s.name, spread(f.values("query_failover", "s", signal=s.name))] for s in SIGNALS]
     section("query_failover", "Stored query failover", [text, "", *table(["signal", "s"], rows)])
     f.at_most("stored query: slowest failover", max(f.values("query_failover", "s")), 2, "s")
 

@@ -53,6 +53,12 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         };
         return run_detached(node, &context, cluster.clone().receive_report(*from, message));
     }
+    if context.version() == RpcKind::Ping as i16 {
+        let Some(from) = peer.node.get() else { return unauthenticated() };
+        let response =
+            node.cluster().and_then(|c| c.handle_ping(node.clock.mono_ms(), *from, &message));
+        return context.respond_raw(response.unwrap_or_default());
+    }
     if context.version() == RpcKind::ConsumerLag as i16 {
         if peer.node.get().is_none() {
             return unauthenticated();

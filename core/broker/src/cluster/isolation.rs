@@ -121,7 +121,10 @@ impl Cluster {
         self.local.upgrade().is_none_or(|local| {
             let (now_ms, session_ms) = now_and_session_ms(&local);
             let heard_ms = self.isolation.state.lock().last_unfenced_ms;
-            heard_ms.is_none_or(|at| now_ms >= at.saturating_add(session_ms))
+            heard_ms.is_none_or(|at| {
+                now_ms >= at.saturating_add(session_ms)
+                    || self.detector.lock().may_have_failed(now_ms, at)
+            })
         })
     }
     /// Whether the metadata may be stale: this node has lost the controller, or is a controller

@@ -11,6 +11,7 @@ mod controller;
 pub(crate) mod controller_client;
 mod dir_assignments;
 mod disk_full;
+mod failure_detector;
 mod heartbeat;
 mod internal_topics;
 mod isolation;
@@ -62,6 +63,8 @@ pub struct Cluster {
     /// Set only on the quorum's leader.
     pub active_controller: tokio::sync::Mutex<Option<ActiveController>>,
     isolation: IsolationDetector,
+    /// Locked after the metadata image.
+    detector: Mutex<failure_detector::Detector>,
     liveness: Liveness,
     /// Members' new addresses that are not in the metadata yet.
     pending_addresses: Mutex<Vec<(Member, Vec<AdvertisedEndpoint>)>>,
@@ -166,6 +169,7 @@ impl Cluster {
             replication: ReplicaManager::new(Arc::downgrade(local)),
             active_controller: tokio::sync::Mutex::default(),
             isolation: IsolationDetector::new(local.clock.mono_ms()),
+            detector: Mutex::default(),
             liveness: Liveness::new(membership.starting().then(|| local.clock.mono_ms())),
             pending_addresses: Mutex::default(),
             tasks: Mutex::default(),
@@ -196,7 +200,8 @@ impl Cluster {
         let watch = local.runtime.spawn(isolation::watch(Arc::downgrade(self)));
         self.tasks.lock().extend([heartbeats, watch]);
         if !self.quorum.is_kafka() {
-            self.tasks.lock().push(self.spawn_controller_ticks());
+            let detector = local.runtime.spawn(failure_detector::run(Arc::downgrade(self)));
+            self.tasks.lock().extend([self.spawn_controller_ticks(), detector]);
         }
     }
 

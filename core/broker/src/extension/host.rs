@@ -13,6 +13,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, Error, Result};
+use wellhead_state::controller::reconcile::plan_replicas;
 
 const DIRECTORY: &str = "stored-queries";
 
@@ -46,6 +47,17 @@ impl Host {
             return vec![self.node_id];
         }
         node.metadata.image().nodes().filter(|b| b.active()).map(|b| b.id).collect()
+    }
+
+    /// The reassignments that bring the selected topics closer to `factor` replicas: each has a
+    /// topic, a partition and its new replicas.
+    pub fn plan_replicas(
+        &self,
+        factor: usize,
+        is_selected: &dyn Fn(&str) -> bool,
+    ) -> Vec<(Arc<str>, i32, Vec<i32>)> {
+        let Ok(node) = self.node() else { return Vec::new() };
+        plan_replicas(&node.metadata.image(), factor, is_selected)
     }
 
     /// A folder for the extension's files, which it creates itself.
@@ -205,14 +217,8 @@ async fn call_remote(node: Arc<Node>, to: i32, body: Bytes, timeout: Duration) -
     let Some((cluster, address)) = route.filter(|_| is_up()) else {
         return Err(Error::new(Code::BROKER_NOT_AVAILABLE, format!("node {to} is down")));
     };
-    // A frozen node does not close its connections.
-    let fenced = node.metadata.wait_until(|| !is_up());
-    let response = tokio::select! {
-        biased;
-        sent = cluster.links.send_exclusive(RpcKind::Extension, &address, body, timeout) => sent,
-        () = fenced => Err(LinkError::Lost(format!("node {to} was fenced before it responded"))),
-    };
-    match response {
+    let sent = cluster.links.send_exclusive(RpcKind::Extension, &address, body, timeout);
+    match cluster.unless_fenced(to, sent).await {
         Ok(response) => decode_result(&response),
         Err(LinkError::Lost(reason)) => Err(Error::new(Code::NETWORK_EXCEPTION, reason)),
         Err(e) => Err(Error::new(Code::BROKER_NOT_AVAILABLE, e.to_string())),

@@ -64,7 +64,11 @@ async fn connect(
     } else {
         let route = node.cluster().and_then(|c| Some((c, c.address_of(to)?)));
         let (cluster, address) = route.ok_or_else(|| failed(format!("unknown node {to}")))?;
-        cluster.links.connect_as_guest(address).await.map_err(|e| failed(e.to_string()))?
+        let connecting = cluster.unless_fenced(to, cluster.links.connect_as_guest(address));
+        let connection = connecting.await.map_err(|e| failed(e.to_string()))?;
+        // The client then fails over at once, as if the node had crashed.
+        node.runtime.spawn(connection.close_on(cluster.fenced(to)));
+        connection
     };
     let message = serde_json::to_vec(&request).map_err(|e| failed(e.to_string()))?;
     // A node that refuses or does not know the request closes the connection.

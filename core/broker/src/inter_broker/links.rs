@@ -63,6 +63,8 @@ pub(crate) enum RpcKind {
     Extension = 9,
     /// Narrows the connection to a user's rights.
     Impersonate = 10,
+    /// The failure detector's ping to a voter.
+    Ping = 16,
 }
 
 /// A node's id and its addresses in order of preference.
@@ -117,6 +119,8 @@ pub enum Lane {
     Forwarding,
     /// Requests to the schema registry. Small reads wait for neither changes nor large requests.
     Schemas { changes: bool, large: bool },
+    /// The failure detector's pings, which wait for nothing.
+    Pings,
     /// Short Raft messages.
     Votes,
     /// Entries of the quorum's log and snapshots, which may take long.

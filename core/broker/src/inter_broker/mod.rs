@@ -112,6 +112,30 @@ impl ClusterChannel {
         })
     }
 
+    /// Abandons a request when its node is fenced. A frozen node does not close its connections.
+    pub(crate) async fn unless_fenced<T>(
+        &self,
+        node: i32,
+        request: impl Future<Output = Result<T, LinkError>>,
+    ) -> Result<T, LinkError> {
+        tokio::select! {
+            biased;
+            response = request => response,
+            () = self.fenced(node) => {
+                Err(LinkError::Lost(format!("node {node} was fenced before it responded")))
+            }
+        }
+    }
+
+    /// Waits until a node is fenced or unregistered.
+    pub(crate) fn fenced(&self, node: i32) -> impl Future<Output = ()> + use<> {
+        let local = self.local.upgrade();
+        async move {
+            let Some(metadata) = local.as_ref().map(|local| &local.metadata) else { return };
+            metadata.wait_until(|| metadata.image().node(node).is_none_or(|b| b.fenced)).await;
+        }
+    }
+
     /// Waits until another node is the controller. None when the quorum has stopped.
     async fn successor_of(&self, controller: i32) -> Option<i32> {
         let mut status = self.quorum.status();

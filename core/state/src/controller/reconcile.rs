@@ -10,6 +10,7 @@ use super::{Controller, DecisionContext, reassignment};
 use crate::image::{MetadataImage, Partition, Record, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::placement::Placer;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use wellhead_base::TopicId;
 
 /// Bounds the metadata batch of one step; the next step continues.
@@ -165,8 +166,9 @@ fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32
             }
             let current = p.target();
             let factor = remembered.unwrap_or(0).max(current.len());
-            let placer = placers[usize::from(internal)]
-                .get_or_insert_with(|| placer(image, policy, internal, leaving));
+            let placer = placers[usize::from(internal)].get_or_insert_with(|| {
+                placer(image, &|name| (policy.is_internal)(name) == internal, leaving)
+            });
             let mut target = placer.resize(&current, factor.max(minimum), leaving);
             let shrinks = target.len() < current.len();
             if target == current
@@ -188,6 +190,30 @@ fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32
     records
 }
 
+/// New replicas for those partitions of the selected topics that have fewer than `factor`, and can
+/// get more now. For topics whose factor the controller does not know.
+pub fn plan_replicas(
+    image: &MetadataImage,
+    factor: usize,
+    is_selected: &dyn Fn(&str) -> bool,
+) -> Vec<(Arc<str>, i32, Vec<i32>)> {
+    let (leaving, mut lazy_placer, mut plan) = (image.decommissioning_nodes(), None, Vec::new());
+    for topic in image.topics().filter(|topic| is_selected(&topic.name)) {
+        for (index, p) in (0..).zip(&topic.partitions) {
+            if p.replicas.len() >= factor || p.leader < 0 || p.reassigning() {
+                continue;
+            }
+            let placer = lazy_placer.get_or_insert_with(|| placer(image, is_selected, &leaving));
+            let mut target = placer.resize(&p.replicas, factor, &leaving);
+            if target.len() > p.replicas.len() && plan.len() < RECORDS_PER_STEP_MAX {
+                placer.balance_leader(&mut target);
+                plan.push((topic.name.clone(), index, target));
+            }
+        }
+    }
+    plan
+}
+
 /// An in-sync replica is not given up while the node that could replace it is merely down.
 fn awaits_replacement(
     image: &MetadataImage,
@@ -199,17 +225,12 @@ fn awaits_replacement(
         && image.nodes().any(|b| !leaving.contains(&b.id) && !target.contains(&b.id))
 }
 
-fn placer(
-    image: &MetadataImage,
-    policy: &ReconcilePolicy,
-    internal: bool,
-    leaving: &[i32],
-) -> Placer {
+fn placer(image: &MetadataImage, is_counted: &dyn Fn(&str) -> bool, leaving: &[i32]) -> Placer {
     let mut placer = Placer::default();
     for b in image.nodes() {
         placer.add_node(b.id, b.rack.as_deref(), b.active() && !leaving.contains(&b.id));
     }
-    let topics = image.topics().filter(|topic| (policy.is_internal)(&topic.name) == internal);
+    let topics = image.topics().filter(|topic| is_counted(&topic.name));
     topics.flat_map(|topic| &topic.partitions).for_each(|p| placer.add_partition(&p.target()));
     placer
 }

@@ -48,6 +48,7 @@ impl TransactionCoordinator {
         let response = async move {
             let (to, lane) = (cluster.address_of(coordinator)?, Lane::Enrolment { verify_only });
             let sent = cluster.links.request(&to, lane, &request, REQUEST_VERSION, REQUEST_TIMEOUT);
+            let sent = cluster.unless_fenced(coordinator, sent);
             sent.await.inspect_err(|e| tracing::debug!("AddPartitionsToTxn failed: {e}")).ok()
         };
         Box::pin(async move { remote_codes(&response.await.unwrap_or_default(), &partitions) })

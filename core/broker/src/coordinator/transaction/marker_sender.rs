@@ -147,6 +147,7 @@ fn send(
                 REQUEST_VERSION,
                 REQUEST_TIMEOUT,
             );
+            let sent = cluster.unless_fenced(leader, sent);
             sent.await.inspect_err(|e| tracing::debug!("WriteTxnMarkers failed: {e}")).ok()
         };
         in_flight
