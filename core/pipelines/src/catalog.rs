@@ -52,6 +52,9 @@ pub struct Object {
     pub statement: String,
     /// The names of the other relations that the statement uses.
     pub uses: BTreeSet<String>,
+    /// A query's new outputs, or a topic declared with `partitions`. They gain replicas.
+    #[serde(default)]
+    pub created_topics: BTreeSet<String>,
     pub relation: Option<Relation>,
     pub job: Option<Job>,
     pub desired: DesiredState,
@@ -139,6 +142,7 @@ impl Object {
             owner: Identity::node(),
             statement: String::new(),
             uses: BTreeSet::new(),
+            created_topics: BTreeSet::new(),
             relation: None,
             job: None,
             desired: DesiredState::Unreadable(e.to_string()),

@@ -112,6 +112,7 @@ impl World {
             owner: Identity::node(),
             statement: String::new(),
             uses: BTreeSet::new(),
+            created_topics: BTreeSet::new(),
             relation: None,
             job: Some(Job { work: Work::Query { plan }, reads, writes, memory_bytes: 1 }),
             desired,

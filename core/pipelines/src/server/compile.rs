@@ -149,6 +149,7 @@ impl Compiler<'_> {
             owner: self.session.caller.clone(),
             statement: self.request.text.trim().to_owned(),
             uses: BTreeSet::new(),
+            created_topics: BTreeSet::new(),
             relation: None,
             job: None,
             desired: DesiredState::Running,

@@ -7,7 +7,7 @@ use crate::protocol::QueryState;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
-use wellhead_broker::extension::{ClientAccess, Identity, Kind, Operation};
+use wellhead_broker::extension::{CLUSTER, ClientAccess, Identity, Kind, Operation};
 use wellhead_sinks::{self as sinks, RunningSink};
 use wellhead_streams::ops::Functions;
 use wellhead_streams::plan::{NodeOp, Plan};
@@ -125,6 +125,8 @@ impl Instance {
 pub fn check_may_run(node: &Node, object: &Object) -> Result<()> {
     let Object { owner, job: Some(job), .. } = object else { return Ok(()) };
     node.host.check_owner(owner)?;
+    // One ACL revokes all queries of a principal whose certificate or token the nodes never see.
+    node.host.authorize(owner, Operation::Create, Kind::Cluster, CLUSTER)?;
     for (operation, topics) in [(Operation::Read, &job.reads), (Operation::Write, &job.writes)] {
         topics.iter().try_for_each(|t| node.host.authorize(owner, operation, Kind::Topic, t))?;
     }

@@ -7,7 +7,8 @@
 //! | `leader` | drives the coordinator over the catalog topic |
 //! | `session`, `statements`, `compile`, `show` | statements |
 //! | `runner`, `job`, `instance` | heartbeats, and running this node's queries |
-//! | `pull`, `view` | pull queries |
+//! | `replication` | replicas for the queries' topics |
+//! | `pull`, `view`, `row_store` | pull queries |
 
 mod compile;
 mod instance;
@@ -15,11 +16,16 @@ mod job;
 mod leader;
 mod node;
 mod pull;
+mod replication;
+mod row_store;
 mod runner;
 mod session;
 mod show;
 mod statements;
 mod view;
+
+#[cfg(test)]
+pub use node::FULL_DISK;
 
 use crate::catalog::{DesiredState, ObjectId};
 use crate::protocol::{

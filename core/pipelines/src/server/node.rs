@@ -212,11 +212,18 @@ pub fn check_outcomes(outcomes: Vec<(String, Result<()>)>, harmless: Code) -> Re
     })
 }
 
+/// A data directory whose disk has no free space.
+#[cfg(test)]
+pub static FULL_DISK: Mutex<Option<PathBuf>> = Mutex::new(None);
+
 /// Fails a query or view before it fills the disk that it shares with the log.
 pub fn check_free_space(directory: &Path) -> Result<()> {
     let Ok(disk) = rustix::fs::statvfs(directory) else { return Ok(()) };
     let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
     let (free, reserve) = (bytes(disk.f_bavail), DISK_RESERVE_BYTES.min(bytes(disk.f_blocks) / 20));
+    #[cfg(test)]
+    let free =
+        FULL_DISK.lock().as_ref().filter(|full| directory.starts_with(full)).map_or(free, |_| 0);
     if free >= reserve {
         return Ok(());
     }

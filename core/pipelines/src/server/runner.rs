@@ -3,6 +3,7 @@
 
 use super::job::JobThread;
 use super::node::{Node, spawn};
+use super::replication::Replicator;
 use super::view::Views;
 use crate::catalog::{Catalog, ObjectId};
 use crate::protocol::{QueryState, Report, Status, Version, try_again};
@@ -97,6 +98,7 @@ impl Runner {
 
     fn run(&self) {
         let (node, mut swept) = (&self.node, (Version::default(), 0));
+        let mut replicator = Replicator::default();
         while !self.is_stopping.load(Ordering::SeqCst) {
             let report = Report { capacity_bytes: node.capacity_bytes, statuses: self.statuses() };
             let sent_ms = node.now_ms();
@@ -106,6 +108,7 @@ impl Runner {
             };
             self.assign(&synced.catalog, sent_ms);
             self.views.evict(&synced.catalog, sent_ms);
+            replicator.poll(node, &synced.catalog);
             let current = (synced.version, self.jobs.lock().len());
             if std::mem::replace(&mut swept, current) != current {
                 self.delete_unused_directories(&synced.catalog);

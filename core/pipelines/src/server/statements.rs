@@ -83,13 +83,14 @@ impl Execution<'_> {
         let session = self.session;
         session.authorize_cluster(Operation::Create)?;
         session.node.host.check_owner(session.caller)?;
-        let (object, partitions) = match compile::compile(session, self.request, command)? {
+        let (mut object, partitions) = match compile::compile(session, self.request, command)? {
             Compiled::Exists(name) => {
                 return Ok(Executed::message(format!("{name} already exists")));
             }
             Compiled::New { object, partitions } => (object, partitions),
         };
         let old = session.catalog.get(object.id).map(|old| &**old);
+        object.created_topics = old.map(|old| old.created_topics.clone()).unwrap_or_default();
         let (name, kind) = (&object.name, object.kind());
         if old.is_some_and(|old| *old == Object { revision: old.revision, ..object.clone() }) {
             return Ok(Executed::message(format!("{name} is unchanged")));
@@ -106,8 +107,17 @@ impl Execution<'_> {
             session.node.host.create_catalog()?;
             return Err(try_again("the catalog is being created"));
         }
+        let client = session.node.admin(session.caller)?;
+        for topic in object.job.iter().flat_map(|job| &job.writes) {
+            if client.topic(topic)?.is_none() {
+                object.created_topics.insert(topic.clone());
+            }
+        }
+        // An earlier attempt of this request may have created the topic already.
+        let declared = object.topic().filter(|_| object.job.is_none() && partitions.is_some());
+        let declared = declared.map(str::to_owned);
+        object.created_topics.extend(declared);
         if let Some(topic) = missing {
-            let client = session.node.admin(session.caller)?;
             let created = client.admin.create_topics(&[topic], REQUEST_TIMEOUT, false)?;
             check_outcomes(created, Code::TOPIC_ALREADY_EXISTS)?;
         }

@@ -1,17 +1,15 @@
 //! Materialized views for pull queries: a node follows a table's topic with `read_committed`, and
-//! keeps the latest row of each key in a temporary B-tree.
+//! keeps the latest row of each key in a [`RowStore`].
 //!
 //! A query's own stores hold uncommitted rows, exist on one node only, and are unavailable while it
 //! is paused or restores. The topic has none of these problems, and every table has one.
 
-use super::node::{Node, PrincipalAdmin, catch_panic, check_free_space, lower_priority, spawn};
+use super::node::{Node, PrincipalAdmin, catch_panic, lower_priority, spawn};
+use super::row_store::{Row, RowStore};
 use crate::catalog::{Catalog, Object, ObjectId, Relation};
 use crate::protocol::try_again;
-use redb::backends::FileBackend;
-use redb::{Database, Durability, ReadableDatabase, ReadableTable, Table, TableDefinition};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -29,7 +27,6 @@ use wellhead_streams::state::rows::{self, Layout, Rows};
 
 /// Beyond this number, the least recently used view of a node is closed.
 const VIEWS_MAX: usize = 64;
-const CACHE_BYTES: usize = 8 << 20;
 const IDLE_MS_MAX: i64 = 3_600_000;
 /// A view answers only if it has all that was committed this long ago.
 const STALENESS_MS_MAX: i64 = 5_000;
@@ -48,10 +45,6 @@ const CONSUMER_PROPERTIES: [(&str, &str); 7] = [
     ("fetch.max.bytes", "2097152"),
     ("queued.max.messages.kbytes", "2048"),
 ];
-
-/// The record's partition, offset and timestamp, and the whole row. An empty row is a tombstone.
-type StoredRow = (i32, i64, i64, &'static [u8]);
-const ROWS: TableDefinition<'_, &[u8], StoredRow> = TableDefinition::new("rows");
 
 /// The open views of a node.
 #[derive(Default)]
@@ -119,8 +112,7 @@ pub struct View {
     topic: TopicMetadata,
     consumer: Consumer,
     client: PrincipalAdmin,
-    database: Database,
-    directory: PathBuf,
+    rows: RowStore,
     progress: Mutex<Progress>,
     advanced: Condvar,
 }
@@ -156,24 +148,16 @@ impl View {
         })?;
         let own = CONSUMER_PROPERTIES.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let consumer = Consumer::new(client.access.properties().into_iter().chain(own))?;
-        let directory = node.host.directory();
-        std::fs::create_dir_all(&directory).map_err(storage_error)?;
-        // The file has no name, so a crash leaves nothing behind.
-        let file = FileBackend::new(tempfile::tempfile_in(&directory).map_err(storage_error)?);
-        let database = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(file);
-        let view = View {
+        Ok(View {
             source,
             relation: table.relation.clone(),
             topic,
             consumer,
             client,
-            database: database.map_err(storage_error)?,
+            rows: RowStore::create(node.host.directory())?,
             progress: Mutex::new(Progress { used_ms: node.now_ms(), ..Progress::default() }),
             advanced: Condvar::new(),
-            directory,
-        };
-        view.write(|_| Ok(()))?;
-        Ok(view)
+        })
     }
 
     /// Waits until the view is recent enough. Returns a warning about unreadable records, if any.
@@ -216,24 +200,15 @@ impl View {
         mut limit: usize,
         mut visit: impl FnMut(&[u8]) -> Result<()>,
     ) -> Result<()> {
-        if keys.is_empty() {
-            return Ok(());
-        }
         let starts = self.progress.lock().starts.clone();
-        let snapshot = self.database.begin_read().map_err(storage_error)?;
-        let table = snapshot.open_table(ROWS).map_err(storage_error)?;
-        for entry in table.range(&keys.start[..]..&keys.end[..]).map_err(storage_error)? {
-            let (_, stored) = entry.map_err(storage_error)?;
-            let (partition, offset, _, row) = stored.value();
-            let is_retained = starts.get(partition as usize).is_none_or(|start| offset >= *start);
-            if limit == 0 {
-                break;
-            } else if is_retained && !row.is_empty() {
-                visit(row)?;
+        self.rows.scan(&keys.start[..]..&keys.end[..], |row| {
+            let is_retained = starts.get(row.partition as usize).is_none_or(|at| row.offset >= *at);
+            if limit > 0 && is_retained && !row.columns.is_empty() {
+                visit(&row.columns)?;
                 limit -= 1;
             }
-        }
-        Ok(())
+            Ok(limit > 0)
+        })
     }
 
     fn serves(&self, table: &Object) -> bool {
@@ -279,12 +254,12 @@ impl View {
             .assign(&self.topic.partitions.iter().map(|p| start(p.id)).collect::<Vec<_>>())?;
         let mut decoder = RowDecoder::new(&self.source)?;
         while self.progress.lock().error.is_none() {
-            let (mut sets, mut positions) = (Vec::new(), Vec::new());
+            let mut positions = Vec::new();
             for event in self.consumer.poll(POLL_RECORDS, POLL_TIMEOUT)? {
                 match event {
                     Event::Records(set) => {
                         positions.push((set.partition, set.last_offset() + 1));
-                        sets.push(set);
+                        self.apply(&mut decoder, &set)?;
                     }
                     // The last offsets may be transaction markers.
                     Event::PartitionEof { partition, offset, .. } => {
@@ -296,38 +271,14 @@ impl View {
                     _ => {}
                 }
             }
-            if !sets.is_empty() {
-                self.write(|table| {
-                    sets.iter().try_for_each(|s| self.apply(table, &mut decoder, s))
-                })?;
-            }
             self.progress.lock().positions.extend(positions);
             self.advanced.notify_all();
         }
         Ok(())
     }
 
-    fn write(
-        &self,
-        update: impl FnOnce(&mut Table<'_, &'static [u8], StoredRow>) -> Result<()>,
-    ) -> Result<()> {
-        check_free_space(&self.directory)?;
-        let mut transaction = self.database.begin_write().map_err(storage_error)?;
-        transaction.set_durability(Durability::None).map_err(storage_error)?;
-        update(&mut transaction.open_table(ROWS).map_err(storage_error)?)?;
-        transaction.commit().map_err(storage_error)
-    }
-
-    /// Within a partition the later offset wins. A key that is in several partitions, as after the
-    /// topic has grown, takes the later timestamp, which is why tombstones are kept.
-    fn apply(
-        &self,
-        table: &mut Table<'_, &'static [u8], StoredRow>,
-        decoder: &mut RowDecoder,
-        set: &RecordSet,
-    ) -> Result<()> {
+    fn apply(&self, decoder: &mut RowDecoder, set: &RecordSet) -> Result<()> {
         let (keys, rows, unreadable) = decoder.decode(set)?;
-        let mut latest = BTreeMap::new();
         for (at, record) in set.iter().enumerate() {
             if let Some(why) = unreadable.get(&at) {
                 let place =
@@ -344,20 +295,13 @@ impl View {
             }
             let is_deleted =
                 record.value.is_none() || decoder.value.deleted().binary_search(&at).is_ok();
-            latest.insert(
-                keys.get(at),
-                (record.offset, record.timestamp, if is_deleted { &[] } else { rows.get(at) }),
-            );
-        }
-        for (key, (offset, timestamp, row)) in latest {
-            let is_newer = |(partition, _, time, _): (i32, i64, i64, &[u8])| {
-                partition != set.partition && (time, partition) > (timestamp, set.partition)
+            let row = Row {
+                partition: set.partition,
+                offset: record.offset,
+                timestamp_ms: record.timestamp,
+                columns: if is_deleted { Arc::default() } else { rows.get(at).into() },
             };
-            if !table.get(key).map_err(storage_error)?.is_some_and(|old| is_newer(old.value())) {
-                table
-                    .insert(key, (set.partition, offset, timestamp, row))
-                    .map_err(storage_error)?;
-            }
+            self.rows.put(keys.get(at), row)?;
         }
         Ok(())
     }
@@ -396,34 +340,5 @@ impl RowDecoder {
         let columns = [key.columns, value.columns].concat();
         rows::encode(&self.types, &columns, keys.len(), Layout::Plain, &mut whole);
         Ok((sortable, whole, unreadable))
-    }
-}
-
-fn storage_error(e: impl std::fmt::Display) -> Error {
-    Error::new(Code::FS, format!("the node cannot store its view of the table: {e}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A view never makes a durable commit, which is when older versions of redb freed pages.
-    #[test]
-    fn commits_without_durability_reuse_pages() {
-        let file = tempfile::tempfile().unwrap();
-        let backend = FileBackend::new(file.try_clone().unwrap());
-        let database = Database::builder().create_with_backend(backend).unwrap();
-        for offset in 0..200 {
-            let mut transaction = database.begin_write().unwrap();
-            transaction.set_durability(Durability::None).unwrap();
-            let row = vec![0; 30_000];
-            transaction
-                .open_table(ROWS)
-                .unwrap()
-                .insert(&[][..], (0, offset, 0, &row[..]))
-                .unwrap();
-            transaction.commit().unwrap();
-        }
-        assert!(file.metadata().unwrap().len() < 3_000_000);
     }
 }

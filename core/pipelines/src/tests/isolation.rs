@@ -2,9 +2,10 @@
 
 use super::*;
 use crate::catalog::to_json;
+use crate::server::FULL_DISK;
 use serde_json::json;
 use wellhead_broker::extension::{CLUSTER, Kind, Operation};
-use wellhead_client::admin::{Acl, AclFilter, ScramChange};
+use wellhead_client::admin::{Acl, AclFilter, Quota, ScramChange};
 
 const SECURED: [(&str, &str); 2] = [
     ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
@@ -86,6 +87,53 @@ fn a_query_has_the_current_acls_of_its_creator() {
     root.await_state("totals", "failed", "User:ann was deleted");
     root.run(&replace);
     assert_eq!(root.order("tea", 8)["n"], 15);
+}
+
+#[test]
+fn a_query_has_the_quotas_of_its_creator() {
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, root) = open(directory.path(), &SECURED[..1]);
+    root.run(ORDERS);
+    log_in(&broker, &root, "ann").run(COPIES);
+    // Four seconds of the quota, of which one is the burst. Random text resists compression.
+    let mut rng = wellhead_base::env::Rng::seeded(1);
+    let large: String = (0..2_000).map(|_| char::from(b'a' + rng.below(26) as u8)).collect();
+    for key in ["producer_byte_rate", "consumer_byte_rate"] {
+        let set_quota = |value| {
+            let entity = vec![("user".into(), Some("ann".into()))];
+            let quota = Quota { entity, key: key.into(), value };
+            root.admin.alter_quotas(&[quota], TIMEOUT).unwrap().remove(0).unwrap();
+        };
+        set_quota(Some(500.0));
+        let began = Instant::now();
+        // The first record ends a fetch that began without the quota.
+        for item in ["tea", &large, "cake"] {
+            root.run(&format!("INSERT INTO orders VALUES ('{item}', 1)"));
+            root.client.catch_up(TIMEOUT).unwrap();
+        }
+        // This is a lower bound, so a slow machine cannot fail it.
+        assert!(began.elapsed() > Duration::from_secs(2), "{key} had no effect");
+        set_quota(None);
+    }
+    assert_eq!(root.values("copies").len(), 6);
+    assert_eq!(root.query("copies")["restarts"], 0);
+}
+
+#[test]
+fn a_query_stops_while_disk_space_is_low_and_loses_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().canonicalize().unwrap();
+    let (_broker, user) = open(&path, &[]);
+    user.run(&[ORDERS, TOTALS].concat());
+    *FULL_DISK.lock() = Some(path);
+    user.await_state("totals", "failed", "kept for the log");
+    user.run("INSERT INTO orders VALUES ('tea', 1)");
+    assert_eq!(user.client.catch_up(TIMEOUT).unwrap_err().code, Code::STATE);
+    assert_eq!(user.refused("SELECT * FROM totals", "kept for the log"), Code::FS);
+    assert_eq!(user.values("totals"), [""; 0]);
+    *FULL_DISK.lock() = None;
+    user.await_state("totals", "running", "");
+    assert_eq!(user.order("tea", 2)["n"], 3);
 }
 
 #[test]

@@ -109,25 +109,29 @@ fn a_query_that_was_starting_in_three_crashes_is_parked() {
 }
 
 #[test]
-fn queries_fail_over_and_every_node_answers_pull_queries() {
+fn queries_gain_replicas_and_fail_over_and_every_node_answers_pull_queries() {
     let directories = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let listener = ("listeners", "PLAINTEXT://127.0.0.1:0");
     let mut nodes = vec![open(directories[0].path(), &[listener]).0];
     let (seed, token) =
         (nodes[0].bootstrap_servers(), Broker::cluster_token(directories[0].path()).unwrap());
     let join = [listener, ("wellhead.join", &seed), ("wellhead.cluster.token", &token)];
-    nodes.extend(directories[1..].iter().map(|directory| open(directory.path(), &join).0));
     let connect =
         |node: &Broker| User::new(&[("bootstrap.servers", &node.listen_addrs()[0].to_string())]);
-    let user = connect(&nodes[1]);
+    let user = connect(&nodes[0]);
+    user.produce(&ProducerRecord::to("existing").value(b"{}"));
+    user.run(&["CREATE STREAM existing (n int);", ORDERS, TOTALS].concat());
+    user.order("cake", 1);
+    nodes.extend(directories[1..].iter().map(|directory| open(directory.path(), &join).0));
     until("three nodes", || user.admin.metadata(None, TIMEOUT).unwrap().brokers.len() == 3);
-    user.run(&[ORDERS, TOTALS, COPIES].concat());
+    user.run(COPIES);
     for (total, node) in (1..).zip(&nodes) {
         assert_eq!(connect(node).order("tea", 1)["n"], total);
     }
-    until("three replicas of everything", || {
+    until("three replicas of what the statements created", || {
         let topics = user.admin.metadata(None, TIMEOUT).unwrap().topics;
-        topics.iter().flat_map(|topic| &topic.partitions).all(|p| p.isr.len() == 3)
+        let factor = |name: &str| if name == "existing" { 1 } else { 3 };
+        topics.iter().all(|t| t.partitions.iter().all(|p| p.isr.len() == factor(&t.name)))
     });
     let owner = user.query("totals")["node"].take();
     nodes.retain(|node| owner != node.node().node_id());
@@ -135,5 +139,5 @@ fn queries_fail_over_and_every_node_answers_pull_queries() {
     for (total, node) in (4..).zip(&nodes) {
         assert_eq!(connect(node).order("tea", 1)["n"], total);
     }
-    assert_eq!(connect(&nodes[0]).values("copies").len(), 5);
+    assert_eq!(connect(&nodes[0]).values("copies").len(), 6);
 }
