@@ -118,7 +118,7 @@ impl Plan {
             plan.properties.push(("wellhead.durability".into(), class.into()));
         }
         if seed.is_multiple_of(TRANSACTION_STRIDE) {
-            plan.transactions = Some(Options::draw(&mut rng, &mut plan.properties));
+            plan.transactions = Some(Options::draw(seed, &mut rng, &mut plan.properties));
             plan.stalls = [0, 5, 20][rng.below(3) as usize];
             // Leaves most of the run time to the transactions.
             plan.batch_ms += 100;

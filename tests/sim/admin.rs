@@ -2,7 +2,7 @@
 //! a response is lost, the next Metadata response decides the outcome, which must then stay fixed.
 
 use crate::clients::Marks;
-use crate::transactions::DATA;
+use crate::transactions::{DATA, DEAD_LETTERS};
 use crate::world::{Step, World, broken};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Code, TopicId};
@@ -224,7 +224,7 @@ impl Admin {
                 (t.topic_id, t.partitions.len() as i32),
             );
         }
-        there.retain(|name, _| DATA.iter().all(|partition| partition.0 != name));
+        there.retain(|name, _| DATA.iter().chain([&DEAD_LETTERS]).all(|partition| partition.0 != name));
         if let Some(name) = there.keys().find(|n| !self.topics.contains_key(*n)) {
             return broken(format!("metadata: there is a topic {name} that nobody made"));
         }

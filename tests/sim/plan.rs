@@ -109,7 +109,7 @@ impl Plan {
         // Drawn last, so that existing seeds keep their behaviour.
         plan.log_rot = rng.below(100) < 20;
         if seed.is_multiple_of(TRANSACTION_STRIDE) {
-            plan.transactions = Some(Options::draw(&mut rng, &mut plan.properties));
+            plan.transactions = Some(Options::draw(seed, &mut rng, &mut plan.properties));
             // The checker reads the logs through the same disk.
             plan.eio_reads = false;
         }

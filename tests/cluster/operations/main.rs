@@ -5,6 +5,7 @@ mod groups;
 mod harness;
 mod log_dirs;
 mod monitoring;
+mod queues;
 mod recovery;
 mod replicas;
 mod scaling;

@@ -1,6 +1,7 @@
 //! Metrics and health.
 
 use crate::harness::{Cluster, Node, command, free_address, wait_for};
+use crate::queues;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
@@ -118,14 +119,17 @@ fn lag_is_complete_and_every_documented_series_exists() {
 
     serde_json::from_str::<serde_json::Value>(DASHBOARD).unwrap();
     let pipeline = node_with_a_pipeline();
+    let worker = queues::worker(&pipeline, "a");
+    wait_for("a job", || !queues::work(&worker).is_empty());
     for text in [ALERTS, DASHBOARD, MANUAL] {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         let is_metric = |word: &&str| word.starts_with("wellhead_") || word.starts_with("process_");
         let metrics: Vec<&str> = words.filter(is_metric).collect();
         assert!(metrics.len() > 10);
         for metric in metrics {
-            let is_pipeline =
-                ["wellhead_ingest_", "wellhead_query_"].iter().any(|p| metric.starts_with(p));
+            let is_pipeline = ["wellhead_ingest_", "wellhead_query_", "wellhead_share_"]
+                .iter()
+                .any(|p| metric.starts_with(p));
             let nodes = if is_pipeline { &pipeline.nodes } else { &cluster.nodes };
             wait_for(metric, || !values(nodes, metric).is_empty());
         }

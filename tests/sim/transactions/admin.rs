@@ -1,7 +1,9 @@
 //! Creates the topics, then deletes records, moves replicas and replays stale markers.
 
 use super::client::Client;
-use super::{Checked, DATA, FSYNC, OFFSETS_TOPIC, PAGE_CACHE, STATE_TOPIC, requests};
+use super::{
+    Checked, DATA, FSYNC, OFFSETS_TOPIC, PAGE_CACHE, STATE_TOPIC, TopicPartition, requests,
+};
 use std::rc::Rc;
 use wellhead_base::Code;
 use wellhead_log::AppendOrigin;
@@ -13,19 +15,28 @@ use wellhead_wire::records::{TransactionLogKey, TransactionLogValue};
 pub async fn create_topics(client: &Client) -> Checked {
     for partition in DATA {
         let segment_bytes = client.pick(&[600, 1_500, 6_000]);
-        let request = || requests::create_topic(partition, client.nodes, segment_bytes);
-        let exists = |r: CreateTopicsResponse| {
-            matches!(Code(r.topics[0].error_code), Code::NO_ERROR | Code::TOPIC_ALREADY_EXISTS)
-        };
-        while !client.call(client.any_slot(), request()).await?.is_some_and(exists) {
-            client.sleep_up_to(20).await;
-        }
+        create_topic(client, partition, segment_bytes).await?;
     }
     for key_type in [0, 1] {
         let request = || requests::find_coordinator(key_type);
         while client.call(client.any_slot(), request()).await?.is_none_or(|r| r.error_code != 0) {
             client.sleep_up_to(20).await;
         }
+    }
+    Ok(())
+}
+
+pub async fn create_topic(
+    client: &Client,
+    partition: TopicPartition,
+    segment_bytes: u64,
+) -> Checked {
+    let request = || requests::create_topic(partition, client.nodes, segment_bytes);
+    let exists = |r: CreateTopicsResponse| {
+        matches!(Code(r.topics[0].error_code), Code::NO_ERROR | Code::TOPIC_ALREADY_EXISTS)
+    };
+    while !client.call(client.any_slot(), request()).await?.is_some_and(exists) {
+        client.sleep_up_to(20).await;
     }
     Ok(())
 }

@@ -33,6 +33,7 @@ pub fn check(history: &History, logs: &Logs) -> Checked {
         }
     }
     checker.check_outcomes()?;
+    check_queue(history, checker.entries.get(&FSYNC).map_or(&[], Vec::as_slice))?;
     for (partition, log) in &logs.partitions {
         for (&(watermark, lso), (slot, tick)) in &log.stable_offsets {
             checker
@@ -48,6 +49,19 @@ pub fn check(history: &History, logs: &Logs) -> Checked {
     }
     history.offset_fetches.iter().try_for_each(|fetch| checker.check_offset(fetch))?;
     DATA.into_iter().try_for_each(|partition| checker.check_replicas(partition))
+}
+
+fn check_queue(History { queue, deleted_to, .. }: &History, entries: &[Entry<'_>]) -> Checked {
+    let committed: BTreeSet<_> =
+        entries.iter().filter(|e| e.is_committed()).map(|e| e.record.offset).collect();
+    let wrong = queue.delivered.difference(&committed).next();
+    ensure!(wrong.is_none(), "S-READ offset {wrong:?} was delivered, but is no committed record");
+    for offset in committed.range(..queue.finished_to.unwrap_or(0)) {
+        let excused = offset < deleted_to && !queue.confirmed.contains_key(offset);
+        let handled = queue.accepted.contains(offset) || queue.dead_letters.contains(offset);
+        ensure!(handled || excused, "S-LOST offset {offset} is neither accepted nor a dead letter");
+    }
+    Ok(())
 }
 
 /// A record, with its batch and the marker that ended its transaction.

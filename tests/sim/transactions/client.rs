@@ -174,11 +174,33 @@ impl Client {
         });
     }
 
+    pub fn connect(&self, slot: usize) -> Option<in_process::ClientEnd> {
+        in_process::connect(&self.hosts.borrow()[slot].1).ok()
+    }
+
+    /// Like [`Self::call`], on a connection that stays open.
+    pub async fn call_on<R: Request>(
+        &self,
+        connection: &mut in_process::ClientEnd,
+        request: (i16, R),
+    ) -> Checked<Option<R::Response>> {
+        let version = request.0;
+        let response = self.exchange_on(connection, encode(&[request])).await.pop();
+        let decoded = response.map(|bytes| decode_response(&bytes, version).map(|r| r.1));
+        decoded.transpose().map_err(|e| format!("invalid response: {e}"))
+    }
+
     async fn exchange(&self, slot: usize, frames: Vec<Bytes>) -> Vec<Bytes> {
+        let Some(mut connection) = self.connect(slot) else { return Vec::new() };
+        self.exchange_on(&mut connection, frames).await
+    }
+
+    async fn exchange_on(
+        &self,
+        connection: &mut in_process::ClientEnd,
+        frames: Vec<Bytes>,
+    ) -> Vec<Bytes> {
         let mut responses = Vec::new();
-        let Ok(mut connection) = in_process::connect(&self.hosts.borrow()[slot].1) else {
-            return responses;
-        };
         let sent = frames.into_iter().map_while(|f| connection.requests.try_send(f).ok()).count();
         let deadline = self.now_ms.get() + REQUEST_TIMEOUT_MS;
         poll_fn(|_| {

@@ -4,7 +4,7 @@ use super::TopicPartition;
 use super::batch::Batch;
 use super::logs::Tick;
 use super::requests::Session;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub struct History {
@@ -17,6 +17,20 @@ pub struct History {
     pub epochs: BTreeSet<(i64, i16)>,
     /// The highest offset in a DeleteRecords request.
     pub deleted_to: i64,
+    pub queue: Queue,
+}
+
+/// What the share group did, by offset.
+#[derive(Default)]
+pub struct Queue {
+    pub delivered: BTreeSet<i64>,
+    /// A member sent an acceptance.
+    pub accepted: BTreeSet<i64>,
+    /// When an acceptance or a rejection succeeded.
+    pub confirmed: BTreeMap<i64, Tick>,
+    pub dead_letters: BTreeSet<i64>,
+    /// The group's start offset had passed this at the end.
+    pub finished_to: Option<i64>,
 }
 
 #[derive(Debug)]

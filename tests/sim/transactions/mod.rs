@@ -12,6 +12,7 @@ mod consumer;
 mod history;
 mod logs;
 mod producer;
+mod queue;
 pub mod requests;
 
 pub use batch::Record;
@@ -41,6 +42,7 @@ pub const FSYNC: TopicPartition = TopicPartition("txn-fsync", 0);
 pub const PAGE_CACHE: TopicPartition = TopicPartition("txn-page-cache", 0);
 pub const COMPACTED: TopicPartition = TopicPartition("txn-compacted", 0);
 pub const DATA: [TopicPartition; 3] = [FSYNC, PAGE_CACHE, COMPACTED];
+pub const DEAD_LETTERS: TopicPartition = TopicPartition("dlq.queue", 0);
 const STATE_TOPIC: &str = "__transaction_state";
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
@@ -69,11 +71,12 @@ pub struct Options {
     pub delete_records: bool,
     pub reassignments: bool,
     pub lost_indexes: bool,
+    pub share_group: bool,
 }
 
 impl Options {
     /// Also adds the node properties of a seed with transactions.
-    pub fn draw(rng: &mut Rng, properties: &mut Vec<(String, String)>) -> Self {
+    pub fn draw(seed: u64, rng: &mut Rng, properties: &mut Vec<(String, String)>) -> Self {
         let mut pick = |values: &[u64]| values[rng.below(values.len() as u64) as usize];
         for (name, value) in [
             ("transaction.state.log.num.partitions", pick(&[1, 2])),
@@ -81,6 +84,7 @@ impl Options {
             ("transaction.max.timeout.ms", pick(&[1_500, 900_000])),
             ("transaction.abort.timed.out.transaction.cleanup.interval.ms", pick(&[200, 10_000])),
             ("offsets.topic.segment.bytes", pick(&[4_000, 1 << 20])),
+            ("share.coordinator.state.topic.num.partitions", 1),
             ("log.cleaner.backoff.ms", pick(&[100, 400])),
         ] {
             if properties.iter().all(|p| p.0 != name) {
@@ -98,6 +102,7 @@ impl Options {
             delete_records: rng.below(4) == 0,
             reassignments: rng.below(2) == 0,
             lost_indexes: rng.below(2) == 0,
+            share_group: seed % 3 == 1,
         }
     }
 }
@@ -216,6 +221,9 @@ async fn start_clients(client: Rc<Client>) -> Checked {
     }
     if client.options.epoch_overflow {
         client.spawn("epoch overflow", producer::run_near_overflow(client.clone(), 'z'));
+    }
+    if client.options.share_group {
+        client.spawn("share group", queue::run(client.clone()));
     }
     client.spawn("plain producer", producer::run_plain(client.clone()));
     client.spawn("consumer", consumer::run(client.clone()));

@@ -191,6 +191,7 @@ pub fn create_topic(
         ("cleanup.policy", if partition == COMPACTED { "compact" } else { "delete" }),
         ("min.cleanable.dirty.ratio", "0.01"),
         ("delete.retention.ms", "50"),
+        ("errors.deadletterqueue.group.enable", "true"),
     ]
     .map(|(name, value)| create_topics_request::CreatableTopicConfig {
         name: name.into(),

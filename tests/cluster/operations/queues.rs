@@ -1,0 +1,93 @@
+//! A share group while its partition leader, its coordinators and its dead-letter leader fail.
+
+use crate::harness::{Cluster, wait_for};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use wellhead_client::{ShareConsumer, ShareEvent};
+
+const POLL: Duration = Duration::from_millis(50);
+const COMMIT: Duration = Duration::from_secs(20);
+
+/// A member of the share group `jobs`, which is created with a dead-letter topic.
+pub fn worker(cluster: &Cluster, topic: &str) -> ShareConsumer {
+    let replicas = cluster.nodes.len();
+    cluster.run(&format!(
+        "topic create dlq.jobs --replication-factor {replicas} \
+         -c errors.deadletterqueue.group.enable=true"
+    ));
+    cluster.run(
+        "group config jobs -c share.auto.offset.reset=earliest \
+         -c errors.deadletterqueue.topic.name=dlq.jobs \
+         -c errors.deadletterqueue.copy.record.enable=true",
+    );
+    let servers = cluster.servers();
+    let properties = [
+        ("bootstrap.servers", &*servers),
+        ("group.id", "jobs"),
+        ("share.acknowledgement.mode", "explicit"),
+        ("share.acquire.mode", "record_limit"),
+        ("max.poll.records", "7"),
+    ];
+    let consumer = ShareConsumer::new(properties).unwrap();
+    consumer.subscribe(&[topic]).unwrap();
+    consumer
+}
+
+/// Rejects every tenth record and accepts the others. Returns their offsets.
+pub fn work(worker: &ShareConsumer) -> Vec<i64> {
+    let mut offsets = Vec::new();
+    for event in worker.poll(7, POLL).unwrap() {
+        let ShareEvent::Records(batch) = event else { continue };
+        for record in batch.iter() {
+            let is_poison = record.offset % 10 == 0;
+            if is_poison { worker.reject(&record, "poison") } else { worker.accept(&record) }
+                .unwrap();
+            offsets.push(record.offset);
+        }
+    }
+    offsets
+}
+
+#[test]
+fn no_job_is_lost_or_repeated_after_its_commit_when_each_node_is_killed() {
+    let args =
+        "-c offsets.topic.num.partitions=1 -c share.coordinator.state.topic.num.partitions=1";
+    let mut cluster = Cluster::start(3, args);
+    cluster.run("topic create t --replication-factor 3");
+    cluster.write("t", 0..120);
+    let worker = worker(&cluster, "t");
+    let (mut delivered, mut confirmed) = (BTreeSet::new(), BTreeSet::new());
+    let mut step = || {
+        let offsets = work(&worker);
+        assert!(offsets.iter().all(|offset| !confirmed.contains(offset)), "{offsets:?}");
+        delivered.extend(offsets.clone());
+        if worker.commit_all(COMMIT).is_ok() {
+            confirmed.extend(offsets);
+        }
+        delivered.len()
+    };
+    wait_for("the first jobs", || step() >= 20);
+    for id in 1..=3 {
+        for topic in ["t", "dlq.jobs", "__share_group_state", "__consumer_offsets"] {
+            cluster.wait_in_sync(topic, 3);
+        }
+        let before = step();
+        cluster.node(id).kill();
+        wait_for("jobs after the failover", || step() >= before + 14);
+        cluster.node(id).start();
+    }
+    wait_for("all jobs and dead letters", || {
+        step() == 120
+            && BTreeSet::from_iter(cluster.read("dlq.jobs")).into_iter().eq((0..120).step_by(10))
+    });
+
+    worker.close(COMMIT).unwrap();
+    wait_for("the group is empty", || {
+        cluster.try_run("group reset jobs --topic t --to-offset 117 --execute").ok
+    });
+    let admin = wellhead_client::Admin::new([("bootstrap.servers", cluster.servers())]).unwrap();
+    wait_for("the leader reports the reset", || {
+        admin.list_share_group_offsets("jobs", COMMIT).unwrap()[0].lag == Some(3)
+    });
+    cluster.run("group delete jobs");
+}
