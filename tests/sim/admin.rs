@@ -224,7 +224,9 @@ impl Admin {
                 (t.topic_id, t.partitions.len() as i32),
             );
         }
-        there.retain(|name, _| DATA.iter().chain([&DEAD_LETTERS]).all(|partition| partition.0 != name));
+        there.retain(|name, _| {
+            DATA.iter().chain([&DEAD_LETTERS]).all(|partition| partition.0 != name)
+        });
         if let Some(name) = there.keys().find(|n| !self.topics.contains_key(*n)) {
             return broken(format!("metadata: there is a topic {name} that nobody made"));
         }

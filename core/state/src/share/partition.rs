@@ -56,6 +56,10 @@ pub struct Acquisition {
     pub strict: bool,
     /// A range in `acquired` ends at the first batch boundary after this many records.
     pub batch_size: i64,
+    /// Stores the delivery counts, so that an attempt counts even if it crashes the leader.
+    pub store_counts: bool,
+    /// The write with the current partition's counts.
+    pub write: Option<WriteTicket>,
     /// From any partition.
     pub has_records: bool,
     /// From the current partition.
@@ -97,6 +101,12 @@ impl SharePartition {
         for (offsets, StateBatch { state, delivery_count, reason }) in state.batches {
             let state = match state {
                 DeliveryState::Available if delivery_count == 0 => State::Unread,
+                // The last attempt ended with its leader, which is handled as an expired lock.
+                DeliveryState::Available
+                    if delivery_count >= this.settings().delivery_count_limit =>
+                {
+                    State::Acquired { member: "".into(), until_mono_ms: now.mono_ms }
+                }
                 DeliveryState::Available => this.after_failure(now, delivery_count),
                 DeliveryState::Archiving => State::Archiving { reason, write: this.durable },
                 DeliveryState::Acknowledged | DeliveryState::Archived => {
@@ -227,6 +237,10 @@ impl SharePartition {
             offsets.end = offsets.end.min(offsets.start + room);
             room -= offsets.end - offsets.start;
             fetch.add(offsets.clone(), delivery_count);
+            if fetch.store_counts {
+                self.store(offsets.clone(), DeliveryState::Available, delivery_count, None);
+                fetch.write = Some(self.requested);
+            }
             let state = State::Acquired { member: fetch.member.clone(), until_mono_ms };
             self.records.set(offsets, Unfinished { state, delivery_count });
             acquired = true;

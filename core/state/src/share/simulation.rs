@@ -226,6 +226,7 @@ impl World {
             member: member.into(),
             records_left: limit,
             strict,
+            store_counts: self.below(4) == 0,
             ..Default::default()
         };
         while fetch.records_left > 0

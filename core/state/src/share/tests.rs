@@ -94,6 +94,18 @@ fn a_poison_record_does_not_take_its_batch_with_it() {
     assert_eq!((stats.start_offset, stats.totals.discarded), (10, 1));
 }
 
+#[test]
+fn stored_counts_end_a_record_that_crashes_its_leader() {
+    let mut q = Queue::new(|_| {});
+    for _ in 0..5 {
+        let mut fetch = Acquisition { records_left: 1, store_counts: true, ..Default::default() };
+        assert!(q.machine.acquire(q.now, &mut fetch, 0..2));
+        q.reload();
+        q.pass(0);
+    }
+    assert_eq!((q.fetch(0..2), q.machine.totals().discarded), (vec![(1..2, 5)], 1));
+}
+
 /// KAFKA-18494 and KAFKA-19808.
 #[test]
 fn gaps_in_the_stored_state_are_delivered() {

@@ -116,6 +116,8 @@ impl PendingFetch {
                 records_left: if may_acquire { request.max_records.into() } else { 0 },
                 strict: request.share_acquire_mode == RECORD_LIMIT,
                 batch_size: request.batch_size.into(),
+                // A record may have crashed this consumer, and the embedded broker with it.
+                store_counts: !node.dirs.was_clean() && context.peer.in_this_process(),
                 ..Acquisition::default()
             },
             bytes_left: i64::from(max_bytes).min(allowance.unwrap_or_default() as i64),
@@ -157,6 +159,8 @@ impl PendingFetch {
                 tokio::task::consume_budget().await;
             }
         }
+        self.dequeue();
+        self.request.wait_durable().await;
         let throttle_ms = self.quota.as_ref().map_or(0, |quota| {
             quota.charge(self.response_bytes as f64);
             quota.throttle(&self.request.context.peer)
@@ -268,6 +272,7 @@ impl PendingFetch {
             let result = self.request.result(id);
             result.batches = take(&mut self.fetch.batches);
             result.acquired = take(&mut self.fetch.acquisition.acquired);
+            self.request.counted.extend(self.fetch.acquisition.write.take().map(|w| (leader, w)));
         } else if queued.map_err(|e| read_error_code(&self.request.node, &leader.partition, &e))? {
             self.queued.insert(id, leader);
         }

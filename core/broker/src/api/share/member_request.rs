@@ -51,9 +51,9 @@ pub(super) struct MemberRequest {
     pub results: BTreeMap<TopicId, BTreeMap<i32, PartitionResult>>,
     /// Other fetches were waiting for the locks that this request has freed.
     pub contended: bool,
-    /// The writes of acknowledgements, and those of a closing session's remaining locks.
+    /// The response waits for these writes, and reports the failures of the first kind.
     acknowledged: Vec<(Arc<ShareLeader>, WriteTicket)>,
-    released: Vec<(Arc<ShareLeader>, WriteTicket)>,
+    pub counted: Vec<(Arc<ShareLeader>, WriteTicket)>,
 }
 
 #[derive(Default)]
@@ -96,13 +96,13 @@ impl MemberRequest {
             results: BTreeMap::new(),
             contended: false,
             acknowledged: Vec::new(),
-            released: Vec::new(),
+            counted: Vec::new(),
         };
         for (id, acknowledgements) in acknowledgements {
             this.result(id).acknowledge_error = this.acknowledge(id, acknowledgements).err();
         }
         if epoch == FINAL_EPOCH {
-            this.released = node.shares.release(&this.session);
+            this.counted = node.shares.release(&this.session);
         }
         Ok(this)
     }
@@ -127,7 +127,7 @@ impl MemberRequest {
             let error = leader.wait_durable(write, deadline).await.err();
             self.result((leader.key.topic, leader.key.partition)).acknowledge_error = error;
         }
-        for (leader, write) in std::mem::take(&mut self.released) {
+        for (leader, write) in std::mem::take(&mut self.counted) {
             // A failure loses only the delivery counts.
             drop(leader.wait_durable(write, deadline).await);
         }
