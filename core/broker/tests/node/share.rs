@@ -201,6 +201,8 @@ fn members_share_a_partition_and_acknowledgements_survive_a_restart() {
     let mut a = Member::new(&node, "a");
     a.send(9, |r| r.max_bytes = 1);
     assert_eq!(a.acquired(), [(1..=1, 2), (2..=3, 1)]);
+    a.send(9, |r| (r.max_bytes, r.max_wait_ms) = (0, 1));
+    assert_eq!(a.acquired(), []);
     assert_eq!(a.fetch(9, &[]), [(7..=7, 1)]);
 }
 

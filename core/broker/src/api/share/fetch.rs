@@ -95,6 +95,8 @@ struct PendingFetch {
     request: MemberRequest,
     fetch: ShareFetch,
     min_bytes: usize,
+    /// As in Kafka, a fetch with MaxBytes of 0 waits without acquiring anything.
+    wants_bytes: bool,
     quota: Option<Quota>,
     response_bytes: u64,
     /// The share-partitions in whose queues this fetch has waited.
@@ -128,6 +130,7 @@ impl PendingFetch {
             request: member,
             fetch,
             min_bytes,
+            wants_bytes: max_bytes > 0,
             quota,
             response_bytes: 0,
             queued: BTreeMap::new(),
@@ -181,7 +184,8 @@ impl PendingFetch {
         if state.epoch != self.request.epoch || self.fetch.is_full() || !self.reauthorize() {
             return true;
         }
-        let has_min_bytes = self.min_bytes <= 1 || self.has_min_bytes(&mut state.partitions, wait);
+        let acquires = self.wants_bytes
+            && (self.min_bytes <= 1 || self.has_min_bytes(&mut state.partitions, wait));
         let (mut has_new_error, pivot) = (false, state.last_served);
         for ids in [(Excluded(pivot), Unbounded), (Unbounded, Included(pivot))] {
             for (&id, entry) in state.partitions.range_mut(ids) {
@@ -190,7 +194,7 @@ impl PendingFetch {
                 }
                 let had_records = self.fetch.acquisition.has_records;
                 let result = self.attach(id, entry).and_then(|(leader, attached)| {
-                    if has_min_bytes { self.acquire(id, leader, attached, wait) } else { Ok(()) }
+                    if acquires { self.acquire(id, leader, attached, wait) } else { Ok(()) }
                 });
                 if self.fetch.acquisition.has_records && !had_records {
                     state.last_served = id;
