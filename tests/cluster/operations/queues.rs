@@ -3,7 +3,11 @@
 use crate::harness::{Cluster, wait_for};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use wellhead_base::Code;
 use wellhead_client::{ShareConsumer, ShareEvent};
+use wellhead_cluster_tests::workload::ask;
+use wellhead_wire::messages::MetadataRequest;
+use wellhead_wire::messages::share_fetch_request::{FetchPartition, FetchTopic, ShareFetchRequest};
 
 const POLL: Duration = Duration::from_millis(50);
 const COMMIT: Duration = Duration::from_secs(20);
@@ -48,6 +52,26 @@ pub fn work(worker: &ShareConsumer) -> Vec<i64> {
     offsets
 }
 
+/// The node to which this one redirects a share fetch of `t` (KIP-951).
+fn leader_hint(address: &str) -> Option<i32> {
+    let metadata = ask(address, &MetadataRequest { topics: None, ..Default::default() }, 12)?;
+    let topic_id = metadata.topics.iter().find(|t| t.name.as_deref() == Some("t"))?.topic_id;
+    let request = ShareFetchRequest {
+        group_id: Some("jobs".into()),
+        member_id: Some("probe".into()),
+        max_records: 1,
+        max_bytes: 0,
+        topics: vec![FetchTopic { topic_id, partitions: vec![FetchPartition::default()] }],
+        ..Default::default()
+    };
+    let response = ask(address, &request, 1)?;
+    let (data, node) =
+        (&response.responses.first()?.partitions[0], response.node_endpoints.first()?);
+    assert_eq!(Code(data.error_code), Code::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(data.current_leader.leader_id, node.node_id);
+    Some(node.node_id)
+}
+
 #[test]
 fn no_job_is_lost_or_repeated_after_its_commit_when_each_node_is_killed() {
     let args =
@@ -67,6 +91,10 @@ fn no_job_is_lost_or_repeated_after_its_commit_when_each_node_is_killed() {
         delivered.len()
     };
     wait_for("the first jobs", || step() >= 20);
+    wait_for("both followers name the leader", || {
+        let hints: Vec<_> = cluster.nodes.iter().filter_map(|n| leader_hint(&n.address)).collect();
+        hints == [cluster.partitions("t")[0].leader; 2]
+    });
     for id in 1..=3 {
         for topic in ["t", "dlq.jobs", "__share_group_state", "__consumer_offsets"] {
             cluster.wait_in_sync(topic, 3);

@@ -440,3 +440,54 @@ fn share_requests_need_their_acls() {
     allow(&mut c, Operation::ClusterAction, Kind::Cluster, CLUSTER);
     assert_eq!(codes(), [0; 2]);
 }
+
+#[test]
+fn partitions_take_turns_from_the_configured_age() {
+    let (node, mut c, mut a) = queue(&[], &[("share.auto.offset.reset", "by_duration:PT1H")]);
+    let now = node.broker.as_ref().unwrap().node().clock.wall_ms();
+    for partition in 0..2 {
+        c.produce("t", partition, &["from 1970"]);
+        let recent = batch_at(now, &["v"; 3], BuilderOptions::default());
+        c.produce_with(9, "t", TopicId::ZERO, partition, -1, recent);
+    }
+    let mut fetch = |partition_index, max_records| {
+        a.send(max_records, |r| r.topics[0].partitions[0].partition_index = partition_index);
+        let all = a.client.receive::<ShareFetchRequest>(2).responses.remove(0).partitions;
+        all.iter().find_map(|p| Some((p.partition_index, p.acquired_records.first()?.first_offset)))
+    };
+    assert_eq!([fetch(0, 3), fetch(1, 3)], [Some((0, 1)), Some((1, 1))]);
+    c.produce("t", 0, &["v"; 3]);
+    c.produce("t", 1, &["v"; 3]);
+    assert_eq!([(); 4].map(|()| fetch(0, 1).unwrap()), [(0, 4), (1, 4), (0, 5), (1, 5)]);
+}
+
+#[test]
+fn compacted_gaps_are_finished_without_delivery() {
+    let (node, mut c, mut a) = queue(&[("log.cleaner.backoff.ms", "10")], &[EARLIEST]);
+    let configs =
+        [("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")];
+    configure(&mut c, 2, "t", &configs);
+    for (second, key) in (1..).zip([b"a", b"b", b"b", b"b", b"c"]) {
+        let mut batch = BatchBuilder::new(BuilderOptions::default());
+        batch.append(second * 1_000, Some(key), Some(b"v"), NO_HEADERS).unwrap();
+        c.produce_with(9, "t", TopicId::ZERO, 0, -1, batch.finish().unwrap());
+    }
+    until(|| c.fetch("t", 0, 0).len() == 3);
+    assert_eq!(a.fetch(9, &[]), [(0..=0, 1), (3..=4, 1)]);
+    let o = describe(&mut node.client());
+    assert_eq!((o.lag, o.lost), (3, 0));
+}
+
+#[test]
+fn share_fetches_count_against_the_consumer_byte_rate() {
+    use alter_client_quotas_request::{EntityData, EntryData, OpData};
+    let (node, mut c, mut a) = queue(&[LISTENER], &[EARLIEST]);
+    c.produce("t", 0, &[&"v".repeat(200_000)]);
+    let entity = vec![EntityData { entity_type: "client-id".into(), entity_name: None }];
+    let ops = vec![OpData { key: "consumer_byte_rate".into(), value: 1_000.0, remove: false }];
+    let entries = vec![EntryData { entity, ops }];
+    c.call(1, &AlterClientQuotasRequest { entries, validate_only: false });
+    let response = remote(&node, 2, &a.request(1, &[]));
+    assert_eq!(records(Some(&response.responses[0].partitions[0].records)).len(), 1);
+    assert!(response.throttle_time_ms > 0);
+}
