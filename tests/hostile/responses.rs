@@ -178,7 +178,7 @@ fn poll_member(proxy: &Proxy, mut poll: impl FnMut() -> Result<bool, Error>) -> 
     Ok(())
 }
 
-/// A new KIP-848 group reads a record and commits.
+/// A new KIP-848 group reads a record and leaves.
 fn consume_with_heartbeats(proxy: &Proxy) -> Result<(), Error> {
     let (at, group) = (proxy.address(), next("group"));
     let c = Consumer::new(pairs(&at, &[("group.id", &group), ("group.protocol", "consumer")]))?;

@@ -87,7 +87,7 @@ fn consumers_continue_when_each_node_is_killed_in_turn() {
             read >= total
         });
         for topic in ["t", "__consumer_offsets", "__share_group_state"] {
-            workload::in_sync(&admin, topic, 3);
+            cluster.wait_in_sync(topic, 3);
         }
         cluster.node(node).kill();
         worker.work_until(total, 1);
