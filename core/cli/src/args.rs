@@ -1,9 +1,12 @@
 //! The command-line arguments.
 
+mod group;
 pub mod recover;
 #[cfg(test)]
 mod reference;
 pub mod token;
+
+pub use group::{CreateQueue, Group, GroupConfig, Redrive, Reset};
 
 use crate::global::{Global, pair};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -41,7 +44,7 @@ pub enum Command {
     Load(crate::load::Load),
     /// Read and print the records of a topic
     Consume(Consume),
-    /// List, describe, reset and delete consumer groups
+    /// Manage consumer, share and streams groups, and job queues
     Group {
         #[command(subcommand)]
         command: Group,
@@ -391,6 +394,13 @@ pub struct Produce {
     pub null: bool,
 }
 
+#[derive(clap::ValueEnum, Clone, Copy, Debug)]
+pub enum Acknowledge {
+    Accept,
+    Release,
+    Reject,
+}
+
 #[derive(Args, Debug)]
 pub struct Consume {
     /// The topics to read; with -G, a name that starts with ^ is a regular expression
@@ -426,6 +436,12 @@ pub struct Consume {
     /// Read as a member of this group and commit what was printed
     #[arg(short = 'G', long, value_name = "GROUP", conflicts_with = "partition")]
     pub group: Option<String>,
+    /// With -G, read as a share group: each record goes to one member, which acknowledges it
+    #[arg(long, requires = "group", conflicts_with = "offset")]
+    pub share: bool,
+    /// With --share, how to acknowledge the printed records [default: accept]
+    #[arg(long, requires = "share", value_name = "TYPE")]
+    pub ack: Option<Acknowledge>,
     /// Print Avro, Protobuf and JSON as JSON, by the schemas of this registry [default:
     /// $WELLHEAD_REGISTRY]
     #[arg(short = 'r', long, value_name = "URL")]
@@ -472,65 +488,6 @@ pub struct Sql {
     /// The schema registry [default: $WELLHEAD_REGISTRY; with --data, the embedded one]
     #[arg(short = 'r', long, value_name = "URL")]
     pub registry: Option<String>,
-}
-
-#[derive(Subcommand, Debug)]
-pub enum Group {
-    /// List the groups
-    List {
-        /// Only those in this state, for example Empty or Stable
-        #[arg(long, value_name = "STATE")]
-        state: Vec<String>,
-    },
-    /// Show members, committed offsets and lag
-    Describe {
-        #[arg(required = true, value_name = "GROUP")]
-        names: Vec<String>,
-    },
-    /// Reset the committed offsets of a group without members; needs --execute to apply
-    Reset(Reset),
-    /// Delete groups that have no members
-    Delete {
-        #[arg(required = true, value_name = "GROUP")]
-        names: Vec<String>,
-    },
-}
-
-#[derive(Args, Debug)]
-#[command(group(clap::ArgGroup::new("to").required(true)))]
-pub struct Reset {
-    #[arg(value_name = "GROUP")]
-    pub name: String,
-    /// Only this topic, or these partitions of it; may be repeated [default: all that the group has
-    /// committed]
-    #[arg(long, value_name = "TOPIC[:P,P...]")]
-    pub topic: Vec<String>,
-    /// To the first offset of each partition
-    #[arg(long, group = "to")]
-    pub to_earliest: bool,
-    /// To the end of each partition
-    #[arg(long, group = "to")]
-    pub to_latest: bool,
-    /// To this offset
-    #[arg(
-        long,
-        group = "to",
-        value_name = "OFFSET",
-        value_parser = clap::value_parser!(i64).range(0..)
-    )]
-    pub to_offset: Option<i64>,
-    /// To the first record at or after a time: milliseconds or like 2026-01-31T12:00:00Z
-    #[arg(long, group = "to", value_name = "TIME")]
-    pub to_datetime: Option<String>,
-    /// By this many records, backwards if negative
-    #[arg(long, group = "to", value_name = "N")]
-    pub shift_by: Option<i64>,
-    /// Apply the new offsets
-    #[arg(long)]
-    pub execute: bool,
-    /// Only show what would be done (the default)
-    #[arg(long, conflicts_with = "execute")]
-    pub dry_run: bool,
 }
 
 #[derive(Subcommand, Debug)]

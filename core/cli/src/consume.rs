@@ -3,6 +3,8 @@
 //! An unreadable partition is reported and sets the exit code, while the others continue. A bounded
 //! read (-e, -c, e@TIME) terminates even if the broker is gone.
 
+mod share;
+
 use crate::args::Consume;
 use crate::connect::{Cluster, ProbeResult};
 use crate::fail::{CommandResult, Failure, Result};
@@ -47,6 +49,7 @@ pub fn run(global: &Global, args: &Consume) -> CommandResult {
     }
     cluster.check_reachable()?;
     match &args.group {
+        Some(group) if args.share => share::run(&cluster, args, group, printer),
         Some(group) => in_group(&cluster, args, group, range, printer),
         None => by_assignment(&cluster, args, range, printer),
     }
@@ -258,6 +261,10 @@ impl<'a> ErrorTracker<'a> {
             note(if ways.is_empty() { failure } else { failure.hint(ways.join(" ")) });
             return Ok(new.iter().map(TopicPartitionOffset::tp).collect());
         }
+        self.tolerate(e).map(|()| Vec::new())
+    }
+    /// Reports a transient error, and fails for any other.
+    fn tolerate(&mut self, e: &Error) -> CommandResult {
         let away = matches!(e.code, Code::TRANSPORT | Code::RESOLVE | Code::ALL_BROKERS_DOWN);
         // A topic that was deleted meanwhile has no end to come to.
         let deleted = e.code == Code::UNKNOWN_TOPIC_OR_PART && self.bounded;
@@ -268,7 +275,7 @@ impl<'a> ErrorTracker<'a> {
             self.unreachable_since.get_or_insert_with(|| (Instant::now(), e.clone()));
         }
         note(format_args!("{} (trying again)", e.message()));
-        Ok(Vec::new())
+        Ok(())
     }
     /// Fails if the consumer is bounded and no broker has responded for --timeout.
     fn check(&self) -> CommandResult {

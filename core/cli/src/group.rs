@@ -1,5 +1,7 @@
-//! `wellhead group`: lists, describes, resets and deletes consumer groups, and computes consumer
-//! lag.
+//! `wellhead group`: lists, describes, resets and deletes groups of all types.
+
+mod config;
+mod share;
 
 use crate::args::{Group, Reset};
 use crate::connect::{Cluster, NameSuggester, Suggestion};
@@ -9,8 +11,9 @@ use crate::output::Out;
 use crate::stderr::{note, print_status};
 use crate::{time, topic};
 use serde_json::{Value, json};
+use share::QueueStatus;
 use std::collections::{BTreeMap, HashMap, HashSet};
-use wellhead::admin::{GroupDescription, OffsetSpec};
+use wellhead::admin::{GroupDescription, GroupDetails, GroupType, OffsetSpec};
 use wellhead::{Admin, Code, Error, OFFSET_INVALID, TopicPartition, TopicPartitionOffset};
 
 pub fn run(global: &Global, command: Group) -> CommandResult {
@@ -18,10 +21,18 @@ pub fn run(global: &Global, command: Group) -> CommandResult {
     let admin = cluster.admin()?;
     let mut out = Out::stdout(global.json);
     match command {
-        Group::List { state } => list(&cluster, &admin, &mut out, &state),
+        Group::List { state, types } => list(&cluster, &admin, &mut out, &state, &types),
         Group::Describe { names } => describe(&cluster, &admin, &mut out, &names),
         Group::Reset(r) => reset(&cluster, &admin, &mut out, &r),
-        Group::Delete { names } => delete(&cluster, &admin, &mut out, &names),
+        Group::Delete { names, topic } if topic.is_empty() => {
+            delete(&cluster, &admin, &mut out, &names)
+        }
+        Group::Delete { names, topic } => names
+            .iter()
+            .try_for_each(|name| delete_offsets(&cluster, &admin, &mut out, name, &topic)),
+        Group::Config(args) => config::run(&cluster, &admin, &mut out, &args),
+        Group::CreateQueue(args) => share::create(&cluster, &admin, &mut out, args),
+        Group::Redrive(args) => share::redrive(&cluster, &admin, &mut out, args),
     }?;
     out.flush()
 }
@@ -59,7 +70,9 @@ fn group_failure_of(
 ) -> Failure {
     match e.code {
         Code::GROUP_ID_NOT_FOUND => no_such_group(cluster, admin, name, offers),
-        Code::NON_EMPTY_GROUP | Code::UNKNOWN_MEMBER_ID => has_members(name),
+        Code::NON_EMPTY_GROUP | Code::UNKNOWN_MEMBER_ID | Code::GROUP_SUBSCRIBED_TO_TOPIC => {
+            has_members(name)
+        }
         _ => cluster.failure(e),
     }
 }
@@ -67,10 +80,17 @@ fn has_members(name: &str) -> Failure {
     Failure::new(format!("Group {name} has members")).hint("Stop its consumers first.")
 }
 
-fn list(cluster: &Cluster, admin: &Admin, out: &mut Out, states: &[String]) -> CommandResult {
+fn list(
+    cluster: &Cluster,
+    admin: &Admin,
+    out: &mut Out,
+    states: &[String],
+    types: &[String],
+) -> CommandResult {
+    let types: Vec<&str> = types.iter().map(String::as_str).collect();
     let states: Vec<&str> = states.iter().map(String::as_str).collect();
     let (mut groups, errors) =
-        admin.list_groups(&states, &[], cluster.timeout).map_err(|e| cluster.failure(&e))?;
+        admin.list_groups(&states, &types, cluster.timeout).map_err(|e| cluster.failure(&e))?;
     for e in &errors {
         note(format_args!("not all brokers answered: {}", e.message()));
     }
@@ -101,44 +121,71 @@ fn list(cluster: &Cluster, admin: &Admin, out: &mut Out, states: &[String]) -> C
     out.table(&["GROUP", "STATE", "PROTOCOL", "TYPE"], &rows)
 }
 
-/// The description of a group that exists: it has members, or committed offsets.
-fn known(
-    cluster: &Cluster,
-    admin: &Admin,
-    name: &str,
-) -> Result<(GroupDescription, Vec<TopicPartitionOffset>)> {
-    let mut answers = admin
-        .describe_groups(&[name], cluster.timeout)
-        .map_err(|e| group_failure(cluster, admin, name, &e))?;
-    let (_, answer) = answers
-        .pop()
-        .ok_or_else(|| no_such_group(cluster, admin, name, &mut NameSuggester::default()))?;
-    let group = answer.map_err(|e| group_failure(cluster, admin, name, &e))?;
-    let mut committed = admin
-        .list_group_offsets(name, None, false, cluster.timeout)
-        .map_err(|e| group_failure(cluster, admin, name, &e))?;
-    committed.retain(|o| o.offset >= 0);
-    committed.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-    // Brokers report unknown groups as Dead.
-    if group.state == "Dead" && committed.is_empty() {
-        return Err(no_such_group(cluster, admin, name, &mut NameSuggester::default()));
+/// A group with its committed offsets, or with a share group's start offsets.
+type GroupOffsets = (GroupDetails, Vec<TopicPartitionOffset>);
+
+/// None if the group does not exist.
+fn find(cluster: &Cluster, admin: &Admin, name: &str) -> Result<Option<GroupOffsets>> {
+    let failure = |e| group_failure(cluster, admin, name, &e);
+    let groups = admin.describe_group_details(&[name], cluster.timeout);
+    let group = groups.and_then(|mut groups| groups.remove(0).1).map_err(failure)?;
+    if group.group_type == GroupType::Share {
+        let rows = admin.list_share_group_offsets(name, cluster.timeout).map_err(failure)?;
+        let starts = rows.iter().map(|p| p.partition.at(p.start_offset.unwrap_or(OFFSET_INVALID)));
+        return Ok(Some((group, starts.collect())));
     }
-    Ok((group, committed))
+    let mut committed = match admin.list_group_offsets(name, None, false, cluster.timeout) {
+        Err(e) if e.code == Code::GROUP_ID_NOT_FOUND => Vec::new(),
+        result => result.map_err(failure)?,
+    };
+    committed.retain(|o| o.offset >= 0);
+    Ok((group.description.state != "Dead" || !committed.is_empty()).then_some((group, committed)))
+}
+
+fn known(cluster: &Cluster, admin: &Admin, name: &str) -> Result<GroupOffsets> {
+    find(cluster, admin, name)?.ok_or_else(|| missing(cluster, admin, name))
+}
+
+fn missing(cluster: &Cluster, admin: &Admin, name: &str) -> Failure {
+    if has_share_configs(cluster, admin, name) {
+        return Failure::new(format!("There is no group \"{name}\" yet"))
+            .hint("It is configured, and is created when its first member joins.");
+    }
+    no_such_group(cluster, admin, name, &mut NameSuggester::default())
+}
+
+/// False too if the configs cannot be read, as on an older broker.
+fn has_share_configs(cluster: &Cluster, admin: &Admin, name: &str) -> bool {
+    let configs = admin.group_configs(name, cluster.timeout).unwrap_or_default();
+    configs.iter().any(|c| c.is_group_override() && c.name.starts_with("share."))
 }
 
 fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> CommandResult {
     let mut values = Vec::new();
     for (n, name) in names.iter().enumerate() {
-        let (group, committed) = known(cluster, admin, name)?;
-        let progress = partition_progress(cluster, admin, &group, &committed);
-        if out.json {
-            values.push(described_json(name, &group, &progress));
-            continue;
+        let (details, committed) = known(cluster, admin, name)?;
+        let group = &details.description;
+        if !out.json {
+            if n > 0 {
+                out.line("")?;
+            }
+            out.line(&summary(&details))?;
         }
-        if n > 0 {
-            out.line("")?;
-        }
-        print_described(out, name, &group, &progress)?;
+        let offsets = if details.group_type == GroupType::Share {
+            let status = QueueStatus::fetch(cluster, admin, name)?;
+            if !out.json {
+                status.print(out)?;
+                print_members(out, group)?;
+            }
+            status.json()
+        } else {
+            let progress = partition_progress(cluster, admin, group, &committed);
+            if !out.json {
+                print_progress(out, group, &progress)?;
+            }
+            progress_json(group, &progress)
+        };
+        values.push(described_json(&details, &offsets));
     }
     if out.json { out.one_or_many(values) } else { Ok(()) }
 }
@@ -185,8 +232,8 @@ fn partition_progress(
     progress
 }
 
-fn described_json(name: &str, group: &GroupDescription, progress: &[PartitionProgress]) -> Value {
-    let offsets: Vec<Value> = progress
+fn progress_json(group: &GroupDescription, progress: &[PartitionProgress]) -> Vec<Value> {
+    progress
         .iter()
         .map(|p| {
             json!({
@@ -198,51 +245,74 @@ fn described_json(name: &str, group: &GroupDescription, progress: &[PartitionPro
                 "member": p.member.map(|m| group.members[m].member_id.as_str()),
             })
         })
-        .collect();
-    let members: Vec<Value> = group
-        .members
-        .iter()
-        .map(|m| {
-            let partitions: Vec<Value> =
-                m.assignment.iter().map(|tp| json!([&*tp.topic, tp.partition])).collect();
-            json!({
-                "id": m.member_id,
-                "instance": m.group_instance_id,
-                "client_id": m.client_id,
-                "host": m.client_host,
-                "partitions": partitions,
-            })
+        .collect()
+}
+
+fn described_json(details: &GroupDetails, offsets: &[Value]) -> Value {
+    let group = &details.description;
+    let pairs = |partitions: &[TopicPartition]| -> Value {
+        partitions.iter().map(|tp| json!([&*tp.topic, tp.partition])).collect()
+    };
+    let members = group.members.iter().zip(&details.members).map(|(m, more)| {
+        json!({
+            "id": m.member_id,
+            "instance": m.group_instance_id,
+            "client_id": m.client_id,
+            "host": m.client_host,
+            "partitions": pairs(&m.assignment),
+            "epoch": more.member_epoch,
+            "target_partitions": more.target_assignment.as_deref().map(pairs),
+            "active_tasks": more.active_tasks,
+            "standby_tasks": more.standby_tasks,
         })
-        .collect();
+    });
     json!({
-        "group": name,
+        "group": group.group_id,
+        "type": details.group_type.name(),
+        "epoch": details.group_epoch,
         "state": group.state,
         "protocol": group.protocol,
         "coordinator": group.coordinator.id,
-        "members": members,
+        "members": members.collect::<Value>(),
         "offsets": offsets,
     })
 }
 
-fn print_described(
+fn summary(details: &GroupDetails) -> String {
+    let group = &details.description;
+    let mut parts = Vec::new();
+    if details.group_type != GroupType::Classic {
+        parts.push(format!("{} group", details.group_type.name()));
+    }
+    let members = group.members.len();
+    parts.push(format!("{}, {members} member{}", group.state, if members == 1 { "" } else { "s" }));
+    if !group.protocol.is_empty() {
+        parts.push(format!("assignor {}", group.protocol));
+    }
+    format!("{}: {}, coordinator {}", group.group_id, parts.join(", "), group.coordinator.id)
+}
+
+fn print_members(out: &mut Out, group: &GroupDescription) -> CommandResult {
+    if group.members.is_empty() {
+        return Ok(());
+    }
+    let rows = group.members.iter().map(|m| {
+        let partitions = m.assignment.len().to_string();
+        vec![m.member_id.clone(), m.client_id.clone(), m.client_host.clone(), partitions]
+    });
+    out.line("")?;
+    out.table(&["MEMBER", "CLIENT", "HOST", "PARTITIONS"], &rows.collect::<Vec<_>>())
+}
+
+fn or_dash(number: Option<i64>) -> String {
+    number.map_or("-".to_owned(), |n| n.to_string())
+}
+
+fn print_progress(
     out: &mut Out,
-    name: &str,
     group: &GroupDescription,
     progress: &[PartitionProgress],
 ) -> CommandResult {
-    let members = group.members.len();
-    let assignor = if group.protocol.is_empty() {
-        String::new()
-    } else {
-        format!(", assignor {}", group.protocol)
-    };
-    out.line(&format!(
-        "{name}: {}, {members} member{}{assignor}, coordinator {}",
-        group.state,
-        if members == 1 { "" } else { "s" },
-        group.coordinator.id
-    ))?;
-    let dash = |v: Option<i64>| v.map_or("-".to_owned(), |v| v.to_string());
     let table: Vec<Vec<String>> = progress
         .iter()
         .map(|p| {
@@ -250,9 +320,9 @@ fn print_described(
             vec![
                 p.tp.topic.to_string(),
                 p.tp.partition.to_string(),
-                dash(p.committed),
-                dash(p.end),
-                dash(p.lag()),
+                or_dash(p.committed),
+                or_dash(p.end),
+                or_dash(p.lag()),
                 member.map_or("-".to_owned(), |m| m.member_id.clone()),
                 member.map_or("-".to_owned(), |m| m.client_host.clone()),
             ]
@@ -291,11 +361,14 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Comma
     let wanted: Vec<(&str, Vec<i32>)> =
         args.topic.iter().map(|t| parse_topic(t)).collect::<Result<_>>()?;
     // A group that has never committed may be given its first offsets.
-    let (members, committed) = match known(cluster, admin, &args.name) {
-        Ok((group, committed)) => (group.members.len(), committed),
-        Err(_) if !wanted.is_empty() => (0, Vec::new()),
-        Err(e) => return Err(e),
+    let (share, members, committed) = match find(cluster, admin, &args.name)? {
+        Some((g, offsets)) => (g.group_type == GroupType::Share, g.members.len(), offsets),
+        None if wanted.is_empty() => return Err(missing(cluster, admin, &args.name)),
+        None => (args.share || has_share_configs(cluster, admin, &args.name), 0, Vec::new()),
     };
+    if args.share && !share {
+        return Err(Failure::new(format!("Group {} is not a share group", args.name)));
+    }
     if members > 0 && args.execute {
         return Err(has_members(&args.name));
     }
@@ -317,7 +390,7 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Comma
     let mut plan = Vec::new();
     for (i, tp) in partitions.iter().enumerate() {
         let (first, next) = bounds[i];
-        let now = committed.get(tp).copied();
+        let now = committed.get(tp).copied().filter(|&offset| offset >= 0);
         let to = if args.to_earliest {
             first
         } else if args.to_latest {
@@ -339,8 +412,9 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Comma
     }
     if args.execute {
         let offsets: Vec<TopicPartitionOffset> = plan.iter().map(|(o, _)| o.clone()).collect();
-        let answers = admin
-            .alter_group_offsets(&args.name, &offsets, cluster.timeout)
+        let alter =
+            if share { Admin::alter_share_group_offsets } else { Admin::alter_group_offsets };
+        let answers = alter(admin, &args.name, &offsets, cluster.timeout)
             .map_err(|e| group_failure(cluster, admin, &args.name, &e))?;
         if let Some(e) = answers.iter().find_map(|o| o.error.as_ref()) {
             return Err(group_failure(cluster, admin, &args.name, e));
@@ -393,12 +467,7 @@ fn print_reset(
     let rows: Vec<Vec<String>> = plan
         .iter()
         .map(|(o, now)| {
-            vec![
-                o.topic.to_string(),
-                o.partition.to_string(),
-                now.map_or("-".to_owned(), |n| n.to_string()),
-                o.offset.to_string(),
-            ]
+            vec![o.topic.to_string(), o.partition.to_string(), or_dash(*now), o.offset.to_string()]
         })
         .collect();
     out.table(&["TOPIC", "PARTITION", "FROM", "TO"], &rows)?;
@@ -422,6 +491,37 @@ fn delete(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> 
     }
     out.flush()?;
     Failure::each(failures)
+}
+
+fn delete_offsets(
+    cluster: &Cluster,
+    admin: &Admin,
+    out: &mut Out,
+    name: &str,
+    topics: &[String],
+) -> CommandResult {
+    let (group, offsets) = known(cluster, admin, name)?;
+    for topic in topics {
+        let of_topic = offsets.iter().filter(|o| *o.topic == **topic);
+        let partitions: Vec<_> = of_topic.map(TopicPartitionOffset::tp).collect();
+        if partitions.is_empty() {
+            return Err(Failure::new(format!("Group {name} has no offsets of topic {topic}")));
+        }
+        let deleted = if group.group_type == GroupType::Share {
+            let rows = admin.delete_share_group_offsets(name, &[topic], cluster.timeout);
+            rows.and_then(|mut rows| rows.remove(0).1)
+        } else {
+            let rows = admin.delete_group_offsets(name, &partitions, cluster.timeout);
+            rows.and_then(|rows| rows.into_iter().find_map(|o| o.error).map_or(Ok(()), Err))
+        };
+        deleted.map_err(|e| group_failure(cluster, admin, name, &e))?;
+        if out.json {
+            out.value(&json!({ "group": name, "topic": topic, "deleted": true }))?;
+        } else {
+            out.line(&format!("Deleted the offsets of topic {topic} from group {name}."))?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -202,6 +202,44 @@ fn groups_are_read_shown_and_moved() {
     assert!(s.fails(&["consume", "t", "-o", "stored", "-e"]).contains("-G"));
 }
 
+#[test]
+fn share_and_consumer_groups_are_managed() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let s = serve(&dir.path().join("data"));
+    let ok = |line: &str| s.ok(&line.split(' ').collect::<Vec<_>>());
+    let fails = |line: &str| s.fails(&line.split(' ').collect::<Vec<_>>());
+    ok("group create-queue q --topic t -p 1");
+    ok("group config q -c share.delivery.count.limit=3");
+    assert_eq!(json(&ok("group config q --json"))["share.delivery.count.limit"], "3");
+    assert!(fails("group config q -c share.delivery.count.limit=0").contains("limit"));
+    assert!(fails("group describe q").contains("first member"));
+    s.produce(&["produce", "t"], "a\nb\nc\n");
+
+    assert_eq!(ok("consume t -G g -X group.protocol=consumer -c 1"), "a\n");
+    let g = json(&ok("group describe g --json"));
+    assert!(g["type"] == "consumer" && g["offsets"][0]["lag"] == 2, "{g}");
+    ok("group reset g --shift-by 1 --execute");
+    assert_eq!(ok("consume t -G g -X group.protocol=consumer -e"), "c\n");
+    assert!(fails("group reset g --share --to-earliest").contains("not a share group"));
+    assert!(fails("group redrive g").contains("no dead-letter topic"));
+
+    // This must not create a classic group under the queue's name.
+    ok("group reset q --topic t --to-offset 1 --execute");
+    assert_eq!(ok("consume t -G q --share --ack reject -c 1"), "b\n");
+    assert_eq!(ok("consume dlq.t -c 1"), "b\n");
+    assert_eq!(ok("group redrive q"), "Redrove 1 record from dlq.t.\n");
+    assert_eq!(json(&ok("group redrive q --json"))["redriven"], 0);
+    assert_eq!(ok("consume t -G q --share -e"), "c\nb\n");
+    let q = json(&ok("group describe q --json"));
+    assert!(q["type"] == "share" && q["offsets"][0]["dead_lettered"] == 1, "{q}");
+    assert_eq!(ok("group list --type share").lines().count(), 2);
+
+    ok("group delete q g --topic t");
+    assert!(fails("group delete q --topic t").contains("no offsets"));
+    ok("group delete q");
+    assert_eq!(ok("group list --type share --json"), "[]\n");
+}
+
 /// A group keeps a new member waiting while an old one does not answer, for as long as that one's
 /// session lasts. `-e` promises an end.
 #[test]

@@ -1,0 +1,99 @@
+//! `wellhead consume --share`: prints records as a share group member, then acknowledges them.
+
+use super::{ErrorTracker, POLL, Printer};
+use crate::args::{Acknowledge, Consume};
+use crate::connect::Cluster;
+use crate::fail::{CommandResult, Failure, Result};
+use crate::stderr::note;
+use crate::{stop, topic};
+use wellhead::{AcknowledgeType, Admin, Code, ShareConsumer, ShareEvent};
+
+/// Small enough that a slow pipe rarely outlasts the locks.
+const RECORDS_PER_POLL: usize = 500;
+
+pub(super) fn run(
+    cluster: &Cluster,
+    args: &Consume,
+    group: &str,
+    printer: Printer,
+) -> CommandResult {
+    let admin = cluster.admin()?;
+    for name in &args.topics {
+        topic::one(cluster, &admin, name)?;
+    }
+    let mut properties = cluster.properties(&[("group.id", group)]);
+    properties.push(("share.acknowledgement.mode".into(), "explicit".into()));
+    let consumer = ShareConsumer::new(properties)?;
+    consumer.subscribe(&args.topics.iter().map(String::as_str).collect::<Vec<_>>())?;
+    let printed = print(cluster, &admin, &consumer, args, group, printer);
+    // Also after a broken pipe: this releases the records that were not printed.
+    let closed = consumer.close(cluster.timeout).map_err(|e| cluster.failure(&e));
+    printed.and(closed)
+}
+
+fn print(
+    cluster: &Cluster,
+    admin: &Admin,
+    consumer: &ShareConsumer,
+    args: &Consume,
+    group: &str,
+    mut printer: Printer,
+) -> CommandResult {
+    let (kind, reason) = match args.ack.unwrap_or(Acknowledge::Accept) {
+        Acknowledge::Accept => (AcknowledgeType::Accept, None),
+        Acknowledge::Release => (AcknowledgeType::Release, None),
+        Acknowledge::Reject => (AcknowledgeType::Reject, Some("rejected by `wellhead consume`")),
+    };
+    let stop = stop::listen(|_| {})?;
+    let (mut errors, mut result) = (ErrorTracker::new(cluster, args), Ok(()));
+    while printer.left > 0 {
+        if stop.requested() {
+            return if errors.bounded { stop.early() } else { result };
+        }
+        errors.check()?;
+        let max = printer.poll_max().min(RECORDS_PER_POLL);
+        let events = consumer.poll(max, POLL).map_err(|e| cluster.failure(&e))?;
+        if events.is_empty() && args.exit && is_drained(cluster, admin, group, &args.topics)? {
+            break;
+        }
+        for event in events {
+            match event {
+                ShareEvent::Records(batch) => {
+                    errors.on_response();
+                    printer.records(batch.records(), 0, i64::MAX)?;
+                    printer.out.flush()?;
+                    consumer.acknowledge(
+                        batch.id(),
+                        batch.iter().map(|r| (r.offset, kind)),
+                        reason,
+                    )?;
+                }
+                ShareEvent::Acknowledged(acknowledged) => {
+                    if let Some(e) = acknowledged.error {
+                        note(format_args!("records may be delivered again: {}", e.message()));
+                        result = Err(Failure::already_reported(1));
+                    }
+                }
+                ShareEvent::Error(e) => errors.tolerate(&e)?,
+            }
+        }
+    }
+    result
+}
+
+/// Whether every unfinished record is locked, waiting, or on its way to the dead-letter topic.
+fn is_drained(cluster: &Cluster, admin: &Admin, group: &str, topics: &[String]) -> Result<bool> {
+    let partitions = match admin.list_share_group_offsets(group, cluster.timeout) {
+        Err(e) if e.code == Code::GROUP_ID_NOT_FOUND => return Ok(false),
+        result => result.map_err(|e| cluster.failure(&e))?,
+    };
+    Ok(topics.iter().all(|topic| {
+        let mut rows = partitions.iter().filter(|p| *p.partition.topic == **topic).peekable();
+        rows.peek().is_some()
+            && rows.all(|p| {
+                let unavailable = [p.in_flight, p.waiting, p.dead_letter_pending];
+                let unavailable = unavailable.into_iter().flatten().fold(0, i64::saturating_add);
+                p.lag.is_some_and(|lag| lag <= unavailable)
+            })
+    }))
+}
