@@ -8,7 +8,7 @@
 use crate::boundary::flags;
 use std::ptr;
 use wellhead::{
-    BorrowedBatch, DeliveryReport, Event, Persisted, RecordSet, TopicPartition,
+    BorrowedBatch, DeliveryReport, Event, Persisted, RecordSet, ShareEvent, TopicPartition,
     TopicPartitionOffset,
 };
 use wellhead_base::Error;
@@ -48,6 +48,9 @@ pub const WH_EVENT_REVOKE: u32 = 4;
 pub const WH_EVENT_COMMITTED: u32 = 5;
 /// An error that is not tied to a returned record.
 pub const WH_EVENT_ERROR: u32 = 6;
+/// A share consumer's acknowledgements of `count` records from `offset` failed with `code`. The
+/// records may be delivered again.
+pub const WH_EVENT_ACKNOWLEDGE_FAILED: u32 = 7;
 
 /// A client event. 64 bytes.
 #[repr(C)]
@@ -344,6 +347,35 @@ impl Batch {
             }
         }
         self.events.push(row);
+    }
+
+    /// Appends a share consumer's event. Records carry their delivery in the unused message fields.
+    pub fn push_share_event(&mut self, event: ShareEvent) {
+        match event {
+            ShareEvent::Records(batch) => {
+                self.push_records(batch.records(), usize::MAX);
+                if let Some(row) = self.events.last_mut() {
+                    row.message_offset = batch.id();
+                    row.message_len = batch.delivery_count().max(0) as u32;
+                }
+            }
+            ShareEvent::Acknowledged(result) => {
+                let mut row = wh_event {
+                    kind: WH_EVENT_ACKNOWLEDGE_FAILED,
+                    partition: result.partition,
+                    leader_epoch: -1,
+                    ..wh_event::default()
+                };
+                (row.topic_offset, row.topic_len) = self.push_text(&result.topic);
+                (row.code, row.flags, row.message_offset, row.message_len) =
+                    self.push_message(result.error.as_ref());
+                for range in result.offsets {
+                    let offset = *range.start();
+                    self.events.push(wh_event { offset, count: range.count() as u32, ..row });
+                }
+            }
+            ShareEvent::Error(e) => self.push_event(&Event::Error(e)),
+        }
     }
 
     fn push_list(&mut self, list: &[TopicPartitionOffset]) -> (u32, u32) {

@@ -122,13 +122,20 @@ pub unsafe extern "C" fn wh_consumer_subscribe_to(
 ) -> i32 {
     ffi_call(err, || {
         // SAFETY: guaranteed by the caller (tested: table.c, plain.c).
-        let topics = unsafe { array(topics, topic_count, "the topics")? };
-        // SAFETY: the same (tested: table.c, plain.c).
-        let names: Vec<&str> =
-            topics.iter().map(|t| unsafe { c_str(*t, "a topic") }).collect::<Result<_>>()?;
+        let names = unsafe { topic_names(topics, topic_count)? };
         if names.is_empty() {
             return Err(Error::invalid_arg("the topic list is empty"));
         }
         handle::consumer(consumer)?.subscribe(&names)
     })
+}
+
+/// # Safety
+/// `topics` is valid for `count` NUL-terminated strings during the call.
+pub(crate) unsafe fn topic_names<'a>(
+    topics: *const *const c_char,
+    count: usize,
+) -> Result<Vec<&'a str>> {
+    // SAFETY: guaranteed by the caller (tested: table.c, plain.c).
+    unsafe { array(topics, count, "the topics")?.iter().map(|t| c_str(*t, "a topic")).collect() }
 }

@@ -42,6 +42,7 @@ pub unsafe extern "C" fn wh_set_credentials(
             return match client {
                 Object::Producer(p) => p.set_token(token),
                 Object::Consumer(c) => c.set_token(token),
+                Object::ShareConsumer(c) => c.set_token(token),
                 Object::Admin(a) => a.admin.set_token(token),
                 _ => not_a_client(),
             };
@@ -54,6 +55,7 @@ pub unsafe extern "C" fn wh_set_credentials(
         match client {
             Object::Producer(p) => p.set_credentials(user, password),
             Object::Consumer(c) => c.set_credentials(user, password),
+            Object::ShareConsumer(c) => c.set_credentials(user, password),
             Object::Admin(a) => a.admin.set_credentials(user, password),
             _ => return not_a_client(),
         }

@@ -15,7 +15,7 @@ use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use wellhead::streams::run::App;
-use wellhead::{Admin, Broker, Consumer, Producer};
+use wellhead::{Admin, Broker, Consumer, Producer, ShareConsumer};
 use wellhead_base::process::PerProcess;
 use wellhead_base::{Code, Error, Result};
 
@@ -25,6 +25,7 @@ pub enum Object {
     Broker(Arc<Broker>),
     Producer(Producer),
     Consumer(Consumer),
+    ShareConsumer(ShareConsumer),
     Admin(Arc<AdminClient>),
     Batch(Arc<Batch>),
     Program(Arc<App>),
@@ -37,6 +38,7 @@ impl Object {
             Object::Broker(_) => "broker",
             Object::Producer(_) => "producer",
             Object::Consumer(_) => "consumer",
+            Object::ShareConsumer(_) => "share consumer",
             Object::Admin(_) => "admin",
             Object::Batch(_) => "batch",
             Object::Program(_) => "streams application",
@@ -194,6 +196,7 @@ kinds! {
     broker take_broker Broker Arc<Broker>, "broker";
     producer take_producer Producer Producer, "producer";
     consumer take_consumer Consumer Consumer, "consumer";
+    share_consumer take_share_consumer ShareConsumer ShareConsumer, "share consumer";
     admin take_admin Admin Arc<AdminClient>, "admin";
     batch take_batch Batch Arc<Batch>, "batch";
     program take_program Program Arc<App>, "streams application";

@@ -8,6 +8,7 @@ mod configs;
 mod groups;
 #[cfg(feature = "pipelines")]
 mod queries;
+mod queues;
 mod security;
 mod topics;
 
@@ -141,6 +142,11 @@ pub fn call(client: &AdminClient, op: &str, request: &str, timeout: Duration) ->
         "list_group_offsets" => groups::list_group_offsets(admin, &r, timeout),
         "alter_group_offsets" => groups::alter_group_offsets(admin, &r, timeout),
         "delete_group_offsets" => groups::delete_group_offsets(admin, &r, timeout),
+        "create_queue" => queues::create(admin, &r, timeout),
+        "list_share_group_offsets" => queues::list_offsets(admin, &r, timeout),
+        "alter_share_group_offsets" => queues::alter_offsets(admin, &r, timeout),
+        "delete_share_group_offsets" => queues::delete_offsets(admin, &r, timeout),
+        "redrive" => queues::redrive(admin, &r, timeout),
         "list_offsets" => topics::list_offsets(admin, &r, timeout),
         #[cfg(feature = "pipelines")]
         "execute_sql" => return queries::execute_sql(&client.queries, &r, timeout),

@@ -31,6 +31,7 @@ pub mod json;
 pub mod lists;
 pub mod log;
 pub mod producer;
+pub mod share;
 pub mod stats;
 pub mod streams;
 pub mod transaction;

@@ -316,6 +316,7 @@ pub unsafe extern "C" fn wh_fatal_error(client: u64, err: *mut wh_error) -> i32 
         let fatal = match handle::get(client)? {
             Object::Producer(p) => p.fatal_error(),
             Object::Consumer(c) => c.fatal_error(),
+            Object::ShareConsumer(c) => c.fatal_error(),
             _ => {
                 return Err(Error::new(
                     Code::INVALID_TYPE,
@@ -363,6 +364,7 @@ pub unsafe extern "C" fn wh_event_fd(client: u64, fd: *mut i32, err: *mut wh_err
         out.put(match handle::get(client)? {
             Object::Producer(p) => p.event_fd(),
             Object::Consumer(c) => c.event_fd(),
+            Object::ShareConsumer(c) => c.event_fd(),
             _ => {
                 return Err(Error::new(
                     Code::INVALID_TYPE,

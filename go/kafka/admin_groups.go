@@ -21,7 +21,8 @@ type ListConsumerGroupsResult struct {
 	Errors []error
 }
 
-// ListConsumerGroups lists the groups of all brokers.
+// ListConsumerGroups lists the groups of all brokers. It includes share and streams groups only if
+// SetAdminMatchConsumerGroupTypes names them.
 func (a *AdminClient) ListConsumerGroups(ctx context.Context,
 	options ...ListConsumerGroupsAdminOption) (ListConsumerGroupsResult, error) {
 	o := applyOptions(options)
@@ -50,6 +51,9 @@ func (a *AdminClient) ListConsumerGroups(ctx context.Context,
 	}
 	var out ListConsumerGroupsResult
 	for _, g := range found.Groups {
+		if len(types) == 0 && ConsumerGroupTypeFromString(g.Type) > ConsumerGroupTypeClassic {
+			continue
+		}
 		state, _ := ConsumerGroupStateFromString(g.State)
 		out.Valid = append(out.Valid, ConsumerGroupListing{
 			GroupID: g.GroupID, IsSimpleConsumerGroup: g.ProtocolType == "", State: state,
@@ -67,6 +71,14 @@ type MemberAssignment struct {
 	TopicPartitions []TopicPartition
 }
 
+func assignmentOf(partitions []partitionJSON) (a MemberAssignment) {
+	for _, p := range partitions {
+		a.TopicPartitions = append(a.TopicPartitions,
+			TopicPartition{Topic: &p.Topic, Partition: p.Partition, Offset: OffsetInvalid})
+	}
+	return a
+}
+
 // MemberDescription is one member of a group.
 type MemberDescription struct {
 	ClientID        string
@@ -74,8 +86,7 @@ type MemberDescription struct {
 	ConsumerID      string
 	Host            string
 	Assignment      MemberAssignment
-	// TargetAssignment is the pending assignment in a KIP-848 group. It is always nil, because this
-	// client describes only classic groups.
+	// TargetAssignment is what a member of a KIP-848 or streams group converges to, or else nil.
 	TargetAssignment *MemberAssignment
 }
 
@@ -103,7 +114,7 @@ func (a *AdminClient) DescribeConsumerGroups(ctx context.Context, groups []strin
 	type description struct {
 		Name         string
 		Error        *errorJSON
-		State        string
+		State, Type  string
 		ProtocolType string `json:"protocol_type"`
 		Protocol     string
 		Members      []struct {
@@ -112,6 +123,7 @@ func (a *AdminClient) DescribeConsumerGroups(ctx context.Context, groups []strin
 			ClientID        string  `json:"client_id"`
 			ClientHost      string  `json:"client_host"`
 			Assignment      []partitionJSON
+			Target          []partitionJSON `json:"target_assignment"`
 		}
 		Coordinator brokerJSON
 		operationsJSON
@@ -129,18 +141,17 @@ func (a *AdminClient) DescribeConsumerGroups(ctx context.Context, groups []strin
 		state, _ := ConsumerGroupStateFromString(g.State)
 		d := ConsumerGroupDescription{
 			GroupID: g.Name, Error: g.Error.value(), IsSimpleConsumerGroup: g.ProtocolType == "",
-			PartitionAssignor: g.Protocol, State: state, Type: ConsumerGroupTypeClassic,
+			PartitionAssignor: g.Protocol, State: state, Type: ConsumerGroupTypeFromString(g.Type),
 			Coordinator: g.Coordinator.node(), AuthorizedOperations: g.authorized(o),
 		}
 		for _, m := range g.Members {
 			member := MemberDescription{
 				ClientID: m.ClientID, GroupInstanceID: stringOrEmpty(m.GroupInstanceID),
-				ConsumerID: m.MemberID, Host: m.ClientHost,
+				ConsumerID: m.MemberID, Host: m.ClientHost, Assignment: assignmentOf(m.Assignment),
 			}
-			for i := range m.Assignment {
-				p := &m.Assignment[i]
-				member.Assignment.TopicPartitions = append(member.Assignment.TopicPartitions,
-					TopicPartition{Topic: &p.Topic, Partition: p.Partition, Offset: OffsetInvalid})
+			if m.Target != nil {
+				target := assignmentOf(m.Target)
+				member.TargetAssignment = &target
 			}
 			d.Members = append(d.Members, member)
 		}

@@ -282,9 +282,13 @@ const (
 	ConsumerGroupStateStable
 	ConsumerGroupStateDead
 	ConsumerGroupStateEmpty
+	ConsumerGroupStateAssigning
+	ConsumerGroupStateReconciling
+	ConsumerGroupStateNotReady
 )
 
-var groupStates = []string{"Unknown", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Empty"}
+var groupStates = []string{"Unknown", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead",
+	"Empty", "Assigning", "Reconciling", "NotReady"}
 
 func (t ConsumerGroupState) String() string { return enumName(groupStates, int(t)) }
 
@@ -300,9 +304,11 @@ const (
 	ConsumerGroupTypeUnknown ConsumerGroupType = iota
 	ConsumerGroupTypeConsumer
 	ConsumerGroupTypeClassic
+	ConsumerGroupTypeShare
+	ConsumerGroupTypeStreams
 )
 
-var groupTypes = []string{"Unknown", "Consumer", "Classic"}
+var groupTypes = []string{"Unknown", "Consumer", "Classic", "Share", "Streams"}
 
 func (t ConsumerGroupType) String() string { return enumName(groupTypes, int(t)) }
 

@@ -3,7 +3,7 @@
 use super::{RequestField, broker, error, outcomes, partitions};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
-use wellhead::admin::{GroupDescription, GroupListing};
+use wellhead::admin::{GroupDetails, GroupListing};
 use wellhead::{Admin, TopicPartition};
 use wellhead_base::Result;
 
@@ -25,7 +25,7 @@ pub(super) fn describe_groups(
     r: &RequestField<'_>,
     timeout: Duration,
 ) -> Result<Value> {
-    Ok(outcomes(admin.describe_groups(&r.get("groups").texts()?, timeout)?, group))
+    Ok(outcomes(admin.describe_group_details(&r.get("groups").texts()?, timeout)?, group))
 }
 
 pub(super) fn delete_groups(
@@ -76,23 +76,27 @@ pub(super) fn delete_group_offsets(
     )?))
 }
 
-fn group(g: GroupDescription) -> Map<String, Value> {
+fn group(details: GroupDetails) -> Map<String, Value> {
+    let g = details.description;
     let partition = |p: &TopicPartition| json!({"topic": &*p.topic, "partition": p.partition});
     let members: Vec<_> = g
         .members
         .iter()
-        .map(|m| {
+        .zip(details.members)
+        .map(|(m, more)| {
+            let target = more.target_assignment.map(|a| a.iter().map(partition).collect::<Value>());
             let assignment: Vec<_> = m.assignment.iter().map(partition).collect();
             json!({
                 "member_id": m.member_id, "group_instance_id": m.group_instance_id,
                 "client_id": m.client_id, "client_host": m.client_host, "assignment": assignment,
+                "target_assignment": target,
             })
         })
         .collect();
     let Value::Object(m) = json!({
         "state": g.state, "protocol_type": g.protocol_type, "protocol": g.protocol,
         "members": members, "coordinator": broker(&g.coordinator),
-        "authorized_operations": g.authorized_operations,
+        "authorized_operations": g.authorized_operations, "type": details.group_type.name(),
     }) else {
         return Map::new();
     };

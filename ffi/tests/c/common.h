@@ -13,8 +13,9 @@
 enum { FAIL = -196, TRANSPORT = -195, ALL_BROKERS_DOWN = -187, INVALID_ARG = -186, TIMED_OUT = -185, QUEUE_FULL = -184, STATE = -172, NO_OFFSET = -168, PARTIAL = -158, INVALID_TYPE = -154 };
 
 /* Kinds of handles, for masks. */
-enum { BROKER = 1, PRODUCER = 2, CONSUMER = 4, ADMIN = 8, BATCH = 16, PROGRAM = 32, DRIVER = 64, ALL_KINDS = 127 };
-enum { KINDS = 7 };
+enum { BROKER = 1, PRODUCER = 2, CONSUMER = 4, ADMIN = 8, BATCH = 16, PROGRAM = 32, DRIVER = 64,
+       SHARE_CONSUMER = 128, ALL_KINDS = 255 };
+enum { KINDS = 8 };
 
 static int failures; /* of threads as well: __atomic */
 
@@ -72,6 +73,10 @@ static inline uint64_t open_client(int kind, const char *address) {
     switch (kind) {
     case PRODUCER: OK(wh_producer_new(props, 1, &h, &err)); break;
     case CONSUMER: OK(wh_consumer_new(props, 3, &h, &err)); break;
+    case SHARE_CONSUMER:
+        props[1] = (wh_property)WH_PROPERTY("group.id", "s");
+        OK(wh_share_consumer_new(props, 2, &h, &err));
+        break;
     case ADMIN: OK(wh_admin_new(props, 1, &h, &err)); break;
     case PROGRAM: {
         wh_property of_program[] = {{TEXT("bootstrap.servers"), TEXT(address)}, {TEXT("application.id"), TEXT("c-program")}, {TEXT("create.sources"), TEXT("true")}};
@@ -89,6 +94,7 @@ static inline int32_t close_any(int kind, uint64_t h) {
     case BROKER: return wh_broker_close(h, &err);
     case PRODUCER: return wh_producer_close(h, 0, &err);
     case CONSUMER: return wh_consumer_close(h, 10000, &err);
+    case SHARE_CONSUMER: return wh_share_consumer_close(h, 10000, &err);
     case ADMIN: return wh_admin_close(h, &err);
     case PROGRAM: return wh_streams_close(h, 10000, &err);
     case DRIVER: return wh_driver_close(h, &err);

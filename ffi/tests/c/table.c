@@ -312,6 +312,18 @@ static void every_bad_argument(const world *w) {
     BAD(wh_driver_pipe, INVALID_ARG, driver, TEXT("rows"), 0, T, 1, T, INT64_MAX, 1);
     BAD(wh_driver_pipe, INVALID_ARG, driver, TEXT("rows"), 0, T, INT64_MIN, T, 1, 1);
 
+    const uint64_t share = w->live[7];
+    const wh_acknowledgement bad_kind = {.kind = 257}, undelivered = {.kind = WH_ACKNOWLEDGE_ACCEPT};
+    OPENS(wh_share_consumer_new);
+    ANSWERS(wh_share_consumer_poll, share, 1, 0);
+    BAD(wh_share_consumer_poll, INVALID_ARG, share, 0, 0, &o.b, &o.v);
+    BAD(wh_share_consumer_subscribe, INVALID_ARG, share, NULL, 1);
+    BAD(wh_share_consumer_lock_timeout, INVALID_ARG, share, NULL);
+    BAD(wh_share_consumer_acknowledge, INVALID_ARG, share, NULL, 1, NULL, 0);
+    BAD(wh_share_consumer_acknowledge, INVALID_ARG, share, &bad_kind, 1, NULL, 0);
+    BAD(wh_share_consumer_acknowledge, INVALID_ARG, share, &undelivered, 1, bad_text, 2);
+    BAD(wh_share_consumer_acknowledge, STATE, share, &undelivered, 1, NULL, 0);
+
     BAD(wh_event_fd, INVALID_ARG, producer, NULL);
     BAD(wh_event_fd, INVALID_ARG, producer, (int32_t *)odd);
     BAD(wh_producer_flush, INVALID_ARG, producer, 0, NULL);
