@@ -14,7 +14,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver};
 use wellhead::admin::{
-    AlterOp, ConfigChange, ConfigEntry, ConfigResource, NewTopic, OffsetSpec, ResourceType,
+    AlterOp, ConfigChange, ConfigEntry, ConfigResource, NewQueue, NewTopic, OffsetSpec,
+    RedriveOptions, ResourceType,
 };
 use wellhead::{BrokerMetadata, Metadata, OFFSET_INVALID, TopicMetadata, TopicPartitionOffset};
 use wellhead_base::env::{Clock, SystemClock};
@@ -26,8 +27,8 @@ type NodeTuple = (i32, String, i32, Option<String>);
 type ResourceTuple = (i8, String);
 type ConfigEntryTuple =
     (String, Option<String>, i8, bool, bool, bool, Vec<(String, Option<String>, i8)>);
-type MemberTuple = (String, Option<String>, String, String, Py<PyList>);
-type GroupTuple = (String, String, String, String, Vec<MemberTuple>, NodeTuple, i32);
+type MemberTuple = (String, Option<String>, String, String, Py<PyList>, Option<Py<PyList>>);
+type GroupTuple = (String, String, String, String, Vec<MemberTuple>, NodeTuple, i32, &'static str);
 
 fn error(py: Python<'_>, e: Option<&Error>) -> PyResult<Option<Py<KafkaError>>> {
     e.map(|e| errors::to_kafka_error(py, e)).transpose()
@@ -427,18 +428,23 @@ impl Admin {
         timeout: f64,
     ) -> PyResult<Vec<ItemResult<GroupTuple>>> {
         let timeout = wait::seconds(Some(timeout));
-        let list = self.run(py, move |a| a.describe_groups(&strs(&groups), timeout))?;
-        item_results(py, list, |g| {
+        let list = self.run(py, move |a| a.describe_group_details(&strs(&groups), timeout))?;
+        let partitions = |list: Vec<wellhead::TopicPartition>| {
+            let list: Vec<TopicPartitionOffset> =
+                list.iter().map(|t| t.at(OFFSET_INVALID)).collect();
+            types::list(py, &list).map(Bound::unbind)
+        };
+        item_results(py, list, |details| {
+            let g = details.description;
             let mut members = Vec::with_capacity(g.members.len());
-            for m in g.members {
-                let assignment: Vec<TopicPartitionOffset> =
-                    m.assignment.iter().map(|t| t.at(OFFSET_INVALID)).collect();
+            for (m, more) in g.members.into_iter().zip(details.members) {
                 members.push((
                     m.member_id,
                     m.group_instance_id,
                     m.client_id,
                     m.client_host,
-                    types::list(py, &assignment)?.unbind(),
+                    partitions(m.assignment)?,
+                    more.target_assignment.map(partitions).transpose()?,
                 ));
             }
             Ok((
@@ -449,8 +455,94 @@ impl Admin {
                 members,
                 node(&g.coordinator),
                 g.authorized_operations,
+                details.group_type.name(),
             ))
         })
+    }
+    fn group_configs(
+        &self,
+        py: Python<'_>,
+        group: String,
+        timeout: f64,
+    ) -> PyResult<Vec<(String, Option<String>)>> {
+        let configs =
+            self.run(py, move |a| a.group_configs(&group, wait::seconds(Some(timeout))))?;
+        Ok(configs.into_iter().map(|c| (c.name, c.value)).collect())
+    }
+    fn create_queue(
+        &self,
+        py: Python<'_>,
+        topic: String,
+        group: String,
+        partitions: i32,
+        configs: Vec<(String, String)>,
+        timeout: f64,
+    ) -> PyResult<()> {
+        let mut queue = NewQueue::new(&topic);
+        (queue.group, queue.partitions, queue.configs) = (group, partitions, configs);
+        self.run(py, move |a| a.create_queue(&queue, wait::seconds(Some(timeout))))
+    }
+    fn list_share_group_offsets<'py>(
+        &self,
+        py: Python<'py>,
+        group: String,
+        timeout: f64,
+    ) -> PyResult<Bound<'py, PyList>> {
+        let (rows, timeout) = (PyList::empty(py), wait::seconds(Some(timeout)));
+        for p in self.run(py, move |a| a.list_share_group_offsets(&group, timeout))? {
+            rows.append((
+                &*p.partition.topic,
+                p.partition.partition,
+                p.start_offset,
+                p.lag,
+                p.in_flight,
+                p.waiting,
+                p.dead_letter_pending,
+                p.dead_lettered,
+                p.discarded,
+                p.lost,
+                p.warnings,
+                error(py, p.error.as_ref())?,
+            ))?;
+        }
+        Ok(rows)
+    }
+    fn alter_share_group_offsets<'py>(
+        &self,
+        py: Python<'py>,
+        group: String,
+        offsets: &Bound<'py, PyAny>,
+        timeout: f64,
+    ) -> PyResult<Bound<'py, PyList>> {
+        let (starts, timeout) = (types::extract_offsets(offsets)?, wait::seconds(Some(timeout)));
+        let list = self.run(py, move |a| a.alter_share_group_offsets(&group, &starts, timeout))?;
+        types::list(py, &list)
+    }
+    fn delete_share_group_offsets(
+        &self,
+        py: Python<'_>,
+        group: String,
+        topics: Vec<String>,
+        timeout: f64,
+    ) -> PyResult<Vec<ItemResult<()>>> {
+        let timeout = wait::seconds(Some(timeout));
+        let list =
+            self.run(py, move |a| a.delete_share_group_offsets(&group, &strs(&topics), timeout))?;
+        item_results(py, list, Ok)
+    }
+    fn redrive(
+        &self,
+        py: Python<'_>,
+        group: String,
+        max_records: Option<u64>,
+        to_topic: Option<String>,
+        dry_run: bool,
+        timeout: f64,
+    ) -> PyResult<(String, u64, u64, u64)> {
+        let mut options = RedriveOptions::default();
+        (options.max_records, options.to_topic, options.dry_run) = (max_records, to_topic, dry_run);
+        let r = self.run(py, move |a| a.redrive(&group, &options, wait::seconds(Some(timeout))))?;
+        Ok((r.dead_letter_topic, r.redriven, r.duplicates, r.unrecoverable))
     }
     fn delete_groups(
         &self,

@@ -35,6 +35,7 @@ mod push_query;
 mod queries;
 #[cfg(feature = "full")]
 mod query_engine;
+mod share;
 mod shutdown;
 #[cfg(feature = "full")]
 mod sql;
@@ -85,6 +86,8 @@ mod _wellhead {
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::queries::QueryClient;
+    #[pymodule_export]
+    use super::share::ShareConsumer;
     #[pymodule_export]
     use super::shutdown::_end_clients;
     #[cfg(feature = "full")]

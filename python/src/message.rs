@@ -12,6 +12,7 @@ use pyo3::types::{
 };
 use std::sync::Arc;
 use wellhead::{OFFSET_INVALID, RecordRef, RecordSet, TopicPartitionOffset};
+use wellhead_base::log_context::LogContext;
 
 /// The fields of a message that is not backed by a batch.
 #[derive(Default)]
@@ -31,6 +32,13 @@ pub struct OwnedFields {
     pub delivery_count: Option<i16>,
 }
 
+/// Identifies one delivery of records to a share consumer.
+pub struct ShareDelivery {
+    pub consumer: LogContext,
+    pub batch_id: u64,
+    pub count: i16,
+}
+
 enum MessageBody {
     Fetched { set: Arc<RecordSet>, index: u32 },
     Owned(Box<OwnedFields>),
@@ -40,14 +48,15 @@ enum MessageBody {
 #[pyclass(module = "wellhead", subclass)]
 pub struct Message {
     body: MessageBody,
+    pub delivery: Option<Arc<ShareDelivery>>,
 }
 
 impl Message {
     pub fn fetched(set: Arc<RecordSet>, index: usize) -> Self {
-        Self { body: MessageBody::Fetched { set, index: index as u32 } }
+        Self { body: MessageBody::Fetched { set, index: index as u32 }, delivery: None }
     }
     pub fn from_fields(own: OwnedFields) -> Self {
-        Self { body: MessageBody::Owned(Box::new(own)) }
+        Self { body: MessageBody::Owned(Box::new(own)), delivery: None }
     }
     fn record(set: &RecordSet, index: u32) -> PyResult<RecordRef<'_>> {
         set.get(index as usize)
@@ -68,7 +77,7 @@ impl Message {
                 timestamp: (r.timestamp_type as i32, r.timestamp),
                 latency: None,
                 leader_epoch: (set.leader_epoch >= 0).then_some(set.leader_epoch),
-                delivery_count: None,
+                delivery_count: self.delivery_count(),
             };
             self.body = MessageBody::Owned(Box::new(own));
         }
@@ -208,7 +217,7 @@ impl Message {
             MessageBody::Owned(o) => o.partition,
         }
     }
-    fn offset(&self) -> PyResult<Option<i64>> {
+    pub fn offset(&self) -> PyResult<Option<i64>> {
         match &self.body {
             MessageBody::Fetched { set, index } => Ok(Some(Self::record(set, *index)?.offset)),
             MessageBody::Owned(o) => Ok(o.offset),
@@ -278,7 +287,7 @@ impl Message {
     }
     fn delivery_count(&self) -> Option<i16> {
         match &self.body {
-            MessageBody::Fetched { .. } => None,
+            MessageBody::Fetched { .. } => self.delivery.as_ref().map(|d| d.count),
             MessageBody::Owned(o) => o.delivery_count,
         }
     }

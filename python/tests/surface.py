@@ -30,7 +30,6 @@ generates this page, and a test checks that it is current.
 
 #: Why a name is missing: the first pattern that is found in `module` or `module:name` says.
 REASONS = {
-    r"Share|_share_|AcknowledgementCommitCallback": "share groups are not supported",
     r"\.rules\.encryption$": (
         "key management services are not supported; messages that need encryption are rejected"
     ),

@@ -2,7 +2,7 @@
 
 The clients follow the API of confluent-kafka, so most programs run with `import wellhead as
 confluent_kafka`. Additions include `Broker` (the embedded broker), `Consumer.batches()` (Arrow
-batches), `wellhead.aio` (asyncio) and `wellhead.streams`.
+batches), `JobQueue`, `wellhead.aio` (asyncio) and `wellhead.streams`.
 """
 
 import atexit as _atexit
@@ -30,7 +30,9 @@ from ._model import (
     Uuid,
 )
 from ._partitioners import consistent, fnv1a, murmur2
+from ._share import ShareConsumer
 from ._wellhead import Batch, KafkaError, KafkaException, Message, TopicPartition
+from ._workers import Reject
 from .admin import AdminClient
 from .cimpl import (
     OFFSET_BEGINNING,
@@ -46,20 +48,24 @@ from .cimpl import (
     version,
 )
 from .deserializing_consumer import DeserializingConsumer
+from .deserializing_share_consumer import DeserializingShareConsumer
 from .serializing_producer import SerializingProducer
 
 if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
     from . import _frozen as _frozen
     from ._load import Loaded, load
     from ._queries import QueryClient
+    from ._queue import JobQueue
     from ._sql import sql
     from ._table import TopicTable, table
-    from .aio import AsyncConsumer, AsyncProducer
+    from .aio import AsyncConsumer, AsyncProducer, AsyncShareConsumer
 
 #: Names whose modules are loaded by who first uses them: a producer's start does not wait for them.
 _LATER = {
     "AsyncConsumer": ".aio",
     "AsyncProducer": ".aio",
+    "AsyncShareConsumer": ".aio",
+    "JobQueue": "._queue",
     "Loaded": "._load",
     "load": "._load",
     "QueryClient": "._queries",
@@ -77,6 +83,7 @@ __all__ = [
     "AdminClient",
     "AsyncConsumer",
     "AsyncProducer",
+    "AsyncShareConsumer",
     "Batch",
     "Broker",
     "ConcurrentModificationException",
@@ -86,9 +93,11 @@ __all__ = [
     "ConsumerGroupTopicPartitions",
     "ConsumerGroupType",
     "DeserializingConsumer",
+    "DeserializingShareConsumer",
     "ElectionType",
     "IllegalStateException",
     "IsolationLevel",
+    "JobQueue",
     "KafkaError",
     "KafkaException",
     "Loaded",
@@ -101,7 +110,9 @@ __all__ = [
     "OFFSET_STORED",
     "Producer",
     "QueryClient",
+    "Reject",
     "SerializingProducer",
+    "ShareConsumer",
     "TIMESTAMP_CREATE_TIME",
     "TIMESTAMP_LOG_APPEND_TIME",
     "TIMESTAMP_NOT_AVAILABLE",

@@ -113,3 +113,7 @@ def _restored(cls: Type[KafkaError], code: int) -> KafkaError:
 
 
 KafkaError.__module__ = "wellhead"
+
+
+class IllegalStateException(RuntimeError):
+    """A call that the object's state does not allow."""

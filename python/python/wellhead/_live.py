@@ -20,6 +20,7 @@ class _Clients(weakref.WeakSet):  # type: ignore[type-arg]
 
 producers = _Clients()
 consumers = _Clients()
+share_consumers = _Clients()
 admins = _Clients()
 brokers = _Clients()
 #: Programs of streams that run. They are held: one that was started goes on, whoever forgets it.
@@ -51,8 +52,9 @@ def _watch_the_end() -> None:
 
 def forked() -> None:
     """In a child of a fork: nothing that lives is its own."""
-    global producers, consumers, admins, brokers, apps
-    _inherited.append((producers, consumers, admins, brokers, apps))
+    global producers, consumers, share_consumers, admins, brokers, apps
+    _inherited.append((producers, consumers, share_consumers, admins, brokers, apps))
+    share_consumers = _Clients()
     producers, consumers, admins, brokers, apps = _Clients(), _Clients(), _Clients(), _Clients(), set()
 
 
@@ -92,6 +94,12 @@ def end() -> None:
         pass
     if lost:
         print(f"wellhead: {lost} records were not delivered before the program exited; call flush()", file=sys.stderr)
+    until = time.monotonic() + EXIT_FLUSH_S
+    for consumer in list(share_consumers):
+        try:
+            consumer._native.close(max(until - time.monotonic(), 0))
+        except BaseException:  # failed acknowledgements are logged
+            pass
     for closed in list(admins) + list(brokers):
         try:
             closed.close()

@@ -46,15 +46,19 @@ class ConsumerGroupType(OrderedEnum):
     UNKNOWN = _c.CONSUMER_GROUP_TYPE_UNKNOWN
     CONSUMER = _c.CONSUMER_GROUP_TYPE_CONSUMER
     CLASSIC = _c.CONSUMER_GROUP_TYPE_CLASSIC
+    SHARE = 3
+    STREAMS = 4
 
     @classmethod
     def named(cls, name: str) -> "ConsumerGroupType":
-        return {"consumer": cls.CONSUMER, "classic": cls.CLASSIC}.get(name.lower(), cls.UNKNOWN)
+        return cls.__members__.get(name.upper(), cls.UNKNOWN)
 
 
 _STATES = {
     "PreparingRebalance": ConsumerGroupState.PREPARING_REBALANCING,
     "CompletingRebalance": ConsumerGroupState.COMPLETING_REBALANCING,
+    "Assigning": ConsumerGroupState.PREPARING_REBALANCING,
+    "Reconciling": ConsumerGroupState.COMPLETING_REBALANCING,
     "Stable": ConsumerGroupState.STABLE,
     "Dead": ConsumerGroupState.DEAD,
     "Empty": ConsumerGroupState.EMPTY,
@@ -75,6 +79,8 @@ class AcknowledgeType(IntEnum):
     ACCEPT = _c.SHARE_ACKNOWLEDGE_TYPE_ACCEPT
     RELEASE = _c.SHARE_ACKNOWLEDGE_TYPE_RELEASE
     REJECT = _c.SHARE_ACKNOWLEDGE_TYPE_REJECT
+    #: Restarts the lock timeout. The message still needs one of the other acknowledgements.
+    RENEW = 4
 
 
 class Node:

@@ -6,8 +6,11 @@ from . import _constants, _wellhead
 from ._clients import Consumer as Consumer
 from ._clients import Producer as Producer
 from ._constants import OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED
+from ._errors import IllegalStateException
 from ._model import Uuid
 from ._partitioners import consistent, fnv1a, murmur2
+from ._share import AcknowledgementCommitCallback as AcknowledgementCommitCallback
+from ._share import ShareConsumer as ShareConsumer
 from ._wellhead import KafkaError, KafkaException, Message, TopicPartition
 from .admin import NewPartitions as NewPartitions
 from .admin import NewTopic as NewTopic
@@ -20,10 +23,6 @@ TIMESTAMP_LOG_APPEND_TIME: int = 2
 DeliveryCallback = Callable[[Optional[KafkaError], Message], None]
 #: What `on_assign`, `on_revoke` and `on_lost` are: they get the consumer and its partitions.
 RebalanceCallback = Callable[[Any, List[TopicPartition]], None]
-
-
-class IllegalStateException(RuntimeError):
-    """A call that the object's state does not allow."""
 
 
 class ConcurrentModificationException(RuntimeError):

@@ -40,25 +40,29 @@ class DeserializingConsumer(Consumer):
         return [m if m.error() is not None else self._deserialize(m) for m in super().consume(num_messages, timeout)]
 
     def _deserialize(self, message: Message) -> Message:
-        """The key goes first: its deserializer may leave something for the value's. A message that cannot be read keeps its bytes."""
-        ctx = SerializationContext(message.topic() or "", MessageField.KEY, message.headers())
-        key, value = message.key(), message.value()
-        if self._key_deserializer is not None:
-            try:
-                key = self._key_deserializer(key, ctx)
-            except Exception as e:
-                raise KeyDeserializationError(e, message) from e
-        ctx.field = MessageField.VALUE
-        if self._value_deserializer is not None:
-            try:
-                value = self._value_deserializer(value, ctx)
-            except Exception as e:
-                raise ValueDeserializationError(e, message) from e
-        message.set_key(key)
-        message.set_value(value)
-        return message
+        return _deserialize(message, self._key_deserializer, self._value_deserializer)
 
     def close(self) -> None:
         """Closes the consumer, and then the deserializers that its builders created."""
         super().close()
         at_once(self._serdes.close())
+
+
+def _deserialize(message: Message, key_deserializer: Any, value_deserializer: Any) -> Message:
+    """The key goes first, since the value may depend on it. A failure keeps the message's bytes."""
+    ctx = SerializationContext(message.topic() or "", MessageField.KEY, message.headers())
+    key, value = message.key(), message.value()
+    if key_deserializer is not None:
+        try:
+            key = key_deserializer(key, ctx)
+        except Exception as e:
+            raise KeyDeserializationError(e, message) from e
+    ctx.field = MessageField.VALUE
+    if value_deserializer is not None:
+        try:
+            value = value_deserializer(value, ctx)
+        except Exception as e:
+            raise ValueDeserializationError(e, message) from e
+    message.set_key(key)
+    message.set_value(value)
+    return message

@@ -28,6 +28,7 @@ from .._constants import (
     RESOURCE_UNKNOWN,
 )
 from .._model import (
+    _STATES,
     ConsumerGroupState,
     ConsumerGroupTopicPartitions,
     ConsumerGroupType,
@@ -51,6 +52,7 @@ from ._metadata import (
     PartitionMetadata,
     TopicMetadata,
 )
+from ._queues import RedriveReport, SharePartitionOffset, _Queues
 from ._security import _Security
 from ._types import (
     AclBinding,
@@ -123,10 +125,12 @@ __all__ = [
     "RESOURCE_TOPIC",
     "RESOURCE_TRANSACTIONAL_ID",
     "RESOURCE_UNKNOWN",
+    "RedriveReport",
     "ResourcePatternType",
     "ResourceType",
     "ScramCredentialInfo",
     "ScramMechanism",
+    "SharePartitionOffset",
     "TopicDescription",
     "TopicMetadata",
     "UserScramCredentialAlteration",
@@ -144,7 +148,7 @@ A = TypeVar("A", bound="AdminClient")
 _CONFIG_RESOURCES = {ResourceType.TOPIC: 2, ResourceType.BROKER: 4, ResourceType.GROUP: 32}
 
 
-class AdminClient(_Security):
+class AdminClient(_Security, _Queues):
     """Manages a cluster. `AdminClient({"bootstrap.servers": ...})`."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
@@ -406,13 +410,16 @@ class AdminClient(_Security):
     # Groups
 
     def list_consumer_groups(self, **kwargs: Any) -> "Future[ListConsumerGroupsResult]":
-        """Lists consumer groups, optionally filtered by the sets `states` and `types`."""
+        """Lists consumer groups, optionally filtered by the sets `states` and `types`.
+
+        Share and streams groups are listed only if `types` names them.
+        """
         o = Options(self, kwargs, "states", "types")
         states: Set[ConsumerGroupState] = _set(kwargs.get("states"), ConsumerGroupState, "states")
         types: Set[ConsumerGroupType] = _set(kwargs.get("types"), ConsumerGroupType, "types")
 
         def call() -> ListConsumerGroupsResult:
-            names = [_STATE_NAMES[s] for s in states if s in _STATE_NAMES]
+            names = [name for name, state in _STATES.items() if state in states]
             groups, errors = self._admin.list_groups(
                 names, [t.name.lower() for t in types], o.timeout
             )
@@ -424,7 +431,7 @@ class AdminClient(_Security):
                     ConsumerGroupType.named(g[3]) if g[3] else None,
                 )
                 for g in groups
-                if g[1] in ("consumer", "")
+                if g[1] in ("consumer", "") or (types and g[3].lower() in ("share", "streams"))
             ]
             return ListConsumerGroupsResult(found, [KafkaException(e) for e in errors])
 
@@ -467,9 +474,13 @@ class AdminClient(_Security):
         if not group_ids:
             raise ValueError("Expected at least one group to be described")
 
+        def target(partitions: Any) -> Optional[MemberAssignment]:
+            return None if partitions is None else MemberAssignment(partitions)
+
         def value(_key: str, g: Any) -> ConsumerGroupDescription:
             members = [
-                MemberDescription(m[0], m[2], m[3], MemberAssignment(m[4]), m[1]) for m in g[4]
+                MemberDescription(m[0], m[2], m[3], MemberAssignment(m[4]), m[1], target(m[5]))
+                for m in g[4]
             ]
             return ConsumerGroupDescription(
                 g[0],
@@ -479,7 +490,7 @@ class AdminClient(_Security):
                 ConsumerGroupState.named(g[1]),
                 Node(*g[5]),
                 _allowed(g[6], kwargs),
-                ConsumerGroupType.CLASSIC,
+                ConsumerGroupType.named(g[7]),
             )
 
         return self._many(
@@ -570,15 +581,6 @@ class AdminClient(_Security):
 
     def _closed(self) -> bool:
         return not self._open
-
-
-_STATE_NAMES = {
-    ConsumerGroupState.PREPARING_REBALANCING: "PreparingRebalance",
-    ConsumerGroupState.COMPLETING_REBALANCING: "CompletingRebalance",
-    ConsumerGroupState.STABLE: "Stable",
-    ConsumerGroupState.DEAD: "Dead",
-    ConsumerGroupState.EMPTY: "Empty",
-}
 
 
 def _allowed(bits: int, kwargs: Dict[str, Any]) -> Optional[List[AclOperation]]:

@@ -8,5 +8,14 @@ them. Only infrequent requests use a thread: committed(), list_topics() and a sy
 from ._consumer import AIOConsumer, AsyncConsumer
 from ._producer import AIOProducer, AsyncProducer
 from ._serdes import AsyncDeserializingConsumer, AsyncSerializingProducer
+from ._share import AsyncShareConsumer
 
-__all__ = ["AIOConsumer", "AIOProducer", "AsyncConsumer", "AsyncDeserializingConsumer", "AsyncProducer", "AsyncSerializingProducer"]
+__all__ = [
+    "AIOConsumer",
+    "AIOProducer",
+    "AsyncConsumer",
+    "AsyncDeserializingConsumer",
+    "AsyncProducer",
+    "AsyncSerializingProducer",
+    "AsyncShareConsumer",
+]
