@@ -77,7 +77,7 @@ pub unsafe extern "C" fn wh_share_consumer_subscribe(
 }
 
 /// Waits up to `timeout_ms` (negative: no limit) for RECORDS, ACKNOWLEDGE_FAILED and ERROR events.
-/// It locks and returns at most `max_records` records. The batch handle is 0 if there are no events.
+/// It locks and returns at most `max_records` records. The batch handle is 0 without events.
 ///
 /// # Safety
 /// As wh_consumer_poll.
