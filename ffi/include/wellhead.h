@@ -487,6 +487,10 @@ enum wh_code {
 // An error that is not tied to a returned record.
 #define WH_EVENT_ERROR 6
 
+// A share consumer's acknowledgements of `count` records from `offset` failed with `code`. The
+// records may be delivered again.
+#define WH_EVENT_ACKNOWLEDGE_FAILED 7
+
 // Set in a counter of wh_consumer_borrow when its remaining records may no longer be taken.
 #define WH_BORROW_ENDED (1 << 31)
 
@@ -561,6 +565,18 @@ enum wh_code {
 
 // wh_log_level: also failures that are retried. The default.
 #define WH_LOG_WARNINGS 2
+
+// The record was processed.
+#define WH_ACKNOWLEDGE_ACCEPT 1
+
+// Deliver the record again, up to the group's delivery count limit.
+#define WH_ACKNOWLEDGE_RELEASE 2
+
+// Never deliver the record again. It goes to the group's dead-letter topic, if there is one.
+#define WH_ACKNOWLEDGE_REJECT 3
+
+// Restart the record's lock timeout. It still needs one of the other acknowledgements.
+#define WH_ACKNOWLEDGE_RENEW 4
 
 // wh_streams_state: creating topics and joining the group.
 #define WH_STREAMS_STARTING 0
@@ -790,6 +806,16 @@ typedef struct wh_send {
   int32_t partition;
   uint64_t reserved;
 } wh_send;
+
+// The outcome of processing one record. 24 bytes.
+typedef struct wh_acknowledgement {
+  // WH_DELIVERY_ID of the record's event. It stays valid after the batch is freed.
+  uint64_t delivery_id;
+  int64_t offset;
+  // WH_ACKNOWLEDGE_...
+  uint32_t kind;
+  uint32_t reserved;
+} wh_acknowledgement;
 
 #ifdef __cplusplus
 extern "C" {
@@ -1437,6 +1463,74 @@ int32_t wh_producer_close(uint64_t producer, int32_t timeout_ms, struct wh_error
 // `fd` points to an int32_t; `err` is null or points to a wh_error.
 int32_t wh_event_fd(uint64_t client, int32_t *fd, struct wh_error *err);
 
+// Creates a member of the share group `group.id`, without waiting for a broker. Unless
+// share.acknowledgement.mode is explicit, each poll or commit accepts all earlier records that
+// have no other acknowledgement. wh_event_fd, wh_fatal_error and wh_set_credentials take the
+// handle too.
+//
+// # Safety
+// As wh_consumer_new.
+int32_t wh_share_consumer_new(const struct wh_property *properties_ptr,
+                              size_t property_count,
+                              uint64_t *consumer,
+                              struct wh_error *err);
+
+// Replaces the subscription. An empty list leaves the group.
+//
+// # Safety
+// As wh_consumer_subscribe_to.
+int32_t wh_share_consumer_subscribe(uint64_t consumer,
+                                    const char *const *topics,
+                                    size_t topic_count,
+                                    struct wh_error *err);
+
+// Waits up to `timeout_ms` (negative: no limit) for RECORDS, ACKNOWLEDGE_FAILED and ERROR events.
+// It locks and returns at most `max_records` records. The batch handle is 0 without events.
+//
+// # Safety
+// As wh_consumer_poll.
+int32_t wh_share_consumer_poll(uint64_t consumer,
+                               size_t max_records,
+                               int32_t timeout_ms,
+                               uint64_t *batch,
+                               struct wh_view *view,
+                               struct wh_error *err);
+
+// Acknowledges records from any thread, without blocking. `reason`, which may be empty, is added
+// to their dead letters. Returns STATE if a record is already acknowledged; the other entries
+// still apply. A later failure, as after an expired lock, is reported by poll, commit or close.
+//
+// # Safety
+// Pointers are valid for their lengths; `err` is null or points to a wh_error.
+int32_t wh_share_consumer_acknowledge(uint64_t consumer,
+                                      const struct wh_acknowledgement *list,
+                                      size_t count,
+                                      const uint8_t *reason,
+                                      size_t reason_len,
+                                      struct wh_error *err);
+
+// Waits up to `timeout_ms` until all acknowledgements so far are durable. Fails if any has failed
+// since the previous commit.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_share_consumer_commit(uint64_t consumer, int32_t timeout_ms, struct wh_error *err);
+
+// Returns the group's share.record.lock.duration.ms, or -1 before the first fetch.
+//
+// # Safety
+// `timeout_ms` points to an int64_t; `err` is null or points to a wh_error.
+int32_t wh_share_consumer_lock_timeout(uint64_t consumer,
+                                       int64_t *timeout_ms,
+                                       struct wh_error *err);
+
+// Sends pending acknowledgements, releases all other records, leaves the group and closes the
+// handle. It accepts nothing.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_share_consumer_close(uint64_t consumer, int32_t timeout_ms, struct wh_error *err);
+
 // Returns a producer's or consumer's statistics in the batch's arena, as the JSON of
 // statistics.interval.ms. "name" is the client's name. Round-trip times cover the period since the
 // previous call. Does not block.
@@ -1735,6 +1829,10 @@ int32_t wh_producer_fail_transaction(uint64_t producer,
 
 /* The offset that is n records before a partition's end. */
 #define WH_OFFSET_TAIL(n) (WH_OFFSET_TAIL_BASE - (int64_t)(n))
+
+/* For a share consumer's RECORDS event: the id for wh_acknowledgement, and the attempt from 1. */
+#define WH_DELIVERY_ID(event) ((event).message_offset)
+#define WH_DELIVERY_COUNT(event) ((event).message_len)
 
 /* Struct initializers: any partition, no key and no value; no offset, epoch or metadata. */
 #define WH_SEND_INIT {0, 0, 0, -1, -1, 0, 0, 0, 0, -1, 0}

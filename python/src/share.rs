@@ -34,6 +34,7 @@ impl ShareConsumer {
         }
         call(self.engine.get()).map_err(|e| match e.code {
             Code::STATE => IllegalStateException::new_err(e.message().to_owned()),
+            Code::INVALID_ARG => PyValueError::new_err(e.message().to_owned()),
             _ => errors::raise(&e),
         })
     }
@@ -97,7 +98,7 @@ impl ShareConsumer {
             (Some(delivery), Some(offset)) if delivery.consumer == c.log_context() => {
                 c.acknowledge(delivery.batch_id, [(offset, kind)], reason.as_deref())
             }
-            _ => Err(Error::new(Code::STATE, "this consumer did not return the message")),
+            _ => Err(Error::invalid_arg("this consumer did not return the message")),
         })
     }
     fn acknowledge_offset(

@@ -57,8 +57,10 @@ def test_acknowledgements_apply_to_one_delivery(queue):
         c.acknowledge(first, AcknowledgeType.RELEASE)
         [second] = c.poll(30)
         assert (second.delivery_count(), queue.status()[0].in_flight) == (2, 1)
-        for owner, message in (c, first), (other, second), (c, wellhead.Message()):
-            with pytest.raises(wellhead.IllegalStateException):
+        with pytest.raises(wellhead.IllegalStateException):
+            c.acknowledge(first)
+        for owner, message in (other, second), (c, wellhead.Message()):
+            with pytest.raises(ValueError, match="did not return"):
                 owner.acknowledge(message)
         c.acknowledge_offset(queue.name, 0, 0)
         assert c.commit_sync() == {partition: None}

@@ -36,12 +36,14 @@ class ShareConsumerBase:
         conf = Conf(args, kwargs)
         if not conf.get("group.id"):
             raise ValueError("Failed to create share consumer: group.id must be set")
+        if conf.callbacks["on_commit"] is not None:
+            raise ValueError("on_commit is not supported: use set_acknowledgement_commit_callback")
         self._native = _ShareConsumer(conf.pairs)
         self._logger = conf.logger or logging.getLogger("wellhead")
         self._error_cb = conf.callbacks["error_cb"]
         self._on_acknowledged: AcknowledgementCommitCallback | None = None
         self._max_records = int(float(conf.get("max.poll.records") or _MAX_POLL_RECORDS))
-        for name in ("stats_cb", "throttle_cb", "on_commit"):
+        for name in ("stats_cb", "throttle_cb"):
             if conf.callbacks[name] is not None:
                 self._logger.warning("a share consumer never calls %s", name)
         _oauth.serve(conf, self)
@@ -72,6 +74,8 @@ class ShareConsumerBase:
         ack_type: AcknowledgeType = AcknowledgeType.ACCEPT,
     ) -> None:
         """Like `acknowledge()`, for the latest delivery of the record at this offset."""
+        if partition < 0 or offset < 0:
+            raise ValueError("partition and offset must not be negative")
         self._native.acknowledge_offset(topic, partition, offset, ack_type)
 
     def release_unacknowledged(self) -> None:
@@ -110,7 +114,7 @@ class ShareConsumerBase:
         return self._native.closed()
 
     def _subscribe(self, topics: Sequence[str]) -> None:
-        if isinstance(topics, str):
+        if isinstance(topics, str) or not isinstance(topics, Sequence):
             raise TypeError("expected list of topic unicode strings")
         self._native.subscribe(list(topics))
 
