@@ -224,7 +224,8 @@ impl Consumer {
     ) {
         let inner = self.inner();
         let (mut given, mut decompressed) = (0, 0);
-        while given < max && decompressed < FETCH_DECOMPRESSED_BYTES {
+        while given < max && decompressed < FETCH_DECOMPRESSED_BYTES.min(inner.cfg.queued_bytes_max)
+        {
             if !errors && matches!(s.queue.items.front(), Some(QueueItem::Error(_))) {
                 return;
             }

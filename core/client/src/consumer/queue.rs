@@ -9,6 +9,7 @@ use crate::types::TopicPartition;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use wellhead_base::Error;
+use wellhead_base::limits::FETCH_DECOMPRESSED_BYTES;
 
 /// The memory overhead per fetch, which dominates for single-record fetches.
 const STRUCTURE_BYTES: usize = 512;
@@ -26,6 +27,7 @@ pub(crate) struct CompletedFetch {
     pub corruption: Option<Corruption>,
     /// Bytes that were decompressed for `sets`.
     pub decompressed_bytes: usize,
+    pub decompressed_bytes_max: usize,
     /// An estimate from the batch headers, and exact once everything is decoded.
     pub records: usize,
     pub bytes: usize,
@@ -47,6 +49,7 @@ impl CompletedFetch {
             sets: VecDeque::new(),
             corruption: None,
             decompressed_bytes: 0,
+            decompressed_bytes_max: FETCH_DECOMPRESSED_BYTES,
             records,
             bytes,
         }
@@ -72,7 +75,8 @@ impl CompletedFetch {
         if self.needs_decoding()
             && let Some(fetched) = self.fetched.take()
         {
-            let DecodedRecords { sets, corruption, rest, decompressed_bytes } = fetched.decode();
+            let DecodedRecords { sets, corruption, rest, decompressed_bytes } =
+                fetched.decode_up_to(self.decompressed_bytes_max);
             self.sets.extend(sets);
             (self.corruption, self.fetched, self.decompressed_bytes) =
                 (corruption, rest, decompressed_bytes);

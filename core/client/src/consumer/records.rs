@@ -358,7 +358,12 @@ impl FetchedBatches {
 
     /// Decodes at least one batch, and up to about `FETCH_DECOMPRESSED_BYTES`: a megabyte may
     /// decompress to gigabytes. Records before a corrupt batch are returned.
-    pub fn decode(mut self) -> DecodedRecords {
+    pub fn decode(self) -> DecodedRecords {
+        self.decode_up_to(FETCH_DECOMPRESSED_BYTES)
+    }
+
+    /// Like `decode`, with another limit.
+    pub fn decode_up_to(mut self, bytes_max: usize) -> DecodedRecords {
         let mut transactions = std::mem::take(&mut self.transactions);
         let mut out = Decoder {
             fetched: &self,
@@ -385,7 +390,7 @@ impl FetchedBatches {
                 break;
             }
             next = resume_offset.unwrap_or(next);
-            if out.decompressed >= FETCH_DECOMPRESSED_BYTES {
+            if out.decompressed >= bytes_max {
                 read = Some(batches.consumed());
                 break;
             }

@@ -93,7 +93,9 @@ impl ConsumerState {
                 let fetched = answer.fetched;
                 match fetched.extent() {
                     Ok(Some(extent)) if extent.offset_next > fetch_offset => {
-                        let fetch = CompletedFetch::new(tp.clone(), c.version, extent, fetched);
+                        let mut fetch = CompletedFetch::new(tp.clone(), c.version, extent, fetched);
+                        fetch.decompressed_bytes_max =
+                            fetch.decompressed_bytes_max.min(cfg.queued_bytes_max);
                         c.fetch_position = FetchPosition::At(extent.offset_next);
                         c.epochs.record(extent.leader_epoch, extent.epoch_from);
                         if stores {
