@@ -12,6 +12,8 @@ pub mod decode;
 pub mod expr;
 pub mod headers;
 #[doc(hidden)]
+pub mod limits;
+#[doc(hidden)]
 pub mod sql;
 pub mod types;
 

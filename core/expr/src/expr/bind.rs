@@ -64,7 +64,7 @@ impl Bound {
     }
     /// Like [`Self::eval`], but does not expand a scalar result.
     pub fn value(&self, chunk: &Chunk) -> Result<Value> {
-        let v = eval::value(&self.node, chunk)?;
+        let v = eval::evaluate(&self.node, chunk)?;
         debug_assert_eq!(*v.array().data_type(), self.ty.arrow(), "an expression gives its type");
         debug_assert!(v.is_scalar() || v.array().len() == chunk.len(), "and a value per row");
         Ok(v)

@@ -3,6 +3,7 @@
 
 use crate::chunk::{Chunk, kernel};
 use crate::decimal::fits;
+use crate::limits::{self, HeldBytes, check_size};
 use crate::types::{Type, nested};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{ArrowPrimitiveType, Int64Type, TimestampMillisecondType};
@@ -16,8 +17,12 @@ use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
-/// Bounds the result for one chunk of a function whose output can be much larger than its input.
-pub(crate) const RESULT_BYTES_MAX: usize = 256 << 20;
+/// The work of a function call beside its arguments, as a number of bytes.
+const CALL_WORK: usize = 256;
+/// Large, because the attempts of nested lambdas multiply.
+const SHRINK_FACTOR: usize = 32;
+/// Tiny arrays take far more memory than their values, so this many are concatenated.
+const BLOCKS_MAX: usize = 1024;
 
 /// The result of evaluating an expression over a chunk.
 #[derive(Clone, Debug)]
@@ -95,6 +100,9 @@ impl Value {
             take(self.array(), rows)
         }
     }
+    fn bytes(&self) -> usize {
+        data_bytes(self.array(), 0..self.array().len())
+    }
     fn step(&self) -> usize {
         usize::from(!self.is_scalar())
     }
@@ -105,18 +113,66 @@ impl Datum for Value {
     }
 }
 
+/// Evaluates a whole expression, in smaller batches if the chunk exceeds the budget.
+pub(super) fn evaluate(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
+    let attempt = |rows: &Chunk| {
+        limits::reset_work();
+        let mut result = value(node, rows);
+        if rows.len() <= 1 && limits::is_over_budget(&result) {
+            // With this code, no caller tries again.
+            result = result.map_err(|e| Error::invalid_arg(e.message()));
+        }
+        result
+    };
+    let whole = attempt(chunk);
+    if !limits::is_over_budget(&whole) {
+        return whole;
+    }
+    let block = |rows: Range<usize>| {
+        let positions: Vec<u32> = rows.map(|row| row as u32).collect();
+        attempt(&chunk.take(&positions)?)?.into_array(positions.len())
+    };
+    in_blocks("an expression", chunk.len(), chunk.len().div_ceil(SHRINK_FACTOR), block)
+        .map(Value::Array)
+}
+
+/// Computes an array, which is not empty, in blocks that shrink until they fit the budget.
+pub(super) fn in_blocks(
+    what: &str,
+    len: usize,
+    mut block_len: usize,
+    compute: impl Fn(Range<usize>) -> Result<ArrayRef>,
+) -> Result<ArrayRef> {
+    let (mut blocks, mut held, mut from) = (Vec::new(), HeldBytes::default(), 0);
+    while from < len {
+        block_len = block_len.min(len - from);
+        let block = compute(from..from + block_len);
+        if block_len > 1 && limits::is_over_budget(&block) {
+            block_len = block_len.div_ceil(SHRINK_FACTOR);
+            continue;
+        }
+        let block = block?;
+        held.add(what, data_bytes(&block, 0..block_len))?;
+        blocks.push(block);
+        if blocks.len() == BLOCKS_MAX {
+            blocks = vec![concat(&blocks)?];
+        }
+        from += block_len;
+    }
+    concat(&blocks)
+}
+
 /// Evaluates a node over a chunk.
 pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
     let rows = chunk.len();
     // Computed operands are in memory together, so they share one limit.
-    let mut bytes = 0;
+    let mut held = HeldBytes::default();
     let mut operand = |node: &BoundNode| -> Result<Value> {
         let operand = value(node, chunk)?;
         if matches!(node, BoundNode::Call { .. } | BoundNode::Case { .. })
             && *operand.array().data_type() != DataType::Boolean
         {
-            bytes += data_bytes(operand.array(), 0..operand.array().len());
-            check_size("an expression", bytes)?;
+            held.add("an expression", operand.bytes())?;
         }
         Ok(operand)
     };
@@ -145,6 +201,9 @@ pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
         },
         BoundNode::Call { args, kernel } => {
             let args = args.iter().map(operand).collect::<Result<Vec<_>>>()?;
+            let calls = if args.iter().all(Value::is_scalar) { 1 } else { rows };
+            let work = |arg: &Value| arg.bytes() * if arg.is_scalar() { calls } else { 1 };
+            limits::charge_work(|| CALL_WORK + args.iter().map(work).sum::<usize>())?;
             apply(kernel, args, rows)?
         }
         BoundNode::Case { when, otherwise } => {
@@ -178,6 +237,9 @@ pub(crate) fn eval_case(when: Vec<(Value, Value)>, otherwise: Value, rows: usize
             continue;
         }
         debug_assert_eq!(mask.len(), rows);
+        for constant in [&then, &result].into_iter().filter(|value| value.is_scalar()) {
+            limits::check_result("CASE", constant.bytes() * rows)?;
+        }
         result = Value::Array(arrow_select::zip::zip(mask, &then, &result).map_err(kernel)?);
     }
     Ok(result)
@@ -218,7 +280,7 @@ pub(crate) fn concat(arrays: &[ArrayRef]) -> Result<ArrayRef> {
     arrow_select::concat::concat(&arrays).map_err(kernel)
 }
 /// The approximate size of some rows, whatever the size of the buffers that they are part of.
-pub(crate) fn data_bytes(array: &dyn Array, rows: Range<usize>) -> usize {
+pub fn data_bytes(array: &dyn Array, rows: Range<usize>) -> usize {
     let span = |offsets: &[i32]| offsets[rows.start] as usize..offsets[rows.end] as usize;
     let inner = match array.data_type() {
         DataType::Utf8 => span(array.as_string().value_offsets()).len(),
@@ -243,15 +305,6 @@ pub(crate) fn check_rows(function: &str, args: &[Value], rows: usize) -> Result<
         Value::Scalar(a) => data_bytes(a, 0..1) * rows,
     };
     check_size(function, args.iter().map(bytes).sum())
-}
-pub(crate) fn check_size(function: &str, bytes: usize) -> Result<()> {
-    if bytes <= RESULT_BYTES_MAX {
-        return Ok(());
-    }
-    Err(Error::invalid_arg(format!(
-        "{function} produces more than {} MiB for one batch of rows: use shorter strings or lists",
-        RESULT_BYTES_MAX >> 20
-    )))
 }
 /// The rows in which an argument is null.
 pub(crate) fn nulls(args: &[Value]) -> Option<NullBuffer> {

@@ -9,6 +9,7 @@ use super::eval::{self, BoundNode, Kernel, Value, take};
 use super::typed::{TypedNode, coerce, convert, name, node, supertype};
 use super::{Expr, Scalar, col};
 use crate::chunk::{Chunk, kernel as arrow_error};
+use crate::limits;
 use crate::types::{Field, Schema, Type, nested};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BooleanArray, new_empty_array};
@@ -22,6 +23,8 @@ pub const LAMBDA: &str = "_lambda";
 pub(super) const PARAMETER: &str = "_parameter";
 /// Captured values are copied for each element, so only this many are evaluated at a time.
 const BLOCK_ELEMENTS: usize = 1024;
+/// The work of preparing a block, as a number of bytes.
+const BLOCK_WORK: usize = 512;
 
 /// The position of the first lambda among a function's arguments, if it takes one.
 pub fn position(function: &str) -> Option<usize> {
@@ -245,21 +248,22 @@ struct Lambda {
 impl Lambda {
     /// Element i of the parameters belongs to row `rows[i]` of `args`.
     fn eval(&self, parameters: &[ArrayRef], args: &[Value], rows: &[u32]) -> Result<ArrayRef> {
-        let block = |(n, rows): (usize, &[u32])| {
-            let own = parameters.iter().map(|p| Ok(p.slice(n * BLOCK_ELEMENTS, rows.len())));
-            let captured = args[self.captures.clone()].iter().map(|value| value.take(rows));
-            let columns = own.chain(captured).collect::<Result<_>>()?;
-            let chunk = Chunk::new(self.schema.clone(), columns, vec![0; rows.len()]);
-            eval::value(&self.body, &chunk)?.into_array(rows.len())
-        };
-        let (mut blocks, mut bytes) = (Vec::new(), 0);
-        for result in rows.chunks(BLOCK_ELEMENTS).enumerate().map(block) {
-            let result = result?;
-            bytes += eval::data_bytes(&result, 0..result.len());
-            eval::check_size("a lambda", bytes)?;
-            blocks.push(result);
+        if rows.is_empty() {
+            return concat(&self.ty, &[]);
         }
-        concat(&self.ty, &blocks)
+        eval::in_blocks("a lambda", rows.len(), BLOCK_ELEMENTS, |block| {
+            let own = parameters.iter().map(|p| Ok(p.slice(block.start, block.len())));
+            let mut held = limits::HeldBytes::default();
+            let captured = args[self.captures.clone()].iter().map(|value| {
+                let copies = value.take(&rows[block.clone()])?;
+                let bytes = eval::data_bytes(&copies, 0..block.len());
+                held.add("a lambda", bytes).and(limits::charge_work(|| bytes)).map(|()| copies)
+            });
+            let columns = own.chain(captured).collect::<Result<_>>()?;
+            limits::charge_work(|| BLOCK_WORK)?;
+            let chunk = Chunk::new(self.schema.clone(), columns, vec![0; block.len()]);
+            eval::value(&self.body, &chunk)?.into_array(block.len())
+        })
     }
 }
 
@@ -283,7 +287,7 @@ impl Elements {
             None => std::slice::from_ref(value.array().as_list::<i32>().values()),
         };
         let ranges = || (0..rows).map(|row| value.elements(row).unwrap_or_default());
-        eval::check_size("a lambda", ranges().map(|r| r.len() * 8).sum())?;
+        limits::check_size("a lambda", ranges().map(|r| r.len() * 8).sum())?;
         let positions: Vec<u32> = ranges().flatten().map(|i| i as u32).collect();
         Ok(Elements {
             columns: columns.iter().map(|c| take(c, &positions)).collect::<Result<_>>()?,

@@ -11,7 +11,7 @@ mod build;
 mod cast;
 mod datetime;
 mod display;
-mod eval;
+pub(crate) mod eval;
 pub mod functions;
 pub(crate) mod json;
 pub mod json_order;

@@ -93,6 +93,7 @@ pub(super) fn node(
         .collect();
     if deterministic && !args.is_empty() && fixed.len() == args.len() {
         let given: usize = fixed.iter().map(|c| data_bytes(c.array(), 0..1)).sum();
+        crate::limits::reset_work();
         let folded = apply(&kernel, fixed, 1)?.array().clone();
         if data_bytes(&folded, 0..1) <= given + FOLDING_GROWTH_BYTES_MAX {
             return Ok(TypedNode { node: BoundNode::Const(folded), ty: Some(ty) });

@@ -1,6 +1,6 @@
 //! Character-level string functions and `concat_ws`, as in PostgreSQL, DuckDB and DataFusion.
 
-use super::strings::{coerce_strings, write_text};
+use super::strings::{coerce_strings, quadratic, write_text};
 use super::{BoundCall, Function, VARIADIC, row};
 use crate::expr::eval::{BytesArg, NumberArg, StringArg, check_rows, int_column, strict};
 use crate::types::Type;
@@ -79,7 +79,7 @@ pub(super) const TABLE: &[Function] = &[
             coerce_strings(a, 3)?;
             Ok(BoundCall::Kernel(
                 Type::String,
-                write_text(|args, row, out| {
+                quadratic(write_text(|args, row, out| {
                     let (from, to) =
                         (StringArg::of(&args[1]).at(row), StringArg::of(&args[2]).at(row));
                     for c in StringArg::of(&args[0]).at(row).chars() {
@@ -89,7 +89,7 @@ pub(super) const TABLE: &[Function] = &[
                         }
                     }
                     true
-                }),
+                })),
             ))
         },
     ),

@@ -4,11 +4,9 @@
 use super::strings::write_text;
 use super::{Args, BoundCall, Function, VARIADIC, compare, row};
 use crate::chunk::kernel as arrow_error;
-use crate::expr::eval::{
-    NumberArg, RESULT_BYTES_MAX, StringArg, Value, check_rows, check_size, concat, per_row, strict,
-    take,
-};
+use crate::expr::eval::{NumberArg, StringArg, Value, check_rows, concat, per_row, strict, take};
 use crate::expr::typed::{TypedNode, node};
+use crate::limits::{check_size, result_bytes_max};
 use crate::types::{Type, nested};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
@@ -302,8 +300,13 @@ struct Lists<'a> {
 impl<'a> Lists<'a> {
     /// The first `count` arguments are the lists.
     fn new(args: &'a [Value], count: usize, of: &Type) -> Result<Lists<'a>> {
-        let parts: Vec<ArrayRef> =
-            args[..count].iter().map(|a| a.array().as_list::<i32>().values().clone()).collect();
+        // A slice of a list column still has the elements of all rows.
+        let elements = |arg: &Value| {
+            let list = arg.array().as_list::<i32>();
+            let (first, end) = (list.offsets()[0], list.offsets()[list.len()]);
+            list.values().slice(first as usize, (end - first) as usize)
+        };
+        let parts: Vec<ArrayRef> = args[..count].iter().map(elements).collect();
         let starts = parts.iter().scan(0, |end, p| Some(std::mem::replace(end, *end + p.len())));
         let values = concat(&parts)?;
         let compare = compare::comparator(&values, &values, of)?;
@@ -312,7 +315,8 @@ impl<'a> Lists<'a> {
     /// None: the list is null.
     fn range(&self, arg: usize, row: usize) -> Option<Range<usize>> {
         let (range, start) = (self.args[arg].elements(row)?, self.starts[arg]);
-        Some(start + range.start..start + range.end)
+        let first = self.args[arg].array().as_list::<i32>().offsets()[0] as usize;
+        Some(start + range.start - first..start + range.end - first)
     }
     fn equal(&self, a: usize, b: usize) -> bool {
         (self.compare)(a, b).is_eq()
@@ -497,7 +501,7 @@ fn join(args: &mut Args<'_>) -> Result<BoundCall> {
         let text = |i| if values.is_valid(i) { Some(values.value(i)) } else { null_text };
         for (n, text) in args[0].elements(row).unwrap_or_default().filter_map(text).enumerate() {
             out.extend([if n == 0 { "" } else { StringArg::of(&args[1]).at(row) }, text]);
-            if out.len() > RESULT_BYTES_MAX {
+            if out.len() > result_bytes_max() {
                 break;
             }
         }

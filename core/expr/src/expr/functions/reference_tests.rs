@@ -22,7 +22,8 @@ One-off queries have further functions from DataFusion, such as `random()`.
   processing time of a row in a continuous query.
 - A lambda is `x -> expression` or `x => expression`, and can use the row's columns. Over a map it
   takes the key and the value: `(k, v) -> v > 0`. Lambdas nest at most 6 deep.
-- A function that produces more than 256 MiB for one batch of rows fails the query.
+- A function that produces more than 256 MiB for one batch of rows fails the query. A
+  [memory budget](../guides/state.md#limits-under-a-budget) limits the memory and work per row.
 - Regular expressions have the syntax of Rust's `regex` crate. The flags are `i` (ignore case), `s`
   (`.` matches a newline) and `x` (ignore whitespace).
 ";

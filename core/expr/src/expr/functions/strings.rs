@@ -2,7 +2,8 @@
 
 use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::chunk::kernel as arrow_error;
-use crate::expr::eval::{Kernel, StringArg, Value, check_size, int_column, strict};
+use crate::expr::eval::{Kernel, StringArg, Value, int_column, strict};
+use crate::limits::{charge_work, check_size};
 use crate::types::Type;
 use arrow_array::builder::{ArrayBuilder, ListBuilder, StringBuilder};
 use arrow_array::cast::AsArray;
@@ -62,7 +63,7 @@ pub(super) fn coerce_strings(args: &mut Args<'_>, n: usize) -> Result<()> {
     (0..n.min(args.len())).try_for_each(|i| args.coerce(i, &Type::String))
 }
 /// A strict kernel that writes one string per row. `f` returns false for a null result. A loop in
-/// `f` may stop once its string exceeds `RESULT_BYTES_MAX`, since the kernel then fails.
+/// `f` may stop once its string exceeds `result_bytes_max`, since the kernel then fails.
 pub(super) fn write_text(
     f: impl Fn(&[Value], usize, &mut String) -> bool + Send + Sync + 'static,
 ) -> Kernel {
@@ -87,6 +88,17 @@ pub(super) fn write_text_with<S: Default>(
             }
         }
         Ok(Arc::new(out.finish()))
+    })
+}
+
+/// Counts the work of a kernel that searches its second argument for each character of its first.
+pub(super) fn quadratic(kernel: Kernel) -> Kernel {
+    Arc::new(move |args, rows| {
+        if let [text, letters, ..] = args {
+            let len = |arg, row| StringArg::of(arg).get(row).map_or(0, str::len);
+            charge_work(|| (0..rows).map(|row| len(text, row) * len(letters, row)).sum())?;
+        }
+        kernel(args, rows)
     })
 }
 

@@ -1,9 +1,10 @@
 //! Substrings, trimming, padding and regular expressions. Positions count characters from 1, and
 //! negative ones count from the end.
 
-use super::strings::{coerce_strings, write_strings, write_text, write_text_with};
+use super::strings::{coerce_strings, quadratic, write_strings, write_text, write_text_with};
 use super::{Args, BoundCall, Function, row};
-use crate::expr::eval::{NumberArg, RESULT_BYTES_MAX, StringArg, Value, int_column, strict};
+use crate::expr::eval::{NumberArg, StringArg, Value, int_column, strict};
+use crate::limits::result_bytes_max;
 use crate::types::Type;
 use arrow_array::BooleanArray;
 use arrow_buffer::BooleanBuffer;
@@ -84,7 +85,7 @@ pub(super) const TABLE: &[Function] = &[
                     StringArg::of(&args[2]).at(row),
                 );
                 let mut rest = s;
-                while let Some(i) = if part.is_empty() || out.len() > RESULT_BYTES_MAX {
+                while let Some(i) = if part.is_empty() || out.len() > result_bytes_max() {
                     None
                 } else {
                     rest.find(part)
@@ -297,9 +298,9 @@ pub(super) const TABLE: &[Function] = &[
                     let matches = if all { s.len() + 1 } else { 1 };
                     let groups = by.matches("${").count();
                     let inserted = |m: regex::Match<'_>| by.len() + groups * m.len();
-                    if matches * by.len() + groups * s.len() > RESULT_BYTES_MAX
-                        && r.find_iter(s).take(matches).map(inserted).sum::<usize>()
-                            > RESULT_BYTES_MAX
+                    let bytes_max = result_bytes_max().max(BYTES_MAX as usize);
+                    if matches * by.len() + groups * s.len() > bytes_max
+                        && r.find_iter(s).take(matches).map(inserted).sum::<usize>() > bytes_max
                     {
                         return false;
                     }
@@ -354,19 +355,22 @@ fn substr(args: &mut Args<'_>) -> Result<BoundCall> {
 fn trim(args: &mut Args<'_>, left: bool, right: bool) -> Result<BoundCall> {
     let n = args.len();
     coerce_strings(args, n)?;
-    Ok(text(move |args, row, out| {
-        let mut s = StringArg::of(&args[0]).at(row);
-        let letters = args.get(1).map(|l| StringArg::of(l).at(row));
-        let is_trimmed = |c: char| letters.map_or(c == ' ', |l| l.contains(c));
-        if left {
-            s = s.trim_start_matches(is_trimmed);
-        }
-        if right {
-            s = s.trim_end_matches(is_trimmed);
-        }
-        out.push_str(s);
-        true
-    }))
+    Ok(BoundCall::Kernel(
+        Type::String,
+        quadratic(write_text(move |args, row, out| {
+            let mut s = StringArg::of(&args[0]).at(row);
+            let letters = args.get(1).map(|l| StringArg::of(l).at(row));
+            let is_trimmed = |c: char| letters.map_or(c == ' ', |l| l.contains(c));
+            if left {
+                s = s.trim_start_matches(is_trimmed);
+            }
+            if right {
+                s = s.trim_end_matches(is_trimmed);
+            }
+            out.push_str(s);
+            true
+        })),
+    ))
 }
 
 fn pad(args: &mut Args<'_>, left: bool) -> Result<BoundCall> {
