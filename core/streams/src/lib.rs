@@ -63,6 +63,8 @@ pub use types::{Field, Schema, Type};
 pub use wellhead_base::{Code, Error, Result};
 pub use wellhead_expr::Decimal;
 use wellhead_expr::decimal;
+#[doc(hidden)]
+pub use wellhead_expr::limits::LimitScope;
 #[doc(inline)]
 pub use wellhead_expr::{calendar, chunk, expr, headers, types};
 #[doc(inline)]

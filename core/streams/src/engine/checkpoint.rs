@@ -70,8 +70,7 @@ impl Engine {
         let task = self.tasks.get(&self.shared.task_of(node, partition))?;
         let mut queued = task.inbox.queues_of(node).flat_map(|(_, q)| &q.items);
         if task.sources.contains_key(&node) {
-            return queued
-                .find_map(|item| item.rows.as_ref()?.origin.as_ref()?.offsets.first().copied());
+            return queued.find_map(|item| item.rows.as_ref()?.first_offset());
         }
         let open = task.uncommitted.iter().filter(|(port, _)| port.node == node);
         let items = open.flat_map(|(_, open)| &open.items).map(|(_, item)| item).chain(queued);

@@ -5,11 +5,12 @@
 //! so rows that a crashed or fenced sender repeats are counted once. A task's new owner repeats the
 //! marker of the last commit, then commits a higher epoch, whose marker aborts what is left.
 
-use super::exchange_state::RepartitionSender;
+use super::exchange_state::{OutboundRows, RepartitionSender};
 use super::inbox::{NEVER, QueueId, QueueItem};
 use super::repartition::{CommitId, LEGACY_ROW, ROWS_PER_RECORD, RepartitionHeader};
 use super::task::Task;
 use super::{Engine, ExecutionPlan, InputBatch, RepartitionMode, TaskId};
+use crate::chunk::Chunk;
 use wellhead_base::Result;
 
 /// The sender of rows that an earlier release wrote.
@@ -75,32 +76,32 @@ impl Engine {
         let shared = self.shared.clone();
         let task = self.task(from)?;
         let read_at = task.read_at;
-        for (node, chunk, watermark) in std::mem::take(&mut task.outbox) {
-            let repartition = &shared.repartitions[&node];
-            match self.repartition_mode {
-                RepartitionMode::Legacy => repartition.write_legacy(&chunk, &mut self.outputs)?,
-                RepartitionMode::Topics => {
-                    let sender = self.task(from)?.senders.entry(node).or_default();
-                    sender.wrote_rows = true;
-                    if shared.timing.nodes[node].timed {
-                        sender.ahead.push_back((watermark, read_at, chunk.len()));
-                    }
-                    let header = RepartitionHeader::new(from.partition, sender.next_commit());
-                    repartition.write(
-                        &RepartitionHeader { watermark, read_at, ..header },
-                        &chunk,
-                        &mut self.outputs,
-                    )?;
+        for OutboundRows { node, partition, rows, watermark } in std::mem::take(&mut task.outbox) {
+            if self.repartition_mode == RepartitionMode::Local {
+                let (id, port) = (
+                    shared.task_of(node, partition),
+                    QueueId::new(&shared.timing, node, from.partition),
+                );
+                let item = QueueItem::new(Some(rows), watermark, read_at);
+                self.task(id)?.inbox.queue(port).push(QueueItem { volatile: true, ..item });
+                self.queued.insert(id);
+                continue;
+            }
+            let (repartition, mut rest) = (&shared.repartitions[&node], Some(rows));
+            while let Some(mut rows) = rest {
+                (rows, rest) = rows.load()?;
+                if self.repartition_mode == RepartitionMode::Legacy {
+                    repartition.write_legacy(partition, rows.loaded(), &mut self.outputs)?;
+                    continue;
                 }
-                RepartitionMode::Local => {
-                    let port = QueueId::new(&shared.timing, node, from.partition);
-                    for (partition, part) in repartition.split(&chunk)? {
-                        let id = shared.task_of(node, partition);
-                        let item = QueueItem::new(Some(part), watermark, read_at);
-                        self.task(id)?.inbox.queue(port).push(QueueItem { volatile: true, ..item });
-                        self.queued.insert(id);
-                    }
+                let sender = self.task(from)?.senders.entry(node).or_default();
+                sender.wrote_rows = true;
+                if shared.timing.nodes[node].timed {
+                    sender.ahead.push_back((watermark, read_at, rows.len()));
                 }
+                let header = RepartitionHeader::new(from.partition, sender.next_commit());
+                let header = RepartitionHeader { watermark, read_at, ..header };
+                repartition.write(&header, partition, rows.loaded(), &mut self.outputs);
             }
         }
         Ok(())
@@ -133,15 +134,17 @@ impl Engine {
                     .with_headers(input.headers.and_then(|h| h.slice(start, end - start)));
                 task.counters.records_in += rows.len() as u64;
                 queue.processed = queue.processed.max(position(end - 1) + 1);
-                queue
-                    .push(QueueItem { volatile: true, ..QueueItem::new(Some(rows), NEVER, NEVER) });
+                queue.push(QueueItem {
+                    volatile: true,
+                    ..QueueItem::new(Some(shared.queue(rows)), NEVER, NEVER)
+                });
             } else if self.repartition_mode != RepartitionMode::Local {
                 // Otherwise all committed rows were read, and this is from a fenced process.
-                let (header, item) =
+                let (header, rows) =
                     repartition.read(values[0].unwrap_or_default()).map_err(unreadable)?;
                 self.stamps.observe(header.requested.max(header.read_at), header.complete);
                 let port = QueueId::new(&shared.timing, node, header.sender);
-                self.task(id)?.accept(port, header.commit, item, position(start));
+                self.task(id)?.accept(&shared, port, &header, rows, position(start));
             }
         }
         Ok(())
@@ -241,16 +244,25 @@ impl Engine {
 }
 
 impl Task {
-    fn accept(&mut self, port: QueueId, commit: CommitId, mut item: QueueItem, position: i64) {
+    fn accept(
+        &mut self,
+        shared: &ExecutionPlan,
+        port: QueueId,
+        header: &RepartitionHeader,
+        rows: Option<Chunk>,
+        position: i64,
+    ) {
+        let RepartitionHeader { commit, watermark, read_at, complete, .. } = *header;
+        let mut item = QueueItem { complete, ..QueueItem::new(None, watermark, read_at) };
         let (open, queue) = (self.uncommitted.entry(port).or_default(), self.inbox.queue(port));
         if commit.epoch < open.epoch {
             return;
         }
-        if let Some(rows) = &item.rows {
+        if let Some(rows) = rows {
             // A restart reads again from the first row that any sender had waiting.
             let skip = (queue.processed - position).clamp(0, rows.len() as i64) as usize;
             if skip < rows.len() {
-                item.rows = Some(rows.slice(skip, rows.len() - skip));
+                item.rows = Some(shared.queue(rows.slice(skip, rows.len() - skip)));
                 item.position = Some(position + skip as i64);
                 open.items.push((commit, item));
             }

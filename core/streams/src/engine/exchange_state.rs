@@ -1,6 +1,7 @@
 //! A task's state as a sender and as a receiver in the `exchange` protocol.
 
 use super::inbox::QueueItem;
+use super::queued_rows::QueuedRows;
 use super::repartition::{CommitId, RepartitionHeader};
 use std::collections::VecDeque;
 
@@ -28,4 +29,13 @@ impl RepartitionSender {
 pub(super) struct UncommittedRows {
     pub epoch: i64,
     pub items: Vec<(CommitId, QueueItem)>,
+}
+
+/// Rows on their way to one partition of a repartition.
+pub(super) struct OutboundRows {
+    pub node: usize,
+    pub partition: i32,
+    pub rows: QueuedRows,
+    /// The sender's watermark before them.
+    pub watermark: i64,
 }

@@ -5,6 +5,7 @@
 //! order does not depend on when they arrive. An empty queue holds the others back at its frontier,
 //! unless it is known to have been caught up after their rows were read.
 
+use super::queued_rows::QueuedRows;
 use super::timing::Timing;
 use crate::chunk::{Chunk, Origin};
 use crate::plan::Kind;
@@ -43,7 +44,7 @@ pub(super) const UNBOUNDED: ProcessingBound = (i64::MAX, QueueId::LAST);
 
 /// Rows, or a watermark alone.
 pub(super) struct QueueItem {
-    pub rows: Option<Chunk>,
+    pub rows: Option<QueuedRows>,
     /// The watermark before the first row.
     pub watermark: i64,
     /// A stamp (`progress`) by which the source records behind it had been written.
@@ -57,12 +58,12 @@ pub(super) struct QueueItem {
 }
 
 impl QueueItem {
-    pub fn new(rows: Option<Chunk>, watermark: i64, read_at: i64) -> QueueItem {
+    pub fn new(rows: Option<QueuedRows>, watermark: i64, read_at: i64) -> QueueItem {
         QueueItem { rows, watermark, read_at, complete: NEVER, position: None, volatile: false }
     }
 
     fn key(&self) -> i64 {
-        self.rows.as_ref().map_or(NEVER, |rows| rows.times[0]).max(self.watermark)
+        self.rows.as_ref().map_or(NEVER, QueuedRows::first_time).max(self.watermark)
     }
 }
 
@@ -99,10 +100,10 @@ impl InputQueue {
     pub fn push(&mut self, mut item: QueueItem) {
         self.promised = self.promised.max(item.complete);
         match &item.rows {
-            Some(rows) if rows.is_empty() => return,
+            Some(rows) if rows.len() == 0 => return,
             Some(rows) => {
                 item.watermark = item.watermark.max(self.frontier);
-                self.frontier = rows.times.iter().copied().fold(item.watermark, i64::max);
+                self.frontier = rows.max_time().max(item.watermark);
             }
             None if item.watermark > self.frontier => self.frontier = item.watermark,
             None => {
@@ -114,27 +115,39 @@ impl InputQueue {
         self.items.push_back(item);
     }
 
+    /// Takes the first item. Of one on disk, it takes only the first block.
+    fn pop(&mut self) -> Result<QueueItem> {
+        let mut item = self.items.pop_front().expect("the queue has an item");
+        let Some(rows) = item.rows.take() else { return Ok(item) };
+        let (first, rest) = rows.load()?;
+        if rest.is_some() {
+            let watermark = item.watermark.max(first.max_time());
+            let position = item.position.map(|position| position + first.len() as i64);
+            self.items.push_front(QueueItem { rows: rest, watermark, position, ..item });
+            item.complete = NEVER;
+        }
+        Ok(QueueItem { rows: Some(first), ..item })
+    }
+
     /// Accounts for a popped item of which `used` rows were taken. The others go back.
     fn settle(&mut self, mut item: QueueItem, used: usize) {
         item.position = item.position.map(|p| p + used as i64);
         self.processed = self.processed.max(item.position.unwrap_or(0));
         match item.rows.take().filter(|rows| used < rows.len()) {
-            Some(rows) if used == 0 => {
+            Some(mut rows) => {
+                rows.skip(used);
                 self.items.push_front(QueueItem { rows: Some(rows), ..item });
-            }
-            Some(rows) => {
-                let rows = Some(rows.slice(used, rows.len() - used));
-                self.items.push_front(QueueItem { rows, ..item });
             }
             None => self.complete = self.complete.max(item.complete),
         }
     }
 
-    fn take_whole(&mut self, node: usize) -> Option<Step> {
-        let mut item = self.items.pop_front()?;
-        let step = Step::of(node, item.rows.take(), item.watermark, item.read_at);
+    fn take_whole(&mut self, node: usize) -> Result<Vec<Step>> {
+        let mut item = self.pop()?;
+        let rows = item.rows.take().map(|rows| rows.loaded().clone());
+        let step = Step::of(node, rows, item.watermark, item.read_at);
         self.settle(item, step.rows.as_ref().map_or(0, Chunk::len));
-        Some(step)
+        Ok(vec![step])
     }
 }
 
@@ -173,7 +186,7 @@ struct MergePart {
 
 impl MergePart {
     fn rows(&self) -> &Chunk {
-        self.item.rows.as_ref().expect("only rows are merged")
+        self.item.rows.as_ref().expect("only rows are merged").loaded()
     }
 }
 
@@ -209,14 +222,20 @@ impl Inbox {
         self.queues.iter().filter(|(_, q)| q.has_unread).map(|(port, q)| (q.frontier, *port)).min()
     }
 
-    /// All items of the chosen nodes, where their order does not matter.
-    pub fn take_all(&mut self, chosen: impl Fn(usize) -> bool) -> Vec<Step> {
-        let queues = self.queues.iter_mut().filter(|(port, _)| chosen(port.node));
-        queues.flat_map(|(port, q)| std::iter::from_fn(|| q.take_whole(port.node))).collect()
+    /// The next item of the chosen nodes, where their order does not matter.
+    pub fn take_any(&mut self, chosen: impl Fn(usize) -> bool) -> Result<Vec<Step>> {
+        let next =
+            self.queues.iter_mut().find(|(port, q)| !q.items.is_empty() && chosen(port.node));
+        next.map_or(Ok(Vec::new()), |(port, q)| q.take_whole(port.node))
     }
 
     /// The next steps; none if everything has to wait.
-    pub fn take(&mut self, timing: &Timing, mode: DequeueMode) -> Result<Vec<Step>> {
+    pub fn take(
+        &mut self,
+        timing: &Timing,
+        mode: DequeueMode,
+        bytes_max: usize,
+    ) -> Result<Vec<Step>> {
         let level = |port: &QueueId| timing.nodes[port.node].level;
         let counts = |q: &InputQueue| {
             mode != DequeueMode::Volatile || q.items.back().is_some_and(|i| i.volatile)
@@ -268,34 +287,32 @@ impl Inbox {
             if (key, first) > bound {
                 lowest_level = own_level + 1;
             } else if head.rows.is_none() || merged.len() == 1 && bound == UNBOUNDED {
-                return Ok(self.queue(first).take_whole(first.node).into_iter().collect());
+                return self.queue(first).take_whole(first.node);
             } else {
-                return self.merge(timing, &merged, bound, merges);
+                return self.merge(timing, &merged, bound, bytes_max, merges);
             }
         }
     }
 
-    /// Takes rows from queues of one node in order, up to `bound`.
+    /// Takes rows from queues of one node in order, up to `bound` and about `bytes_max`.
     fn merge(
         &mut self,
         timing: &Timing,
         ports: &[QueueId],
         mut bound: ProcessingBound,
+        bytes_max: usize,
         merges: impl Fn(&QueueItem) -> bool,
     ) -> Result<Vec<Step>> {
         let (mut parts, mut runs, mut total) = (Vec::<MergePart>::new(), Vec::new(), 0);
         let (mut heads, mut refill) = (BinaryHeap::new(), ports.to_vec());
-        while total < MERGED_ROWS_MAX {
+        let mut bytes = 0;
+        while total < MERGED_ROWS_MAX && bytes <= bytes_max {
             for port in refill.drain(..) {
                 let queue = self.queue(port);
                 match queue.items.front() {
                     Some(item) if merges(item) => {
                         heads.push(Reverse(((item.key(), port), parts.len())));
-                        parts.extend(queue.items.pop_front().map(|item| MergePart {
-                            port,
-                            item,
-                            used: 0,
-                        }));
+                        parts.push(MergePart { port, item: queue.pop()?, used: 0 });
                     }
                     Some(item) => bound = bound.min((item.key(), port)),
                     None if queue.remote => bound = bound.min((queue.frontier, port)),
@@ -311,7 +328,10 @@ impl Inbox {
             let len = times.iter().position(|t| (*t, part.port) > limit).unwrap_or(times.len());
             match times.get(len) {
                 Some(next) => heads.push(Reverse(((*next, part.port), at))),
-                None => refill.push(part.port),
+                None => {
+                    refill.push(part.port);
+                    bytes += part.item.rows.as_ref().map_or(0, QueuedRows::charged_bytes);
+                }
             }
             let watermark = part.item.watermark;
             runs.push(MergeRun { part: at, rows: part.used..part.used + len, watermark });

@@ -18,6 +18,7 @@ mod keying;
 mod outputs;
 mod processing_time;
 mod progress;
+mod queued_rows;
 mod repartition;
 mod schedule;
 mod source_progress;
@@ -50,6 +51,7 @@ use future_timestamps::FutureBound;
 use inbox::{NEVER, QueueId, QueueItem};
 pub(crate) use io::SourceReader;
 use progress::HybridClock;
+use queued_rows::QueuedRows;
 use repartition::Repartition;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
@@ -58,6 +60,7 @@ use std::sync::{Arc, OnceLock};
 use task::{ClockState, Task};
 use timing::Timing;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::limits::LimitScope;
 use wellhead_record::partitioner::Partitioner;
 
 /// How rows are repartitioned between subtopologies.
@@ -145,9 +148,21 @@ pub(crate) struct ExecutionPlan {
     /// Per subtopology: how many results of closed windows a table keeps in one task.
     pub closed_results_max: Vec<usize>,
     pub budget: Option<Arc<MemoryBudget>>,
+    /// How many bytes of rows an operator receives or emits at once.
+    pub step_bytes: usize,
 }
 
 impl ExecutionPlan {
+    /// Puts the expressions and operators that this thread runs under the budget.
+    fn apply_limits(&self) -> LimitScope {
+        let result_bytes = self.budget.as_ref().map(|budget| budget.result_bytes_max());
+        LimitScope::enter(result_bytes, self.cancelled.get().cloned())
+    }
+
+    fn queue(&self, rows: Chunk) -> QueuedRows {
+        QueuedRows::new(rows, self.budget.as_ref())
+    }
+
     fn new_store<S: Store + Default>(&self, name: &str) -> S {
         let mut store = S::default();
         if let Some(budget) = &self.budget {
@@ -260,6 +275,10 @@ impl Engine {
             .iter()
             .map(|n| options.closed_results_max.div_ceil((*n).max(1) as usize))
             .collect();
+        // Each operator of a chain holds its output while the next one runs.
+        let longest = plan.subtopologies.iter().map(|s| s.nodes.len()).fold(1, usize::max);
+        let step_bytes =
+            options.budget.as_ref().map_or(usize::MAX, |b| b.step_bytes() / longest.div_ceil(8));
         let shared = Arc::new(ExecutionPlan {
             plan,
             functions,
@@ -273,6 +292,7 @@ impl Engine {
             has_timers: timers,
             cancelled: OnceLock::new(),
             budget: options.budget.clone(),
+            step_bytes,
             replays: options.replays,
             closed_results_max,
         });
@@ -300,7 +320,8 @@ impl Engine {
         })
     }
 
-    /// Once `flag` is set, processing fails at the next operator call, and the engine is unusable.
+    /// Once `flag` is set, processing fails at the next operator or function call, and the engine
+    /// is unusable.
     pub(crate) fn cancel_on(&self, flag: Arc<AtomicBool>) {
         self.shared.cancelled.get_or_init(|| flag);
     }
@@ -384,6 +405,7 @@ impl Engine {
         input: &InputBatch<'_>,
         now_ms: i64,
     ) -> Result<()> {
+        let _limits = self.shared.apply_limits();
         let node = self.node_of(topic)?;
         if self.shared.plan.nodes[node].shape == Kind::Global {
             return self.feed_global(node, topic, partition, input);
@@ -422,7 +444,7 @@ impl Engine {
         source.fed_ms = Some(now_ms);
         let read_at =
             input.offsets.last().and_then(|last| source.known_since(*last)).unwrap_or(stamp);
-        let item = QueueItem::new(Some(rows), task.watermark(timed.domain), read_at);
+        let item = QueueItem::new(Some(shared.queue(rows)), task.watermark(timed.domain), read_at);
         task.inbox.queue(QueueId::new(timing, node, id.partition)).push(item);
         if timing.probed[id.subtopology] {
             self.stamps.observe(read_at, NEVER);
@@ -467,6 +489,7 @@ impl Engine {
         Materialize::new(materialized, &self.shared.plan.nodes[materialized].schema).apply(
             table,
             &read.rows,
+            usize::MAX,
             &mut skipped,
         )?;
         ops::record_dropped(
@@ -581,7 +604,7 @@ impl Engine {
                 inbox.queues.iter().filter(|(port, _)| !inbox.awaited.contains(&port.node))
             {
                 let chunks = queue.items.iter().filter_map(|item| item.rows.as_ref());
-                *rows.entry(port.node).or_default() += chunks.map(Chunk::len).sum::<usize>();
+                *rows.entry(port.node).or_default() += chunks.map(QueuedRows::len).sum::<usize>();
             }
             let rows = rows.into_iter().filter(|(_, rows)| *rows > 0);
             rows.filter_map(move |(node, rows)| {
@@ -645,6 +668,7 @@ impl Engine {
         let node = self.node_of(topic)?;
         let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
         let shared = self.shared.clone();
+        let _limits = shared.apply_limits();
         self.task(id)?.restore_source(&shared, node, topic, input)
     }
 

@@ -5,7 +5,7 @@
 
 use crate::headers::Headers;
 use crate::state::rows::{self, Rows, put_optional, take_optional};
-use crate::state::spill::{MemoryBudget, SpillQueue};
+use crate::state::spill::{MemoryBudget, QueueCharge, SpillQueue};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -66,19 +66,17 @@ pub struct Outputs {
 }
 
 struct Overflow {
-    budget: Arc<MemoryBudget>,
     /// Its records precede `batches`.
     queue: SpillQueue,
     /// What was added to `batches` since it was empty.
-    memory_bytes: usize,
+    charge: QueueCharge,
 }
 
 impl Outputs {
     pub(super) fn new(budget: Option<Arc<MemoryBudget>>) -> Outputs {
         let overflow = budget.map(|budget| Overflow {
             queue: SpillQueue::new(budget.table()),
-            budget,
-            memory_bytes: 0,
+            charge: QueueCharge::new(&budget, 0),
         });
         Outputs { batches: VecDeque::new(), overflow }
     }
@@ -87,24 +85,26 @@ impl Outputs {
         if batch.is_empty() {
             return;
         }
-        if let Some(overflow) = &mut self.overflow {
-            if overflow.budget.output_bytes_max().is_some_and(|max| overflow.memory_bytes > max) {
-                self.batches.drain(..).for_each(|batch| encode(&batch, &mut overflow.queue));
+        if let Some(Overflow { queue, charge }) = &mut self.overflow {
+            // The batch's arrays have grown by doubling.
+            let bytes = 2 * (batch.memory_bytes() + size_of::<OutputBatch>());
+            if charge.budget.must_spill_queued(bytes) {
+                self.batches.drain(..).for_each(|batch| encode(&batch, queue));
+                charge.resize(0);
             }
-            if self.batches.is_empty() {
-                overflow.memory_bytes = 0;
-            }
-            overflow
-                .budget
-                .latch(overflow.budget.check_output(&batch.topic, overflow.memory_bytes));
-            overflow.memory_bytes += batch.memory_bytes();
+            charge.budget.latch(charge.budget.check_queues(&batch.topic));
+            charge.resize(charge.bytes() + bytes);
         }
         self.batches.push_back(batch);
     }
 
     /// After a disk error it returns None, and `MemoryBudget::check` has the error.
     pub fn pop(&mut self) -> Option<OutputBatch> {
-        if let Some(Overflow { budget, queue, .. }) = &mut self.overflow {
+        if let Some(Overflow { queue, charge }) = &mut self.overflow {
+            if self.batches.is_empty() {
+                charge.resize(0);
+            }
+            let budget = &charge.budget;
             budget.check().ok()?;
             if let Some(block) = queue.pop().transpose() {
                 return block.and_then(|b| decode(&b)).map_err(|e| budget.latch(Err(e))).ok();

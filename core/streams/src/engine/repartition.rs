@@ -2,7 +2,7 @@
 //! the layout.
 
 use super::EngineOptions;
-use super::inbox::{NEVER, QueueItem};
+use super::inbox::NEVER;
 use super::keying::KeyEncoding;
 use super::outputs::{OutputBatch, Outputs};
 use crate::chunk::{Chunk, Op, Origin};
@@ -24,7 +24,7 @@ pub(crate) const MARKER: u8 = 3;
 
 /// The position of a row is its record's offset times this, plus its index in the record.
 pub(super) const ROWS_PER_RECORD: usize = 4096;
-const RECORD_BYTES: usize = 64 << 10;
+pub(super) const RECORD_BYTES: usize = 64 << 10;
 
 /// Identifies one commit of a sending task. Each owner of the task has a higher epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -84,6 +84,61 @@ fn take_op(from: &mut &[u8]) -> Result<Op> {
     ops.get(usize::from(rows::take(from, 1)?[0])).copied().ok_or_else(rows::corrupt_row)
 }
 
+fn types_of(schema: &Schema) -> Vec<Type> {
+    schema.fields().iter().map(|f| f.ty.clone()).collect()
+}
+
+pub(super) fn encode_rows(chunk: &Chunk) -> Rows {
+    let mut plain = Rows::default();
+    rows::encode(&types_of(&chunk.schema), &chunk.columns, chunk.len(), Layout::Plain, &mut plain);
+    plain
+}
+
+pub(super) fn put_origin(out: &mut Vec<u8>, chunk: &Chunk) {
+    let origin = chunk.origin.as_deref();
+    put_bytes(out, origin.map_or("", |o| &o.topic).as_bytes());
+    rows::put_len(out, origin.map_or(0, |o| o.partition + 1) as usize);
+}
+
+/// `body` is from `encode_rows`.
+pub(super) fn put_row(out: &mut Vec<u8>, chunk: &Chunk, row: usize, body: &[u8]) {
+    out.push(chunk.op(row) as u8);
+    out.extend_from_slice(&chunk.times[row].to_be_bytes());
+    let offset = chunk.origin.as_ref().and_then(|o| o.offsets.get(row)).unwrap_or(&-1);
+    out.extend_from_slice(&offset.to_be_bytes());
+    put_bytes(out, chunk.headers_of(row).unwrap_or_default());
+    put_bytes(out, body);
+}
+
+/// Reads what `put_origin` and `put_row` wrote.
+pub(super) fn read_rows(schema: &Arc<Schema>, mut bytes: &[u8]) -> Result<Chunk> {
+    let from = &mut bytes;
+    let topic = String::from_utf8_lossy(take_bytes(from)?);
+    let partition = (rows::take_len(from)? as i32).wrapping_sub(1);
+    let (mut ops, mut times, mut offsets) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut headers, mut bodies) = (SparseHeaders::default(), Vec::new());
+    while !from.is_empty() {
+        ops.push(take_op(from)?);
+        times.push(rows::take_u64(from)? as i64);
+        offsets.push(rows::take_u64(from)? as i64);
+        headers.encode_header(bodies.len(), Some(take_bytes(from)?));
+        bodies.push(Some(take_bytes(from)?));
+    }
+    if !(1..=ROWS_PER_RECORD).contains(&ops.len()) {
+        return Err(rows::corrupt_row());
+    }
+    if offsets[0] < 0 {
+        offsets.clear();
+    }
+    let columns = rows::decode(&types_of(schema), bodies, Layout::Plain)?;
+    let mut chunk = Chunk::new(schema.clone(), columns, times)
+        .with_headers(headers.finish(ops.len()))
+        .with_ops(Some(ops.into()));
+    chunk.origin = (!topic.is_empty())
+        .then(|| Arc::new(Origin { topic: topic.into(), partition, offsets: offsets.into() }));
+    Ok(chunk)
+}
+
 /// Ends the record whose value was appended to the batch.
 fn end_record(batch: &mut OutputBatch, time: i64) {
     batch.values.push(&[]);
@@ -101,7 +156,6 @@ pub(crate) fn partition_of(partitioner: Partitioner, key: &[u8], partitions: i32
 pub(crate) struct Repartition {
     pub topic: Arc<str>,
     schema: Arc<Schema>,
-    types: Vec<Type>,
     key_columns: usize,
     partitions: i32,
     partitioner: Partitioner,
@@ -121,7 +175,6 @@ impl Repartition {
         Ok(Repartition {
             topic: options.repartition_topic(topic).into(),
             schema: node.schema.clone(),
-            types: node.schema.fields().iter().map(|f| f.ty.clone()).collect(),
             key_columns: *by,
             partitions,
             partitioner: options.partitioners.get(topic).copied().unwrap_or(options.partitioner),
@@ -159,52 +212,38 @@ impl Repartition {
         Ok(out)
     }
 
-    fn encode(&self, chunk: &Chunk) -> Rows {
-        let mut plain = Rows::default();
-        rows::encode(&self.types, &chunk.columns, chunk.len(), Layout::Plain, &mut plain);
-        plain
-    }
-
     pub(super) fn write(
         &self,
         header: &RepartitionHeader,
-        chunk: &Chunk,
+        partition: i32,
+        part: &Chunk,
         outputs: &mut Outputs,
-    ) -> Result<()> {
-        for (partition, part) in self.split(chunk)? {
-            let mut batch = OutputBatch::new(&self.topic, partition);
-            let (plain, origin) = (self.encode(&part), part.origin.as_deref());
-            let size = |i: usize| plain.get(i).len() + part.headers_of(i).map_or(0, <[u8]>::len);
-            let mut row = 0;
+    ) {
+        let mut batch = OutputBatch::new(&self.topic, partition);
+        let plain = encode_rows(part);
+        let size = |i: usize| plain.get(i).len() + part.headers_of(i).map_or(0, <[u8]>::len);
+        let mut row = 0;
+        while row < part.len() {
+            let out = &mut batch.values.bytes;
+            let (first, start) = (row, out.len());
+            header.write(ROWS, out);
+            put_origin(out, part);
             while row < part.len() {
-                let out = &mut batch.values.bytes;
-                let (first, start) = (row, out.len());
-                header.write(ROWS, out);
-                put_bytes(out, origin.map_or("", |o| &o.topic).as_bytes());
-                rows::put_len(out, origin.map_or(0, |o| o.partition + 1) as usize);
-                while row < part.len() {
-                    // The two rows of an update stay in one record, unless they are large.
-                    let (rows_max, bytes_max) = match part.op(row) {
-                        Op::After => (ROWS_PER_RECORD, 8 * RECORD_BYTES),
-                        _ => (ROWS_PER_RECORD - 1, RECORD_BYTES),
-                    };
-                    let full = row - first >= rows_max || out.len() - start + size(row) > bytes_max;
-                    if full && row > first {
-                        break;
-                    }
-                    out.push(part.op(row) as u8);
-                    out.extend_from_slice(&part.times[row].to_be_bytes());
-                    let offset = origin.and_then(|o| o.offsets.get(row)).unwrap_or(&-1);
-                    out.extend_from_slice(&offset.to_be_bytes());
-                    put_bytes(out, part.headers_of(row).unwrap_or_default());
-                    put_bytes(out, plain.get(row));
-                    row += 1;
+                // The two rows of an update stay in one record, unless they are large.
+                let (rows_max, bytes_max) = match part.op(row) {
+                    Op::After => (ROWS_PER_RECORD, 8 * RECORD_BYTES),
+                    _ => (ROWS_PER_RECORD - 1, RECORD_BYTES),
+                };
+                let full = row - first >= rows_max || out.len() - start + size(row) > bytes_max;
+                if full && row > first {
+                    break;
                 }
-                end_record(&mut batch, header.read_at / 1000);
+                put_row(out, part, row, plain.get(row));
+                row += 1;
             }
-            outputs.push(batch);
+            end_record(&mut batch, header.read_at / 1000);
         }
-        Ok(())
+        outputs.push(batch);
     }
 
     /// Writes a marker to every partition.
@@ -217,20 +256,23 @@ impl Repartition {
         }
     }
 
-    pub(super) fn write_legacy(&self, chunk: &Chunk, outputs: &mut Outputs) -> Result<()> {
-        for (partition, part) in self.split(chunk)? {
-            let mut batch = OutputBatch::new(&self.topic, partition);
-            batch.keys = self.keys(&part)?;
-            batch.null_keys = vec![self.key_columns == 0; part.len()];
-            for (i, row) in self.encode(&part).iter().enumerate() {
-                batch.values.bytes.extend([LEGACY_ROW, part.op(i) as u8]);
-                batch.values.push(row);
-            }
-            batch.null_values = vec![false; part.len()];
-            batch.times = part.times.to_vec();
-            batch.headers = part.headers;
-            outputs.push(batch);
+    pub(super) fn write_legacy(
+        &self,
+        partition: i32,
+        part: &Chunk,
+        outputs: &mut Outputs,
+    ) -> Result<()> {
+        let mut batch = OutputBatch::new(&self.topic, partition);
+        batch.keys = self.keys(part)?;
+        batch.null_keys = vec![self.key_columns == 0; part.len()];
+        for (i, row) in encode_rows(part).iter().enumerate() {
+            batch.values.bytes.extend([LEGACY_ROW, part.op(i) as u8]);
+            batch.values.push(row);
         }
+        batch.null_values = vec![false; part.len()];
+        batch.times = part.times.to_vec();
+        batch.headers.clone_from(&part.headers);
+        outputs.push(batch);
         Ok(())
     }
 
@@ -245,44 +287,16 @@ impl Repartition {
     }
 
     /// Rows or a marker.
-    pub(super) fn read(&self, mut value: &[u8]) -> Result<(RepartitionHeader, QueueItem)> {
+    pub(super) fn read(&self, mut value: &[u8]) -> Result<(RepartitionHeader, Option<Chunk>)> {
         let from = &mut value;
         let kind = rows::take(from, 1)?[0];
         let header = RepartitionHeader::read(from)?;
         let rows = match kind {
             MARKER => None,
-            ROWS => Some(self.read_rows(from)?),
+            ROWS => Some(read_rows(&self.schema, from)?),
             _ => return Err(rows::corrupt_row()),
         };
-        let item = QueueItem::new(rows, header.watermark, header.read_at);
-        Ok((header, QueueItem { complete: header.complete, ..item }))
-    }
-
-    fn read_rows(&self, from: &mut &[u8]) -> Result<Chunk> {
-        let topic = String::from_utf8_lossy(take_bytes(from)?);
-        let partition = (rows::take_len(from)? as i32).wrapping_sub(1);
-        let (mut ops, mut times, mut offsets) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut headers, mut bodies) = (SparseHeaders::default(), Vec::new());
-        while !from.is_empty() {
-            ops.push(take_op(from)?);
-            times.push(rows::take_u64(from)? as i64);
-            offsets.push(rows::take_u64(from)? as i64);
-            headers.encode_header(bodies.len(), Some(take_bytes(from)?));
-            bodies.push(Some(take_bytes(from)?));
-        }
-        if !(1..=ROWS_PER_RECORD).contains(&ops.len()) {
-            return Err(rows::corrupt_row());
-        }
-        if offsets[0] < 0 {
-            offsets.clear();
-        }
-        let columns = rows::decode(&self.types, bodies, Layout::Plain)?;
-        let mut chunk = Chunk::new(self.schema.clone(), columns, times)
-            .with_headers(headers.finish(ops.len()))
-            .with_ops(Some(ops.into()));
-        chunk.origin = (!topic.is_empty())
-            .then(|| Arc::new(Origin { topic: topic.into(), partition, offsets: offsets.into() }));
-        Ok(chunk)
+        Ok((header, rows))
     }
 
     pub(super) fn read_legacy(&self, values: &[Option<&[u8]>], times: &[i64]) -> Result<Chunk> {
@@ -292,7 +306,7 @@ impl Repartition {
             ops.push(take_op(&mut body)?);
             bodies.push(Some(body));
         }
-        let columns = rows::decode(&self.types, bodies, Layout::Plain)?;
+        let columns = rows::decode(&types_of(&self.schema), bodies, Layout::Plain)?;
         Ok(Chunk::new(self.schema.clone(), columns, times.to_vec()).with_ops(Some(ops.into())))
     }
 }

@@ -203,6 +203,7 @@ impl Engine {
         act: impl FnOnce(&mut Task, &mut TaskContext<'_>) -> Result<T>,
     ) -> Result<T> {
         record();
+        let _limits = self.shared.apply_limits();
         let mut env = TaskContext {
             shared: &self.shared,
             globals: &self.globals,

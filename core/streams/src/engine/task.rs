@@ -1,7 +1,7 @@
 //! A task: the operators of one subtopology for one partition (Kafka Streams' `StreamTask`).
 
 use super::ExecutionPlan;
-use super::exchange_state::{RepartitionSender, UncommittedRows};
+use super::exchange_state::{OutboundRows, RepartitionSender, UncommittedRows};
 use super::future_timestamps::FutureBound;
 use super::inbox::{Inbox, NEVER, QueueId, QueueItem};
 use super::io::{InputBatch, SinkWriter, SourceReader};
@@ -13,13 +13,13 @@ use crate::dropped::{DropReason, DroppedRecords, Example};
 use crate::ops::paging::PagedOperator;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Readers, SkippedRows};
 use crate::plan::{NodeKind, NodeOp, StoreSpec};
-use crate::state::spill::chunk_bytes;
+use crate::state::spill::{chunk_bytes, next_rows};
 use crate::state::{Store, TableStore};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::Ordering;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::limits;
 
 /// The greatest event time of a clock in any process, and when its sources last had a record.
 #[derive(Clone, Copy)]
@@ -76,10 +76,7 @@ pub(super) struct Task {
     pub active_ms: i64,
     pub counters: Counters,
     pub dropped_records: DroppedRecords,
-    /// Rows for other tasks: the repartition's node, the rows, and the watermark before them.
-    pub outbox: Vec<(usize, Chunk, i64)>,
-    /// Its size, if it is not empty and there is a memory budget.
-    outbox_bytes: usize,
+    pub outbox: Vec<OutboundRows>,
 }
 
 impl Task {
@@ -101,7 +98,6 @@ impl Task {
             dropped_records: DroppedRecords::default(),
 
             outbox: Vec::new(),
-            outbox_bytes: 0,
         };
         let past = shared.closed_results_max[id.subtopology];
         for at in &shared.plan.subtopologies[id.subtopology].nodes {
@@ -191,7 +187,7 @@ impl Task {
             for (to, _) in &shared.readers[node][1] {
                 let item = QueueItem {
                     volatile: true,
-                    ..QueueItem::new(Some(read.dead_letters.clone()), NEVER, NEVER)
+                    ..QueueItem::new(Some(shared.queue(read.dead_letters.clone())), NEVER, NEVER)
                 };
                 self.inbox.queue(QueueId::new(&shared.timing, *to, 0)).push(item);
             }
@@ -199,7 +195,7 @@ impl Task {
         Ok(read.rows)
     }
 
-    /// Passes a node's output to its readers.
+    /// Passes a node's output to its readers: in steps, if there is a memory budget.
     pub fn forward(
         &mut self,
         env: &mut TaskContext<'_>,
@@ -208,29 +204,50 @@ impl Task {
         chunk: Chunk,
     ) -> Result<()> {
         let shared = env.shared;
-        for (reader, input) in &shared.readers[node][port] {
-            match &shared.plan.nodes[*reader].kind {
-                NodeKind::Move { topic, .. } => {
-                    if let Some(budget) = &shared.budget {
-                        let queued = if self.outbox.is_empty() { 0 } else { self.outbox_bytes };
-                        budget.check_output(topic, queued)?;
-                        self.outbox_bytes = queued + chunk_bytes(&chunk);
-                    }
-                    let watermark = self.watermark(shared.timing.nodes[node].domain);
-                    self.outbox.push((*reader, chunk.clone(), watermark));
-                }
-                NodeKind::Plan(NodeOp::ProcessingTime { .. }) => {
-                    self.stamp(env, *reader, chunk.clone())?;
-                }
-                NodeKind::Plan(NodeOp::Sink(_)) => {
-                    let sink = self.sinks.get_mut(reader).expect("the task has its sinks");
-                    self.counters.records_out += sink.write(&chunk, env.outputs)?;
-                }
-                _ => self
-                    .with_operator(env, *reader, |op, cx| op.process(*input, chunk.clone(), cx))?,
+        for &reader in &shared.readers[node][port] {
+            if shared.budget.is_none() {
+                self.offer(env, node, reader, chunk.clone())?;
+                continue;
+            }
+            let (mut from, mut rows_max) = (0, chunk.len());
+            while from < chunk.len() {
+                let rows = next_rows(&chunk, from, rows_max, shared.step_bytes);
+                limits::check_result("a row", chunk_bytes(&rows) / rows.len())?;
+                let used = self.offer(env, node, reader, rows)?;
+                (from, rows_max) = (from + used, 2 * used);
             }
         }
         Ok(())
+    }
+
+    /// Passes rows of `node` to one reader. Returns how many it took: all, without a budget.
+    fn offer(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        node: usize,
+        (reader, input): (usize, usize),
+        rows: Chunk,
+    ) -> Result<usize> {
+        let (shared, mut used) = (env.shared, rows.len());
+        match &shared.plan.nodes[reader].kind {
+            NodeKind::Move { topic, .. } => {
+                shared.budget.as_ref().map_or(Ok(()), |budget| budget.check_queues(topic))?;
+                let watermark = self.watermark(shared.timing.nodes[node].domain);
+                for (partition, part) in shared.repartitions[&reader].split(&rows)? {
+                    let rows = shared.queue(part);
+                    self.outbox.push(OutboundRows { node: reader, partition, rows, watermark });
+                }
+            }
+            NodeKind::Plan(NodeOp::ProcessingTime { .. }) => self.stamp(env, reader, rows)?,
+            NodeKind::Plan(NodeOp::Sink(_)) => {
+                let sink = self.sinks.get_mut(&reader).expect("the task has its sinks");
+                self.counters.records_out += sink.write(&rows, env.outputs)?;
+            }
+            _ => self.with_operator(env, reader, |op, cx| {
+                op.process_some(input, rows, shared.step_bytes, cx).map(|count| used = count)
+            })?,
+        }
+        Ok(used)
     }
 
     /// Calls an operator and forwards its output.
@@ -242,10 +259,8 @@ impl Task {
     ) -> Result<()> {
         let mut act = Some(act);
         while let Some(op) = self.operators.get_mut(&node) {
-            if env.shared.cancelled.get().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
-                let text = "stop timed out, so the uncommitted work was discarded";
-                return Err(Error::new(Code::TIMED_OUT, text));
-            }
+            limits::check_cancelled()?;
+            env.shared.budget.as_ref().map_or(Ok(()), |budget| budget.check())?;
             let mut cx = Cx {
                 tables: &mut self.tables,
                 globals: env.globals,
@@ -266,7 +281,6 @@ impl Task {
             if !unfinished {
                 break;
             }
-            env.shared.budget.as_ref().map_or(Ok(()), |budget| budget.check())?;
         }
         Ok(())
     }
@@ -324,6 +338,7 @@ impl Task {
                 Materialize::new(*kept, &shared.plan.nodes[*kept].schema).apply(
                     table,
                     &rows,
+                    usize::MAX,
                     &mut SkippedRows::default(),
                 )?;
                 table.drain(&mut |_, _| {});

@@ -17,11 +17,13 @@ impl Task {
         let unordered = |node: usize| {
             !shared.timing.nodes[node].timed && shared.repartitions.contains_key(&node)
         };
-        let steps = self.inbox.take_all(unordered);
-        let mut progressed = self.process(env, steps)?;
+        let mut progressed = false;
+        while self.inbox.take_any(unordered).and_then(|steps| self.process(env, steps))? {
+            progressed = true;
+        }
         for mode in [mode, DequeueMode::Volatile] {
             loop {
-                let steps = self.inbox.take(&shared.timing, mode)?;
+                let steps = self.inbox.take(&shared.timing, mode, shared.step_bytes)?;
                 if !self.process(env, steps)? {
                     break;
                 }

@@ -455,22 +455,11 @@ impl WindowState {
 
 impl Operator for GroupBy {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        self.keys.clear();
-        if self.columns.table {
-            rows::encode(
-                &self.key_types,
-                chunk.key_columns(),
-                chunk.len(),
-                Layout::Ordered,
-                &mut self.keys,
-            );
-            let args = self.columns.eval(&chunk)?;
-            return self.table_changes(&chunk, &args, cx);
-        }
-        let chunk = with_keys(chunk, cx)?;
+        let chunk = if self.columns.table { chunk } else { with_keys(chunk, cx)? };
         if chunk.is_empty() {
             return Ok(());
         }
+        self.keys.clear();
         rows::encode(
             &self.key_types,
             chunk.key_columns(),
@@ -479,6 +468,9 @@ impl Operator for GroupBy {
             &mut self.keys,
         );
         let args = self.columns.eval(&chunk)?;
+        if self.columns.table {
+            return self.table_changes(&chunk, &args, cx);
+        }
         if self.spec.window.is_none() {
             return self.add_to_window(0, &chunk, &args, None, cx);
         }
@@ -713,6 +705,19 @@ impl Store for GroupBy {
             + self.columns.journals.lock().bytes()
             + self.old_values.values().chain(&self.tombstones).map(|v| v.len() + 80).sum::<usize>()
     }
+    fn headroom_bytes(&self, bytes: usize) -> usize {
+        // A final result, or an update of a list, is as large as the state behind it.
+        if self.spec.emit == Emit::Final || self.columns.has_variable_state() {
+            return bytes;
+        }
+        let one = |s: &WindowState| {
+            let columns: usize = s.columns.iter().map(|c| c.bytes()).sum();
+            let slot_bytes = 24 + columns / s.times.len().max(1);
+            s.keys.growth_bytes(slot_bytes)
+                + s.pending.len() * (slot_bytes + s.keys.bytes() / s.times.len().max(1))
+        };
+        self.open_windows.values().map(|s| one(s)).sum()
+    }
     fn time(&self) -> Option<i64> {
         (self.spec.window.is_some() && self.stream_time != NEVER).then_some(self.stream_time)
     }
@@ -758,15 +763,8 @@ impl Pageable for GroupBy {
         self.windows(time, &mut starts);
         starts.iter().for_each(|start| push_group(out, 8, key, &start.to_be_bytes()));
     }
-    fn process_some(
-        &mut self,
-        port: usize,
-        chunk: Chunk,
-        _bytes_max: usize,
-        cx: &mut Cx<'_>,
-    ) -> Result<(usize, usize)> {
-        let rows = chunk.len();
-        self.process(port, chunk, cx).map(|()| (rows, self.columns.argument_bytes))
+    fn aggregates(&self) -> Option<&AggregateColumns> {
+        Some(&self.columns)
     }
     fn describe(&self, mut key: &[u8], value: &[u8]) -> Result<EntryInfo> {
         if let Some(key) = key.strip_prefix(&JOURNAL_PREFIX) {
@@ -781,8 +779,5 @@ impl Pageable for GroupBy {
     }
     fn dependencies(&self, key: &[u8], value: &[u8]) -> Result<Rows> {
         self.columns.journal_groups(key, value.get(16..).unwrap_or_default())
-    }
-    fn raise_sequence(&mut self, at_least: u64) -> u64 {
-        self.columns.journals.lock().raise_last_id(at_least)
     }
 }

@@ -9,7 +9,7 @@ use crate::agg::journal::{
 use crate::agg::{self, Accumulator, Argument};
 use crate::chunk::Chunk;
 use crate::headers::{Headers, is_well_formed};
-use crate::plan::{Agg, Aggregate, CheckedNode, Window};
+use crate::plan::{Agg, Aggregate, CheckedNode, Emit, Window};
 use crate::state::rows::{self, Rows};
 use crate::state::spill::value_bytes;
 use crate::types::{Schema, Type};
@@ -17,6 +17,7 @@ use arrow_array::{Array, ArrayRef, BooleanArray};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::limits::{check_result, fit_rows};
 
 /// Drops and counts the rows without a key or value.
 pub(crate) fn with_keys(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
@@ -46,17 +47,17 @@ pub(crate) fn emit_late_rows(
 }
 
 /// The accumulators that a node needs, and the columns they read.
-pub(crate) struct AggregateColumns {
+pub struct AggregateColumns {
     specs: Vec<(String, Agg)>,
     args: Vec<Option<Argument>>,
     window: Option<Window>,
     /// Entries of the store beside those of its groups.
-    pub journals: Arc<Mutex<Journals>>,
+    pub(crate) journals: Arc<Mutex<Journals>>,
     input: Arc<Schema>,
     /// The input may retract rows.
     pub table: bool,
-    /// The size of the last arguments, which can be far larger than their input.
-    pub argument_bytes: usize,
+    /// Each row emits a result that may be far larger than the row.
+    emits_large_results: bool,
 }
 impl AggregateColumns {
     pub fn new(
@@ -76,7 +77,8 @@ impl AggregateColumns {
             journals,
             input: input.clone(),
             table,
-            argument_bytes: 0,
+            emits_large_results: spec.emit == Emit::Every
+                && node.schema.value_fields().iter().any(|f| !f.ty.arrow().is_primitive()),
         })
     }
     /// Each aggregate's argument type, if it has an argument.
@@ -129,11 +131,46 @@ impl AggregateColumns {
         Ok(groups)
     }
     /// The arguments' columns for a chunk.
-    pub fn eval(&mut self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
-        let args = self.args.iter().map(|a| a.as_ref().map(|b| b.eval(chunk)).transpose());
-        let args: Vec<_> = args.collect::<Result<_>>()?;
-        self.argument_bytes = args.iter().flatten().map(|column| value_bytes(column)).sum();
-        Ok(args)
+    pub fn eval(&self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {
+        self.args.iter().map(|a| a.as_ref().map(|b| b.eval(chunk)).transpose()).collect()
+    }
+    /// Whether groups differ in size.
+    pub fn has_variable_state(&self) -> bool {
+        self.variable_arguments().next().is_some()
+            || self.specs.iter().any(|(_, a)| agg::has_unbounded_state(&a.function, self.table))
+    }
+    /// How many rows may be aggregated before their fan-out is measured.
+    pub fn step_rows(&self) -> usize {
+        match self.window {
+            _ if self.emits_large_results => 1,
+            Some(Window::Sliding { .. }) => {
+                if self.has_variable_state() {
+                    1
+                } else {
+                    16
+                }
+            }
+            _ => usize::MAX,
+        }
+    }
+    /// The number of leading rows whose arguments fit the memory budget if `windows` windows keep
+    /// them, and their size. An argument can be far larger than its row.
+    pub fn fitting_rows(&self, chunk: &Chunk, windows: usize) -> Result<(usize, usize)> {
+        fit_rows(chunk, |rows| {
+            let mut bytes = 0;
+            for argument in self.variable_arguments() {
+                bytes += value_bytes(&argument.eval(rows)?) * windows;
+                // Accumulators and journals copy them, so a batch gets less than a single row.
+                check_result("one row's aggregation", bytes * if rows.len() > 2 { 4 } else { 1 })?;
+            }
+            Ok((rows.len(), bytes))
+        })
+    }
+    fn variable_arguments(&self) -> impl Iterator<Item = &Argument> {
+        self.args
+            .iter()
+            .flatten()
+            .filter(|a| a.ty() != Type::Bool && !a.ty().arrow().is_primitive())
     }
 }
 

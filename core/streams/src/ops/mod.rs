@@ -203,8 +203,22 @@ pub struct Counters {
 /// One node of a task.
 #[doc(hidden)]
 pub trait Operator: Send {
-    /// Processes a chunk from input `port`.
-    fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()>;
+    /// Processes a chunk from input `port`. An operator implements either this or `process_some`.
+    fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+        self.process_some(port, chunk, usize::MAX, cx).map(drop)
+    }
+    /// Like `process`, but it may stop once it has loaded or emitted `bytes_max`. Returns the
+    /// number of finished rows. The caller forwards the output, then offers the other rows again.
+    fn process_some(
+        &mut self,
+        port: usize,
+        chunk: Chunk,
+        _bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
+        let rows = chunk.len();
+        self.process(port, chunk, cx).map(|()| rows)
+    }
     /// Flushes buffered updates and closed windows. Called when no more input is queued.
     fn round(&mut self, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())

@@ -9,6 +9,7 @@ use crate::plan::CheckedNode;
 use crate::state::rows::{self, Rows};
 use crate::state::sorted::SortedStore;
 use crate::state::spill::MemoryBudget;
+use crate::state::spill::TieredStore;
 use crate::state::{Store, TableStore};
 use crate::types::Schema;
 use arrow_array::RecordBatch;

@@ -612,15 +612,8 @@ impl Pageable for SessionWindows {
     fn header_bytes(&self) -> usize {
         16
     }
-    fn process_some(
-        &mut self,
-        port: usize,
-        chunk: Chunk,
-        _bytes_max: usize,
-        cx: &mut Cx<'_>,
-    ) -> Result<(usize, usize)> {
-        let rows = chunk.len();
-        self.process(port, chunk, cx).map(|()| (rows, self.accumulators.args.argument_bytes))
+    fn aggregates(&self) -> Option<&AggregateColumns> {
+        Some(&self.accumulators.args)
     }
     fn describe(&self, mut key: &[u8], value: &[u8]) -> Result<EntryInfo> {
         if rows::take(&mut key, 8)? == JOURNAL_PREFIX {
@@ -635,9 +628,6 @@ impl Pageable for SessionWindows {
     }
     fn dependencies(&self, key: &[u8], value: &[u8]) -> Result<Rows> {
         self.accumulators.args.journal_groups(key, value)
-    }
-    fn raise_sequence(&mut self, at_least: u64) -> u64 {
-        self.accumulators.args.journals.lock().raise_last_id(at_least)
     }
 }
 

@@ -26,6 +26,7 @@ use arrow_array::ArrayRef;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::limits::check_result;
 
 const NEVER: i64 = i64::MIN;
 
@@ -70,7 +71,7 @@ pub struct SlidingWindows {
     dirty: BTreeMap<u64, (u32, i64)>,
     /// Groups from which a restore removed rows. Their windows are made again before the next use.
     outdated: BTreeSet<u32>,
-    /// An upper estimate of what rows have added to their windows since `process_some` began.
+    /// An upper estimate of what rows have added to their windows since `take_fan_out_bytes`.
     added_bytes: usize,
     /// The arguments of `new`.
     definition: (CheckedNode, Aggregate, Arc<Schema>),
@@ -253,6 +254,7 @@ impl SlidingWindows {
             .filter(|(s, _)| !self.closed(**s))
             .map(|(_, slot)| *slot)
             .collect();
+        check_result("one row's aggregation", slots.len() * stored.len())?;
         self.save_old_values(&slots)?;
         self.accumulators.update(
             &slots,
@@ -559,22 +561,11 @@ impl Pageable for SlidingWindows {
     fn header_bytes(&self) -> usize {
         16
     }
-    fn process_some(
-        &mut self,
-        port: usize,
-        chunk: Chunk,
-        bytes_max: usize,
-        cx: &mut Cx<'_>,
-    ) -> Result<(usize, usize)> {
-        const STEP_ROWS: usize = 16;
-        let mut rows = 0;
-        self.added_bytes = 0;
-        while rows < chunk.len() && self.added_bytes <= bytes_max {
-            let count = STEP_ROWS.min(chunk.len() - rows);
-            self.process(port, chunk.slice(rows, count), cx)?;
-            rows += count;
-        }
-        Ok((rows, self.added_bytes))
+    fn aggregates(&self) -> Option<&AggregateColumns> {
+        Some(&self.accumulators.args)
+    }
+    fn take_fan_out_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.added_bytes)
     }
     fn describe(&self, mut key: &[u8], _value: &[u8]) -> Result<EntryInfo> {
         let (time, sequence) = (rows::take_u64(&mut key)? as i64, rows::take_u64(&mut key)?);

@@ -5,6 +5,7 @@ use super::{BATCH_ROWS, Cx, Functions, Operator, udf};
 use crate::chunk::{Chunk, Op, kernel};
 use crate::expr::Bound;
 use crate::plan::{CheckedNode, NodeKind, NodeOp};
+use crate::state::spill::value_bytes;
 use crate::types::{Schema, Type, nearest};
 use arrow_array::cast::AsArray;
 use arrow_array::{
@@ -12,6 +13,7 @@ use arrow_array::{
 };
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+use wellhead_expr::limits::{check_result, data_bytes, fit_rows};
 
 /// Builds a node's operator, or returns None if the node is stateful.
 pub fn build(
@@ -149,23 +151,33 @@ struct Project {
     rekeys: bool,
 }
 impl Operator for Project {
-    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let columns = self
-            .from
-            .iter()
-            .map(|f| match f {
-                ColumnSource::Column(i) => Ok(chunk.columns[*i].clone()),
-                ColumnSource::Expr(e) => e.eval(&chunk),
-            })
-            .collect::<Result<Vec<_>>>()?;
-        let mut out = chunk.replace(self.schema.clone(), columns);
+    fn process_some(
+        &mut self,
+        _port: usize,
+        chunk: Chunk,
+        _: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
+        let mut out = fit_rows(&chunk, |rows| {
+            let mut bytes = 0;
+            let columns = self.from.iter().map(|f| match f {
+                ColumnSource::Column(i) => Ok(rows.columns[*i].clone()),
+                ColumnSource::Expr(e) => {
+                    let column = e.eval(rows)?;
+                    bytes += value_bytes(&column);
+                    check_result("a row", bytes).map(|()| column)
+                }
+            });
+            Ok(rows.replace(self.schema.clone(), columns.collect::<Result<_>>()?))
+        })?;
         if self.rekeys
             && let Some(ops) = &out.ops
         {
             out.ops = Some(split_pairs(&out, ops)?);
         }
+        let used = out.len();
         cx.emit(out);
-        Ok(())
+        Ok(used)
     }
 }
 
@@ -190,20 +202,42 @@ fn split_pairs(chunk: &Chunk, ops: &Arc<[Op]>) -> Result<Arc<[Op]>> {
     Ok(out.into())
 }
 
+/// How many copies of the widest row, without the columns `except`, make one batch.
+fn copies_max(chunk: &Chunk, except: &[usize], bytes_max: usize) -> usize {
+    if bytes_max == usize::MAX {
+        return BATCH_ROWS;
+    }
+    let columns = chunk.columns.iter().enumerate().filter(|(at, _)| !except.contains(at));
+    let width = |row: usize| {
+        let values: usize = columns.clone().map(|(_, c)| data_bytes(c, row..row + 1)).sum();
+        values + chunk.headers_of(row).map_or(0, <[u8]>::len)
+    };
+    (bytes_max / (0..chunk.len()).map(width).fold(32, usize::max)).clamp(1, BATCH_ROWS)
+}
+
 struct Explode {
     lists: Vec<usize>,
     outer: bool,
     schema: Arc<Schema>,
-    /// The rest of the current chunk, and the next position in the lists of its first row.
-    rest: Option<(Chunk, i32)>,
+    /// The rest of the current chunk, the next position in the lists of its first row, and the
+    /// number of rows to emit at once.
+    rest: Option<(Chunk, i32, usize)>,
 }
 impl Operator for Explode {
-    fn process(&mut self, _port: usize, chunk: Chunk, _cx: &mut Cx<'_>) -> Result<()> {
-        self.rest = Some((chunk, 0));
-        Ok(())
+    fn process_some(
+        &mut self,
+        _port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        _cx: &mut Cx<'_>,
+    ) -> Result<usize> {
+        let used = chunk.len();
+        let rows_max = copies_max(&chunk, &self.lists, bytes_max);
+        self.rest = Some((chunk, 0, rows_max));
+        Ok(used)
     }
     fn resume(&mut self, cx: &mut Cx<'_>) -> Result<bool> {
-        let Some((chunk, mut first)) = self.rest.take() else { return Ok(false) };
+        let Some((chunk, mut first, rows_max)) = self.rest.take() else { return Ok(false) };
         let len =
             |list: &ListArray, row| if list.is_valid(row) { list.value_length(row) } else { 0 };
         let lists: Vec<&ListArray> =
@@ -211,13 +245,12 @@ impl Operator for Explode {
         let (mut rows, mut positions) = (Vec::new(), Vec::new());
         for row in 0..chunk.len() {
             let longest = lists.iter().map(|list| len(list, row)).max().unwrap_or(0);
-            let end =
-                longest.min(first.saturating_add(BATCH_ROWS.saturating_sub(rows.len()) as i32));
+            let end = longest.min(first.saturating_add(rows_max.saturating_sub(rows.len()) as i32));
             positions.extend((std::mem::take(&mut first)..end).map(Some));
             positions.extend((longest == 0 && self.outer).then_some(None));
             rows.resize(positions.len(), row as u32);
             if end < longest {
-                self.rest = Some((chunk.split_at(row).1, end));
+                self.rest = Some((chunk.split_at(row).1, end, rows_max));
                 break;
             }
         }
@@ -252,27 +285,38 @@ struct AssignWindows {
     size_ms: i64,
     advance_ms: i64,
     schema: Arc<Schema>,
-    rest: Option<Chunk>,
+    /// The rest of the current chunk, the next window of its first row, and the number of rows to
+    /// emit at once.
+    rest: Option<(Chunk, i64, usize)>,
 }
 impl Operator for AssignWindows {
-    fn process(&mut self, _port: usize, chunk: Chunk, _cx: &mut Cx<'_>) -> Result<()> {
-        self.rest = Some(chunk);
-        Ok(())
+    fn process_some(
+        &mut self,
+        _port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        _cx: &mut Cx<'_>,
+    ) -> Result<usize> {
+        let (used, rows_max) = (chunk.len(), copies_max(&chunk, &[], bytes_max));
+        self.rest = Some((chunk, i64::MIN, rows_max));
+        Ok(used)
     }
     fn resume(&mut self, cx: &mut Cx<'_>) -> Result<bool> {
-        let Some(chunk) = self.rest.take() else { return Ok(false) };
+        let Some((chunk, mut next, rows_max)) = self.rest.take() else { return Ok(false) };
         let (mut rows, mut starts) = (Vec::new(), Vec::new());
         for (row, time) in chunk.times.iter().enumerate() {
-            if rows.len() >= BATCH_ROWS {
-                self.rest = Some(chunk.split_at(row).1);
-                break;
-            }
             // As in an aggregation, no window starts before the epoch.
             let last = time.div_euclid(self.advance_ms);
             let first = time.saturating_sub(self.size_ms).div_euclid(self.advance_ms) + 1;
-            starts
-                .extend((first.max(0).min(last)..=last).map(|n| n.saturating_mul(self.advance_ms)));
+            let mut windows =
+                first.max(0).min(last).max(std::mem::replace(&mut next, i64::MIN))..=last;
+            let fitting = windows.by_ref().take(rows_max - rows.len());
+            starts.extend(fitting.map(|n| n.saturating_mul(self.advance_ms)));
             rows.resize(starts.len(), row as u32);
+            if let Some(next) = windows.next() {
+                self.rest = Some((chunk.split_at(row).1, next, rows_max));
+                break;
+            }
         }
         let wide = if self.size_ms == self.advance_ms {
             chunk.slice(0, rows.len())

@@ -4,6 +4,7 @@ use super::{Cx, NO_KEY, Operator, SkippedRows};
 use crate::chunk::{Chunk, Op};
 use crate::state::TableStore;
 use crate::state::rows::{self, Layout, Rows};
+use crate::state::spill::TieredStore;
 use crate::types::{Schema, Type};
 use arrow_array::{Array, ArrayRef};
 use std::sync::Arc;
@@ -69,16 +70,18 @@ impl Materialize {
         skipped: &mut u64,
     ) -> Result<Chunk> {
         let mut passed = SkippedRows::default();
-        let changes = self.apply(table, chunk, &mut passed)?;
+        let (changes, _) = self.apply(table, chunk, usize::MAX, &mut passed)?;
         *skipped += passed.count as u64;
         Ok(changes)
     }
+    /// Stops once the old values exceed `bytes_max`. Also returns the number of applied rows.
     pub(crate) fn apply(
         &self,
         table: &mut TableStore,
         chunk: &Chunk,
+        bytes_max: usize,
         skipped: &mut SkippedRows,
-    ) -> Result<Chunk> {
+    ) -> Result<(Chunk, usize)> {
         let keys = self.codec.keys(chunk.key_columns(), chunk.len());
         let values = self.codec.values(chunk.value_columns(), chunk.len());
         let mut olds = Rows::default();
@@ -87,7 +90,12 @@ impl Materialize {
         let mut out_rows: Vec<u32> = Vec::with_capacity(chunk.len() * 2);
         let mut picks: Vec<(usize, usize)> = Vec::with_capacity(chunk.len() * 2);
         let mut ops: Vec<Op> = Vec::with_capacity(chunk.len() * 2);
+        let mut used = chunk.len();
         for i in 0..chunk.len() {
+            if olds.bytes.len() > bytes_max {
+                used = i;
+                break;
+            }
             let op = chunk.op(i);
             if op == Op::Before {
                 continue;
@@ -129,16 +137,22 @@ impl Materialize {
         for (new, old) in chunk.value_columns().iter().zip(&old_columns) {
             columns.push(rows::interleave(&[new, old], &picks)?);
         }
-        Ok(key_part.replace(chunk.schema.clone(), columns).with_ops(Some(ops.into())))
+        Ok((key_part.replace(chunk.schema.clone(), columns).with_ops(Some(ops.into())), used))
     }
 }
 impl Operator for Materialize {
-    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+    fn process_some(
+        &mut self,
+        _port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
         let table = cx.tables.entry(self.node).or_default();
         let mut skipped = SkippedRows::default();
-        let changes = self.apply(table, &chunk, &mut skipped)?;
+        let (changes, used) = self.apply(table, &chunk, bytes_max, &mut skipped)?;
         cx.skip(&chunk, skipped, NO_KEY);
         cx.emit(changes);
-        Ok(())
+        Ok(used)
     }
 }

@@ -89,6 +89,8 @@ pub struct ClientConfig {
     pub transactional_suffix: Option<String>,
     /// The configured `transactional.id`, which replaces the generated one.
     pub fixed_transactional_id: Option<String>,
+    /// What the memory budget allows for one poll of any consumer.
+    pub poll_records_max: usize,
 }
 
 impl ClientConfig {
@@ -100,22 +102,26 @@ impl ClientConfig {
         };
         let transactional_suffix =
             is_exactly_once(properties)?.then(transactional_id::new_suffix).transpose()?;
-        // With a memory budget, the clients' queues must not dwarf the state.
         let budget = settings::Settings::parse(properties)?.state_max_bytes;
-        let queue_kbytes = budget.map(|bytes| (bytes / 16 / 1024).clamp(4 << 10, 64 << 10));
         let mut properties: Pairs = properties
             .iter()
             .filter(|(k, _)| k != GUARANTEE && !settings::NAMES.contains(&k.as_str()))
             .map(one)
             .collect::<Result<_>>()?;
-        for name in ["queued.max.messages.kbytes", "queue.buffering.max.kbytes"] {
+        for (name, value) in budget.into_iter().flat_map(budget_defaults) {
             if properties.iter().all(|(k, _)| k != name) {
-                properties.extend(queue_kbytes.map(|n| (name.to_owned(), n.to_string())));
+                properties.push((name.to_owned(), value.to_string()));
             }
         }
+        let poll_records_max = budget.map_or(usize::MAX, |bytes| (bytes / 4096).max(1));
         let id = properties.extract_if(.., |(k, _)| k == "transactional.id").last();
         let fixed_transactional_id = id.map(|(_, id)| id).filter(|id| !id.is_empty());
-        Ok(ClientConfig { properties, transactional_suffix, fixed_transactional_id })
+        Ok(ClientConfig {
+            properties,
+            transactional_suffix,
+            fixed_transactional_id,
+            poll_records_max,
+        })
     }
     /// Makes sure that a transaction does not time out before its commit is due.
     pub fn fit_transaction_timeout(&mut self, commit_interval_ms: i64) -> Result<()> {
@@ -269,6 +275,18 @@ impl ClientConfig {
         }));
         out
     }
+}
+
+/// The clients' shares of a memory budget. A queue takes about twice the size of its records.
+fn budget_defaults(budget_bytes: usize) -> [(&'static str, usize); 5] {
+    let queue_bytes = (budget_bytes / 32).clamp(128 << 10, 64 << 20);
+    [
+        ("queued.max.messages.kbytes", queue_bytes >> 10),
+        ("fetch.message.max.bytes", (queue_bytes / 2).min(1 << 20)),
+        ("queue.buffering.max.kbytes", queue_bytes >> 10),
+        ("queue.buffering.max.messages", queue_bytes / 64),
+        ("batch.size", (queue_bytes / 8).min(1_000_000)),
+    ]
 }
 
 fn owned(pairs: &[(&str, &str)]) -> Pairs {

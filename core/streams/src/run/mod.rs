@@ -577,11 +577,17 @@ impl App {
         }
         end
     }
+    /// Discards the current batch of an application with a fixed `transactional.id`, after `stop`
+    /// has timed out. A commit in progress continues.
+    #[doc(hidden)]
+    pub fn abandon(&self) {
+        self.status.abandoned.store(self.status.shutdown.is_requested(), Ordering::Relaxed);
+    }
 }
 
 impl Drop for App {
     fn drop(&mut self) {
-        self.status.abandoned.store(self.status.shutdown.is_requested(), Ordering::Relaxed);
+        self.abandon();
         self.shutdown.trigger();
         self.status.wake_worker();
     }

@@ -221,6 +221,7 @@ impl KafkaCluster {
     }
     fn interruptible(&self, consumer: client::Consumer) -> Box<dyn Consumer> {
         Box::new(InterruptibleConsumer {
+            records_max: self.clients.poll_records_max,
             consumer,
             legacy_group: None,
             shutdown: self.shutdown.clone(),
@@ -251,6 +252,7 @@ impl Cluster for KafkaCluster {
             topic_prefix: format!("{application}-"),
         });
         Ok(Box::new(InterruptibleConsumer {
+            records_max: self.clients.poll_records_max,
             consumer,
             legacy_group,
             shutdown: self.shutdown.clone(),
@@ -426,6 +428,7 @@ fn ignore_code(missing: Code, outcome: Result<()>) -> Result<()> {
 
 /// A consumer whose blocking calls observe shutdown.
 struct InterruptibleConsumer {
+    records_max: usize,
     consumer: client::Consumer,
     legacy_group: Option<LegacyGroup>,
     shutdown: ShutdownSignal,
@@ -487,7 +490,7 @@ impl Consumer for InterruptibleConsumer {
         self.consumer.incremental_unassign(partitions)
     }
     fn poll(&self, records_max: usize, wait: Duration) -> Result<Vec<Event>> {
-        self.consumer.poll(records_max, wait)
+        self.consumer.poll(records_max.min(self.records_max), wait)
     }
     fn pause(&self, partitions: &[TopicPartition]) -> Result<()> {
         self.consumer.pause(partitions)

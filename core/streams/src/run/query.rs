@@ -8,6 +8,7 @@ use super::deploy::sample;
 use super::placement::{self, PlacementConstraints, SourceSample};
 use super::port::{Cluster, KafkaCluster, is_fatal};
 use super::ranges::Connection;
+use super::settings::Settings;
 use super::shutdown::{ShutdownTrigger, shutdown_channel};
 use super::{Config, DroppedRecords, input::with_input_batch, topics};
 use crate::chunk::{Chunk, Op};
@@ -15,6 +16,7 @@ use crate::engine::{Engine, EngineOptions, RepartitionMode, key_groups};
 use crate::ops::Functions;
 use crate::plan::{Checked, Kind, NodeId, NodeOp, Plan};
 use crate::state::rows::{self, Layout, Rows};
+use crate::state::spill::{MemoryBudget, chunk_bytes};
 use crate::types::{Schema, Type};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -22,6 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Error, Result};
+use wellhead_expr::limits::{LimitScope, check_result};
 
 use wellhead_client::{Consumer, Event, TopicPartition};
 
@@ -42,7 +45,9 @@ pub struct Query {
     table: bool,
     engine: Engine,
     consumer: Consumer,
-    rows: Arc<Mutex<Vec<Chunk>>>,
+    poll_records: usize,
+    budget_bytes: Option<usize>,
+    rows: Arc<Mutex<Results>>,
     /// Partitions of global tables, which are loaded before all others.
     globals: HashSet<TopicPartition>,
     /// End offsets still to reach: those of global tables, and with `Until::Now` all others.
@@ -119,18 +124,28 @@ fn copartitioned(
     Ok(placement::repartitioned(plan, |topic| chosen.contains(topic)))
 }
 
+/// The rows since the last poll, and their size if there is a memory budget.
+#[derive(Default)]
+struct Results {
+    chunks: Vec<Chunk>,
+    bytes: usize,
+}
+
 /// An engine with all tasks, whose output goes to `out`.
 fn engine(
     checked: &Arc<Checked>,
     counts: &BTreeMap<String, i32>,
-    out: Arc<Mutex<Vec<Chunk>>>,
+    out: Arc<Mutex<Results>>,
+    budget_bytes: Option<usize>,
 ) -> Result<Engine> {
     let mut functions = Functions::default();
     functions.chunks.insert(
         OUTPUT_FUNCTION.to_owned(),
         Arc::new(move |c: &Chunk| {
-            out.lock().push(c.clone());
-            Ok(())
+            let mut out = out.lock();
+            out.chunks.push(c.clone());
+            out.bytes += budget_bytes.map_or(0, |_| chunk_bytes(c));
+            check_result("the result of one poll", out.bytes)
         }),
     );
     let mut engine = Engine::new(
@@ -138,6 +153,7 @@ fn engine(
         functions,
         EngineOptions {
             closed_results_max: 0,
+            budget: budget_bytes.map(|bytes| MemoryBudget::new(bytes, None)),
             timestamp_ahead_ms: Some(Config::new("", "").timestamp_ahead_ms),
             ..EngineOptions::new("query")
         },
@@ -150,7 +166,7 @@ fn engine(
 
 impl Query {
     /// Starts a query for the rows of a node. `client` holds the connection properties. Fails if a
-    /// source topic does not exist.
+    /// source topic does not exist. With `state.max.bytes`, the query fails beyond that budget.
     pub fn open(
         plan: &Plan,
         node: NodeId,
@@ -162,13 +178,16 @@ impl Query {
         let mut config = Config::new("query", "");
         config.client = client.to_vec();
         let (trigger, shutdown) = shutdown_channel();
-        let cluster = KafkaCluster::new(ClientConfig::new(client)?, timeout, shutdown.clone())?;
+        let budget_bytes = Settings::parse(client)?.state_max_bytes;
+        let clients = ClientConfig::new(client)?;
+        let poll_records = config.poll_records.min(clients.poll_records_max);
+        let cluster = KafkaCluster::new(clients, timeout, shutdown.clone())?;
         let counts = topics::sources(&cluster, &checked, &config)?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         let connection = Connection { cluster: &cluster, clock: &clock, shutdown: &shutdown };
         let checked = Arc::new(copartitioned(connection, &checked, &counts)?);
-        let rows: Arc<Mutex<Vec<Chunk>>> = Arc::default();
-        let mut engine = engine(&checked, &counts, rows.clone())?;
+        let rows: Arc<Mutex<Results>> = Arc::default();
+        let mut engine = engine(&checked, &counts, rows.clone(), budget_bytes)?;
         let (mut all, mut globals, mut latest) = (Vec::new(), HashSet::new(), BTreeSet::new());
         for (at, s) in checked.sources() {
             for p in 0..counts[&s.topic] {
@@ -213,6 +232,8 @@ impl Query {
             table: shape == Kind::Table,
             engine,
             consumer,
+            poll_records,
+            budget_bytes,
             rows,
             globals,
             remaining,
@@ -232,7 +253,7 @@ impl Query {
         if self.ended {
             return Ok(None);
         }
-        for e in self.consumer.poll(50_000, wait)? {
+        for e in self.consumer.poll(self.poll_records, wait)? {
             match e {
                 Event::Records(set) => {
                     let tp = TopicPartition::new(set.topic.clone(), set.partition);
@@ -284,7 +305,7 @@ impl Query {
         self.engine.step(self.ended, now)?;
         // Discard the output of sinks.
         self.engine.take_outputs();
-        Ok(Some(std::mem::take(&mut *self.rows.lock())))
+        Ok(Some(std::mem::take(&mut *self.rows.lock()).chunks))
     }
 
     /// Counts and examples of the records that were unreadable, late or skipped so far.
@@ -330,7 +351,8 @@ impl Query {
     ) -> Result<Option<Chunk>> {
         let mut latest = LatestRows::new(&self.schema);
         let mut parts: Vec<Chunk> = Vec::new();
-        let mut n = 0;
+        let (mut n, mut bytes) = (0, 0);
+        let _limits = LimitScope::enter(self.budget_bytes.map(|bytes| bytes / 4), None);
         while let Some(chunks) = self.next(Duration::from_millis(100))? {
             if !should_continue() {
                 return Ok(None);
@@ -341,6 +363,8 @@ impl Query {
                     continue;
                 }
                 n += c.len();
+                bytes += chunk_bytes(&c);
+                check_result("the result", bytes)?;
                 parts.push(c);
             }
             if !self.table && n >= limit {
@@ -362,6 +386,7 @@ struct LatestRows {
     key: Vec<Type>,
     chunks: Vec<Chunk>,
     rows: usize,
+    bytes: usize,
     /// Maps encoded keys to (chunk, row).
     latest: BTreeMap<Vec<u8>, (usize, usize)>,
 }
@@ -373,6 +398,7 @@ impl LatestRows {
             key,
             chunks: Vec::new(),
             rows: 0,
+            bytes: 0,
             latest: BTreeMap::new(),
         }
     }
@@ -391,15 +417,21 @@ impl LatestRows {
             }
         }
         self.rows += c.len();
+        self.bytes += chunk_bytes(&c);
         self.chunks.push(c);
         // Compact, so that replaced rows take at most about as much memory as live ones.
-        if self.rows > 2 * self.latest.len() + 100_000 {
+        if self.rows > 2 * self.latest.len() + 100_000 || self.check_size().is_err() {
             let whole = self.to_chunk()?;
             self.rows = whole.len();
+            self.bytes = chunk_bytes(&whole);
             self.latest.values_mut().enumerate().for_each(|(i, at)| *at = (0, i));
             self.chunks = vec![whole];
         }
-        Ok(())
+        self.check_size()
+    }
+    fn check_size(&self) -> Result<()> {
+        const INDEX_ENTRY_BYTES: usize = 96;
+        check_result("the result", self.bytes + self.latest.len() * INDEX_ENTRY_BYTES)
     }
     fn to_chunk(&self) -> Result<Chunk> {
         if self.chunks.is_empty() {

@@ -225,17 +225,24 @@ impl Worker {
         clock: Arc<dyn Clock>,
         plan: Arc<Checked>,
         functions: Functions,
-        config: Config,
+        mut config: Config,
         inbox: Receiver<WorkerRequest>,
         status: Arc<SharedStatus>,
     ) -> Worker {
         let options = EngineOptions::new(config.application.clone());
         let (declared_plan, suspects, waiting_since) =
             (without_self_joins(&plan), Vec::new(), None);
+        let settings = Settings::parse(&config.client).expect("`App::start` has validated them");
+        if let Some(bytes) = settings.state_max_bytes {
+            // Even an empty record takes a value in every column.
+            let columns =
+                plan.sources().map(|(at, _)| plan.nodes[at].schema.len()).fold(1, usize::max);
+            config.poll_records = config.poll_records.min((bytes / 16 / (8 * columns)).max(64));
+        }
         Worker {
             cluster,
             declared_plan,
-            settings: Settings::parse(&config.client).expect("`App::start` has validated them"),
+            settings,
             plan,
             functions,
             config,

@@ -180,7 +180,7 @@ fn sorted_store(budget: &Arc<MemoryBudget>, keys: u32) -> SortedStore {
 #[test]
 fn an_idle_store_yields_its_memory_to_a_starved_one() {
     let (budget, _dir) = budget(400_000);
-    let mut idle = [140, 75, 40, 20].map(|keys| sorted_store(&budget, keys));
+    let mut idle = [125, 65, 35, 18].map(|keys| sorted_store(&budget, keys));
     idle[0].drain(&mut |_, _| {});
     assert!(!budget.has_spilled(), "state that fits stays in memory");
     let _busy = sorted_store(&budget, 20);
@@ -227,9 +227,13 @@ fn fan_out_spills_or_fails() {
     };
     assert_eq!(run("streams", &budget(1 << 20).0, 1), Ok(2500));
     assert_eq!(run("streams", &MemoryBudget::new(1 << 20, None), 1), Err(Code::CRIT_SYS_RESOURCE));
-    for (name, keys) in [("rekeyed-pairs", 1), ("sliding-collect", 1), ("foreign", 50)] {
-        assert_eq!(run(name, &budget(1 << 20).0, keys), Err(Code::CRIT_SYS_RESOURCE), "{name}");
-    }
+    assert_eq!(run("rekeyed-pairs", &budget(1 << 20).0, 1), Ok(1));
+    assert_eq!(run("foreign", &budget(1 << 20).0, 50), Ok(2500));
+    assert_eq!(
+        run("rekeyed-pairs", &MemoryBudget::new(1 << 20, None), 1),
+        Err(Code::CRIT_SYS_RESOURCE)
+    );
+    assert_eq!(run("sliding-collect", &budget(1 << 20).0, 1), Err(Code::CRIT_SYS_RESOURCE));
 }
 
 #[test]

@@ -14,26 +14,61 @@ use std::process::Command;
 #[global_allocator]
 static ALLOCATED: PeakAlloc = PeakAlloc;
 
-const BUDGET_BYTES: usize = 1 << 20;
+const BUDGET_BYTES: usize = 2 << 20;
+/// A quarter is for the clients' buffers. The spill file and a snapshot also have a fixed cost.
+const ENGINE_BYTES: usize = BUDGET_BYTES / 4 * 3 + (256 << 10);
 const WINDOW_MS: i64 = 1_000_000;
+
+/// The allocator counts all threads, so a test needs a process of its own. Unless this is that
+/// process, it runs the current test there and returns false.
+pub fn is_isolated() -> bool {
+    if std::env::var_os("WELLHEAD_ISOLATED_TEST").is_some() {
+        return true;
+    }
+    let child = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", std::thread::current().name().unwrap(), "--nocapture"])
+        .env("WELLHEAD_ISOLATED_TEST", "1")
+        .output()
+        .unwrap();
+    eprint!("{}", String::from_utf8_lossy(&child.stderr));
+    assert!(String::from_utf8_lossy(&child.stdout).contains(" 1 passed"));
+    false
+}
+
+pub fn peak_during<T>(work: impl FnOnce() -> T) -> (T, usize) {
+    let base = ALLOCATED.current_usage();
+    ALLOCATED.reset_peak_usage();
+    (work(), ALLOCATED.peak_usage() - base)
+}
+
+#[test]
+fn a_single_store_of_half_the_budget_does_not_spill() {
+    let dir = tempfile::tempdir().unwrap();
+    let budget = MemoryBudget::new(BUDGET_BYTES, Some(dir.path().to_owned()));
+    let builder = crate::build::Builder::new();
+    builder
+        .sql("CREATE STREAM a (k string KEY, v int); SELECT k, count(*) FROM a GROUP BY k")
+        .unwrap();
+    let mut topology = Topology::new("count", 1);
+    topology.plan = builder.plan().unwrap();
+    let mut driver = topology.driver(Some(&budget));
+    for keys in (0..12_000).map(|key| format!("{key:016}")).collect::<Vec<_>>().chunks(100) {
+        let records = keys.iter().map(|key| (Some(key.as_bytes()), Some(&b"{}"[..]), 0));
+        driver.pipe_batch("a", 0, &records.collect::<Vec<_>>()).unwrap();
+    }
+    assert!(driver.engine().state_bytes() > BUDGET_BYTES / 2 && !budget.has_spilled());
+}
 
 /// Includes more due timers than fit in memory (FLINK-10068).
 #[test]
 fn memory_stays_within_the_budget() {
-    // The allocator counts all threads, so the test needs a process of its own.
-    if std::env::var_os("WELLHEAD_ISOLATED_TEST").is_none() {
-        let child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "spill_tests::memory::memory_stays_within_the_budget", "--nocapture"])
-            .env("WELLHEAD_ISOLATED_TEST", "1")
-            .output()
-            .unwrap();
-        eprint!("{}", String::from_utf8_lossy(&child.stderr));
-        return assert!(String::from_utf8_lossy(&child.stdout).contains(" 1 passed"));
+    if !is_isolated() {
+        return;
     }
     let value_bytes = std::env::var("WELLHEAD_VALUE_BYTES").map_or(3800, |n| n.parse().unwrap());
-    let names = std::env::var("WELLHEAD_TOPOLOGIES").unwrap_or("tumbling,process".into());
+    let names = std::env::var("WELLHEAD_TOPOLOGIES").unwrap_or("tumbling,process,rank".into());
     let over: Vec<_> =
-        names.split(',').filter(|name| peak_bytes(name, value_bytes) > BUDGET_BYTES).collect();
+        names.split(',').filter(|name| peak_bytes(name, value_bytes) > ENGINE_BYTES).collect();
     assert!(over.is_empty(), "{over:?}");
 }
 

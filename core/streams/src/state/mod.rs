@@ -30,6 +30,10 @@ pub trait Store: Send {
     fn clear(&mut self);
     /// The estimated memory usage.
     fn bytes(&self) -> usize;
+    /// How much more a store of size `bytes` may need at once, to double its arrays or to emit.
+    fn headroom_bytes(&self, bytes: usize) -> usize {
+        bytes
+    }
     /// The stream time in milliseconds, if the store has one. `set_time` restores it before any
     /// input.
     fn time(&self) -> Option<i64> {

@@ -2,7 +2,7 @@
 //!
 //! With a memory budget, the B-tree holds recent changes, and reads merge it with the cold tier.
 
-use super::spill::{ColdTier, MemoryBudget, OnEntry};
+use super::spill::{ColdTier, MemoryBudget, OnEntry, TieredStore};
 use super::{OnKey, Store};
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -21,7 +21,7 @@ const SKIPPED_ENTRIES_MIN: usize = 8;
 pub struct SortedStore {
     entries: BTreeMap<Box<[u8]>, Value>,
     /// The keys that changed since the last commit.
-    dirty: BTreeSet<Box<[u8]>>,
+    dirty: DirtyKeys,
     bytes: usize,
     time: Option<i64>,
     cold: Option<Box<ColdTier>>,
@@ -37,10 +37,30 @@ struct Value {
     dirty: bool,
 }
 
+#[derive(Default)]
+struct DirtyKeys {
+    keys: BTreeSet<Box<[u8]>>,
+    bytes: usize,
+}
+
+impl DirtyKeys {
+    fn insert(&mut self, key: &[u8]) -> bool {
+        let is_new = self.keys.insert(key.into());
+        self.bytes += usize::from(is_new) * (key.len() + ENTRY_OVERHEAD_BYTES);
+        is_new
+    }
+
+    fn remove(&mut self, key: &[u8]) -> bool {
+        let existed = self.keys.remove(key);
+        self.bytes -= usize::from(existed) * (key.len() + ENTRY_OVERHEAD_BYTES);
+        existed
+    }
+}
+
 impl SortedStore {
     pub fn get(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>> {
         Ok(match (self.entries.get(key), self.spilled()) {
-            (None, Some(cold)) if !self.dirty.contains(key) => {
+            (None, Some(cold)) if !self.dirty.keys.contains(key) => {
                 cold.entries.get(key)?.map(Cow::Owned)
             }
             (value, _) => value.map(|value| Cow::Borrowed(&*value.bytes)),
@@ -52,34 +72,32 @@ impl SortedStore {
             self.bytes = self.bytes - old.bytes.len() + value.len();
             old.bytes = value.into();
             if !std::mem::replace(&mut old.dirty, true) {
-                self.dirty.insert(key.into());
+                self.dirty.insert(key);
             }
         } else {
             // A dirty key without an entry is a pending tombstone.
-            let logged = !self.dirty.insert(key.into());
+            let logged = !self.dirty.insert(key);
             self.insert(key, Value { bytes: value.into(), logged, dirty: true });
         }
-        self.enforce_budget();
+        self.after_write();
     }
 
     pub fn remove(&mut self, key: &[u8]) {
         match self.take(key) {
-            Some(old) if old.logged => self.dirty.insert(key.into()),
+            Some(old) if old.logged => self.dirty.insert(key),
             Some(_) => self.dirty.remove(key),
             None => false,
         };
         // A read error is latched, and fails the next commit.
         if self.spilled().is_some() && matches!(self.get(key), Ok(Some(_))) {
-            self.dirty.insert(key.into());
+            self.dirty.insert(key);
         }
-        self.enforce_budget();
+        self.after_write();
     }
 
-    /// Fails if this much output of the store's operator exceeds the memory budget.
-    pub fn check_output(&self, bytes: usize) -> Result<()> {
-        self.cold
-            .as_ref()
-            .map_or(Ok(()), |cold| cold.budget().check_output(&cold.memory.store, bytes))
+    /// The memory budget's size for one step of the store's operator.
+    pub fn step_bytes(&self) -> usize {
+        self.cold().map_or(usize::MAX, |cold| cold.budget().step_bytes())
     }
 
     /// Visits the entries that have the prefix and are not below `from`, in key order.
@@ -110,7 +128,7 @@ impl SortedStore {
             if !key.starts_with(prefix) {
                 return Ok(false);
             }
-            if !self.dirty.contains(key) {
+            if !self.dirty.keys.contains(key) {
                 skipped = None;
                 return each(key, value);
             }
@@ -122,25 +140,15 @@ impl SortedStore {
         })
     }
 
-    fn enforce_budget(&mut self) {
-        if self.cold.as_ref().is_some_and(|cold| cold.is_stale(self.bytes())) {
-            self.with_cold(|cold, hot| {
-                let result = cold.enforce_budget(hot);
-                cold.budget().latch(result);
-            });
+    fn after_write(&mut self) {
+        let result = self.enforce_budget();
+        self.latch(result);
+    }
+
+    fn latch(&self, result: Result<()>) {
+        if let Some(cold) = &self.cold {
+            cold.budget().latch(result);
         }
-    }
-
-    /// Calls the cold tier, with the rest of the store as its hot tier.
-    fn with_cold<T>(&mut self, act: impl FnOnce(&mut ColdTier, &mut Self) -> T) -> Option<T> {
-        let mut cold = self.cold.take()?;
-        let result = act(&mut cold, self);
-        self.cold = Some(cold);
-        Some(result)
-    }
-
-    fn spilled(&self) -> Option<&ColdTier> {
-        self.cold.as_deref().filter(|cold| cold.spilled)
     }
 
     fn insert(&mut self, key: &[u8], value: Value) {
@@ -155,13 +163,22 @@ impl SortedStore {
     }
 }
 
+impl TieredStore for SortedStore {
+    fn cold(&self) -> Option<&ColdTier> {
+        self.cold.as_deref()
+    }
+    fn cold_mut(&mut self) -> &mut Option<Box<ColdTier>> {
+        &mut self.cold
+    }
+}
+
 impl Store for SortedStore {
     fn drain(&mut self, each: &mut OnKey<'_>) {
         if self.with_cold(|cold, hot| cold.drain_verbatim(hot, each)).is_some() {
             return;
         }
         self.skips.get_mut().clear();
-        for key in std::mem::take(&mut self.dirty) {
+        for key in std::mem::take(&mut self.dirty).keys {
             let value = self.entries.get_mut(&key).map(|value| {
                 (value.logged, value.dirty) = (true, false);
                 &*value.bytes
@@ -184,20 +201,20 @@ impl Store for SortedStore {
             each(key, value);
             Ok(true)
         });
-        if let Some(cold) = &self.cold {
-            cold.budget().latch(result);
-        }
+        self.latch(result);
     }
     fn clear(&mut self) {
-        *self = SortedStore { cold: self.cold.take(), ..SortedStore::default() };
-        self.with_cold(|cold, _| cold.clear());
+        self.clear_tiers();
     }
     fn set_budget(&mut self, budget: &Arc<MemoryBudget>, name: &str) -> bool {
         self.cold = Some(Box::new(ColdTier::new(budget, name)));
         true
     }
     fn bytes(&self) -> usize {
-        self.bytes + self.dirty.len() * ENTRY_OVERHEAD_BYTES
+        self.bytes + self.dirty.bytes
+    }
+    fn headroom_bytes(&self, _: usize) -> usize {
+        0
     }
     fn time(&self) -> Option<i64> {
         self.time

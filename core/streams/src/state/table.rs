@@ -5,7 +5,7 @@
 //! the hash table holds the recent changes, and lookups fall through to the cold tier.
 
 use super::rows;
-use super::spill::{ColdTier, MemoryBudget};
+use super::spill::{ColdTier, MemoryBudget, TieredStore};
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use std::hash::BuildHasher;
@@ -41,10 +41,17 @@ pub struct KeyIndex {
 
 #[derive(Clone, Copy)]
 struct Slot {
-    hash: u64,
     at: usize,
+    /// The key's length, with the bit `REMOVED` once the slot is free.
     len: u32,
-    live: bool,
+    hash: u32,
+}
+
+const REMOVED: u32 = 1 << 31;
+
+/// The hash table uses both the lowest and the highest bits.
+fn widen(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
 }
 
 impl KeyIndex {
@@ -55,20 +62,20 @@ impl KeyIndex {
         self.index.is_empty()
     }
     pub fn find(&self, key: &[u8]) -> Option<u32> {
-        let hash = self.hash.of(key);
-        self.index.find(hash, |s| self.key(*s) == key).copied()
+        let hash = self.hash.of(key) as u32;
+        self.index.find(widen(hash), |s| self.key(*s) == key).copied()
     }
     /// The key's slot, and whether it is new.
     pub fn insert(&mut self, key: &[u8]) -> (u32, bool) {
-        let hash = self.hash.of(key);
+        let hash = self.hash.of(key) as u32;
         let (slots, arena) = (&self.slots, &self.arena);
-        if let Some(s) = self.index.find(hash, |s| {
+        if let Some(s) = self.index.find(widen(hash), |s| {
             let x = &slots[*s as usize];
             x.hash == hash && &arena[x.at..x.at + x.len as usize] == key
         }) {
             return (*s, false);
         }
-        let slot = Slot { hash, at: self.arena.len(), len: key.len() as u32, live: true };
+        let slot = Slot { hash, at: self.arena.len(), len: key.len() as u32 };
         self.arena.extend_from_slice(key);
         let s = if let Some(s) = self.free.pop() {
             self.slots[s as usize] = slot;
@@ -78,24 +85,24 @@ impl KeyIndex {
             (self.slots.len() - 1) as u32
         };
         let slots = &self.slots;
-        self.index.insert_unique(hash, s, |s| slots[*s as usize].hash);
+        self.index.insert_unique(widen(hash), s, |s| widen(slots[*s as usize].hash));
         (s, true)
     }
     pub fn key(&self, slot: u32) -> &[u8] {
         let s = &self.slots[slot as usize];
-        &self.arena[s.at..s.at + s.len as usize]
+        &self.arena[s.at..s.at + (s.len & !REMOVED) as usize]
     }
     pub fn live(&self, slot: u32) -> bool {
-        self.slots[slot as usize].live
+        self.slots[slot as usize].len < REMOVED
     }
     /// Frees the slot for reuse.
     pub fn remove(&mut self, slot: u32) {
         let s = self.slots[slot as usize];
-        assert!(s.live, "a slot is removed once");
-        if let Ok(e) = self.index.find_entry(s.hash, |x| *x == slot) {
+        assert!(s.len < REMOVED, "a slot is removed once");
+        if let Ok(e) = self.index.find_entry(widen(s.hash), |x| *x == slot) {
             e.remove();
         }
-        self.slots[slot as usize].live = false;
+        self.slots[slot as usize].len |= REMOVED;
         self.free.push(slot);
         self.garbage_bytes += s.len as usize;
         if self.garbage_bytes > 4096 && self.garbage_bytes * 2 > self.arena.len() {
@@ -104,7 +111,7 @@ impl KeyIndex {
     }
     fn compact(&mut self) {
         let mut arena = Vec::with_capacity(self.arena.len() - self.garbage_bytes);
-        for s in self.slots.iter_mut().filter(|s| s.live) {
+        for s in self.slots.iter_mut().filter(|s| s.len < REMOVED) {
             let at = arena.len();
             arena.extend_from_slice(&self.arena[s.at..s.at + s.len as usize]);
             s.at = at;
@@ -114,6 +121,15 @@ impl KeyIndex {
     }
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         (0..self.slots.len() as u32).filter(|s| self.live(*s))
+    }
+    /// What the arrays that are nearly full will add by doubling. The caller's own arrays take
+    /// `slot_bytes` per slot.
+    pub fn growth_bytes(&self, slot_bytes: usize) -> usize {
+        let growth =
+            |len: usize, capacity: usize| if len + len / 8 < capacity { 0 } else { capacity };
+        growth(self.arena.len(), self.arena.capacity())
+            + growth(self.slots.len(), self.slots.capacity()) * (size_of::<Slot>() + slot_bytes)
+            + growth(self.index.len(), self.index.capacity()) * 12
     }
     /// The estimated memory usage.
     pub fn bytes(&self) -> usize {
@@ -240,15 +256,6 @@ impl TableStore {
         }
         Ok(count)
     }
-    /// Moves the entries to disk if the budget requires it. A writer calls it after each row or
-    /// batch.
-    #[inline]
-    pub(crate) fn enforce_budget(&mut self) -> Result<()> {
-        if self.cold.as_ref().is_none_or(|cold| !cold.is_stale(self.bytes())) {
-            return Ok(());
-        }
-        self.with_cold(|cold, hot| cold.enforce_budget(hot)).unwrap_or(Ok(()))
-    }
     /// Visits the entries that are only on disk, in key order, while `each` returns true.
     pub(crate) fn scan_cold(
         &self,
@@ -263,17 +270,6 @@ impl TableStore {
     /// Whether memory has the current state of a key.
     fn shadows(&self, key: &[u8]) -> bool {
         self.keys.find(key).is_some() || self.tombstones.contains(key)
-    }
-    /// Calls the cold tier, with the rest of the store as its hot tier.
-    fn with_cold<T>(&mut self, act: impl FnOnce(&mut ColdTier, &mut Self) -> T) -> Option<T> {
-        let mut cold = self.cold.take()?;
-        let result = act(&mut cold, self);
-        self.cold = Some(cold);
-        Some(result)
-    }
-
-    fn spilled(&self) -> Option<&ColdTier> {
-        self.cold.as_deref().filter(|cold| cold.spilled)
     }
     /// Finds a key in memory.
     pub fn get(&self, key: &[u8]) -> Option<Entry<'_>> {
@@ -328,6 +324,15 @@ impl TableStore {
             + self.dirty.bytes()
             + self.rows.capacity() * size_of::<Vec<u8>>()
             + self.times.capacity() * 8
+    }
+}
+
+impl TieredStore for TableStore {
+    fn cold(&self) -> Option<&ColdTier> {
+        self.cold.as_deref()
+    }
+    fn cold_mut(&mut self) -> &mut Option<Box<ColdTier>> {
+        &mut self.cold
     }
 }
 
@@ -386,8 +391,7 @@ impl super::Store for TableStore {
         }
     }
     fn clear(&mut self) {
-        *self = TableStore { cold: self.cold.take(), ..TableStore::default() };
-        self.with_cold(|cold, _| cold.clear());
+        self.clear_tiers();
     }
     fn set_budget(&mut self, budget: &Arc<MemoryBudget>, name: &str) -> bool {
         self.cold = Some(Box::new(ColdTier::new(budget, name)));
@@ -395,5 +399,8 @@ impl super::Store for TableStore {
     }
     fn bytes(&self) -> usize {
         TableStore::bytes(self)
+    }
+    fn headroom_bytes(&self, _: usize) -> usize {
+        self.keys.growth_bytes(size_of::<Vec<u8>>() + 8)
     }
 }

@@ -21,6 +21,7 @@ use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, table::null_key}
 use crate::plan::{CheckedNode, How};
 use crate::state::rows::{self, Rows};
 use crate::state::sorted::SortedStore;
+use crate::state::spill::TieredStore;
 use crate::state::{Store, TableStore};
 use crate::types::Schema;
 use arrow_array::builder::{BooleanBuilder, Int64Builder};
@@ -212,6 +213,8 @@ pub struct SubscriptionReceiver {
     /// 8 bytes each, big-endian.
     subscriptions: SortedStore,
     responses: ResponseBatch,
+    /// The subscription at which the responses to the next table change continue.
+    resume_from: Vec<u8>,
 }
 #[derive(Default)]
 struct ResponseBatch {
@@ -248,9 +251,15 @@ impl SubscriptionReceiver {
             table: node.inputs[1].node,
             subscriptions: SortedStore::default(),
             responses: ResponseBatch::default(),
+            resume_from: Vec::new(),
         }
     }
-    fn process_subscriptions(&mut self, chunk: &Chunk, table: Option<&TableStore>) -> Result<()> {
+    fn process_subscriptions(
+        &mut self,
+        chunk: &Chunk,
+        table: Option<&TableStore>,
+        bytes_max: usize,
+    ) -> Result<usize> {
         let key = chunk.schema.key_len();
         let keys = self.right.keys(chunk.key_columns(), chunk.len());
         let left = chunk.columns[key].as_binary::<i32>();
@@ -280,12 +289,14 @@ impl SubscriptionReceiver {
                     time,
                     headers,
                 );
-                self.subscriptions.check_output(self.responses.bytes)?;
+                if self.responses.bytes > bytes_max {
+                    return Ok(i + 1);
+                }
             }
         }
-        Ok(())
+        Ok(chunk.len())
     }
-    fn process_table_changes(&mut self, chunk: &Chunk) -> Result<()> {
+    fn process_table_changes(&mut self, chunk: &Chunk, bytes_max: usize) -> Result<usize> {
         let keys = self.right.keys(chunk.key_columns(), chunk.len());
         let values = self.right.values(chunk.value_columns(), chunk.len());
         for (old, new) in tables::changes(chunk) {
@@ -293,30 +304,44 @@ impl SubscriptionReceiver {
             let key = keys.get(at);
             let headers = chunk.headers_of(at);
             let row = new.map(|n| values.get(n as usize));
-            self.subscriptions.scan_from(key, key, &mut |name, mut value| {
+            let from = std::mem::take(&mut self.resume_from);
+            self.subscriptions.scan_from(key, &from, &mut |name, mut value| {
+                if self.responses.bytes > bytes_max {
+                    self.resume_from = name.to_vec();
+                    return Ok(false);
+                }
                 let version = rows::take_u64(&mut value)? as i64;
                 let time = chunk.times[at].max(rows::take_u64(&mut value)? as i64);
                 self.responses.push(&name[key.len()..], version, row, time, headers);
-                self.subscriptions.check_output(self.responses.bytes).map(|()| true)
+                Ok(true)
             })?;
+            if !self.resume_from.is_empty() {
+                return Ok(old.map_or(at, |old| old as usize));
+            }
         }
-        Ok(())
+        Ok(chunk.len())
     }
 }
 impl Operator for SubscriptionReceiver {
-    fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        if port == 0 {
-            self.process_subscriptions(&chunk, cx.tables.get(&self.table))?;
+    fn process_some(
+        &mut self,
+        port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
+        let used = if port == 0 {
+            self.process_subscriptions(&chunk, cx.tables.get(&self.table), bytes_max)?
         } else {
-            self.process_table_changes(&chunk)?;
-        }
+            self.process_table_changes(&chunk, bytes_max)?
+        };
         let mut a = std::mem::take(&mut self.responses);
         let mut columns = self.left.decode_keys(a.left.iter().map(Some))?;
         columns.push(Arc::new(a.version.finish()));
         columns.push(Arc::new(a.row.iter().map(|r| r.as_deref()).collect::<BinaryArray>()));
         let headers = a.headers.finish(a.times.len());
         cx.emit(Chunk::new(self.schema.clone(), columns, a.times).with_headers(headers));
-        Ok(())
+        Ok(used)
     }
     fn store(&mut self) -> Option<&mut dyn Store> {
         Some(&mut self.subscriptions)
@@ -357,7 +382,13 @@ impl ResponseResolver {
 }
 
 impl Operator for ResponseResolver {
-    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+    fn process_some(
+        &mut self,
+        _port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
         let key = chunk.schema.key_len();
         let keys = self.responses.keys(chunk.key_columns(), chunk.len());
         let versions = chunk.columns[key].as_primitive::<Int64Type>();
@@ -366,7 +397,12 @@ impl Operator for ResponseResolver {
         let (mut key_rows, mut left, mut right, mut ops) =
             (Vec::new(), NullableRows::default(), NullableRows::default(), Vec::new());
         let mut entry = Vec::new();
+        let mut used = chunk.len();
         for i in 0..chunk.len() {
+            if left.bytes() + right.bytes() > bytes_max {
+                used = i;
+                break;
+            }
             table.enforce_budget()?;
             // Drop responses for rows that have been changed or deleted since.
             let Some(bytes) =
@@ -423,7 +459,7 @@ impl Operator for ResponseResolver {
                 .with_ops(Some(ops.into()))
                 .with_headers(rows.headers),
         );
-        Ok(())
+        Ok(used)
     }
     fn find_in(&self, table: &TableStore, keys: &KeyRange) -> Result<Option<Chunk>> {
         let has_result = |row: &[u8]| Ok(LeftEntry::read(row)?.result.is_some());

@@ -5,9 +5,9 @@
 //! one without a key is emitted only by a left join.
 
 use super::sides::{self, NullableRows};
-use crate::chunk::Chunk;
+use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
-use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, table::null_key, with_values};
+use crate::ops::{Cx, NO_KEY, NO_VALUE, Operator, SkippedRows, TableCodec, table::null_key};
 use crate::plan::{CheckedNode, How, Join};
 use crate::types::Schema;
 use arrow_array::ArrayRef;
@@ -47,11 +47,17 @@ impl LookupJoin {
 }
 
 impl Operator for LookupJoin {
-    fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+    fn process_some(
+        &mut self,
+        port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
+        let mut used = chunk.len();
         if port == 1 {
-            return Ok(());
+            return Ok(used);
         }
-        let chunk = with_values(chunk, cx)?;
         let key: Vec<ArrayRef> = match &self.on {
             Some(on) => on.iter().map(|e| e.eval(&chunk)).collect::<Result<_>>()?,
             None => chunk.key_columns().to_vec(),
@@ -61,8 +67,16 @@ impl Operator for LookupJoin {
             if self.global { cx.globals.get(&self.table) } else { cx.tables.get(&self.table) };
         let mut found = NullableRows::default();
         let mut kept: Vec<u32> = Vec::with_capacity(chunk.len());
-        let mut skipped = SkippedRows::default();
+        let (mut skipped, mut no_value) = (SkippedRows::default(), SkippedRows::default());
         for i in 0..chunk.len() {
+            if found.bytes() > bytes_max {
+                used = i;
+                break;
+            }
+            if chunk.op(i) == Op::Delete {
+                no_value.add(i);
+                continue;
+            }
             let null = null_key(&key, i);
             let mut buffer = None;
             let row =
@@ -75,12 +89,13 @@ impl Operator for LookupJoin {
             }
         }
         let right = self.right.decode_values(found.iter())?;
+        cx.skip(&chunk, no_value, NO_VALUE);
         cx.skip(&chunk, skipped, NO_KEY);
         let rows = if kept.len() == chunk.len() { chunk } else { chunk.take(&kept)? };
         let mut columns = rows.columns.clone();
         columns.extend(right);
         sides::mark_sides(&self.schema, &mut columns, |i| [true, found.has(i)]);
         cx.emit(rows.replace(self.schema.clone(), columns));
-        Ok(())
+        Ok(used)
     }
 }

@@ -63,6 +63,9 @@ impl NullableRows {
     pub fn has(&self, row: usize) -> bool {
         self.valid[row]
     }
+    pub fn bytes(&self) -> usize {
+        self.bytes.bytes.len()
+    }
     pub fn len(&self) -> usize {
         self.valid.len()
     }

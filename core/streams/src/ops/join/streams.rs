@@ -21,6 +21,7 @@ use crate::types::Schema;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::limits::check_result;
 
 /// Segments per retention period. Four keeps both the lookups per row and the expired rows few.
 const SEGMENTS: i64 = 4;
@@ -202,7 +203,7 @@ impl StreamStreamJoin {
         key: &[u8],
         value: (&[u8], &[u8]),
         out: &mut JoinOutput,
-    ) {
+    ) -> Result<()> {
         let other = 1 - port;
         let (from, to) = self.window(port, time);
         let mut found = std::mem::take(&mut self.found);
@@ -228,6 +229,7 @@ impl StreamStreamJoin {
             out.headers.encode_header(out.times.len(), Some(value.1));
             out.times.push(time.max(*t));
             out.matched_bytes += key.len() + value.0.len() + value.1.len() + e.len as usize + 64;
+            check_result("one row's windowed join", out.matched_bytes)?;
             if !e.matched {
                 segment.entries[*n as usize].matched = true;
                 segment.mark(*n);
@@ -241,6 +243,7 @@ impl StreamStreamJoin {
         let segment =
             self.sides[port].segments.get_mut(&location.1).expect("the row was put into it");
         segment.mark(location.2);
+        Ok(())
     }
     /// `value`: the row and its headers.
     fn put(
@@ -382,8 +385,60 @@ impl StreamStreamJoin {
 }
 
 impl Operator for StreamStreamJoin {
-    fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        self.process_some(port, chunk, usize::MAX, cx).map(drop)
+    fn process_some(
+        &mut self,
+        port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
+        let keys = self.sides[port].codec.keys(chunk.key_columns(), chunk.len());
+        let values = self.sides[port].codec.values(chunk.value_columns(), chunk.len());
+        let mut out = JoinOutput::default();
+        let mut late: Vec<u32> = Vec::new();
+        let (mut no_key, mut no_value) = (SkippedRows::default(), SkippedRows::default());
+        let mut rows = chunk.len();
+        for i in 0..chunk.len() {
+            if out.matched_bytes > bytes_max {
+                rows = i;
+                break;
+            }
+            let time = chunk.times[i];
+            if time > self.stream_time {
+                self.stream_time = time;
+                self.close(&mut out);
+            }
+            if chunk.op(i) == Op::Delete {
+                no_value.add(i);
+            } else if null_key(chunk.key_columns(), i) {
+                // A null key never matches, so there is no reason to wait.
+                if self.how.emits_unmatched(port) {
+                    out.key.row(i);
+                    out.sides[port].row(i);
+                    out.sides[1 - port].stored(None);
+                    out.headers.encode_header(out.times.len(), chunk.headers_of(i));
+                    out.times.push(time);
+                } else {
+                    no_key.add(i);
+                }
+            } else if !self.is_retained(time) {
+                late.push(i as u32);
+            } else {
+                let value = (values.get(i), chunk.headers_of(i).unwrap_or_default());
+                self.join_row(port, i, time, keys.get(i), value, &mut out)?;
+                // Its own window may be over already.
+                self.close(&mut out);
+            }
+        }
+        self.expire();
+        cx.skip(&chunk, no_key, NO_KEY);
+        cx.skip(&chunk, no_value, NO_VALUE);
+        if !late.is_empty() {
+            let late = chunk.take(&late)?;
+            cx.late(&late, self.stream_time);
+            cx.emit_late(self.pad_with_nulls(port, &late)?);
+        }
+        self.emit_results(Some((port, &chunk)), out, cx).map(|()| rows)
     }
 
     fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
@@ -490,61 +545,6 @@ impl Store for StreamStreamJoin {
 impl Pageable for StreamStreamJoin {
     fn header_bytes(&self) -> usize {
         17
-    }
-    fn process_some(
-        &mut self,
-        port: usize,
-        chunk: Chunk,
-        bytes_max: usize,
-        cx: &mut Cx<'_>,
-    ) -> Result<(usize, usize)> {
-        let keys = self.sides[port].codec.keys(chunk.key_columns(), chunk.len());
-        let values = self.sides[port].codec.values(chunk.value_columns(), chunk.len());
-        let mut out = JoinOutput::default();
-        let mut late: Vec<u32> = Vec::new();
-        let (mut no_key, mut no_value) = (SkippedRows::default(), SkippedRows::default());
-        let mut rows = chunk.len();
-        for i in 0..chunk.len() {
-            if out.matched_bytes > bytes_max {
-                rows = i;
-                break;
-            }
-            let time = chunk.times[i];
-            if time > self.stream_time {
-                self.stream_time = time;
-                self.close(&mut out);
-            }
-            if chunk.op(i) == Op::Delete {
-                no_value.add(i);
-            } else if null_key(chunk.key_columns(), i) {
-                // A null key never matches, so there is no reason to wait.
-                if self.how.emits_unmatched(port) {
-                    out.key.row(i);
-                    out.sides[port].row(i);
-                    out.sides[1 - port].stored(None);
-                    out.headers.encode_header(out.times.len(), chunk.headers_of(i));
-                    out.times.push(time);
-                } else {
-                    no_key.add(i);
-                }
-            } else if !self.is_retained(time) {
-                late.push(i as u32);
-            } else {
-                let value = (values.get(i), chunk.headers_of(i).unwrap_or_default());
-                self.join_row(port, i, time, keys.get(i), value, &mut out);
-                // Its own window may be over already.
-                self.close(&mut out);
-            }
-        }
-        self.expire();
-        cx.skip(&chunk, no_key, NO_KEY);
-        cx.skip(&chunk, no_value, NO_VALUE);
-        if !late.is_empty() {
-            let late = chunk.take(&late)?;
-            cx.late(&late, self.stream_time);
-            cx.emit_late(self.pad_with_nulls(port, &late)?);
-        }
-        self.emit_results(Some((port, &chunk)), out, cx).map(|()| (rows, 0))
     }
     fn advances_time(&self, _: usize, _: &Chunk, _: usize) -> bool {
         true

@@ -58,7 +58,13 @@ pub(crate) fn changes(chunk: &Chunk) -> impl Iterator<Item = (Option<u32>, Optio
 }
 
 impl Operator for TableTableJoin {
-    fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+    fn process_some(
+        &mut self,
+        port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
         let keys = self.codecs[port].keys(chunk.key_columns(), chunk.len());
         let table = cx.tables.get(&self.tables[1 - port]);
         let mut others = NullableRows::default();
@@ -66,8 +72,13 @@ impl Operator for TableTableJoin {
         // row, and what kind of change it is.
         let (mut key, mut this, mut other, mut ops, mut times) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut used = 0;
         for (old, new) in changes(&chunk) {
+            if others.bytes() > bytes_max {
+                break;
+            }
             let at = new.or(old).expect("a change has a row") as usize;
+            used = at + 1;
             let mut buffer = None;
             let entry = sides::lookup(table, keys.get(at), &mut buffer)?;
             let emits = |row: Option<u32>| {
@@ -110,6 +121,6 @@ impl Operator for TableTableJoin {
                 .with_ops(Some(ops.into()))
                 .with_headers(headers),
         );
-        Ok(())
+        Ok(used)
     }
 }

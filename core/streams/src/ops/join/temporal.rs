@@ -21,6 +21,7 @@ use arrow_array::ArrayRef;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::limits::check_result;
 
 const NEVER: i64 = i64::MIN;
 
@@ -116,6 +117,7 @@ impl TemporalJoin {
         if self.how.emits(true, found.is_some()) {
             out.left.push(row);
             out.right.push(found);
+            check_result("the table side of a temporal join", out.right.bytes())?;
             out.headers.encode_header(out.times.len(), Some(headers));
             out.times.push(time);
         }

@@ -5,7 +5,8 @@
 
 use crate::agg::journal::JOURNAL_PREFIX;
 use crate::chunk::{Chunk, Op};
-use crate::ops::{Cx, Operator, table::null_key};
+use crate::ops::grouping::AggregateColumns;
+use crate::ops::{Operator, table::null_key};
 use crate::state::Store;
 use crate::state::rows::{self, Rows};
 use wellhead_base::Result;
@@ -25,17 +26,13 @@ pub trait Pageable: Operator + Store {
     fn advances_time(&self, _port: usize, chunk: &Chunk, row: usize) -> bool {
         chunk.op(row) != Op::Delete && !null_key(chunk.key_columns(), row)
     }
-    /// `Operator::process`, which may stop once its fan-out exceeds `bytes_max`. Returns the number
-    /// of processed rows, at least one, and how much the state may have grown beyond their size.
-    fn process_some(
-        &mut self,
-        port: usize,
-        chunk: Chunk,
-        _bytes_max: usize,
-        cx: &mut Cx<'_>,
-    ) -> Result<(usize, usize)> {
-        let rows = chunk.len();
-        self.process(port, chunk, cx).map(|()| (rows, 0))
+    /// The aggregate functions, if the operator has any.
+    fn aggregates(&self) -> Option<&AggregateColumns> {
+        None
+    }
+    /// How much the last rows may have grown the state beyond their size and their arguments.
+    fn take_fan_out_bytes(&mut self) -> usize {
+        0
     }
     /// `Store::apply` for an entry that is not in memory.
     fn load(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
@@ -47,8 +44,11 @@ pub trait Pageable: Operator + Store {
     fn dependencies(&self, _key: &[u8], _value: &[u8]) -> Result<Rows> {
         Ok(Rows::default())
     }
-    /// Raises the counter from which the operator numbers new entries, and returns it.
-    fn raise_sequence(&mut self, at_least: u64) -> u64;
+    /// Raises the counter from which the operator numbers new entries, and returns it. By default
+    /// it is that of the aggregates' journals.
+    fn raise_sequence(&mut self, at_least: u64) -> u64 {
+        self.aggregates().map_or(0, |columns| columns.journals.lock().raise_last_id(at_least))
+    }
 }
 
 #[derive(Default)]

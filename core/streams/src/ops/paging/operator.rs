@@ -9,7 +9,7 @@ use super::pager::{Pager, decoded_bytes};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
 use crate::ops::{Cx, Operator, TableCodec};
-use crate::state::spill::{MemoryBudget, chunk_bytes};
+use crate::state::spill::{MemoryBudget, chunk_bytes, next_rows};
 use crate::state::{Rows, Store};
 
 use std::sync::Arc;
@@ -82,15 +82,39 @@ impl PagedOperator {
             }
             end = from + self.load_rows(&chunk.slice(from, end - from))?;
         }
-        let count = end - from;
-        let rows = if count == chunk.len() { chunk.clone() } else { chunk.slice(from, count) };
-        let bytes_max = self.pager.tier.budget().batch_bytes();
-        let (count, fan_out_bytes) = self.pager.operator.process_some(port, rows, bytes_max, cx)?;
+        let count = self.process_rows(port, &chunk.slice(from, end - from), groups.len(), cx)?;
         due.inspect(|due| self.pager.retire(due));
         (self.pager.changed, self.pager.buffering) = (true, true);
-        self.pager.unmeasured_bytes += count * row_bytes + fan_out_bytes;
+        self.pager.unmeasured_bytes += count * row_bytes;
         self.unmeasured_rows += count;
         self.enforce_budget(cx).map(|()| count)
+    }
+
+    /// Processes loaded rows until their fan-out fills one batch. Returns their number.
+    fn process_rows(
+        &mut self,
+        port: usize,
+        rows: &Chunk,
+        windows: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
+        let (operator, bytes_max) =
+            (&mut self.pager.operator, self.pager.tier.budget().batch_bytes());
+        let Some(aggregates) = operator.aggregates() else {
+            return operator.process_some(port, rows.clone(), bytes_max, cx);
+        };
+        let (fitting, argument_bytes) = aggregates.fitting_rows(rows, windows)?;
+        let (step_rows, mut count, mut bytes) = (aggregates.step_rows(), 0, 0);
+        while count < fitting && bytes <= bytes_max {
+            let (step, emitted) =
+                (next_rows(rows, count, step_rows.min(fitting - count), usize::MAX), cx.out.len());
+            count += step.len();
+            operator.process(port, step, cx)?;
+            bytes += operator.take_fan_out_bytes();
+            bytes += cx.out[emitted..].iter().map(|(_, out)| chunk_bytes(out)).sum::<usize>();
+        }
+        self.pager.unmeasured_bytes += argument_bytes + bytes;
+        Ok(count)
     }
 
     /// Loads the groups of the first rows, up to one batch. Returns the number of those rows.

@@ -132,7 +132,9 @@ impl Pager {
         if self.tier.spilled && bytes / 8 > self.tier.budget().key_bytes_max() {
             return Err(self.tier.memory.exceeded("a single key needs more than the budget"));
         }
-        self.tier.memory.resize(bytes)
+        self.tier
+            .memory
+            .resize(bytes, self.operator.headroom_bytes(bytes) + self.resident.growth_bytes(0))
     }
 
     /// Moves all resident groups to disk.

@@ -7,9 +7,11 @@ use crate::headers::SparseHeaders;
 use crate::ops::{BATCH_ROWS, TableCodec};
 use crate::plan::OrderBy;
 use crate::state::rows::{self, Layout, Rows};
+use crate::state::sorted::SortedStore;
 use crate::types::{Schema, Type};
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::limits::check_result;
 
 /// The size at which a batch of wide rows ends before `BATCH_ROWS`.
 pub(super) const BATCH_BYTES: usize = 1 << 20;
@@ -31,9 +33,12 @@ impl SortKeys {
 
     pub fn encode(&self, chunk: &Chunk) -> Result<Rows> {
         let mut columns = vec![Rows::default(); self.0.len()];
+        let mut bytes = 0;
         for ((expr, _), out) in self.0.iter().zip(&mut columns) {
             let types = std::slice::from_ref(expr.ty());
             rows::encode(types, &[expr.eval(chunk)?], chunk.len(), Layout::Ordered, out);
+            bytes += out.bytes.len();
+            check_result("ORDER BY", bytes)?;
         }
         let mut out = Rows::default();
         for row in 0..chunk.len() {
@@ -56,6 +61,7 @@ pub(super) struct ChunkBuilder {
     times: Vec<i64>,
     ops: Vec<Op>,
     headers: SparseHeaders,
+    header_bytes: usize,
 }
 
 impl ChunkBuilder {
@@ -64,11 +70,11 @@ impl ChunkBuilder {
     }
 
     pub fn bytes(&self) -> usize {
-        self.keys.bytes.len() + self.values.bytes.len()
+        self.keys.bytes.len() + self.values.bytes.len() + self.header_bytes + 32 * self.len()
     }
 
-    pub fn is_full(&self) -> bool {
-        self.len() >= BATCH_ROWS || self.bytes() >= BATCH_BYTES
+    pub fn is_full(&self, store: &SortedStore) -> bool {
+        self.len() >= BATCH_ROWS || self.bytes() >= BATCH_BYTES.min(store.step_bytes())
     }
 
     /// Appends `row`, with the columns `more` after its values.
@@ -79,6 +85,7 @@ impl ChunkBuilder {
         more.iter().for_each(|part| self.values.bytes.extend_from_slice(part));
         self.values.push(&[]);
         self.headers.encode_header(self.times.len(), Some(row.headers));
+        self.header_bytes += row.headers.len();
         self.times.push(row.time);
         self.ops.push(op);
     }

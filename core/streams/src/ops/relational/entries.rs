@@ -3,6 +3,7 @@
 
 use crate::chunk::Chunk;
 use crate::ops::BATCH_ROWS;
+use crate::state::Rows;
 use crate::state::rows::{put_bytes, put_len, take_bytes, take_i64, take_len};
 use crate::state::sorted::SortedStore;
 use wellhead_base::Result;
@@ -110,13 +111,14 @@ impl DueEntries {
 /// Removes the entries that have the prefix and are not below `from`.
 pub(super) fn remove_from(store: &mut SortedStore, prefix: &[u8], from: &[u8]) -> Result<()> {
     loop {
-        let mut keys = Vec::new();
+        let (mut keys, mut has_room) = (Rows::default(), true);
         store.scan_from(prefix, from, &mut |key, _| {
-            keys.push(key.to_vec());
-            Ok(keys.len() < BATCH_ROWS)
+            keys.push(key);
+            has_room = keys.len() < BATCH_ROWS && keys.bytes.len() < store.step_bytes();
+            Ok(has_room)
         })?;
         keys.iter().for_each(|key| store.remove(key));
-        if keys.len() < BATCH_ROWS {
+        if has_room {
             return Ok(());
         }
     }

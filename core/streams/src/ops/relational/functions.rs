@@ -6,15 +6,21 @@
 
 use super::entries::{FUNCTIONS, prefix, remove_partition};
 use crate::agg::{self, Accumulator, Argument};
-use crate::chunk::{Chunk, kernel};
+use crate::chunk::Chunk;
 use crate::expr::{Bound, Expr};
 use crate::plan::{Frame, OverFunction};
 use crate::state::rows::{self, Layout, Rows, corrupt_row, take_i64};
 use crate::state::sorted::SortedStore;
+use crate::state::spill::value_bytes;
 use crate::types::{Schema, Type};
 use arrow_array::{ArrayRef, Int64Array, new_null_array};
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::limits::check_result;
+
+pub(super) const OVER: &str = "an OVER window";
+/// What a `Step` counts against the size limit of a result.
+const STEP_BYTES: usize = size_of::<Step>();
 
 /// Consecutive rows of one partition. Rows that tie are in the same run.
 pub(super) struct Run {
@@ -30,6 +36,9 @@ pub(super) struct WindowFunctions {
     functions: Vec<(OverFunction, Arguments)>,
     /// One per function. A function without an argument has nulls.
     argument_types: Vec<Type>,
+    /// An accumulator, or even a result, can be as large as its frame.
+    has_large_state: bool,
+    returns_frames: bool,
 }
 
 enum Arguments {
@@ -47,7 +56,13 @@ const DEFAULTS: usize = 2;
 impl WindowFunctions {
     pub fn new(columns: &[(String, OverFunction)], input: &Arc<Schema>) -> Result<Self> {
         let (mut functions, mut argument_types) = (Vec::new(), Vec::new());
+        let (mut has_large_state, mut returns_frames) = (false, false);
         for (_, function) in columns {
+            if let OverFunction::Aggregate { agg, frame } = function {
+                has_large_state |= agg::has_unbounded_state(&agg.function, frame.slides());
+                returns_frames |= agg::has_unbounded_state(&agg.function, false)
+                    && !function.result_type(input)?.arrow().is_primitive();
+            }
             let (ty, arguments) = match function {
                 OverFunction::Lag { expr, default, .. } => {
                     let ty = function.result_type(input)?;
@@ -64,26 +79,53 @@ impl WindowFunctions {
             functions.push((function.clone(), arguments));
             argument_types.push(ty);
         }
-        Ok(WindowFunctions { input: input.clone(), functions, argument_types })
+        Ok(WindowFunctions {
+            input: input.clone(),
+            functions,
+            argument_types,
+            has_large_state,
+            returns_frames,
+        })
+    }
+
+    /// How many rows to evaluate at once within `bytes_max`.
+    pub fn step_rows(&self, bytes_max: usize) -> usize {
+        if self.returns_frames && bytes_max < usize::MAX {
+            return 8;
+        }
+        (bytes_max / (2 * STEP_BYTES * self.functions.len().max(1))).max(1)
+    }
+
+    /// The size of a partition's accumulators, if they can be large.
+    pub fn state_bytes(&self, store: &SortedStore, partition: &[u8]) -> Result<usize> {
+        if !self.has_large_state || store.step_bytes() == usize::MAX {
+            return Ok(0);
+        }
+        Ok(store.get(&prefix(FUNCTIONS, partition))?.map_or(0, |state| state.len()))
     }
 
     /// Returns one column per function. `runs` cover the chunk, which is not empty. Rows tie if
-    /// their `sort_keys` are equal. If `store` is temporary, `owner` has the memory budget.
+    /// their `sort_keys` are equal.
     pub fn evaluate(
         &self,
         store: &mut SortedStore,
         chunk: &Chunk,
         sort_keys: Option<&Rows>,
         runs: &[Run],
-        owner: Option<&SortedStore>,
     ) -> Result<Vec<ArrayRef>> {
         let (mut arguments, mut columns) = (Vec::new(), Vec::new());
+        let longest = runs.iter().map(|run| run.rows.len()).max().unwrap_or(0);
+        let mut bytes = 0;
         for (function, of) in &self.functions {
             arguments.push(match of {
                 Arguments::None => new_null_array(&Type::Bool.arrow(), chunk.len()),
                 Arguments::Lag { value, .. } => value.eval(chunk)?,
                 Arguments::Aggregate(argument) => argument.eval(chunk)?,
             });
+            let steps =
+                if matches!(function, OverFunction::Aggregate { .. }) { longest } else { 0 };
+            bytes += steps * STEP_BYTES + 16 * chunk.len() + value_bytes(&arguments[columns.len()]);
+            check_result(OVER, bytes)?;
             columns.push(Column::new(function, &self.input, chunk.len(), runs.len())?);
         }
         let (mut encoded, mut history) = (Rows::default(), Rows::default());
@@ -112,12 +154,7 @@ impl WindowFunctions {
         }
         let history = rows::decode(&self.argument_types, history.iter().map(Some), Layout::Plain)?;
         let results = columns.iter_mut().enumerate().map(|(i, column)| {
-            column.compute(
-                &self.functions[i].1,
-                chunk,
-                [&arguments[i], &history[i]],
-                owner.unwrap_or(store),
-            )
+            column.compute(&self.functions[i].1, chunk, [&arguments[i], &history[i]], &mut bytes)
         });
         let results = results.collect::<Result<_>>()?;
         for (slot, run) in runs.iter().enumerate() {
@@ -154,6 +191,7 @@ impl PartitionView<'_> {
         let mut arguments = &value[..];
         let time = take_i64(&mut arguments)?;
         self.history.push(arguments);
+        check_result(OVER, self.history.bytes.len() + 16 * self.history.len())?;
         Ok((time, (HISTORY, self.history.len() - 1)))
     }
 }
@@ -283,12 +321,13 @@ impl<'a> Column<'a> {
     }
 
     /// `values` has the function's argument for the rows of the chunk and of the history.
+    /// `bytes` counts the memory of all functions.
     fn compute(
         &mut self,
         of: &Arguments,
         chunk: &Chunk,
         values: [&ArrayRef; 2],
-        store: &SortedStore,
+        bytes: &mut usize,
     ) -> Result<ArrayRef> {
         if let Arguments::Lag { default, .. } = of {
             let nulls = || Ok(new_null_array(values[CHUNK].data_type(), chunk.len()));
@@ -303,7 +342,7 @@ impl<'a> Column<'a> {
             (_, [(array, row)]) => Ok(Some(values[*array].slice(*row, 1))),
             _ => rows::interleave(&values, picks).map(Some),
         };
-        let (mut outputs, mut bytes) = (Vec::with_capacity(self.steps.len()), 0);
+        let mut outputs = Vec::with_capacity(self.steps.len());
         for Step { retracted, added, order, outputs: slots } in &self.steps {
             if !retracted.0.is_empty() {
                 accumulator.retract(&retracted.0, gather(&retracted.1)?.as_ref())?;
@@ -314,8 +353,8 @@ impl<'a> Column<'a> {
             let output = accumulator.output(slots)?;
             if !output.data_type().is_primitive() {
                 // A list of the frame in each row is quadratic in the size of the batch.
-                bytes += output.to_data().get_slice_memory_size().map_err(kernel)?;
-                store.check_output(bytes)?;
+                *bytes += value_bytes(&output);
+                check_result(OVER, *bytes)?;
             }
             outputs.push(output);
         }

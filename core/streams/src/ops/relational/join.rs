@@ -10,7 +10,7 @@ use super::expiry::{Expiry, watermark};
 use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
 use crate::keys::KeyRange;
-use crate::ops::{BATCH_ROWS, Cx, NO_KEY, Operator, SkippedRows, TableCodec, with_values};
+use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, with_values};
 use crate::plan::properties::{Lifetime, is_append_only};
 use crate::plan::{Checked, How, Kind, UnboundedJoin};
 use crate::state::sorted::SortedStore;
@@ -23,6 +23,8 @@ use wellhead_base::{Result, fnv};
 
 /// How many input rows one step encodes. It may end sooner, if they have many matches.
 const STEP_ROWS: usize = 1024;
+/// The memory of a candidate beside its rows.
+const CANDIDATE_BYTES: usize = 128;
 const SIDES: [u8; 2] = [ROW, RIGHT_ROW];
 
 pub(crate) struct SymmetricJoin {
@@ -37,6 +39,18 @@ pub(crate) struct SymmetricJoin {
     store: SortedStore,
     /// The rest of the current chunk, and its side.
     input: Option<(usize, Chunk)>,
+    unfinished: Option<UnfinishedChange>,
+}
+
+/// A change with more candidates than fit into one step. It is finished before any further input.
+struct UnfinishedChange {
+    key: Vec<u8>,
+    /// The encoded row, with the time of the change.
+    row: Vec<u8>,
+    stored_time: i64,
+    adds: bool,
+    matches: usize,
+    next_candidate: Vec<u8>,
 }
 
 struct Side {
@@ -65,6 +79,11 @@ struct Change<'a> {
     row: StoredRow<'a>,
     adds: bool,
     candidates: Range<usize>,
+    /// The time from which the TTL counts. A retraction has that of the row that it removes.
+    stored_time: i64,
+    /// The matches of earlier steps, and where the next step continues.
+    matches: usize,
+    next_candidate: Option<Vec<u8>>,
 }
 
 impl SymmetricJoin {
@@ -87,6 +106,7 @@ impl SymmetricJoin {
             expiry: Expiry::new(plan, at, spec.grace_ms),
             store: SortedStore::default(),
             input: None,
+            unfinished: None,
         })
     }
 
@@ -114,24 +134,36 @@ impl SymmetricJoin {
         Ok(())
     }
 
-    /// Collects the other side's rows that have the key and are within the TTL.
-    fn probe(&self, own: KeyedRow<'_>, found: &mut Candidates) -> Result<()> {
+    /// Collects the other side's rows that have the key and are within the TTL, starting at `from`.
+    /// Returns where to continue if the step is full.
+    fn probe(
+        &self,
+        own: KeyedRow<'_>,
+        from: &[u8],
+        found: &mut Candidates,
+    ) -> Result<Option<Vec<u8>>> {
         let side = usize::from(own.0[0] == ROW);
         let prefix = prefix(SIDES[side], entries::partition_of(own.0)?);
         let ttl_ms = self.expiry.ttl_ms().map_or(u64::MAX, i64::unsigned_abs);
-        self.store.scan_from(&prefix, &prefix, &mut |key, value| {
+        let (bytes_max, mut next) = (BATCH_BYTES.min(self.store.step_bytes()), None);
+        self.store.scan_from(&prefix, from, &mut |key, value| {
+            if found.bytes >= bytes_max {
+                next = Some(key.to_vec());
+                return Ok(false);
+            }
             let row = StoredRow::decode(value)?;
             if row.time.abs_diff(own.1.time) <= ttl_ms {
                 found.keys.push(key);
                 found.values.push(value);
                 found.bytes += key.len() + value.len() + own.1.values.len() + own.1.headers.len();
-                self.store.check_output(found.bytes)?;
+                found.bytes += CANDIDATE_BYTES;
                 if self.condition.is_some() {
                     self.push(Op::Insert, own, Some((key, row)), &mut found.pairs)?;
                 }
             }
             Ok(true)
-        })
+        })?;
+        Ok(next)
     }
 
     /// Whether each candidate satisfies the condition.
@@ -153,10 +185,10 @@ impl SymmetricJoin {
         cx: &mut Cx<'_>,
     ) -> Result<()> {
         let (matches, mut out) = (self.matches(&mut found)?, ChunkBuilder::default());
-        for Change { key, row, adds, candidates } in changes {
+        for change @ Change { key, row, adds, candidates, .. } in changes {
             let (op, inverse) =
                 if *adds { (Op::Insert, Op::Delete) } else { (Op::Delete, Op::Insert) };
-            let mut count = 0;
+            let mut count = change.matches;
             for i in candidates.clone().filter(|i| matches[*i]) {
                 let (other_key, other) =
                     (found.keys.get(i), StoredRow::decode(found.values.get(i))?);
@@ -170,7 +202,16 @@ impl SymmetricJoin {
                 self.push(op, (key, *row), Some((other_key, other)), &mut out)?;
                 count += 1;
             }
-            if self.how.emits_unmatched(side) {
+            if let Some(next_candidate) = change.next_candidate.clone() {
+                self.unfinished = Some(UnfinishedChange {
+                    key: key.clone(),
+                    row: row.encode(),
+                    stored_time: change.stored_time,
+                    adds: *adds,
+                    matches: count,
+                    next_candidate,
+                });
+            } else if self.how.emits_unmatched(side) {
                 // A retracted row may have had matches that have expired since.
                 if count == 0 && row.mark == 0 {
                     self.push(op, (key, *row), None, &mut out)?;
@@ -181,6 +222,17 @@ impl SymmetricJoin {
         }
         out.take(&self.schema)?.into_iter().for_each(|rows| cx.emit(rows));
         Ok(())
+    }
+
+    /// Joins a change with its next candidates.
+    fn continue_change(&mut self, change: UnfinishedChange, cx: &mut Cx<'_>) -> Result<()> {
+        let UnfinishedChange { key, row, stored_time, adds, matches, next_candidate } = change;
+        let (row, mut found) = (StoredRow::decode(&row)?, Candidates::default());
+        let stored = StoredRow { time: stored_time, ..row };
+        let next_candidate = self.probe((&key, stored), &next_candidate, &mut found)?;
+        let (side, candidates) = (usize::from(key[0] != ROW), 0..found.keys.len());
+        let change = Change { key, row, adds, candidates, stored_time, matches, next_candidate };
+        self.join(side, &[change], found, cx)
     }
 
     /// Updates and returns a row's number of matches. None: the row was retracted meanwhile.
@@ -239,6 +291,9 @@ impl Operator for SymmetricJoin {
     }
 
     fn resume(&mut self, cx: &mut Cx<'_>) -> Result<bool> {
+        if let Some(change) = self.unfinished.take() {
+            return self.continue_change(change, cx).map(|()| true);
+        }
         let Some((side, input)) = self.input.take() else { return Ok(false) };
         let mut used = input.len().min(STEP_ROWS);
         let chunk = input.slice(0, used);
@@ -266,12 +321,20 @@ impl Operator for SymmetricJoin {
             entries::identify(&self.store, &mut key, values.get(i), adds)?;
             let Some(row) = self.apply(&key, &chunk, i, values.get(i))? else { continue };
             let first = found.keys.len();
-            if can_match {
-                self.probe((&key, row), &mut found)?;
-            }
-            let row = StoredRow { time, ..row };
-            changes.push(Change { key, row, adds, candidates: first..found.keys.len() });
-            if found.bytes >= BATCH_BYTES || found.keys.len() >= BATCH_ROWS {
+            let next_candidate =
+                if can_match { self.probe((&key, row), &[], &mut found)? } else { None };
+            let (is_full, candidates) = (next_candidate.is_some(), first..found.keys.len());
+            let (stored_time, row) = (row.time, StoredRow { time, ..row });
+            changes.push(Change {
+                key,
+                row,
+                adds,
+                candidates,
+                stored_time,
+                matches: 0,
+                next_candidate,
+            });
+            if is_full {
                 used = i + 1;
                 break;
             }
@@ -282,7 +345,7 @@ impl Operator for SymmetricJoin {
         }
         self.join(side, &changes, found, cx)?;
         self.input = (used < input.len()).then(|| (side, input.split_at(used).1));
-        Ok(self.input.is_some())
+        Ok(self.input.is_some() || self.unfinished.is_some())
     }
 
     fn round(&mut self, _cx: &mut Cx<'_>) -> Result<()> {
@@ -310,17 +373,22 @@ impl Operator for SymmetricJoin {
         for (side, kind) in SIDES.into_iter().enumerate() {
             let scope = keys.prefix(self.key_len).map_or(vec![kind], |key| prefix(kind, key));
             self.store.scan_from(&scope, &scope, &mut |key, value| {
-                let (own, mut found) = ((key, StoredRow::decode(value)?), Candidates::default());
+                let (own, mut next) = ((key, StoredRow::decode(value)?), None);
                 if self.how.emits_unmatched(side) && own.1.mark == 0 {
                     self.push(Op::Insert, own, None, &mut out)?;
                 } else if side == 0 {
-                    self.probe(own, &mut found)?;
+                    next = Some(Vec::new());
                 }
-                for (i, _) in self.matches(&mut found)?.iter().enumerate().filter(|(_, m)| **m) {
-                    let other = (found.keys.get(i), StoredRow::decode(found.values.get(i))?);
-                    self.push(Op::Insert, own, Some(other), &mut out)?;
+                while let Some(from) = next {
+                    let mut found = Candidates::default();
+                    next = self.probe(own, &from, &mut found)?;
+                    for (i, _) in self.matches(&mut found)?.iter().enumerate().filter(|(_, m)| **m)
+                    {
+                        let other = (found.keys.get(i), StoredRow::decode(found.values.get(i))?);
+                        self.push(Op::Insert, own, Some(other), &mut out)?;
+                    }
                 }
-                if out.is_full() {
+                if out.is_full(&self.store) {
                     parts.push(keys.cut(&std::mem::take(&mut out).finish(&self.schema)?)?);
                     if parts.iter().map(Chunk::len).sum::<usize>() / 2 > keys.limit {
                         parts = Vec::from_iter(select(&parts)?);

@@ -7,7 +7,7 @@
 use super::encoding::{ChunkBuilder, SortKeys};
 use super::entries::{ARRIVALS, DueEntries, FUNCTIONS, ROW, StoredRow, fetch_add, timed_key};
 use super::expiry::{Activity, Expiry, watermark};
-use super::functions::{Run, WindowFunctions};
+use super::functions::{OVER, Run, WindowFunctions};
 use crate::chunk::{Chunk, Op};
 use crate::ops::{Cx, Operator, TableCodec, with_values};
 use crate::plan::{Checked, Over};
@@ -18,6 +18,7 @@ use crate::types::Schema;
 use arrow_array::ArrayRef;
 use std::sync::Arc;
 use wellhead_base::{Result, fnv};
+use wellhead_expr::limits::check_result;
 
 pub(crate) struct OverWindow {
     spec: Over,
@@ -43,6 +44,7 @@ struct ReadyRows {
     partitions: KeyIndex,
     /// By slot of `partitions`.
     last_run: Vec<usize>,
+    state_bytes: usize,
 }
 
 impl OverWindow {
@@ -84,6 +86,7 @@ impl OverWindow {
         if !self.spec.columns.is_empty() {
             let (slot, new) = ready.partitions.insert(partition);
             if new || number == 1 {
+                ready.state_bytes += self.functions.state_bytes(&self.store, partition)?;
                 ready.last_run.resize(ready.partitions.len(), 0);
                 ready.last_run[slot as usize] = ready.runs.len();
                 let (partition, preceding) = (partition.to_vec(), number - 1);
@@ -95,16 +98,26 @@ impl OverWindow {
         Ok(())
     }
 
+    fn is_full(&self, ready: &ReadyRows) -> bool {
+        let bytes_max = self.store.step_bytes();
+        ready.rows.is_full(&self.store)
+            || ready.rows.len() >= self.functions.step_rows(bytes_max)
+            || ready.state_bytes > bytes_max
+    }
+
     /// Admits the buffered rows that are due. Returns false if it stopped because `ready` is full.
     fn release(&mut self, buffer: &mut DueEntries, ready: &mut ReadyRows) -> Result<bool> {
         let mut through = self.due_through();
         while let Some((key, value)) = buffer.pop(&mut self.store, through)? {
             let row = StoredRow::decode(&value)?;
             self.admit(key.get(row.mark..).ok_or_else(corrupt_row)?, row, ready)?;
-            if ready.rows.is_full() {
+            if self.is_full(ready) {
+                if !self.spec.waits_for_peers() {
+                    return Ok(false);
+                }
                 // Rows that tie stay together.
                 through = row.time;
-                self.store.check_output(ready.rows.bytes())?;
+                check_result(OVER, ready.rows.bytes() + ready.state_bytes)?;
             }
         }
         Ok(through == self.due_through())
@@ -119,7 +132,6 @@ impl OverWindow {
             &rows,
             keys.as_ref(),
             &ready.runs,
-            None,
         )?);
         cx.emit(rows.replace(self.schema.clone(), columns));
         Ok(())
@@ -143,6 +155,10 @@ impl OverWindow {
         let arrivals = fetch_add(&mut self.store, ARRIVALS, chunk.len() as i64)?;
         let mut late = Vec::new();
         for (i, partition) in partitions.iter().enumerate() {
+            if ready.state_bytes > self.store.step_bytes() {
+                self.input = Some(chunk.split_at(i).1);
+                break;
+            }
             let row = StoredRow::new(&chunk, i, values.get(i), 0);
             if row.time > watermark(&self.store) {
                 self.store.set_time(row.time);
@@ -179,9 +195,16 @@ impl OverWindow {
 }
 
 impl Operator for OverWindow {
-    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        self.input = Some(with_values(chunk, cx)?);
-        Ok(())
+    fn process_some(
+        &mut self,
+        _port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
+        let used = chunk.len().min(self.functions.step_rows(bytes_max));
+        self.input = Some(with_values(chunk.slice(0, used), cx)?);
+        Ok(used)
     }
 
     fn advance(&mut self, time: i64, _cx: &mut Cx<'_>) -> Result<()> {

@@ -14,7 +14,7 @@ use super::functions::{Run, WindowFunctions};
 use crate::chunk::{Chunk, Op};
 use crate::keys::{KeyRange, Smallest};
 use crate::limits::PAST_MS;
-use crate::ops::{Cx, Operator, Readers, TableCodec, with_values};
+use crate::ops::{Cx, NO_VALUE, Operator, Readers, SkippedRows, TableCodec};
 use crate::plan::properties::{Lifetime, is_append_only, ranks_by_arrival};
 use crate::plan::{Checked, Kind, Rank, RankFunction};
 use crate::state::rows::{self, Layout, Rows, corrupt_row};
@@ -23,6 +23,11 @@ use crate::state::{KeyIndex, Store};
 use crate::types::{Schema, Type};
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::limits::check_result;
+
+const RANKING: &str = "one group's ranking";
+/// The memory of a `RankedRow` beside its key and value.
+const RANKED_ROW_BYTES: usize = 96;
 
 pub(crate) struct TopN {
     spec: Rank,
@@ -133,8 +138,8 @@ impl TopN {
         let (prefix, mut result, mut beyond) = (prefix(ROW, partition), Vec::new(), None);
         let mut bytes = 0;
         self.store.scan_from(&prefix, &prefix, &mut |key, value| {
-            bytes += key.len() + value.len();
-            self.store.check_output(bytes)?;
+            bytes += key.len() + value.len() + RANKED_ROW_BYTES;
+            check_result(RANKING, bytes)?;
             let sort_key_end = StoredRow::decode(value)?.mark;
             let sort_key = key.get(..sort_key_end).ok_or_else(corrupt_row)?;
             let Some(rank) = self.next_rank(&result, sort_key) else {
@@ -173,13 +178,7 @@ impl TopN {
         }
         let run = Run { partition: Vec::new(), preceding: 0, rows: (0..result.len()).collect() };
         let (input, scratch) = (input.finish(&self.input)?, &mut SortedStore::default());
-        let columns = self.functions.evaluate(
-            scratch,
-            &input,
-            Some(&sort_keys),
-            &[run],
-            Some(&self.store),
-        )?;
+        let columns = self.functions.evaluate(scratch, &input, Some(&sort_keys), &[run])?;
         let fields = &self.schema.fields()[self.schema.len() - columns.len()..];
         let types: Vec<Type> = fields.iter().map(|field| field.ty.clone()).collect();
         rows::encode(&types, &columns, result.len(), Layout::Plain, &mut encoded);
@@ -239,8 +238,9 @@ impl TopN {
                 (None, Some(new)) => push(Op::Insert, new),
                 _ => {}
             }
+            check_result(RANKING, out.bytes())?;
         }
-        self.store.check_output(out.bytes())
+        Ok(())
     }
 
     /// Closes the windows that are due. Their results stay queryable, like an aggregate's.
@@ -248,7 +248,7 @@ impl TopN {
     fn close_windows(&mut self, out: &mut ChunkBuilder) -> Result<()> {
         let (mut timers, mut closed) = (DueEntries::new(TIMER), DueEntries::new(CLOSED));
         let through = self.expiry.expired_through(&self.store);
-        while !out.is_full()
+        while !out.is_full(&self.store)
             && let Some((timer, _)) = timers.pop(&mut self.store, through)?
         {
             let (end, partition) = entries::split_timed_key(&timer)?;
@@ -274,14 +274,31 @@ impl TopN {
 }
 
 impl Operator for TopN {
-    fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let chunk = if self.append_only { with_values(chunk, cx)? } else { chunk };
+    fn process_some(
+        &mut self,
+        _port: usize,
+        chunk: Chunk,
+        bytes_max: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<usize> {
         let partitions = self.codec.keys(chunk.key_columns(), chunk.len());
         let values = self.codec.values(chunk.value_columns(), chunk.len());
         let (sort_keys, tie_keys) = (self.order.encode(&chunk)?, self.tie_keys(&chunk)?);
         let (mut slots, mut all) = (KeyIndex::default(), Vec::new());
         let (mut out, mut late) = (ChunkBuilder::default(), Vec::new());
+        let (mut used, mut loaded_bytes, mut no_value) = (chunk.len(), 0, SkippedRows::default());
         for (i, partition) in partitions.iter().enumerate() {
+            if loaded_bytes > bytes_max
+                && chunk.op(i) != Op::After
+                && slots.find(partition).is_none()
+            {
+                used = i;
+                break;
+            }
+            if self.append_only && chunk.op(i) == Op::Delete {
+                no_value.add(i);
+                continue;
+            }
             let (time, adds) = (chunk.times[i], chunk.op(i).adds());
             self.expiry.advance(&mut self.store, time);
             if self.expiry.is_late(&self.store, &chunk, i) {
@@ -295,6 +312,8 @@ impl Operator for TopN {
                     self.store
                         .put(&timed_key(TIMER, self.expiry.time_of(&chunk, i), partition), &[]);
                 }
+                let size = |row: &RankedRow| row.key.len() + row.value.len() + RANKED_ROW_BYTES;
+                loaded_bytes += result.iter().map(size).sum::<usize>();
                 all.push(Touched { result, changed_by: None });
             }
             let touched = &mut all[slot as usize];
@@ -334,11 +353,12 @@ impl Operator for TopN {
                 self.flush(partitions.get(row), touched, &chunk, &mut out)?;
             }
         }
+        cx.skip(&chunk, no_value, NO_VALUE);
         if !late.is_empty() {
             cx.late(&chunk.take(&late)?, watermark(&self.store));
         }
         out.take(&self.schema)?.into_iter().for_each(|rows| cx.emit(rows));
-        Ok(())
+        Ok(used)
     }
 
     fn advance(&mut self, time: i64, _cx: &mut Cx<'_>) -> Result<()> {
@@ -353,7 +373,7 @@ impl Operator for TopN {
             Lifetime::Ttl { .. } => self.expiry.remove_idle_partitions(&mut self.store, ROW)?,
             Lifetime::Window { .. } => self.close_windows(&mut out)?,
         }
-        let unfinished = out.is_full();
+        let unfinished = out.is_full(&self.store);
         out.take(&self.schema)?.into_iter().for_each(|rows| cx.emit(rows));
         Ok(unfinished)
     }

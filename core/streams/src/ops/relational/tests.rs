@@ -232,7 +232,7 @@ fn lists_of_a_growing_frame_fail_beyond_the_memory_budget() {
     driver.pipe_batch("a", 0, &rows[..10]).unwrap();
     let error = driver.pipe_batch("a", 0, &rows).unwrap_err();
     assert_eq!(error.code, Code::CRIT_SYS_RESOURCE);
-    assert!(error.message().contains("results of one batch"), "{error}");
+    assert!(error.message().contains("an OVER window needs more"), "{error}");
 }
 
 #[test]

@@ -59,6 +59,7 @@ impl Worker {
 
     /// Produces the engine's outputs, or buffers them while a commit is in flight.
     pub(super) fn produce(&self, r: &mut WorkerState) -> Result<()> {
+        let share = self.options.budget.as_ref().map_or(usize::MAX, |budget| budget.batch_bytes());
         while let Some(batch) = r.engine.next_output() {
             r.dirty = true;
             let Some(commit) = &mut r.transaction.in_flight else {
@@ -67,7 +68,7 @@ impl Worker {
             };
             commit.buffered_bytes += batch.memory_bytes();
             commit.buffered.push(batch);
-            if commit.buffered_bytes >= BUFFERED_BYTES_MAX {
+            if commit.buffered_bytes >= BUFFERED_BYTES_MAX.min(share) {
                 self.poll_commit(r, true)?;
             }
         }

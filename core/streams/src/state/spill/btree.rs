@@ -6,6 +6,7 @@
 use super::{Change, OnEntry};
 #[cfg(test)]
 use super::{FAULT, Fault};
+use parking_lot::Mutex;
 use redb::{BackendError, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -22,7 +23,11 @@ pub struct BTreeFile(redb::Database);
 impl BTreeFile {
     pub fn create(dir: &Path, cache_bytes: usize) -> io::Result<BTreeFile> {
         fs::create_dir_all(dir)?;
-        let file = ChecksummedFile { pages: unlinked_file(dir)?, checksums: unlinked_file(dir)? };
+        let file = ChecksummedFile {
+            pages: unlinked_file(dir)?,
+            checksums: unlinked_file(dir)?,
+            first_checksums: Mutex::new(vec![0; cache_bytes / 16 * 4]),
+        };
         let database = redb::Builder::new().set_cache_size(cache_bytes).create_with_backend(file);
         database.map(BTreeFile).map_err(io_error)
     }
@@ -111,13 +116,15 @@ fn unlinked_file(dir: &Path) -> io::Result<File> {
 struct ChecksummedFile {
     pages: File,
     checksums: File,
+    /// The start of `checksums` is in memory instead, which saves half of the system calls.
+    first_checksums: Mutex<Vec<u8>>,
 }
 
-/// The checksums of whole pages, and their position.
-fn checksums(offset: u64, pages: &[u8]) -> (Vec<u8>, u64) {
+/// The checksum of each page, and its position.
+fn checksums(offset: u64, pages: &[u8]) -> impl Iterator<Item = ([u8; 4], usize)> {
     debug_assert!((offset as usize | pages.len()).is_multiple_of(PAGE_BYTES));
-    let sums = pages.chunks(PAGE_BYTES).flat_map(|page| crc32c(page).to_be_bytes());
-    (sums.collect(), offset / PAGE_BYTES as u64 * 4)
+    let sums = pages.chunks(PAGE_BYTES).map(|page| crc32c(page).to_be_bytes());
+    sums.zip((offset as usize / PAGE_BYTES * 4..).step_by(4))
 }
 
 impl StorageBackend for ChecksummedFile {
@@ -136,12 +143,16 @@ impl StorageBackend for ChecksummedFile {
             out[40] ^= 1;
             self.pages.write_all_at(out, offset)?;
         }
-        let (actual, position) = checksums(offset, out);
-        let mut expected = vec![0; actual.len()];
-        self.checksums.read_exact_at(&mut expected, position)?;
-        if actual != expected {
-            let text = format!("checksum mismatch at offset {offset}");
-            return Err(io::Error::new(ErrorKind::InvalidData, text).into());
+        for (actual, at) in checksums(offset, out) {
+            let mut expected = [0; 4];
+            match self.first_checksums.lock().get(at..at + 4) {
+                Some(sum) => expected.copy_from_slice(sum),
+                None => self.checksums.read_exact_at(&mut expected, at as u64)?,
+            }
+            if actual != expected {
+                let text = format!("checksum mismatch at offset {offset}");
+                return Err(io::Error::new(ErrorKind::InvalidData, text).into());
+            }
         }
         Ok(())
     }
@@ -160,8 +171,12 @@ impl StorageBackend for ChecksummedFile {
             return Err(io::Error::from(ErrorKind::StorageFull).into());
         }
         if offset > 0 {
-            let (sums, position) = checksums(offset, data);
-            self.checksums.write_all_at(&sums, position)?;
+            for (sum, at) in checksums(offset, data) {
+                match self.first_checksums.lock().get_mut(at..at + 4) {
+                    Some(slot) => slot.copy_from_slice(&sum),
+                    None => self.checksums.write_all_at(&sum, at as u64)?,
+                }
+            }
         }
         Ok(self.pages.write_all_at(data, offset)?)
     }

@@ -1,7 +1,5 @@
-//! The memory budget that all stores of an application share (`state.max.bytes`).
-//!
-//! Stores may use three quarters of it, including the room that the growing store needs to double
-//! its arrays. The rest is for the page cache, the write buffer and one batch of loaded entries.
+//! The memory budget of an application (`state.max.bytes`). docs/internals/spilling.md lists its
+//! shares; `run::client_config` applies those of the clients.
 
 use super::file::{SpillFile, SpillTable};
 use std::fmt;
@@ -10,14 +8,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use wellhead_base::{Code, Error, Result};
 
-/// The output of an ordinary poll must not fail under a small budget.
-const OUTPUT_BYTES_MIN: usize = if cfg!(test) { 1 << 20 } else { 64 << 20 };
+/// The largest ordinary record must not fail under a small budget.
+const RESULT_BYTES_MIN: usize = if cfg!(test) { 256 << 10 } else { 2 << 20 };
+const STEP_BYTES_MIN: usize = 64 << 10;
 
 pub struct MemoryBudget {
     max_bytes: usize,
     can_spill: bool,
     file: Arc<SpillFile>,
     used_bytes: AtomicUsize,
+    queued_bytes: AtomicUsize,
     stores: AtomicUsize,
     pub(super) spilled_stores: AtomicUsize,
     /// How often a store had to evict although it used far less than an equal share.
@@ -30,12 +30,9 @@ impl MemoryBudget {
         Arc::new(MemoryBudget {
             max_bytes,
             can_spill: cfg!(feature = "spill") && dir.is_some(),
-            file: SpillFile::new(
-                dir.unwrap_or_default(),
-                max_bytes / 16,
-                (max_bytes / 32).max(8192),
-            ),
+            file: SpillFile::new(dir.unwrap_or_default(), max_bytes),
             used_bytes: AtomicUsize::new(0),
+            queued_bytes: AtomicUsize::new(0),
             stores: AtomicUsize::new(0),
             spilled_stores: AtomicUsize::new(0),
             starvations: AtomicUsize::new(0),
@@ -52,20 +49,31 @@ impl MemoryBudget {
         (self.max_bytes / 8).max(128 << 10)
     }
 
-    /// How much output may wait in memory before it spills.
-    pub(crate) fn output_bytes_max(&self) -> Option<usize> {
-        self.can_spill
-            .then(|| if self.has_spilled() { self.batch_bytes() } else { self.max_bytes / 4 })
+    /// How many bytes of rows an operator should receive or emit at once.
+    pub(crate) fn step_bytes(&self) -> usize {
+        (self.max_bytes / 64).max(STEP_BYTES_MIN)
     }
 
-    /// Limits output that cannot spill. `of` names its store or destination.
-    pub(crate) fn check_output(&self, of: &str, bytes: usize) -> Result<()> {
-        if bytes <= self.max_bytes.max(OUTPUT_BYTES_MIN) {
+    /// The largest result that cannot be divided into steps. It is copied a few times.
+    pub(crate) fn result_bytes_max(&self) -> usize {
+        (self.max_bytes / 8).max(RESULT_BYTES_MIN)
+    }
+
+    /// Whether this many more bytes must wait on disk. Queues may borrow from small stores.
+    pub(crate) fn must_spill_queued(&self, bytes: usize) -> bool {
+        let unused = (self.max_bytes / 4).saturating_sub(self.used_bytes.load(Relaxed));
+        self.can_spill && self.queued_bytes.load(Relaxed) + bytes > unused.max(self.queue_bytes())
+    }
+
+    /// Limits the queued rows that cannot spill, and the index of those that have.
+    pub(crate) fn check_queues(&self, topic: &str) -> Result<()> {
+        if self.queued_bytes.load(Relaxed) <= 4 * self.result_bytes_max() {
             return Ok(());
         }
+        let remedy = if self.can_spill { "lower poll.records" } else { "set state.dir" };
         let text = format!(
-            "{of}: the results of one batch exceed the memory budget ({self:?}). Raise the \
-             budget, lower poll.records, or use more selective keys or shorter windows"
+            "the rows that wait for {topic} exceed the memory budget ({self:?}). Raise the \
+             budget, {remedy}, or use more selective keys or shorter windows"
         );
         Err(Error::new(Code::CRIT_SYS_RESOURCE, text))
     }
@@ -98,8 +106,14 @@ impl MemoryBudget {
         self.file.is_damaged()
     }
 
+    fn queue_bytes(&self) -> usize {
+        self.max_bytes / 16
+    }
+
+    /// The share of all stores. Once they spill, the rest is needed for the file's buffers and
+    /// transactions, and for the fragmentation that evictions cause.
     fn limit_bytes(&self) -> usize {
-        self.max_bytes / 4 * 3
+        self.max_bytes / 8 * if self.has_spilled() { 2 } else { 5 }
     }
 
     fn share_bytes(&self) -> usize {
@@ -110,6 +124,33 @@ impl MemoryBudget {
 impl fmt::Debug for MemoryBudget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "state.max.bytes={}", self.max_bytes)
+    }
+}
+
+/// The memory of rows or records that wait in a queue.
+pub(crate) struct QueueCharge {
+    pub budget: Arc<MemoryBudget>,
+    bytes: usize,
+}
+
+impl QueueCharge {
+    pub fn new(budget: &Arc<MemoryBudget>, bytes: usize) -> QueueCharge {
+        budget.queued_bytes.fetch_add(bytes, Relaxed);
+        QueueCharge { budget: budget.clone(), bytes }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn resize(&mut self, bytes: usize) {
+        *self = QueueCharge::new(&self.budget, bytes);
+    }
+}
+
+impl Drop for QueueCharge {
+    fn drop(&mut self) {
+        self.budget.queued_bytes.fetch_sub(self.bytes, Relaxed);
     }
 }
 
@@ -137,16 +178,21 @@ impl Reservation {
         (self.budget.share_bytes() / 32).max(self.bytes / 16)
     }
 
-    /// Records the store's size. Returns whether the store must evict its entries.
-    pub fn resize(&mut self, bytes: usize) -> Result<bool> {
+    /// Records the store's size. Returns whether the store must evict its entries, because it or
+    /// its `Store::headroom_bytes` do not fit.
+    pub fn resize(&mut self, bytes: usize, headroom_bytes: usize) -> Result<bool> {
         self.release();
         self.bytes = bytes;
         let budget = &self.budget;
         let used = budget.used_bytes.fetch_add(bytes, Relaxed) + bytes;
-        if used + bytes <= budget.limit_bytes() || bytes <= budget.share_bytes() / 16 {
+        budget.file.enlarge_buffer(budget.has_spilled() && used <= budget.limit_bytes());
+        let borrowed = budget.queued_bytes.load(Relaxed).saturating_sub(budget.queue_bytes());
+        if used + borrowed + headroom_bytes <= budget.limit_bytes()
+            || bytes <= budget.share_bytes() / 16
+        {
             return Ok(self.must_yield());
         }
-        if !budget.can_spill && used > budget.max_bytes {
+        if !budget.can_spill && used > budget.max_bytes / 4 * 3 {
             return Err(self.exceeded(if cfg!(feature = "spill") {
                 "state.dir is not set"
             } else {

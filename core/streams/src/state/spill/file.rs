@@ -4,20 +4,22 @@
 //! instead: every later read returns it, and so does `check`, which precedes every commit.
 
 use super::btree::{BTreeFile, TableReader};
+use super::filter::KeyFilter;
 use super::{Change, OnEntry};
 use crate::state::rows::{self, Rows};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use wellhead_base::{Code, Error, Result};
 
 /// The file is created by the first write.
 pub(super) struct SpillFile {
     dir: PathBuf,
-    cache_bytes: usize,
-    buffer_bytes_max: usize,
+    budget_bytes: usize,
+    has_large_buffer: AtomicBool,
     state: Mutex<FileState>,
     /// The error, and whether it means that the file is damaged.
     failure: OnceLock<(Error, bool)>,
@@ -28,16 +30,27 @@ struct FileState {
     /// By table. They are dropped before each write, so that redb can reuse their pages.
     readers: BTreeMap<u64, Arc<TableReader>>,
     btree: Option<BTreeFile>,
-    buffers: BTreeMap<u64, Rows>,
+    filter: Option<KeyFilter>,
+    /// By table, in blocks: one growing array would need up to three times its size.
+    buffers: BTreeMap<u64, Vec<Rows>>,
     buffered_bytes: usize,
     dropped: Vec<u64>,
     last_id: u64,
 }
 
 impl SpillFile {
-    pub fn new(dir: PathBuf, cache_bytes: usize, buffer_bytes_max: usize) -> Arc<SpillFile> {
-        let (state, failure) = Default::default();
-        Arc::new(SpillFile { dir, cache_bytes, buffer_bytes_max, state, failure })
+    pub fn new(dir: PathBuf, budget_bytes: usize) -> Arc<SpillFile> {
+        let (has_large_buffer, state, failure) = Default::default();
+        Arc::new(SpillFile { dir, budget_bytes, has_large_buffer, state, failure })
+    }
+
+    /// A flush rewrites each page that it touches, so larger ones cost less per key.
+    pub fn enlarge_buffer(&self, large: bool) {
+        self.has_large_buffer.store(large, Relaxed);
+    }
+
+    fn buffer_bytes_max(&self) -> usize {
+        (self.budget_bytes / if self.has_large_buffer.load(Relaxed) { 16 } else { 32 }).max(8192)
     }
 
     pub fn table(self: &Arc<Self>) -> SpillTable {
@@ -76,14 +89,15 @@ impl SpillFile {
         let buffers = std::mem::take(&mut state.buffers);
         let btree = match &mut state.btree {
             Some(btree) => btree,
-            none => none.insert(BTreeFile::create(&self.dir, self.cache_bytes)?),
+            none => none.insert(BTreeFile::create(&self.dir, self.budget_bytes / 16)?),
         };
         let tables = buffers.iter().map(|(id, buffer)| {
             let decode = |mut bytes| take_change(&mut bytes).expect("`put` has encoded it");
-            let mut changes: Vec<Change<'_>> = buffer.iter().map(decode).collect();
+            let mut changes = Vec::with_capacity(buffer.iter().map(Rows::len).sum());
+            changes.extend(buffer.iter().flat_map(Rows::iter));
             // The sort is stable, so the last change of a key wins.
-            changes.sort_by_key(|(key, _)| *key);
-            (*id, changes.into_iter())
+            changes.sort_by_key(|bytes| rows::take_bytes(&mut &**bytes).ok());
+            (*id, changes.into_iter().map(decode))
         });
         btree.write(&std::mem::take(&mut state.dropped), tables)
     }
@@ -120,11 +134,20 @@ impl SpillTable {
             state.last_id += 1;
             state.last_id
         });
-        let buffer = state.buffers.entry(id).or_default();
+        state
+            .filter
+            .get_or_insert_with(|| KeyFilter::new(self.file.budget_bytes / 32))
+            .insert(id, key);
+        let blocks = state.buffers.entry(id).or_default();
+        if blocks.last().is_none_or(|block| block.bytes.len() >= SpillQueue::BLOCK_BYTES) {
+            blocks.last_mut().into_iter().for_each(|full| full.bytes.shrink_to_fit());
+            blocks.push(Rows::default());
+        }
+        let buffer = blocks.last_mut().expect("there is a block");
         put_change(&mut buffer.bytes, (key, value));
         buffer.ends.push(buffer.bytes.len());
         state.buffered_bytes += key.len() + value.map_or(0, <[u8]>::len) + OVERHEAD_BYTES;
-        if state.buffered_bytes > self.file.buffer_bytes_max
+        if state.buffered_bytes > self.file.buffer_bytes_max()
             && let Err(e) = self.file.flush(state)
         {
             self.file.fail(e);
@@ -133,7 +156,10 @@ impl SpillTable {
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
         self.file.check()?;
-        let Some(id) = self.id else { return Ok(None) };
+        let may_exist = |id: &u64| {
+            self.file.state.lock().filter.as_ref().is_some_and(|f| f.may_contain(*id, key))
+        };
+        let Some(id) = self.id.filter(may_exist) else { return Ok(None) };
         self.file.reader(id).and_then(|table| table.get(key)).map_err(|e| self.file.fail(e))
     }
 
@@ -161,6 +187,7 @@ impl SpillTable {
         if let Some(id) = self.id.take() {
             let mut state = self.file.state.lock();
             state.buffers.remove(&id);
+            state.readers.remove(&id);
             state.dropped.push(id);
         }
     }

@@ -6,19 +6,22 @@
 //! - `budget`: the accounting that decides which store evicts its entries.
 //! - `tier`: the part of one store that is on disk.
 //! - `file`: ordered tables and queues with a shared write buffer.
+//! - `filter`: a Bloom filter of their keys.
 //! - `btree`: redb, with page checksums.
 
 #[cfg_attr(not(feature = "spill"), path = "disabled.rs")]
 mod btree;
 mod budget;
 mod file;
+mod filter;
 mod size;
 mod tier;
 
 pub use budget::MemoryBudget;
+pub(crate) use budget::QueueCharge;
 pub(crate) use file::{SpillQueue, SpillTable};
-pub(crate) use size::{chunk_bytes, value_bytes};
-pub(crate) use tier::ColdTier;
+pub(crate) use size::{chunk_bytes, next_rows, value_bytes};
+pub(crate) use tier::{ColdTier, TieredStore};
 
 /// Visits an entry. Returns whether the scan continues.
 pub(crate) type OnEntry<'a> = dyn FnMut(&[u8], &[u8]) -> wellhead_base::Result<bool> + 'a;

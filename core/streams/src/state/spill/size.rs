@@ -1,26 +1,30 @@
 //! The memory of rows in flight.
 
-use crate::chunk::Chunk;
+use crate::chunk::{Chunk, Op};
 use arrow_array::Array;
-use arrow_array::cast::AsArray;
-use arrow_schema::DataType;
+use wellhead_expr::limits::data_bytes;
 
 pub(crate) fn chunk_bytes(chunk: &Chunk) -> usize {
-    8 * chunk.len() + chunk.columns.iter().map(|c| value_bytes(c)).sum::<usize>()
+    let headers = chunk.headers.iter().flat_map(|h| (0..h.len()).filter_map(|row| h.bytes(row)));
+    let columns = chunk.columns.iter().map(|c| value_bytes(c));
+    16 * chunk.len() + columns.chain(headers.map(<[u8]>::len)).sum::<usize>()
 }
 
-/// Arrow's own estimates include the parts of buffers and children that a slice does not use.
 pub(crate) fn value_bytes(column: &dyn Array) -> usize {
-    let span = |offsets: &[i32]| (offsets[offsets.len() - 1] - offsets[0]) as usize;
-    let nested = |values: &dyn Array, offsets: &[i32]| {
-        value_bytes(&values.slice(offsets[0] as usize, span(offsets)))
-    };
-    match column.data_type() {
-        DataType::Utf8 => span(column.as_string().offsets()),
-        DataType::Binary => span(column.as_binary().offsets()),
-        DataType::List(_) => nested(column.as_list::<i32>().values(), column.as_list().offsets()),
-        DataType::Map(..) => nested(column.as_map().entries(), column.as_map().offsets()),
-        DataType::Struct(_) => column.as_struct().columns().iter().map(|c| value_bytes(c)).sum(),
-        _ => 8 * column.len(),
+    data_bytes(column, 0..column.len())
+}
+
+/// Up to `rows_max` rows from `from` on that fit into `bytes_max`, but at least one. The two rows
+/// of an update stay together.
+pub(crate) fn next_rows(chunk: &Chunk, from: usize, rows_max: usize, bytes_max: usize) -> Chunk {
+    let left = chunk.len() - from;
+    let mut count = rows_max.clamp(1, left);
+    loop {
+        let splits_update = count < left && chunk.op(from + count - 1) == Op::Before;
+        let rows = chunk.slice(from, count + usize::from(splits_update));
+        if count == 1 || chunk_bytes(&rows) <= bytes_max {
+            return rows;
+        }
+        count /= 2;
     }
 }

@@ -92,8 +92,10 @@ impl ColdTier {
     }
 
     /// Evicts the entries of such a store if the budget requires it.
-    pub fn enforce_budget(&mut self, hot: &mut dyn Store) -> Result<()> {
-        if self.memory.resize(hot.bytes())? {
+    fn enforce_budget(&mut self, hot: &mut dyn Store) -> Result<()> {
+        let bytes = hot.bytes();
+        // The first eviction fills the page cache before it frees anything.
+        if self.memory.resize(bytes, hot.headroom_bytes(bytes).max(bytes / 4))? {
             self.evict(hot, true, &mut SpillTable::put);
         }
         self.budget().check()
@@ -113,7 +115,7 @@ impl ColdTier {
     }
 
     /// Whether a store of this size must call `enforce_budget`.
-    pub fn is_stale(&self, bytes: usize) -> bool {
+    fn is_stale(&self, bytes: usize) -> bool {
         bytes.abs_diff(self.memory.bytes()) > self.budget().batch_bytes() / 1024
     }
 
@@ -136,5 +138,38 @@ impl ColdTier {
 impl Drop for ColdTier {
     fn drop(&mut self) {
         self.budget().spilled_stores.fetch_sub(usize::from(self.spilled), Relaxed);
+    }
+}
+
+/// A store that owns its cold tier, and whose reads fall through to it.
+pub(crate) trait TieredStore: Store + Default {
+    fn cold(&self) -> Option<&ColdTier>;
+    fn cold_mut(&mut self) -> &mut Option<Box<ColdTier>>;
+
+    fn spilled(&self) -> Option<&ColdTier> {
+        self.cold().filter(|cold| cold.spilled)
+    }
+
+    /// Calls the cold tier, with the rest of the store as its hot tier.
+    fn with_cold<T>(&mut self, act: impl FnOnce(&mut ColdTier, &mut Self) -> T) -> Option<T> {
+        let mut cold = self.cold_mut().take()?;
+        let result = act(&mut cold, self);
+        *self.cold_mut() = Some(cold);
+        Some(result)
+    }
+
+    /// Moves the entries to disk if the budget requires it. A writer calls it after each row or
+    /// batch.
+    #[inline]
+    fn enforce_budget(&mut self) -> Result<()> {
+        if self.cold().is_none_or(|cold| !cold.is_stale(self.bytes())) {
+            return Ok(());
+        }
+        self.with_cold(|cold, hot| cold.enforce_budget(hot)).unwrap_or(Ok(()))
+    }
+
+    fn clear_tiers(&mut self) {
+        *self.cold_mut() = std::mem::take(self).cold_mut().take();
+        self.with_cold(|cold, _| cold.clear());
     }
 }

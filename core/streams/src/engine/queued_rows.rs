@@ -1,0 +1,133 @@
+//! Rows that wait for a task or a repartition. Beyond the memory budget they wait on disk.
+
+use super::repartition::{RECORD_BYTES, encode_rows, put_origin, put_row, read_rows};
+use crate::chunk::Chunk;
+use crate::state::rows::corrupt_row;
+use crate::state::spill::{MemoryBudget, QueueCharge, SpillQueue, chunk_bytes, next_rows};
+use crate::types::Schema;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use wellhead_base::Result;
+
+/// The memory of a queue item beside its rows.
+const ITEM_BYTES: usize = 512;
+const COLUMN_BYTES: usize = 160;
+
+pub(super) struct QueuedRows {
+    location: Location,
+    charge: Option<QueueCharge>,
+}
+
+enum Location {
+    Memory(Chunk),
+    Disk { schema: Arc<Schema>, queue: SpillQueue, blocks: VecDeque<Block> },
+}
+
+/// What the scheduler must know about rows on disk.
+struct Block {
+    len: usize,
+    first_time: i64,
+    max_time: i64,
+    first_offset: Option<i64>,
+}
+
+impl QueuedRows {
+    pub fn new(rows: Chunk, budget: Option<&Arc<MemoryBudget>>) -> QueuedRows {
+        let Some(budget) = budget else { return QueuedRows::in_memory(rows, None) };
+        if rows.is_empty() || !budget.must_spill_queued(chunk_bytes(&rows)) {
+            return QueuedRows::in_memory(rows, Some(budget));
+        }
+        let (mut queue, mut blocks) = (SpillQueue::new(budget.table()), VecDeque::new());
+        let (mut from, mut encoded) = (0, Vec::new());
+        while from < rows.len() {
+            let part = next_rows(&rows, from, 2048, RECORD_BYTES);
+            encoded.clear();
+            put_origin(&mut encoded, &part);
+            for (row, body) in encode_rows(&part).iter().enumerate() {
+                put_row(&mut encoded, &part, row, body);
+            }
+            queue.push(&encoded);
+            blocks.push_back(Block {
+                len: part.len(),
+                first_time: part.times[0],
+                max_time: max_time(&part),
+                first_offset: first_offset(&part),
+            });
+            from += part.len();
+        }
+        let charge = QueueCharge::new(budget, ITEM_BYTES + blocks.capacity() * size_of::<Block>());
+        let location = Location::Disk { schema: rows.schema, queue, blocks };
+        QueuedRows { location, charge: Some(charge) }
+    }
+
+    fn in_memory(rows: Chunk, budget: Option<&Arc<MemoryBudget>>) -> QueuedRows {
+        let overhead = ITEM_BYTES + rows.columns.len() * COLUMN_BYTES;
+        let charge = budget.map(|budget| QueueCharge::new(budget, overhead + chunk_bytes(&rows)));
+        QueuedRows { location: Location::Memory(rows), charge }
+    }
+
+    pub fn len(&self) -> usize {
+        match &self.location {
+            Location::Memory(rows) => rows.len(),
+            Location::Disk { blocks, .. } => blocks.iter().map(|block| block.len).sum(),
+        }
+    }
+
+    pub fn first_time(&self) -> i64 {
+        match &self.location {
+            Location::Memory(rows) => rows.times[0],
+            Location::Disk { blocks, .. } => blocks[0].first_time,
+        }
+    }
+
+    pub fn max_time(&self) -> i64 {
+        match &self.location {
+            Location::Memory(rows) => max_time(rows),
+            Location::Disk { blocks, .. } => blocks.iter().fold(i64::MIN, |t, b| t.max(b.max_time)),
+        }
+    }
+
+    pub fn first_offset(&self) -> Option<i64> {
+        match &self.location {
+            Location::Memory(rows) => first_offset(rows),
+            Location::Disk { blocks, .. } => blocks[0].first_offset,
+        }
+    }
+
+    /// Zero without a budget.
+    pub fn charged_bytes(&self) -> usize {
+        self.charge.as_ref().map_or(0, QueueCharge::bytes)
+    }
+
+    /// Returns the first rows in memory, and those that remain on disk.
+    pub fn load(mut self) -> Result<(QueuedRows, Option<QueuedRows>)> {
+        let Location::Disk { schema, queue, blocks } = &mut self.location else {
+            return Ok((self, None));
+        };
+        let rows = read_rows(schema, &queue.pop()?.ok_or_else(corrupt_row)?)?;
+        blocks.pop_front();
+        let first = QueuedRows::in_memory(rows, self.charge.as_ref().map(|charge| &charge.budget));
+        Ok((first, (!blocks.is_empty()).then_some(self)))
+    }
+
+    /// The rows that `load` has returned first.
+    pub fn loaded(&self) -> &Chunk {
+        let Location::Memory(rows) = &self.location else { unreachable!("the rows are loaded") };
+        rows
+    }
+
+    /// Drops the first loaded rows. Their memory stays charged, because the others share it.
+    pub fn skip(&mut self, count: usize) {
+        if count > 0 {
+            self.location = Location::Memory(self.loaded().slice(count, self.len() - count));
+        }
+    }
+}
+
+fn max_time(rows: &Chunk) -> i64 {
+    rows.times.iter().copied().fold(i64::MIN, i64::max)
+}
+
+fn first_offset(rows: &Chunk) -> Option<i64> {
+    rows.origin.as_ref()?.offsets.first().copied()
+}
