@@ -4,13 +4,16 @@
 usage: spill.py WELLHEAD [BUDGET_MB]
 
 Prints one JSON line per run. Each key occurs twice, in scattered order. `peak_rss_mb` is the growth
-of the process, client buffers included. Needs Linux, and the packages wellhead and confluent-kafka.
+of the process, client buffers included. It includes the pages of the library's code.
+`peak_data_mb` is the growth of anonymous memory alone, sampled every 5 ms.
+Needs Linux, and the packages wellhead and confluent-kafka.
 """
 
 import json
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from pathlib import Path
 
@@ -18,7 +21,7 @@ import wellhead.streams as ws
 from confluent_kafka import Producer
 from node import Server, topic
 
-KEY_BYTES = 100  # the approximate memory per key; `state_mb` of a run without a budget is exact
+KEY_BYTES = 85  # the approximate memory per key; `state_mb` of a run without a budget is exact
 
 
 def memory_mb(field: str) -> float:
@@ -28,7 +31,16 @@ def memory_mb(field: str) -> float:
 def run_application(address: str, source: str, budget: str, state_dir: str) -> None:
     app = ws.App(f"{source}-{budget}", address, state_dir=state_dir, state_max_bytes=budget)
     app.stream(source, {"v": int}, key="k").group_by("k").agg(n=ws.count())
-    rss_mb, started = memory_mb("VmRSS"), time.perf_counter()
+    rss_mb, data_mb, started = memory_mb("VmRSS"), memory_mb("RssAnon"), time.perf_counter()
+    peak_data_mb = data_mb
+
+    def sample() -> None:
+        nonlocal peak_data_mb
+        while True:
+            peak_data_mb = max(peak_data_mb, memory_mb("RssAnon"))
+            time.sleep(0.005)
+
+    threading.Thread(target=sample, daemon=True).start()
     with app:
         app.catch_up(None)
         seconds, metrics = time.perf_counter() - started, app.metrics()
@@ -37,6 +49,8 @@ def run_application(address: str, source: str, budget: str, state_dir: str) -> N
         "records_per_s": round(metrics["records_in"] / seconds),
         "state_mb": metrics["state_bytes"] >> 20,
         "peak_rss_mb": round(memory_mb("VmHWM") - rss_mb),
+        "peak_data_mb": round(peak_data_mb - data_mb),
+        "spilled_stores": metrics["spilled_stores"],
     }
     print(json.dumps(figures))
 

@@ -17,6 +17,8 @@ use wellhead_streams::run::{App, Config, State};
 const PROBE_INTERVAL_MS: i64 = 1_000;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const UNRESPONSIVE_MS: i64 = 10_000;
+/// How long a query that is stopped may take to finish its batch.
+const BATCH_GRACE: Duration = Duration::from_secs(1);
 
 pub struct Instance {
     process: Process,
@@ -114,7 +116,12 @@ impl Instance {
     pub fn stop(self) {
         match self.process {
             // If the final commit fails, the next instance resumes from the previous one.
-            Process::Query(app) => drop(app.stop(REQUEST_TIMEOUT)),
+            Process::Query(app) => {
+                if app.stop(BATCH_GRACE).is_err() {
+                    app.abandon();
+                    drop(app.stop(REQUEST_TIMEOUT));
+                }
+            }
             Process::Sink(sink) => sink.stop(),
         }
     }
@@ -157,7 +164,6 @@ pub fn load_plan(node: &Node, owner: &Identity, stored: &str) -> Result<Plan> {
     Ok(plan)
 }
 
-/// Half of the budget is for state, and the rest for the records in flight.
 fn config(
     node: &Node,
     object: &Object,
@@ -165,7 +171,6 @@ fn config(
     memory_bytes: u64,
 ) -> Result<Config> {
     let id = object.id.application();
-    let queue_bytes = (memory_bytes / 8).clamp(2 << 20, 64 << 20);
     let own = [
         ("application.id", id.clone()),
         ("group.instance.id", id.clone()),
@@ -178,11 +183,7 @@ fn config(
         ("retry.backoff.max.ms", "200".to_owned()),
         ("fetch.error.backoff.ms", "100".to_owned()),
         ("fetch.wait.max.ms", "5000".to_owned()),
-        ("state.max.bytes", (memory_bytes / 2).max(1 << 20).to_string()),
-        ("fetch.max.bytes", queue_bytes.to_string()),
-        ("queued.max.messages.kbytes", (queue_bytes >> 10).to_string()),
-        ("queue.buffering.max.kbytes", (queue_bytes >> 10).to_string()),
-        ("poll.records", (memory_bytes >> 12).clamp(1_000, 50_000).to_string()),
+        ("state.max.bytes", memory_bytes.max(1 << 20).to_string()),
     ];
     let own = own.map(|(name, value)| (name.to_owned(), value));
     let config = Config::from_pairs(client.into_iter().chain(own))?;

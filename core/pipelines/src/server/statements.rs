@@ -13,6 +13,7 @@ use crate::protocol::{
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::Operation;
 use wellhead_client::admin::{NewTopic, OffsetSpec};
+use wellhead_streams::LimitScope;
 use wellhead_streams::run::default_topic_config;
 use wellhead_streams::sql::stored::{Command, parse_script};
 use wellhead_streams::sql::{Kind, Show, Statement};
@@ -32,6 +33,11 @@ pub fn execute(session: &Session<'_>, request: &Execute) -> Result<Executed> {
     let run = || match &parse_script(&request.text)?[..] {
         [statement] => Execution { session, request }.run(&statement.command),
         _ => Err(Error::new(Code::INVALID_REQUEST, "a request must have one statement")),
+    };
+    // Planning evaluates constant expressions, which get a query's share of the default budget.
+    let run = || {
+        let _limits = LimitScope::enter(Some(session.node.query_memory_bytes as usize / 8), None);
+        run()
     };
     std::thread::scope(|scope| {
         let running = thread("wellhead-sql").spawn_scoped(scope, || catch_panic(run));

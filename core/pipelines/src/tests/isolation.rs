@@ -232,14 +232,52 @@ fn a_query_that_cannot_keep_its_budget_fails_alone() {
         "CREATE TABLE hog WITH (memory = '8 MiB') AS
          SELECT item, cardinality(collect(repeat(item, n))) AS n FROM orders GROUP BY item",
     );
-    user.run(&format!("INSERT INTO orders VALUES {}", ["('tea', 30000)"; 50].join(",")));
+    user.run(&format!("INSERT INTO orders VALUES {}", ["('tea', 30000)"; 100].join(",")));
     // The key is too large to load from disk. The query notices at the latest after a restore.
     let _ = user.client.catch_up(TIMEOUT);
     user.run("PAUSE hog; RESUME hog; INSERT INTO orders VALUES ('tea', 0)");
     user.await_state("hog", "failed", "state.max.bytes");
     user.run("DROP TABLE hog");
-    assert_eq!(user.order("tea", 1)["n"], 1_500_001);
+    assert_eq!(user.order("tea", 1)["n"], 3_000_001);
     assert_eq!(user.query("totals")["restarts"], 0);
+}
+
+#[test]
+fn a_transient_query_fails_beyond_its_budget() {
+    use wellhead_streams::run::{Query, Until};
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&format!("{ORDERS} INSERT INTO orders VALUES {}", ["('tea', 100000)"; 10].join(",")));
+    let builder = wellhead_streams::build::Builder::new();
+    let select = builder.sql(&format!("{ORDERS} SELECT repeat(item, n) AS x FROM orders")).unwrap();
+    let (node, plan) = (select.stream().unwrap().node(), builder.plan().unwrap());
+    let run = |bytes: usize| {
+        let mut client = user.properties.clone();
+        client.push(("state.max.bytes".into(), bytes.to_string()));
+        Query::open(&plan, node, &client, Until::Now, TIMEOUT)?.into_result(usize::MAX, || true)
+    };
+    assert_eq!(run(64 << 20).unwrap().unwrap().len(), 10);
+    assert_eq!(run(8 << 20).unwrap_err().code, Code::CRIT_SYS_RESOURCE);
+}
+
+#[test]
+fn pause_and_drop_stop_a_query_within_an_expression() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&[ORDERS, TOTALS].concat());
+    // With this budget, the work limit is many minutes away.
+    user.run(
+        "CREATE STREAM slow WITH (memory = '3 GiB') AS SELECT any_match(generate_series(1, n), i ->
+           any_match(generate_series(1, n), j -> any_match(generate_series(1, n), k -> k < 0))) AS x
+         FROM orders",
+    );
+    user.await_state("slow", "running", "");
+    user.run("INSERT INTO orders VALUES ('tea', 2000)");
+    assert!(user.client.catch_up(Duration::from_millis(300)).is_err());
+    user.run("PAUSE slow");
+    user.await_state("slow", "paused", "");
+    user.run("DROP STREAM slow");
+    assert_eq!(user.order("tea", 1)["n"], 2001);
 }
 
 #[test]
