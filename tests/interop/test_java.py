@@ -237,7 +237,7 @@ def test_what_the_cluster_says(tool, node):
     assert "Produce(0): 0 to 13 [usable: 13]" in versions and "UNSUPPORTED" in versions, versions[:800]
     features = tool("FeatureCommand", "describe").out
     assert re.search(r"Feature: metadata.version\s+SupportedMinVersion: \S+\s+SupportedMaxVersion: 4.3-IV0\s+FinalizedVersionLevel: 4.3-IV0\s+Epoch: \d+", features), features
-    assert "could not" in tool("FeatureCommand", "upgrade", "--feature", "group.version=1", code=1).out.lower()
+    assert "could not" in tool("FeatureCommand", "upgrade", "--feature", "group.version=2", code=1).out.lower()
 
 
 def test_the_quorum(tool, node):
