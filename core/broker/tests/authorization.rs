@@ -116,7 +116,7 @@ fn a_group_member_is_assigned_only_topics_that_it_may_describe() {
             member_id: member.into(),
             rebalance_timeout_ms: 60_000,
             subscribed_topic_names: Some(vec![name.into()]),
-            subscribed_topic_regex: Some(".*".into()),
+            subscribed_topic_regex: Some("[a-z]".into()),
             topic_partitions: Some(Vec::new()),
             ..Default::default()
         };
@@ -128,11 +128,15 @@ fn a_group_member_is_assigned_only_topics_that_it_may_describe() {
             ConsumerGroupDescribeRequest { group_ids: vec!["g".into()], ..Default::default() };
         call(connection, request).await.groups.remove(0)
     };
-    runtime().expect("a runtime").block_on(async {
-        let topics = ["a", "b", "c", "d", "e", "f"].map(|name| {
-            metadata_request::MetadataRequestTopic { name: Some(name.into()), ..Default::default() }
+    let create = async |letters: &str| {
+        let topics = letters.chars().map(|name| metadata_request::MetadataRequestTopic {
+            name: Some(name.into()),
+            ..Default::default()
         });
-        call(&owner, MetadataRequest { topics: Some(topics.into()), ..Default::default() }).await;
+        call(&owner, MetadataRequest { topics: Some(topics.collect()), ..Default::default() }).await
+    };
+    runtime().expect("a runtime").block_on(async {
+        create("abcdef").await;
         allow_read(TOPIC, "a").await;
         assert_eq!(join(&ann, "ann", "a").await, Err(Code::GROUP_AUTHORIZATION_FAILED));
         assert_eq!(Code(describe(&ann).await.error_code), Code::GROUP_AUTHORIZATION_FAILED);
@@ -145,6 +149,11 @@ fn a_group_member_is_assigned_only_topics_that_it_may_describe() {
         assert_eq!(join(&owner, "owner", "a").await, Ok(4));
         assert_eq!(Code(describe(&ann).await.error_code), Code::TOPIC_AUTHORIZATION_FAILED);
         assert_eq!(describe(&owner).await.members.len(), 2);
+        // The owner's heartbeat discovers new topics first.
+        create("ghij").await;
+        join(&owner, "owner", "a").await.expect("an assignment");
+        assert_eq!(join(&ann, "ann", "a").await, Ok(2));
+        assert_eq!(join(&owner, "owner", "a").await, Ok(8));
     });
     broker.close().expect("it ends");
 }

@@ -11,7 +11,7 @@ use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, Error, TopicId};
 use wellhead_net::ServiceReply;
 use wellhead_state::group::{ConsumerHeartbeat, ImageSnapshot, ResolvedPattern};
-use wellhead_state::image::{GroupProtocol, is_internal};
+use wellhead_state::image::GroupProtocol;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
@@ -66,7 +66,7 @@ fn serve(
     }
 }
 
-/// Matches whole names. Internal topics must be subscribed to by name.
+/// Matches whole names. As in Kafka, that includes internal topics.
 fn resolve(
     pattern: String,
     snapshot: &ImageSnapshot,
@@ -82,7 +82,7 @@ fn resolve(
         })?;
     let names = snapshot.image.topics().map(|topic| &*topic.name);
     let topics: Vec<String> = names
-        .filter(|name| !is_internal(name) && regex.is_match(name))
+        .filter(|name| regex.is_match(name))
         .filter(|name| authorizer.permits(Operation::Describe, Kind::Topic, name))
         .map(str::to_owned)
         .collect();

@@ -79,7 +79,7 @@ fn a_pattern_matches_whole_names_and_new_topics() {
         assert_eq!(code, Code::INVALID_REGULAR_EXPRESSION, "{invalid}");
     }
     c.create("ab", 1);
-    let joined = c.call(1, &with_pattern("a|b|__.*"));
+    let joined = c.call(1, &with_pattern("a|b"));
     assert!(joined.assignment.expect("an assignment").topic_partitions.is_empty());
     let created = c.create("b", 1);
     let next =

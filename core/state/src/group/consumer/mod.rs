@@ -8,7 +8,7 @@ mod protocol;
 pub use patterns::ResolvedPattern;
 pub(super) use protocol::Consumer;
 
-use super::assignor::{Partition, by_topic, by_topic_name, normalize, partitions_of};
+use super::assignor::{Assignment, Partition, by_topic, by_topic_name, normalize, partitions_of};
 use super::classic::MemberClient;
 use super::config::shown;
 use super::effects::{Effects, Now};
@@ -71,7 +71,7 @@ impl GroupMetadataManager {
                 client_host: metadata.client_host,
                 subscribed_topic_names: metadata.subscribed_topic_names,
                 subscribed_topic_regex: metadata.subscribed_topic_regex,
-                assignment: describe_assignment(image, member.current.assigned.keys()),
+                assignment: describe_assignment(image, &member.current.owned().copied().collect()),
                 target_assignment: describe_assignment(image, &member.target),
                 member_type: i8::from(!member.is_classic()),
             }
@@ -194,10 +194,7 @@ fn validate(
     }
 }
 
-fn describe_assignment<'a>(
-    image: &MetadataImage,
-    partitions: impl IntoIterator<Item = &'a Partition>,
-) -> described::Assignment {
+fn describe_assignment(image: &MetadataImage, partitions: &Assignment) -> described::Assignment {
     let topics = by_topic_name(image, partitions).map(|(topic_id, topic_name, partitions)| {
         described::TopicPartitions { topic_id, topic_name, partitions }
     });

@@ -32,7 +32,7 @@ impl ResolvedPattern {
     }
 }
 
-/// The matches of a group's patterns.
+/// The matches of a group's patterns. All lists are sorted.
 #[derive(Debug, Default)]
 pub(super) struct Patterns {
     by_member: BTreeMap<String, ResolvedPattern>,
@@ -57,7 +57,21 @@ impl Patterns {
         let Some(new) = new.filter(|new| pattern_of(metadata) == Some(&new.pattern)) else {
             return false;
         };
-        let changed = self.topics(id, metadata) != new.topics;
+        let old = self.topics(id, metadata);
+        let changed = old != new.topics;
+        let added: Vec<_> =
+            new.topics.iter().filter(|t| old.binary_search(t).is_err()).cloned().collect();
+        if !added.is_empty() {
+            // Otherwise this member would get all of a new topic, and then revoke most of it. The
+            // others stay unresolved, so their own ACLs apply before they receive an assignment.
+            for other in self.by_member.values_mut() {
+                if other.pattern == new.pattern && other.image_version < new.image_version {
+                    other.topics.extend_from_slice(&added);
+                    other.topics.sort();
+                    other.topics.dedup();
+                }
+            }
+        }
         self.by_member.insert(id.to_owned(), new.clone());
         changed
     }
@@ -73,8 +87,10 @@ impl Patterns {
 
     pub fn restore(&mut self, records: &mut StoredRecords) {
         for pattern in records.names(PATTERN_RECORD) {
-            let value = records.take::<PatternValue>(PATTERN_RECORD, Some(&pattern));
-            self.stored.extend(value.map(|value| (pattern, value.topics)));
+            if let Some(mut value) = records.take::<PatternValue>(PATTERN_RECORD, Some(&pattern)) {
+                value.topics.sort();
+                self.stored.insert(pattern, value.topics);
+            }
         }
     }
 

@@ -62,7 +62,8 @@ impl<R> Default for CurrentAssignment<R> {
 }
 
 impl<R: Ord> CurrentAssignment<R> {
-    fn owned(&self) -> impl Iterator<Item = &R> {
+    /// Includes what the member is still revoking.
+    pub fn owned(&self) -> impl Iterator<Item = &R> {
         self.assigned.keys().chain(self.revoking.keys())
     }
 

@@ -39,6 +39,8 @@ fn stable() -> World {
 fn a_partition_moves_only_after_it_is_revoked() {
     let mut w = revoking();
     w.expect(partial("a", 2, Some(&of_t(0..3))), 2, None);
+    let described = w.groups.describe_consumer_group(G).unwrap();
+    assert_eq!(described.members[0].assignment.topic_partitions[0].partitions, [0, 1, 2, 3]);
     let waiting = Beat { epoch: 3, interval_ms: 50, assignment: None };
     assert_eq!(w.consumer_beat(partial("b", 3, None)), Ok(waiting));
     assert_eq!(w.type_and_state(), (GroupType::Consumer, "Reconciling"));
@@ -151,6 +153,19 @@ fn a_pattern_follows_topics_as_they_come_and_go() {
     w.expect(partial("a", 3, None), 3, Some(of_t([])));
     w.expect(partial("a", -1, None), -1, None);
     assert_eq!(w.live_record_types(), [3, 6]);
+}
+
+#[test]
+fn a_new_topic_is_divided_at_once_among_the_members_with_its_pattern() {
+    let mut w = World::new();
+    for (id, epoch) in [("a", 2), ("b", 3)] {
+        let subscribed_topic_regex = Some("t".into());
+        let join = Request { subscribed_topic_names: None, subscribed_topic_regex, ..joining(id) };
+        w.expect(join, epoch, Some(of_t([])));
+    }
+    w.grow("t", 2);
+    w.expect(partial("a", 2, None), 4, Some(of_t([0])));
+    w.expect(partial("b", 3, None), 4, Some(of_t([1])));
 }
 
 #[test]
