@@ -453,10 +453,7 @@ CASES = {
         ask("FindCoordinator", 0, Key="~g"),
         ask("FindCoordinator", range(4, 7), CoordinatorKeys=[], KeyType=0),
     ],
-    "find a share coordinator": (
-        coordinator(2, "~g:AAAAAAAAAAAAAAAAAAAAAQ:0"),
-        {"FindCoordinator v6": "share groups are not served"},
-    ),
+    "find a share coordinator": coordinator(2, "~g:AAAAAAAAAAAAAAAAAAAAAQ:0"),
 }
 
 

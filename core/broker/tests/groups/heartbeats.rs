@@ -14,8 +14,8 @@ fn join(group: &str, member: &str) -> ConsumerGroupHeartbeatRequest {
 }
 
 #[test]
-fn groups_of_each_type_survive_a_crash() {
-    let node = Node::start(&[]);
+fn groups_of_each_type_survive_a_restart() {
+    let mut node = Node::start(&[]);
     let mut c = node.client();
     c.create("t", 3);
     c.alone("classic");
@@ -30,7 +30,12 @@ fn groups_of_each_type_survive_a_crash() {
     };
     assert_eq!(c.call(1, &share).error_code, 0);
 
-    let node = node.crashed();
+    // Embedded members die with the broker's process.
+    let crashed = node.crashed();
+    let listed = crashed.client().call(5, &ListGroupsRequest::default()).groups;
+    assert_eq!(listed.iter().map(|g| &*g.group_state).collect::<Vec<_>>(), ["Empty"; 3]);
+
+    node.restart(&[]);
     let mut c = node.client();
     let group_ids = ["consumer", "share", "classic"].map(String::from).to_vec();
     for name in &group_ids {
@@ -89,20 +94,7 @@ fn a_pattern_matches_whole_names_and_new_topics() {
 }
 
 #[test]
-fn a_rejected_append_is_undone_by_a_reload() {
-    let node = Node::start(&[("message.max.bytes", "10000")]);
-    let mut c = node.client();
-    c.create("t", 2);
-    let joined = c.call(1, &join("g", "a"));
-    let large =
-        ConsumerGroupHeartbeatRequest { rack_id: Some("r".repeat(20_000)), ..join("g", "b") };
-    assert_eq!(Code(c.call(1, &large).error_code), Code::COORDINATOR_NOT_AVAILABLE);
-    assert_eq!(c.call(5, &ListGroupsRequest::default()).groups[0].group_state, "Stable");
-    assert_eq!(c.call(1, &join("g", "a")).assignment, joined.assignment);
-}
-
-#[test]
-fn a_change_larger_than_a_batch_is_split() {
+fn a_change_may_exceed_the_message_size_limit() {
     let mut node = Node::start(&[]);
     let mut c = node.client();
     let members = (0..15).map(|i| {

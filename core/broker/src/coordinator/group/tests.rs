@@ -216,3 +216,29 @@ fn a_new_leader_serves_once_its_log_is_committed() {
     b.shard.tick(false);
     assert_eq!((ping.try_recv(), b.committed()), (Ok(Ok(())), Some(10)));
 }
+
+#[test]
+fn a_rejected_membership_append_unloads_the_shard() {
+    use wellhead_state::group::MemberClient;
+    use wellhead_wire::messages::ShareGroupHeartbeatRequest;
+
+    let mut b = group_bench();
+    b.elected(1);
+    let (join, _receiver) =
+        GroupMachine::operation("g", BatchKind::Plain, |groups, now, _, _, fx| {
+            let request = ShareGroupHeartbeatRequest {
+                group_id: "g".into(),
+                member_id: "m".into(),
+                subscribed_topic_names: Some(vec!["t".into()]),
+                ..ShareGroupHeartbeatRequest::default()
+            };
+            groups.share_heartbeat(now, &request, &MemberClient::default(), fx).unwrap();
+        });
+    b.shard.submit(join);
+    assert_eq!(b.shard.inspect(|m| m.groups.len()), 1);
+    // The session expires in memory, but a follower's log rejects the records.
+    b.led_by(2, 2);
+    b.clock.advance(60_000);
+    b.shard.tick(false);
+    assert!(b.shard.inspect(|m| m.groups.is_empty()) && b.shard.begin_load());
+}

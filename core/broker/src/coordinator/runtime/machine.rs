@@ -68,7 +68,7 @@ pub(crate) enum BatchKind {
     #[default]
     Plain,
     /// The machine has already applied these records. If the log rejects them, the machine is
-    /// dropped and loaded again. A large write is split, so replay must accept any prefix of it.
+    /// dropped and loaded again.
     Applied,
     /// As part of a client's transaction.
     Transactional { producer_id: i64, producer_epoch: i16, guard: Option<VerificationGuard> },

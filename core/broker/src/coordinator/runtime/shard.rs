@@ -19,9 +19,6 @@ use wellhead_state::group::{KeyValue, Now};
 /// After this, requests for a loading shard fail with COORDINATOR_LOAD_IN_PROGRESS.
 pub(crate) const LOAD_WAIT_MS: i64 = 2_000;
 
-/// The size at which a [`BatchKind::Applied`] write is split.
-const APPLIED_BATCH_BYTES: usize = 256 * 1024;
-
 /// A machine's response, or the reason why it is unavailable.
 pub type CoordinatorResult<T> = Result<T, Code>;
 
@@ -370,12 +367,11 @@ impl<S: StateMachine> Shard<S> {
 
     /// Takes one batch from the front of `records`.
     fn append_batch(&self, records: &mut &[KeyValue], kind: BatchKind) -> Result<i64, AppendError> {
-        let (RuntimeConfig { codec, mut origin, mut batch_bytes, .. }, clock) =
+        let (RuntimeConfig { codec, mut origin, batch_bytes, .. }, clock) =
             (self.env.config, &*self.env.clock);
         let mut options = BuilderOptions { codec, ..BuilderOptions::default() };
         match kind {
-            BatchKind::Plain => {}
-            BatchKind::Applied => batch_bytes = batch_bytes.min(APPLIED_BATCH_BYTES),
+            BatchKind::Plain | BatchKind::Applied => {}
             BatchKind::Transactional { producer_id, producer_epoch, guard } => {
                 origin = AppendOrigin::TransactionalCoordinator { guard };
                 options = BuilderOptions {

@@ -14,7 +14,7 @@ use crate::image::MetadataImage;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Error, TopicId};
 
-/// Keeps each of a member's records below the offsets topic's batch limit.
+/// Bounds a member's memory and records.
 pub(super) const SUBSCRIPTION_BYTES_MAX: usize = 512 * 1024;
 
 /// A topic id and a partition index.

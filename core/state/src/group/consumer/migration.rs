@@ -99,9 +99,7 @@ impl ConsumerGroup {
                 assignment: encode_assignment(cx.image, member),
             }
         });
-        // A group that does not fit in one record keeps serving its members as a consumer group.
         ClassicGroup::import_members(self.id.clone(), epoch, members)
-            .filter(|(_, (_, value))| value.iter().all(|v| v.len() <= SUBSCRIPTION_BYTES_MAX))
     }
 }
 

@@ -137,7 +137,6 @@ impl<P: Protocol> HeartbeatGroup<P> {
             })
         };
         let mut records = Vec::new();
-        // First, so that a load recomputes the target if a large write was cut short.
         if changes.group {
             let value = self.protocol.encode_group(self.epoch);
             records.push((key(types.group), Some(record_value(&value))));
