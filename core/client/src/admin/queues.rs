@@ -15,6 +15,7 @@ const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 /// Kafka's `ConfigSource` of a config that is set on the group.
 const SOURCE_GROUP: i8 = 8;
+const REPLICAS_MAX: usize = 3;
 
 const QUEUE_DEFAULTS: [(&str, &str); 5] = [
     (OFFSET_RESET, "earliest"),
@@ -81,6 +82,7 @@ impl Admin {
     }
 
     /// Creates a job queue's missing topics and configures its share group. It is idempotent.
+    /// In a cluster, new topics get a replica on each of up to three live brokers.
     ///
     /// Unless the group has other values, it starts at the earliest record, reads only committed
     /// records, retries after a backoff of one second, honours [`DELIVER_AT_HEADER`], and copies
@@ -129,10 +131,12 @@ impl Admin {
         if self.describe_topics(&[name], timeout)?.iter().any(|t| t.error.is_none()) {
             return Ok(());
         }
+        // The default replication factor is 1, with which one failed node would stop the queue.
+        let brokers = self.describe_cluster(timeout)?.brokers.len();
         let topic = NewTopic {
             name: name.to_owned(),
             partitions,
-            replication: -1,
+            replication: if brokers > 1 { brokers.min(REPLICAS_MAX) as i32 } else { -1 },
             configs: config.iter().map(|&(name, value)| (name.into(), value.into())).collect(),
             ..Default::default()
         };
