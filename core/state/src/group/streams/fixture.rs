@@ -147,6 +147,9 @@ impl Coordinator {
 }
 
 /// A stream thread. Its process number is also the port of its endpoint.
+///
+/// It opens tasks at once and closes them late. The protocol cannot tell a task that is not open
+/// yet from one that was given up; a test in `tests` covers that case.
 #[derive(Debug, Default)]
 pub struct Thread {
     pub id: String,
@@ -159,7 +162,6 @@ pub struct Thread {
     pub reported: Option<TaskSet>,
     pub endpoints: Vec<EndpointToPartitions>,
     endpoints_epoch: i32,
-    must_acknowledge: bool,
     pub status: Vec<i8>,
 }
 
@@ -200,12 +202,9 @@ impl Thread {
         }
     }
 
-    /// Opens and closes tasks. Each new assignment is acknowledged, even one that undoes the last.
+    /// Closes the revoked tasks.
     pub fn reconcile(&mut self) {
         self.owned.clone_from(&self.assigned);
-        if std::mem::take(&mut self.must_acknowledge) {
-            self.reported = None;
-        }
     }
 
     pub fn receive(&mut self, response: Result<Response, Error>) {
@@ -227,7 +226,7 @@ impl Thread {
             let assigned: TaskSet = lists
                 .flat_map(|(role, l)| tasks_of(role, &l.subtopology_id, &l.partitions))
                 .collect();
-            self.must_acknowledge |= assigned != self.assigned;
+            self.owned.extend(assigned.iter().cloned());
             self.assigned = assigned;
         }
     }

@@ -178,8 +178,9 @@ fn serve(
     let changed = group.reconcile(cx, &heartbeat);
     let current = &group.members()[id].current;
     response.member_epoch = current.epoch;
-    // After a lost response the member reports what it owns, possibly with an unchanged epoch.
-    if changed || heartbeat.owned.is_some_and(|owned| owned.iter().ne(current.assigned.keys())) {
+    // After a lost response the member reports its tasks. Even if they and its epoch match, it may
+    // be about to open one that the lost response revoked.
+    if changed || heartbeat.owned.is_some() {
         let lists = |role| {
             task_lists(current.assigned.keys(), role, |subtopology_id, partitions| TaskIds {
                 subtopology_id,

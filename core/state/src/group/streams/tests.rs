@@ -118,6 +118,21 @@ fn an_older_epoch_commits_only_for_tasks_that_the_member_has_kept() {
 }
 
 #[test]
+fn a_lost_revocation_of_an_unopened_task_is_repeated_and_opening_it_fences() {
+    let (mut c, mut threads) = running(1, 2);
+    c.configure("streams.num.standby.replicas", 0);
+    c.heartbeat(Thread::new(1, 1).request()).unwrap();
+    let slow = &mut threads[0];
+    slow.owned.retain(|(_, task)| task.partition == 0);
+    let report = slow.request();
+    let lost = c.heartbeat(report.clone()).unwrap();
+    assert!(lost.active_tasks.is_some());
+    assert_eq!(c.heartbeat(report).unwrap().active_tasks, lost.active_tasks);
+    slow.reconcile();
+    assert_eq!(c.heartbeat(slow.request()).unwrap_err().code, Code::FENCED_MEMBER_EPOCH);
+}
+
+#[test]
 fn a_shutdown_request_and_the_topology_last_until_the_group_is_empty() {
     let (mut c, mut threads) = running(2, 2);
     let mut changed = [Thread::new(2, 2)];
