@@ -172,9 +172,9 @@ def test_a_broker_of_apache_kafka_among_ours(nodes, kafka):
 
 
 class Controller(Kafka):
-    """Broker and controller in one, without what ours do not have: such a cluster lets them in."""
+    """Broker and controller in one, with the first transaction protocol."""
 
-    FORMAT = ["--feature", "group.version=0", "--feature", "transaction.version=0"]
+    FORMAT = ["--feature", "transaction.version=0"]
 
 
 @pytest.fixture
@@ -214,6 +214,8 @@ def test_a_broker_of_ours_among_apache_kafkas(tmp_path, theirs):
     def node(me, others):
         kafkas = [f"wellhead.kafka.controllers={controller}", f"wellhead.kafka.nodes={others}"]
         kafkas += ["wellhead.scrub.interval.ms=500", "replica.lag.time.max.ms=10000"]
+        # Either kind of broker may create the internal topics, and Kafka checks their size.
+        kafkas += [f"{k}={v}" for k, v in theirs.properties.items() if ".num.partitions" in k]
         return [word for setting in (f"node.id={me}", *kafkas) for word in ("-c", setting)]
 
     ours = Server(tmp_path / "2", node(2, "1@127.0.0.1,3@127.0.0.1"))
