@@ -177,6 +177,9 @@ fn sensible(topic: TopicId) -> impl Fn(&str, &Field) -> Option<Content> {
     let batch = batch();
     move |path, f| {
         let field = path.rsplit('.').next().unwrap_or("");
+        if let Some(content) = joining(path, f) {
+            return Some(content);
+        }
         Some(match f.ty {
             Type::Uuid => Content::Text(topic.0.to_vec()),
             Type::Records => Content::Text(batch.clone()),
@@ -211,6 +214,26 @@ fn sensible(topic: TopicId) -> impl Fn(&str, &Field) -> Option<Content> {
             _ => return None,
         })
     }
+}
+
+/// Fields that take the requests of consumer, share and streams groups past their validation.
+fn joining(path: &str, f: &Field) -> Option<Content> {
+    let protocol =
+        ["ConsumerGroup", "Share", "StreamsGroup"].into_iter().find(|p| path.starts_with(p))?;
+    Some(match (f.name.as_str(), &f.ty) {
+        ("GroupId", _) => Content::Text(protocol.into()),
+        ("MemberId", _) => Content::Text(b"AAAAAAAAAAAAAAAAAAAAAg".into()),
+        ("ServerAssignor", _) => Content::Text(b"uniform".into()),
+        ("Name", _) if path.contains("RepartitionSource") => Content::Text(b"repartition".into()),
+        ("Partitions", _) if path.contains("RepartitionSource") => Content::Int(1),
+        ("MemberEpoch", _) => Content::Int(0),
+        (
+            "TopicPartitions" | "ActiveTasks" | "StandbyTasks" | "WarmupTasks" | "SourceTopicRegex"
+            | "CopartitionGroups",
+            Type::Array(_),
+        ) => Content::Count(0),
+        _ => return None,
+    })
 }
 
 fn header(key: i16, version: i16) -> Vec<u8> {

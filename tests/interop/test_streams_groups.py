@@ -36,7 +36,7 @@ def test_exactly_once_with_standbys_and_the_tools(
         until(lambda: re.search(rf"{app} +Empty", tool("--list", "--state")), 90)
         listed = tool("--list", main="org.apache.kafka.tools.GroupsCommand")
         assert re.search(rf"{app} +Streams +streams", listed)
-        configs = tool("--describe", "--group", app, main="kafka.admin.ConfigCommand")
+        configs = tool("--describe", "--group", app, main="org.apache.kafka.tools.ConfigCommand")
         assert "streams.num.standby.replicas=1" in configs
         assert "Empty" in tool("--describe", "--group", app, "--state")
         reset = tool("--reset-offsets", "--group", app, *RESET)

@@ -428,9 +428,9 @@ properties are static, and are never described or logged.
     text.push_str(
         "## Group
 These configure one consumer, share or streams group, for example with
-`kafka-configs.sh --alter --group NAME`. They can be set before the group exists, and remain after it
-is deleted. The broker's `group.NAME` is the default of `NAME`, and its `min` and `max` properties
-limit what a group may set. Give all brokers the same values.
+`kafka-configs.sh --alter --group NAME`. They can be set before the group exists, and remain after
+it is deleted. The broker's `group.NAME` is the default of `NAME`, and its `min` and `max`
+properties limit what a group may set. Give all brokers the same values.
 
 ",
     );

@@ -2,6 +2,8 @@
 
 #[path = "node/answers.rs"]
 mod answers;
+#[path = "node/api_reference.rs"]
+mod api_reference;
 #[path = "node/cluster.rs"]
 mod cluster;
 #[path = "node/registry.rs"]
