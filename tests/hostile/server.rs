@@ -442,7 +442,7 @@ fn many_small_elements_through_the_handlers() {
     let node = node();
     let all = definitions();
     let rt = runtime();
-    let mut worst = BTreeMap::new();
+    let (mut worst, mut excessive) = (BTreeMap::new(), Vec::new());
     for (m, version) in served(&node, &all).into_iter().rev() {
         let sensible = sensible(node.topic);
         let base = build(&m, version, &sensible);
@@ -491,11 +491,12 @@ fn many_small_elements_through_the_handlers() {
             // request takes, it takes each time.
             let within = std::iter::repeat_with(measure).take(2).find(|(peak, _)| *peak <= may);
             let (peak, took) = within.unwrap_or_else(measure);
-            assert!(
-                peak <= may,
-                "{} v{version}, {elements} of {path}: {len} bytes took {peak} of memory, {may} are allowed",
-                m.name
-            );
+            if peak > may {
+                excessive.push(format!(
+                    "{} v{version}, {elements} of {path}: {len} bytes took {peak}, above {may}",
+                    m.name
+                ));
+            }
             let w = worst.entry(path).or_insert((0, 0, Duration::ZERO));
             if peak > w.0 {
                 *w = (peak, version, took);
@@ -503,6 +504,7 @@ fn many_small_elements_through_the_handlers() {
         }
         node.healthy();
     }
+    assert!(excessive.is_empty(), "{excessive:#?}");
     let mut worst: Vec<_> = worst.into_iter().collect();
     worst.sort_by_key(|w| std::cmp::Reverse(w.1.0));
     for (path, (peak, version, took)) in worst.iter().take(12) {

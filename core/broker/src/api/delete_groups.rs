@@ -19,8 +19,8 @@ pub fn handle(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let request: DeleteGroupsRequest = body.decode(&context)?;
-    let authorizer = context.authorizer(node);
-    let start = |group_id: String| {
+    let (node, authorizer) = (node.clone(), context.authorizer(node));
+    let start = move |group_id: String| {
         let (node, access) = (node.clone(), authorizer.group(Operation::Delete, &group_id));
         async move {
             let result = async {
@@ -32,10 +32,9 @@ pub fn handle(
         }
     };
     let mut seen = HashSet::new();
-    let deletions =
-        request.groups_names.into_iter().filter(|g| seen.insert(g.clone())).map(start).collect();
+    let groups = request.groups_names.into_iter().filter(|g| seen.insert(g.clone())).collect();
     Ok(context.respond_exclusive(async move {
-        DeleteGroupsResponse { results: join_all(deletions).await, ..Default::default() }
+        DeleteGroupsResponse { results: join_all(groups, start).await, ..Default::default() }
     }))
 }
 

@@ -78,24 +78,24 @@ async fn alter_topics(
     node.coordinator.add_share_topics(&group, ids).await?;
     let mut responses = Vec::new();
     for (requested, topic) in request.topics.into_iter().zip(topics) {
-        let mut resets = Vec::new();
-        for p in requested.partitions {
+        let partitions = join_all(requested.partitions, |p| {
             let (partition_index, start_offset) = (p.partition_index, p.start_offset);
             let reset =
                 reset(node.clone(), group.clone(), topic.clone(), partition_index, start_offset);
-            resets.push(async move {
+            async move {
                 let (error_code, error_message) = error_fields(reset.await.err().as_ref());
                 AlterShareGroupOffsetsResponsePartition {
                     partition_index,
                     error_code,
                     error_message,
                 }
-            });
-        }
+            }
+        })
+        .await;
         responses.push(AlterShareGroupOffsetsResponseTopic {
             topic_name: requested.topic_name,
             topic_id: topic.map(|topic| topic.id).unwrap_or_default(),
-            partitions: join_all(resets).await,
+            partitions,
         });
     }
     Ok(responses)
@@ -163,7 +163,7 @@ async fn delete_state(node: &Arc<Node>, group: &str, topic: TopicId) -> Result<(
         let key = SharePartitionKey { group: group.into(), topic, partition };
         call(node.clone(), key, StateRequest::Delete)
     };
-    join_all((0..count as i32).map(delete).collect()).await.into_iter().collect()
+    join_all((0..count as i32).collect(), delete).await.into_iter().collect()
 }
 
 async fn call(node: Arc<Node>, key: SharePartitionKey, request: StateRequest) -> Result<(), Code> {

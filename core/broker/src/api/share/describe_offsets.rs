@@ -120,7 +120,7 @@ impl Query {
                     }
                 }
             };
-            let partitions = join_all(indexes.into_iter().map(describe).collect()).await;
+            let partitions = join_all(indexes.into_iter().collect(), describe).await;
             results.push(TopicResult { topic_name, topic_id, partitions });
         }
         Ok(results)

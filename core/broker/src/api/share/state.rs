@@ -3,6 +3,7 @@
 use super::{check_enabled, error_fields};
 use crate::api::request::{RequestBody, RequestContext};
 use crate::node::Node;
+use std::collections::HashSet;
 use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Result};
@@ -28,12 +29,17 @@ macro_rules! handler {
             let request: $request = body.decode(&context)?;
             let access = context.authorizer(node).cluster(Operation::ClusterAction);
             let (group, mut submitted) = (Arc::<str>::from(request.group_id), Vec::new());
+            let mut seen = HashSet::new();
             for data in request.topics {
                 let (topic, mut replies) = (data.topic_id, Vec::new());
                 for $data in data.partitions {
                     let partition = $data.partition;
                     let key = SharePartitionKey { group: group.clone(), topic, partition };
-                    replies.push((partition, submit(node, access, &key, $to_request)));
+                    // This bounds the pending operations by the number of partitions.
+                    let is_new = seen.insert((topic, partition));
+                    let access = access.and(is_new.then_some(()).ok_or(Code::INVALID_REQUEST));
+                    let reply = submit(node, access, &key, $to_request).map(Box::pin);
+                    replies.push((partition, reply));
                 }
                 submitted.push((topic, replies));
             }

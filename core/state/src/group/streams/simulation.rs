@@ -114,7 +114,7 @@ fn check_settled(c: &Coordinator, threads: &[Thread], partitions: usize) -> Chec
 
 #[test]
 fn tasks_have_one_owner_and_the_group_settles() {
-    let seeds = std::env::var("WELLHEAD_SEEDS").map_or(40, |n| n.parse().unwrap());
+    let seeds = std::env::var("WELLHEAD_SEEDS").map_or(60, |n| n.parse().unwrap());
     (0..seeds).for_each(|seed| assert_eq!(run(seed), Ok(()), "seed {seed}"));
 }
 
