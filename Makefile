@@ -72,7 +72,14 @@ flights-go:
 demo: ## flights from Go, through windows in Python, to Rust (MODE=embedded|serve|HOST:PORT)
 	@tests/tools/preflight
 	@$(STEP) "make demo" $(MAKE) $(if $(filter serve,$(MODE)),demo-served,demo-steps)
+ifneq ($(filter embedded serve,$(MODE)),)
+	@echo "To browse this data, run \`make console\`. It builds the command, then runs:"
+	@echo "  wellhead serve --data build/demo-data --console 8080"
+else
+	@echo "To browse this data, run \`make install\`, then: wellhead console -b $(MODE)"
+endif
 
+demo-steps demo-served: export KEEP_DATA := build/demo-data
 demo-steps: checkout data
 	@echo "Building the broker, the clients and streams, once for all three languages."
 	@$(STEP) "demo build" cargo build --locked --profile demo --no-default-features \
@@ -85,6 +92,10 @@ demo-steps: checkout data
 
 demo-served: lib data wheel flights-go
 	@examples/flights/run.sh serve $(DATA) $(BIN) $(PY) $(WELLHEAD_FLIGHTS_GO)
+
+console: build ## opens the data of `make demo` in the web console [PORT=8080]
+	$(BIN)/wellhead serve --data build/demo-data --listen 127.0.0.1:0 \
+		--console $(or $(PORT),8080) --console-write
 
 demo-streams: lib data venv-test wheel ## every streams example, on the release build (MODE=...)
 	@examples/streams/run.sh $(MODE) $(DATA) $(BIN) $(PY)
@@ -188,7 +199,7 @@ sim-bugs: sims ## the simulations must find each deliberate bug
 
 LINT := $(CURDIR)/build/lint/bin
 TYPED := tests/tools/run.py bench/compare/processes.py examples/flights/python/windows.py \
-	bench/failover.py bench/spill.py
+	bench/console.py bench/failover.py bench/spill.py
 
 lint-tools:
 	@$(STEP) "lint tools" tests/tools/cached-venv tests/tools/requirements-lint.txt build/lint
@@ -197,7 +208,7 @@ lint: checkout lint-sources ## formatting, lints, types and lock files of every 
 	@$(STEP) clippy cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
 
 # The fuzz targets and the Rust client of the interop tests have lock files of their own.
-lint-sources: lint-tools deny
+lint-sources: lint-tools deny lint-console
 	@cargo fmt --check
 	@for dir in . tests/fuzz tests/interop/rust; do \
 		cargo metadata --locked --quiet --format-version 1 --manifest-path $$dir/Cargo.toml \
@@ -208,6 +219,18 @@ lint-sources: lint-tools deny
 	@MYPYPATH=python/python $(STEP) mypy $(LINT)/mypy --strict --follow-imports=silent \
 		--untyped-calls-exclude=node \
 		--disable-error-code import-not-found --cache-dir $(WELLHEAD_CACHE)/mypy $(TYPED)
+
+UI := core/console/ui
+
+console-tools:
+	@cd $(UI) && npm ci --no-audit --no-fund --loglevel=error >/dev/null
+
+console-ui: console-tools ## formats and bundles the console's front end; needs Node
+	@cd $(UI) && npm run --silent format && npm run --silent build
+
+lint-console: console-tools
+	@! grep -m1 '"resolved"' $(UI)/package-lock.json || { echo "remove registry URLs"; exit 1; }
+	@cd $(UI) && $(STEP) "console front end" npm run --silent check
 
 deny: lint-tools ## licenses, banned crates and sources of all dependencies (deny.toml)
 	@PATH=$(LINT):$$PATH cargo deny --locked --log-level error check --hide-inclusion-graph \

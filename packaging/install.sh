@@ -29,3 +29,4 @@ done
 "$command" man "$to/share/man/man1"
 install -D -m 644 README.md "$to/share/doc/wellhead/README.md"
 install -D -m 644 LICENSE "$to/share/doc/wellhead/copyright"
+install -D -m 644 core/console/ui/dist/licenses.txt "$to/share/doc/wellhead/console-licenses.txt"

@@ -4,6 +4,7 @@
 # serve: uses `wellhead serve`. embedded: the Rust program hosts the broker for the others.
 # HOST:PORT: uses that Kafka cluster. The first two start a temporary broker on a free port.
 # REPLAY=1 also reads the departures back with consumer groups and by replay.
+# KEEP_DATA=DIR replaces DIR with the temporary broker's data directory at the end.
 set -euo pipefail
 mode=$1 data=$2 bin=$3 python=$4 flights_go=$5
 here=$(cd "$(dirname "$0")" && pwd)
@@ -11,6 +12,9 @@ tmp=$(mktemp -d)
 server=
 finish() {
     if [ -n "$server" ]; then kill -TERM "$server" 2>/dev/null || true; wait "$server" 2>/dev/null || true; fi
+    if [ -n "${KEEP_DATA:-}" ] && [ -d "$tmp/data" ]; then
+        rm -rf "$KEEP_DATA" && mv "$tmp/data" "$KEEP_DATA"
+    fi
     rm -rf "$tmp"
 }
 trap finish EXIT

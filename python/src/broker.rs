@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 #[pyclass(name = "_Broker", module = "wellhead._wellhead", frozen)]
 pub struct Broker {
-    engine: Mutex<Option<ForkGuard<wellhead::Broker>>>,
+    pub engine: Mutex<Option<ForkGuard<wellhead::Broker>>>,
     bootstrap: String,
     addresses: Vec<String>,
     registry: Option<String>,

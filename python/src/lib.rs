@@ -13,6 +13,8 @@ mod batch;
 mod broker;
 #[cfg(feature = "full")]
 mod command;
+#[cfg(feature = "full")]
+mod console;
 mod consumer;
 #[cfg(feature = "full")]
 mod copy;
@@ -61,6 +63,9 @@ mod _wellhead {
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::command::_command;
+    #[cfg(feature = "full")]
+    #[pymodule_export]
+    use super::console::Console;
     #[pymodule_export]
     use super::consumer::Consumer;
     #[pymodule_export]

@@ -8,6 +8,7 @@ pub mod token;
 
 pub use group::{CreateQueue, Group, GroupConfig, Redrive, Reset};
 
+use crate::console::{ConsoleArgs, NodeConsole};
 use crate::global::{Global, pair};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::path::PathBuf;
@@ -78,6 +79,8 @@ pub enum Command {
     Doctor(Doctor),
     /// Run SQL on topics and files, at a prompt or from a script
     Sql(Sql),
+    /// Serve a web console for any Kafka cluster
+    Console(ConsoleArgs),
     /// Benchmark an embedded or remote broker
     Bench {
         #[command(subcommand)]
@@ -122,6 +125,8 @@ pub struct Serve {
     /// Accept JSON lines over HTTP at this address: POST /topics/NAME [default: nowhere]
     #[arg(long, value_name = "HOST:PORT")]
     pub ingest: Option<String>,
+    #[command(flatten)]
+    pub console: NodeConsole,
     /// The format of the log on standard error; WELLHEAD_LOG sets the filter (a level, or
     /// target=level,...) [default: text]
     #[arg(long, value_enum)]
@@ -284,6 +289,7 @@ impl Doctor {
             sasl: false,
             login: false,
             admin: None,
+            console: NodeConsole::default(),
             ingest: None,
             registry: None,
             log_format: None,

@@ -116,7 +116,7 @@ impl Cluster {
         let env = || std::env::var("WELLHEAD_REGISTRY").ok().filter(|s| !s.is_empty());
         let url = given.or(property).cloned().or_else(env);
         if let Some(url) = &url {
-            self.configure_registry(url)?;
+            registry::configure(url, &self.registry_properties(url))?;
         } else if let Some((name, _)) = self.registry.first() {
             crate::stderr::note(format_args!(
                 "{name} has no effect without a registry: set --registry URL or {REGISTRY}"
@@ -125,7 +125,7 @@ impl Cluster {
         Ok(url)
     }
 
-    fn configure_registry(&self, url: &str) -> CommandResult {
+    pub fn registry_properties(&self, url: &str) -> Vec<(String, String)> {
         let mut properties = [&self.properties[..], &self.registry].concat();
         if self.may_be_owner
             && self.registry.iter().all(|(k, _)| k == REGISTRY)
@@ -133,7 +133,7 @@ impl Cluster {
         {
             properties = owner.properties;
         }
-        Ok(registry::configure(url, &properties)?)
+        properties
     }
 
     /// Client properties: the command's defaults, overridden by -X.

@@ -10,6 +10,8 @@ mod args;
 mod bench;
 mod cluster;
 mod connect;
+#[doc(hidden)]
+pub mod console;
 mod consume;
 mod doctor;
 mod fail;
@@ -75,6 +77,10 @@ fn log(command: &Command) {
     let format = match command {
         Command::Serve(a) => a.log_format.unwrap_or_default(),
         _ if wanted.is_some() => LogFormat::Text,
+        Command::Console(_) => {
+            let filter = format!("{USAGE_WARNINGS},wellhead_console=info");
+            return logging::start(LogFormat::Text, Some(&filter));
+        }
         _ => return logging::start(LogFormat::Text, Some(USAGE_WARNINGS)),
     };
     logging::start(format, wanted.as_deref());
@@ -101,6 +107,7 @@ fn dispatch(cli: Cli) -> CommandResult {
     }
     match cli.command {
         Command::Serve(a) => serve::run(&a),
+        Command::Console(a) => console::run(&global, a),
         Command::Cluster { command } => cluster::run(&global, command),
         Command::User { command } => access::user(&global, command),
         Command::Acl { command } => access::acl(&global, command),

@@ -20,6 +20,7 @@ pub fn run(args: &Serve) -> CommandResult {
     raise_open_files_limit();
     disable_core_dumps();
     let broker = open(&plan, &signal)?;
+    let console = args.console.start(&broker)?;
     let listens = broker.bootstrap_servers();
     let others: Vec<String> =
         broker.listen_addrs().iter().skip(1).map(|a| format!(", {a}")).collect();
@@ -47,6 +48,9 @@ pub fn run(args: &Serve) -> CommandResult {
     if let Some(url) = broker.ingest_url() {
         let _ = out.line(&format!("{url}/topics/NAME accepts JSON lines"));
     }
+    if let Some(console) = &console {
+        let _ = out.line(&format!("{} is the web console", console.url()));
+    }
     if std::io::stdout().is_terminal() {
         let at = if listens.ends_with(":9092") && plan.listen.starts_with("127.0.0.1") {
             String::new()
@@ -62,6 +66,7 @@ pub fn run(args: &Serve) -> CommandResult {
     drop(out);
     broker.when_failed(signal.shutdown_trigger());
     signal.wait()?;
+    drop(console);
     broker.close()?;
     // The failure is already in the log.
     broker.failure().map_or(Ok(()), |_| Err(Failure::already_reported(1)))
@@ -69,7 +74,7 @@ pub fn run(args: &Serve) -> CommandResult {
 
 /// Keys, passwords and the cluster's token are in this process's memory: no core dump has them, nor
 /// may another process of the same user look at them.
-fn disable_core_dumps() {
+pub fn disable_core_dumps() {
     if let Err(e) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
         tracing::warn!("cannot disable core dumps, which would contain secret keys: {e}");
     }
@@ -299,6 +304,7 @@ mod tests {
             login: false,
             admin: None,
             ingest: None,
+            console: crate::console::NodeConsole::default(),
             registry: None,
             property: Vec::new(),
             config: None,

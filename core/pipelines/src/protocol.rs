@@ -55,6 +55,8 @@ pub enum ClientRequest {
     },
     /// Returns [`Definitions`].
     Definitions,
+    /// Returns an object for each query and sink that the caller may manage.
+    DescribeQueries,
     /// Returns [`FoundRows`].
     Lookup(Lookup),
     /// Returns the ids of the running queries that feed these topics (null: any), upstream first.

@@ -53,6 +53,7 @@ from .serializing_producer import SerializingProducer
 
 if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
     from . import _frozen as _frozen
+    from ._console import Console
     from ._load import Loaded, load
     from ._queries import QueryClient
     from ._queue import JobQueue
@@ -66,6 +67,7 @@ _LATER = {
     "AsyncProducer": ".aio",
     "AsyncShareConsumer": ".aio",
     "JobQueue": "._queue",
+    "Console": "._console",
     "Loaded": "._load",
     "load": "._load",
     "QueryClient": "._queries",
@@ -87,6 +89,7 @@ __all__ = [
     "Batch",
     "Broker",
     "ConcurrentModificationException",
+    "Console",
     "Consumer",
     "ConsumerGroupMetadata",
     "ConsumerGroupState",

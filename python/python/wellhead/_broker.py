@@ -1,11 +1,14 @@
 """`Broker`: the log itself, in this process."""
 
 import os
-from typing import Any, Dict, Iterable, List, Optional, Tuple, Type, TypeVar, Union
+from typing import TYPE_CHECKING, Any, Dict, Iterable, List, Optional, Tuple, Type, TypeVar, Union
 
 from . import _live
 from ._conf import _text
 from ._wellhead import KafkaError, KafkaException, _Broker
+
+if TYPE_CHECKING:
+    from ._console import Console
 
 B = TypeVar("B", bound="Broker")
 
@@ -82,6 +85,7 @@ class Broker:
         except KafkaException as e:
             raise _for_reloaders(e) from None
         self.data = os.fspath(data)
+        self._consoles: List["Console"] = []
         _live.brokers.add(self)
 
     @property
@@ -109,12 +113,30 @@ class Broker:
         """The base URL of HTTP ingest, or None if `wellhead.ingest.listeners` is not set."""
         return self._broker.ingest_url()
 
+    def console(
+        self, listen: Union[str, int] = 0, *, write: bool = False, hosts: Iterable[str] = ()
+    ) -> "Console":
+        """Starts a web console, which runs until it or the broker is closed.
+
+        `listen` is "HOST:PORT" or a port on loopback; 0 picks a free one. `write` allows changes.
+        `hosts` are further host names by which browsers reach it.
+        """
+        from ._console import Console
+        from ._wellhead import _Console
+
+        names = [hosts] if isinstance(hosts, str) else list(hosts)
+        console = Console(_Console(self._broker, str(listen), write, names))
+        self._consoles.append(console)
+        return console
+
     @property
     def closed(self) -> bool:
         return self._broker.closed()
 
     def close(self) -> None:
         """Shuts down gracefully: acknowledged records are on disk, and the next start is fast."""
+        for console in self._consoles:
+            console.close()
         self._broker.close()
 
     def __enter__(self: B) -> B:

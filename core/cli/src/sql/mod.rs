@@ -13,7 +13,7 @@ mod server;
 mod session;
 mod signals;
 
-pub use select::{Engine, EngineFactory, ResultStream, set_engine_factory};
+pub use select::{Engine, EngineFactory, ResultStream, engine, set_engine_factory};
 
 use crate::args::Sql;
 use crate::connect::Cluster;

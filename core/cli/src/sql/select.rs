@@ -55,7 +55,7 @@ pub fn set_engine_factory(maker: Box<EngineFactory>) {
     let _ = ENGINE_FACTORY.set(maker);
 }
 
-fn engine(
+pub fn engine(
     client: &[(String, String)],
     timeout: Duration,
     memory: Option<MemoryLimit>,

@@ -118,6 +118,12 @@ impl Client {
         Ok(sql_catalog(found.relations.iter().map(String::as_str), registry.or(default)))
     }
 
+    /// The rows of SHOW QUERIES, with each query's topics, group and destination.
+    #[doc(hidden)]
+    pub fn describe_queries(&self, timeout: Duration) -> Result<Vec<serde_json::Value>> {
+        self.call(ClientRequest::DescribeQueries, Deadline::after(timeout))
+    }
+
     /// Waits until the caller's queries have committed the results of their current input. It skips
     /// sinks and paused queries, and returns the error of a query that has failed.
     pub fn catch_up(&self, timeout: Duration) -> Result<()> {

@@ -103,6 +103,7 @@ impl QueryServer {
                     registry: registry.ok().map(|registry| registry.redacted_url().to_owned()),
                 })
             }
+            ClientRequest::DescribeQueries => encode(&show::query_details(&session()?)),
             ClientRequest::Lookup(lookup) => {
                 encode(&pull::execute(&self.node, &self.views, caller, &lookup)?)
             }

@@ -38,6 +38,22 @@ pub fn queries(session: &Session<'_>, is_wanted: fn(&Object) -> bool) -> Execute
     table(columns, rows)
 }
 
+/// The rows of SHOW QUERIES, with what connects the queries to a graph.
+pub fn query_details(session: &Session<'_>) -> Vec<Value> {
+    let mut rows = queries(session, |object| !object.is_dropped()).rows;
+    for row in &mut rows {
+        let object = row["name"].as_str().and_then(|name| session.catalog.named(name));
+        let Some(Object { id, job: Some(job), .. }) = object.map(AsRef::as_ref) else { continue };
+        row["reads"] = json!(job.reads);
+        row["writes"] = json!(job.writes);
+        match &job.work {
+            Work::Query { .. } => row["group"] = json!(id.application()),
+            Work::Sink { destination, .. } => row["destination"] = json!(destination),
+        }
+    }
+    rows
+}
+
 pub fn relations(session: &Session<'_>, streams: bool) -> Executed {
     let is_wanted = |o: &Object| o.relation.as_ref().is_some_and(|r| r.is_stream == streams);
     let mut found: Vec<_> =

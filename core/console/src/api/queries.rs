@@ -1,0 +1,80 @@
+//! The graph of continuous queries: those that the cluster stores, and streams applications.
+
+use super::lag::Lags;
+use super::{Request, groups, offsets};
+use crate::session::TIMEOUT;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use wellhead_base::{Code, Result};
+use wellhead_streams::run::admin::{Applications, committed_watermark};
+
+pub fn stored(request: &Request<'_>) -> Result<Value> {
+    let queries = match request.session.queries.describe_queries(TIMEOUT) {
+        Err(e) if e.code == Code::UNSUPPORTED_FEATURE => Vec::new(),
+        queries => queries?,
+    };
+    Ok(json!({ "queries": queries }))
+}
+
+/// The programs that have recorded their topology in the cluster.
+pub fn applications(request: &Request<'_>) -> Result<Value> {
+    let topics = request.admin().metadata(None, TIMEOUT)?.topics;
+    let names = topics.iter().filter_map(|topic| topic.name.strip_suffix("-streams-plan"));
+    let names: Vec<_> =
+        names.filter(|name| !name.starts_with(wellhead_pipelines::PREFIX)).collect();
+    let client = Applications::new(&request.session.properties, TIMEOUT)?;
+    let found = groups::for_each(request, &names, |name| {
+        request.check_readable(&format!("{name}-streams-plan"))?;
+        client.describe(name).map(Some)
+    });
+    let queries = found.iter().flatten().map(|app| {
+        // A sink's line is `NODE sink TOPIC ...`.
+        let lines = app.topology.iter().flat_map(|topology| topology.lines());
+        let sinks = lines.filter_map(|line| {
+            line.trim_start().split_once(' ')?.1.strip_prefix("sink ")?.split(' ').next()
+        });
+        json!({
+            "name": app.application,
+            "group": app.application,
+            "state": if app.members > 0 { "running" } else { "stopped" },
+            "reads": app.inputs.iter().map(|input| &input.topic).collect::<BTreeSet<_>>(),
+            "writes": sinks.collect::<BTreeSet<_>>(),
+            "topology": app.topology,
+        })
+    });
+    Ok(json!({ "queries": queries.collect::<Value>() }))
+}
+
+/// Lag, watermarks, and the sums of offsets from which the browser derives rates.
+pub fn progress(request: &Request<'_>) -> Result<Value> {
+    #[derive(Deserialize)]
+    struct Graph {
+        groups: Vec<String>,
+        topics: BTreeSet<String>,
+    }
+    let Graph { groups, topics } = request.args()?;
+    let mut committed = groups::for_each(request, &groups, |g| groups::committed(request, g));
+    committed.iter_mut().for_each(|offsets| offsets.retain(|o| topics.contains(&*o.topic)));
+    let lags = Lags::measure(request, &committed.iter().flatten().collect::<Vec<_>>())?;
+    let started = groups.iter().zip(&committed).filter(|(_, offsets)| !offsets.is_empty());
+    let groups = started.map(|(group, offsets)| {
+        let progress = json!({
+            "end": offsets.iter().map(|o| o.offset).fold(0, i64::saturating_add),
+            "partitions": offsets.len(),
+            "lag": offsets.iter().map(|o| lags.of(o).lag).sum::<Option<i64>>(),
+            "watermark": offsets.iter().filter_map(committed_watermark).min(),
+        });
+        (group, progress)
+    });
+
+    let partitions = offsets::partitions_of(request, topics.iter().map(String::as_str).collect())?;
+    let mut ends: BTreeMap<String, Vec<i64>> = BTreeMap::new();
+    for (tp, end) in offsets::high_watermarks(request, &partitions)? {
+        ends.entry(tp.topic.to_string()).or_default().push(end);
+    }
+    let topics = ends.iter().map(|(topic, ends)| {
+        (topic, json!({ "end": ends.iter().sum::<i64>(), "partitions": ends.len() }))
+    });
+    Ok(json!({ "groups": groups.collect::<Value>(), "topics": topics.collect::<Value>() }))
+}

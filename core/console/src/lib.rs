@@ -1,0 +1,27 @@
+//! The web console: an HTTP server that is an ordinary Kafka client with the signed-in user's
+//! credentials, so the brokers enforce the ACLs. It is not a stable interface.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `server` | connections, static files, and a thread for each API request |
+//! | `guard` | the Host, Origin and content type checks; security headers |
+//! | `session` | sign-in, and each user's clients |
+//! | `output` | response bodies with backpressure and cancellation |
+//! | `api` | the route table and the views of metadata |
+//! | `records` | searching, decoding and producing records |
+//! | `sql` | the SQL editor and its downloads |
+//!
+//! The front end is in `ui/`. Its bundle is committed, so this crate builds without Node.
+
+mod api;
+mod guard;
+mod options;
+mod output;
+mod records;
+mod server;
+mod session;
+mod sql;
+
+pub use options::{Access, Options, Properties};
+pub use server::Console;
+pub use sql::{OneOffEngine, QUERY_MEMORY_BYTES, RowSink};

@@ -1,0 +1,149 @@
+//! The bounded result that the editor shows. The browser receives snapshots of it, so a fast query
+//! cannot flood the page.
+
+use super::RowSink;
+use crate::api::Request;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use wellhead_base::Result;
+use wellhead_streams::array::{Array, AsArray, Float64Type};
+use wellhead_streams::format::write_json;
+use wellhead_streams::{Chunk, Field, Type};
+
+const ROWS_MAX: usize = 10_000;
+const BYTES_MAX: usize = 8 << 20;
+const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(500);
+/// Proxies close a silent connection.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
+
+/// Cells are text, since JavaScript rounds large numbers.
+type Row = Vec<Option<String>>;
+
+#[derive(Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Mode {
+    /// Keeps the first rows, then stops the query.
+    Finite,
+    /// Keeps the latest rows, newest first.
+    Stream,
+    /// Keeps the current row of the first keys.
+    Table,
+}
+
+pub struct Grid<'a> {
+    request: &'a Request<'a>,
+    mode: Mode,
+    columns: Vec<Field>,
+    /// By sequence number or by key. The last rows are evicted.
+    rows: BTreeMap<(i64, Row), Row>,
+    bytes: usize,
+    received: i64,
+    truncated: bool,
+    message: String,
+    changed: bool,
+    sent: Instant,
+}
+
+impl<'a> Grid<'a> {
+    pub fn new(request: &'a Request<'a>) -> Self {
+        Grid {
+            request,
+            mode: Mode::Finite,
+            columns: Vec::new(),
+            rows: BTreeMap::new(),
+            bytes: 0,
+            received: 0,
+            truncated: false,
+            message: String::new(),
+            changed: false,
+            sent: Instant::now(),
+        }
+    }
+
+    pub fn send(&mut self) -> Result<()> {
+        self.request.send(json!({
+            "mode": self.mode,
+            "columns": self.columns,
+            "rows": self.rows.values().collect::<Vec<_>>(),
+            "truncated": self.truncated,
+            "message": self.message,
+        }))?;
+        (self.sent, self.changed) = (Instant::now(), false);
+        Ok(())
+    }
+
+    fn is_complete(&self) -> bool {
+        self.mode == Mode::Finite && self.truncated
+    }
+}
+
+impl RowSink for Grid<'_> {
+    fn rows(&mut self, chunk: &Chunk) -> Result<()> {
+        chunk.schema.fields().clone_into(&mut self.columns);
+        self.changed = true;
+        for index in 0..chunk.len() {
+            if self.is_complete() {
+                break;
+            }
+            let row = cells(chunk, index);
+            self.received += 1;
+            let key = match self.mode {
+                Mode::Finite => (self.received, Row::new()),
+                Mode::Stream => (-self.received, Row::new()),
+                Mode::Table => (0, row[..chunk.schema.key_len()].to_vec()),
+            };
+            let replaced = if self.mode != Mode::Table || chunk.op(index).adds() {
+                self.bytes += size(&row);
+                self.rows.insert(key, row)
+            } else {
+                self.rows.remove(&key)
+            };
+            self.bytes -= replaced.as_ref().map_or(0, size);
+            while (self.rows.len() > ROWS_MAX || self.bytes > BYTES_MAX)
+                && let Some((_, evicted)) = self.rows.pop_last()
+            {
+                self.bytes -= size(&evicted);
+                self.truncated = true;
+            }
+        }
+        Ok(())
+    }
+
+    fn message(&mut self, text: String) {
+        self.changed |= text != self.message;
+        self.message = text;
+    }
+
+    fn wants_more(&mut self) -> bool {
+        let interval = if self.changed { SNAPSHOT_INTERVAL } else { KEEPALIVE_INTERVAL };
+        !self.is_complete()
+            && self.request.check_active().is_ok()
+            && (self.sent.elapsed() < interval || self.send().is_ok())
+    }
+
+    fn set_live(&mut self, is_table: bool) {
+        self.mode = if is_table { Mode::Table } else { Mode::Stream };
+    }
+}
+
+fn cells(chunk: &Chunk, row: usize) -> Row {
+    let columns = chunk.schema.fields().iter().zip(&chunk.columns);
+    let cells = columns.map(|(field, column)| {
+        column.is_valid(row).then(|| match &field.ty {
+            Type::String => column.as_string::<i32>().value(row).to_owned(),
+            // JSON has no NaN or infinity.
+            Type::Float => format!("{:?}", column.as_primitive::<Float64Type>().value(row)),
+            ty => {
+                let mut json = Vec::new();
+                write_json(ty, column, row, &mut json);
+                String::from_utf8_lossy(&json).into_owned()
+            }
+        })
+    });
+    cells.collect()
+}
+
+fn size(row: &Row) -> usize {
+    size_of_val(row.as_slice()) + row.iter().flatten().map(String::len).sum::<usize>()
+}

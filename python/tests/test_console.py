@@ -1,0 +1,69 @@
+"""`Broker.console()`. The console's own tests are in tests/interop."""
+
+import json
+import subprocess
+import sys
+from urllib.error import HTTPError, URLError
+from urllib.request import Request, urlopen
+
+import pytest
+
+import wellhead
+
+SCRIPT = (
+    """CREATE STREAM orders (n int) WITH (partitions = 1); INSERT INTO orders VALUES (2), (3)"""
+)
+
+
+def post(url, route, **args):
+    base, _, token = url.partition("#/?token=")
+    headers = {"Content-Type": "application/json", "X-Wellhead-Token": token}
+    return urlopen(Request(f"{base}api/{route}", json.dumps(args).encode(), headers), timeout=60)
+
+
+def call(url, route, **args):
+    with post(url, route, **args) as response:
+        return json.loads(response.read().splitlines()[-1])
+
+
+@pytest.mark.parametrize("has_datafusion", [True, False])
+def test_sql_with_and_without_datafusion(tmp_path, monkeypatch, has_datafusion):
+    if not has_datafusion:
+        monkeypatch.setitem(sys.modules, "wellhead._engine", None)
+    with wellhead.Broker(tmp_path) as broker:
+        url = broker.console(write=True).url
+        call(url, "sql/apply", sql=SCRIPT)
+        result = call(url, "sql/run", sql="SELECT sum(n) FROM orders")
+        assert (result["rows"], not result["warnings"]) == ([["5"]], has_datafusion)
+        # A declaration must not make a file of the same name readable.
+        sql = """CREATE STREAM "a.csv" (n int); SELECT * FROM read_csv('a.csv')"""
+        assert "opens no files" in call(url, "sql/run", sql=sql)["error"]
+
+
+def test_it_needs_its_token_and_closes_with_the_broker(tmp_path):
+    with wellhead.Broker(tmp_path) as broker:
+        console = broker.console()
+        assert console.url in console._repr_html_()
+        assert all(b["address"] for b in call(console.url, "cluster")["brokers"].values())
+        with pytest.raises(HTTPError, match="401"):
+            call(console.url[:-1], "cluster")
+        with pytest.raises(HTTPError, match="403"):
+            call(console.url, "topic/create", name="orders")
+        with pytest.raises(wellhead.KafkaException, match="cannot listen"):
+            broker.console(console.url.split("/")[2])
+    with pytest.raises(URLError, match="refused"):
+        call(console.url, "cluster")
+    with pytest.raises(wellhead.KafkaException, match="closed"):
+        broker.console()
+
+
+def test_a_program_exits_during_a_live_query(tmp_path):
+    program = "import wellhead; b = wellhead.Broker('d'); print(b.console(write=True).url); input()"
+    command, pipe = [sys.executable, "-uc", program], subprocess.PIPE
+    with subprocess.Popen(command, cwd=tmp_path, stdin=pipe, stdout=pipe, text=True) as process:
+        url = process.stdout.readline().strip()
+        call(url, "sql/apply", sql=SCRIPT)
+        with post(url, "sql/run", sql="SELECT * FROM orders EMIT CHANGES") as live:
+            assert json.loads(live.readline())["mode"] == "stream"
+            process.communicate("\n", timeout=60)
+    assert process.returncode == 0
