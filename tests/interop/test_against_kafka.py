@@ -34,8 +34,10 @@ def write(module, address, topic, records, codec):
     assert p.flush(60) == 0 and not failed, failed[:3]
 
 
-def read(module, address, topic, n, group):
-    c = importlib.import_module(module).Consumer({"bootstrap.servers": address, "group.id": group, "auto.offset.reset": "earliest", "check.crcs": True})
+def read(module, address, topic, n, group, protocol="classic"):
+    conf = {"bootstrap.servers": address, "group.id": group}
+    conf |= {"auto.offset.reset": "earliest", "check.crcs": True}
+    c = importlib.import_module(module).Consumer({**conf, "group.protocol": protocol})
     c.subscribe([topic])
     out, end = [], time.monotonic() + 60
     while len(out) < n and time.monotonic() < end:
@@ -100,6 +102,29 @@ def groups_kafka(tmp_path_factory, jvm):
 def test_the_rust_consumers_of_the_new_group_protocols(groups_kafka):
     filters = ["consumer_protocol::", "share_consumer::", "--skip", "thousand", "--skip", "delay"]
     assert run_rust_tests(groups_kafka, *filters) >= 11
+
+
+def test_the_python_consumers_of_the_new_group_protocols(groups_kafka):
+    from wellhead import AcknowledgeType, ShareConsumer, TopicPartition
+
+    address, job = groups_kafka.address, (None, b"job", [])
+    # Each client resumes at the other's commit.
+    for module in ("wellhead", "confluent_kafka", "wellhead"):
+        write("wellhead", address, "jobs", [job], "none")
+        assert read(module, address, "jobs", 1, "python", "consumer") == [job]
+
+    conf = {"bootstrap.servers": address, "group.id": "python-queue", "max.poll.records": 1}
+    with ShareConsumer({**conf, "share.acknowledgement.mode": "explicit"}) as consumer:
+        consumer.subscribe(["jobs"])
+        # The group starts at the end of the log, as of its first fetch.
+        deadline = time.monotonic() + 60
+        while not (first := consumer.poll(1)):
+            assert time.monotonic() < deadline
+            write("wellhead", address, "jobs", [job], "zstd")
+        consumer.acknowledge(first[0], AcknowledgeType.RELEASE)
+        assert consumer.commit_sync() == {TopicPartition("jobs", 0): None}
+        [again] = consumer.poll(60)
+        assert (again.offset(), again.delivery_count()) == (first[0].offset(), 2)
 
 
 def test_the_command(kafka):
