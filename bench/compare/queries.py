@@ -11,7 +11,7 @@ import statistics
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -51,13 +51,20 @@ class Pipeline:
 
     def freeze(self, node: Any) -> None:
         """Returns when the node is fenced. A client of it would add its own second of waiting."""
+        from wellhead import KafkaException
         from wellhead.admin import AdminClient
 
         node.process.send_signal(signal.SIGSTOP)
         other = next(n.address for n in self.cluster.nodes if n is not node)
-        while len(AdminClient({"bootstrap.servers": other}).list_topics(timeout=30).brokers) == 3:
+        deadline = time.monotonic() + 60
+        while time.monotonic() < deadline:
             time.sleep(0.02)
-        self.connect(other)
+            # The request may go to the frozen node.
+            with suppress(KafkaException):
+                metadata = AdminClient({"bootstrap.servers": other}).list_topics(timeout=0.1)
+                if len(metadata.brokers) == 2:
+                    return self.connect(other)
+        raise SystemExit("the frozen node was not fenced")
 
     def send(self, key: int) -> None:
         self.producer.produce("events", json.dumps({"sent": time.monotonic()}), str(key))
