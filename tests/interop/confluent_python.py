@@ -86,7 +86,7 @@ import pytest, wellhead, wellhead.admin, wellhead.aio
 
 class Missing:
     def __init__(self, *args, **kwargs):
-        pytest.skip("share groups are not there")
+        pytest.skip("the test needs a missing module")
 
 class Module(types.ModuleType):
     def __getattr__(self, name):
@@ -106,9 +106,6 @@ def stand_in(name, **there):
         if parent:
             setattr(sys.modules[parent], leaf, made)
 
-for name in ("ShareConsumer", "DeserializingShareConsumer"):
-    if not hasattr(wellhead, name):
-        setattr(wellhead, name, type(name, (Missing,), {}))
 stand_in("wellhead.aio._AIOConsumer", AIOConsumer=wellhead.aio.AIOConsumer)
 stand_in("wellhead.aio.producer._AIOProducer", AIOProducer=wellhead.aio.AIOProducer)
 

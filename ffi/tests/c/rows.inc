@@ -46,7 +46,7 @@ ROW(wh_admin_close, ADMIN, 1, h)
 ROW(wh_batch_view, BATCH, 0, h, &o->v)
 ROW(wh_batch_free, BATCH, 1, h)
 ROW(wh_set_credentials, PRODUCER | CONSUMER | SHARE_CONSUMER | ADMIN, 0, h, (const wh_property[]){{TEXT("sasl.username"), TEXT("ann")}, {TEXT("sasl.password"), TEXT("pw")}}, 2)
-ROW(wh_set_login, PRODUCER | CONSUMER | ADMIN, 0, h, (const wh_property[]){{TEXT("sasl.username"), TEXT("ann")}, {TEXT("sasl.password"), TEXT("pw")}}, 2) /* deprecated alias */
+ROW(wh_set_login, PRODUCER | CONSUMER | SHARE_CONSUMER | ADMIN, 0, h, (const wh_property[]){{TEXT("sasl.username"), TEXT("ann")}, {TEXT("sasl.password"), TEXT("pw")}}, 2) /* deprecated alias */
 ROW(wh_fatal_error, PRODUCER | CONSUMER | SHARE_CONSUMER, 0, h)
 ROW(wh_stats, PRODUCER | CONSUMER, 0, h, &o->b, &o->v)
 ROW(wh_event_fd, PRODUCER | CONSUMER | SHARE_CONSUMER, 0, h, &o->a)
