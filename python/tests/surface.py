@@ -44,7 +44,8 @@ REASONS = {
     r"|\.cel\.\w+:(DAYS_SHIFT|EXTRA_FUNCS|InterpretedRunner|decimal_boundary_value)$": (
         "internals of confluent-kafka's CEL executors"
     ),
-    r"\.cel\.\w+:Schema$|decimal_utils:decimal_pb2$": (
+    r"\.cel\.\w+:Schema$|decimal_utils:decimal_pb2$"
+    r"|_share_consumer:(KafkaError|MessageField|SerializationContext)$": (
         "an incidental import; import it from the module that defines it"
     ),
     r"\.variant_utils:[A-Z0-9_]+$": (
