@@ -1,4 +1,4 @@
-//! DescribeConfigs: the configs of a topic, a group, this broker or its loggers, with their sources.
+//! DescribeConfigs: the configs of a topic, group, broker or logger, with their sources.
 
 use super::codes::default_message;
 use super::request::{RequestBody, RequestContext};
