@@ -81,7 +81,8 @@ fn print(
     result
 }
 
-/// Whether every unfinished record is locked, waiting, or on its way to the dead-letter topic.
+/// Whether every unfinished record is waiting, or on its way to the dead-letter topic. A locked
+/// record may be on its way to this consumer.
 fn is_drained(cluster: &Cluster, admin: &Admin, group: &str, topics: &[String]) -> Result<bool> {
     let partitions = match admin.list_share_group_offsets(group, cluster.timeout) {
         Err(e) if e.code == Code::GROUP_ID_NOT_FOUND => return Ok(false),
@@ -91,7 +92,7 @@ fn is_drained(cluster: &Cluster, admin: &Admin, group: &str, topics: &[String]) 
         let mut rows = partitions.iter().filter(|p| *p.partition.topic == **topic).peekable();
         rows.peek().is_some()
             && rows.all(|p| {
-                let unavailable = [p.in_flight, p.waiting, p.dead_letter_pending];
+                let unavailable = [p.waiting, p.dead_letter_pending];
                 let unavailable = unavailable.into_iter().flatten().fold(0, i64::saturating_add);
                 p.lag.is_some_and(|lag| lag <= unavailable)
             })
