@@ -16,6 +16,8 @@ pub struct SessionSettings {
     pub session_timeout_ms: i32,
     /// Positive, and less than any session timeout above 1.
     pub heartbeat_interval_ms: i32,
+    /// The lower bound of the shorter intervals around a rebalance.
+    pub heartbeat_min_ms: i32,
     pub assignment_interval_ms: i32,
     pub size_max: usize,
 }
@@ -87,6 +89,7 @@ impl GroupSettings {
                 } else {
                     1.max(timeout / 3)
                 },
+                heartbeat_min_ms: int(&format!("group.{protocol}.min.heartbeat.interval.ms")),
                 assignment_interval_ms: int(&format!("{protocol}.assignment.interval.ms")),
                 size_max: int(&format!("group.{protocol}.max.size")) as usize,
             }

@@ -149,7 +149,7 @@ impl<P: Protocol> HeartbeatGroup<P> {
         } else {
             i32::MAX
         };
-        interval_ms.min(cx.config.heartbeat_interval_ms)
+        interval_ms.max(cx.config.heartbeat_min_ms).min(cx.config.heartbeat_interval_ms)
     }
 
     pub fn renew_session(&mut self, cx: &Context<'_>, member_id: &str) {

@@ -3,7 +3,7 @@
 use super::heartbeats::*;
 use super::*;
 use crate::group::assignor::Assignment;
-use crate::image::Record;
+use crate::image::{GroupDefaults, MetadataImage, Record};
 use wellhead_wire::messages::ConsumerGroupHeartbeatRequest as Request;
 
 impl World {
@@ -58,6 +58,17 @@ fn a_stable_group_writes_nothing_and_slows_its_heartbeats() {
     w.configure("consumer.heartbeat.interval.ms", 700);
     assert_eq!(w.consumer_beat(partial("a", 3, None)).unwrap().interval_ms, 700);
     assert_eq!(w.log.len(), written);
+}
+
+#[test]
+fn heartbeats_during_a_rebalance_respect_the_minimum_interval() {
+    let mut w = revoking();
+    let mut settings = w.groups.snapshot.image.settings().clone();
+    settings.groups = GroupDefaults::new([("group.consumer.min.heartbeat.interval.ms", "400")]);
+    w.groups.snapshot.image = MetadataImage::new(settings).into();
+    w.grow("t", 4);
+    assert_eq!(w.consumer_beat(partial("a", 2, None)).unwrap().interval_ms, 400);
+    assert_eq!(w.consumer_beat(partial("b", 3, None)).unwrap().interval_ms, 400);
 }
 
 /// KAFKA-19233 and KAFKA-16367.
