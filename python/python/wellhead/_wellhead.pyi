@@ -34,6 +34,7 @@ __all__ = [
     "Batch",
     "_Broker",
     "_command",
+    "_Console",
     "_Consumer",
     "_Frame",
     "_load",
