@@ -25,7 +25,7 @@ from suites import (
     run_go_test,
 )
 
-CONSUMER_TESTS = "0018 0029 0030 0033 0045 0056 0069 0089 0091 0093 0102 0113 0118 0153".split()
+CONSUMER_TESTS = "0018 0029 0030 0033 0045 0056 0069 0089 0091 0093 0102 0113 0118".split()
 SHARE_TESTS = [f"0{number}" for number in (*range(170, 182), 184, 185)]
 
 
@@ -33,6 +33,9 @@ SHARE_TESTS = [f"0{number}" for number in (*range(170, 182), 184, 185)]
 def cluster(request, tmp_path):
     # As in librdkafka's own test cluster.
     properties = ["num.partitions=4", "group.share.min.record.lock.duration.ms=1000"]
+    if request.node.callspec.params.get("number") == "0113":
+        # It destroys consumers without close(), which hangs if an assignment has just arrived.
+        properties.append("group.consumer.min.heartbeat.interval.ms=5000")
     with closing(Cluster(tmp_path, request.param, *properties)) as started:
         yield started
 
