@@ -29,7 +29,7 @@ impl Member {
         for event in self.consumer.poll(500, POLL).unwrap() {
             match event {
                 Event::Records(set) => {
-                    self.records.extend(set.iter().map(|r| (set.partition, r.offset)))
+                    self.records.extend(set.iter().map(|r| (set.partition, r.offset)));
                 }
                 Event::Assign(partitions) => self.consumer.incremental_assign(&partitions).unwrap(),
                 Event::Revoke { partitions, lost } => {

@@ -71,7 +71,7 @@ fn each_seed(test: impl Fn(&mut World, i32)) {
 fn a_frozen_or_isolated_node_fails_alone() {
     each_seed(|world, id| assert_eq!(world.freeze(DETECTION_MS, &[id]), [id]));
     each_seed(|world, id| {
-        assert_eq!(world.run(DETECTION_MS, &[], |a, b| a == id || b == id), [id])
+        assert_eq!(world.run(DETECTION_MS, &[], |a, b| a == id || b == id), [id]);
     });
 }
 

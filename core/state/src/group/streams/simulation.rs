@@ -64,9 +64,9 @@ fn heartbeat(c: &mut Coordinator, thread: &mut Thread, is_lost: bool) -> Check {
         Err(e) => ensure(e.code == Code::UNKNOWN_MEMBER_ID, "a live member was fenced")?,
     }
     if is_lost {
-        thread.reported = None
+        thread.reported = None;
     } else {
-        thread.receive(response)
+        thread.receive(response);
     }
     Ok(())
 }
