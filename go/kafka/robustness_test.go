@@ -66,6 +66,7 @@ func argumentOf(t *testing.T, kind reflect.Type) reflect.Value {
 		[]UserScramCredentialUpsertion(nil),
 		[]UserScramCredentialDeletion{{User: "u", Mechanism: ScramMechanismSHA256}},
 		ElectLeadersRequest{}, func() error { return nil },
+		QueueSpecification{}, RedriveOptions{},
 	} {
 		if reflect.TypeOf(v) == kind {
 			return reflect.ValueOf(v)

@@ -79,7 +79,8 @@ def test_implicit_mode_does_not_accept_after_an_exception(queue):
     assert drain(queue) == [(b"b", 2)]
 
 
-def test_failed_jobs_become_dead_letters_with_their_reasons(queue, consumer):
+def test_failed_jobs_become_dead_letters_with_their_reasons(queue, consumer, caplog):
+    caplog.set_level("ERROR", "wellhead")  # pytest-xdist cannot transmit a log with a surrogate
     failures = {b"a": OSError("down \udcff"), b"b": SystemExit(0), b"c": wellhead.Reject("poison")}
 
     def handle(job):
