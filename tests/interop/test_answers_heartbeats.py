@@ -29,6 +29,9 @@ def fetch(member, epoch):
     return ask("OffsetFetch", 9, Groups=[group])
 
 
+# Kafka leads a new topic before its group coordinator learns of it. It publishes metadata changes
+# one at a time, so the coordinator has the first topic once the second is led.
+TOPIC = [topic("~t"), topic("~barrier")]
 DESCRIBE = [
     ask(api, GroupIds=["~g", "~s"], IncludeAuthorizedOperations=True)
     for api in ["ConsumerGroupDescribe", "ShareGroupDescribe"]
@@ -48,7 +51,7 @@ CASES = {
     ],
     "a consumer": (
         [
-            topic("~t"),
+            *TOPIC,
             beat(),
             beat(),
             beat(epoch=2, TopicPartitions=[{"TopicId": Saved("~t"), "Partitions": [0]}]),
@@ -68,7 +71,7 @@ CASES = {
     ),
     "a static consumer": (
         [
-            topic("~t"),
+            *TOPIC,
             beat(InstanceId="i"),
             beat("b", InstanceId="i"),
             beat(epoch=-2, InstanceId="i"),
