@@ -7,7 +7,7 @@ use super::batch::{self, Batch};
 use super::{Checked, DATA, Host, OFFSETS_TOPIC, PAGE_CACHE, STATE_TOPIC, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use wellhead_log::{PartitionLog, ReadUpTo};
+use wellhead_log::{LogError, PartitionLog, ReadUpTo};
 
 /// The number of an observation.
 pub type Tick = u64;
@@ -165,7 +165,7 @@ impl Log {
 
     fn copy_committed(&mut self, partition: TopicPartition, tick: Tick) {
         for replica in self.replicas.values_mut() {
-            let watermark = replica.log.high_watermark();
+            let watermark = last_high_watermark(&replica.log);
             if watermark == replica.seen_watermark {
                 continue;
             }
@@ -217,6 +217,18 @@ impl Log {
         }
         Ok(())
     }
+}
+
+/// A leader can commit a batch and be reassigned within one step. Only the debug output still has
+/// the high watermark of its deleted log.
+fn last_high_watermark(log: &PartitionLog) -> i64 {
+    match log.offsets() {
+        Err(LogError::Gone) => {}
+        offsets => return offsets.map_or(0, |offsets| offsets.high_watermark),
+    }
+    let text = format!("{log:?}");
+    let field = text.split(", ").find_map(|field| field.strip_prefix("high_watermark: "));
+    field.and_then(|number| number.parse().ok()).expect("the debug output has the high watermark")
 }
 
 /// Reads a replica's batches in `from..to` directly from its log.
