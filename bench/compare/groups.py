@@ -69,7 +69,7 @@ def rebalances(f: Figures) -> None:
 
         for side, server, configs in cases * f.rounds:
             f.note("rebalance", side, **load(server, "join", configs, 1000, members=20))
-        # A restart waits for heartbeats for minutes, so the runs overlap.
+        # A restart mostly waits for heartbeats, so the runs overlap.
         with ThreadPoolExecutor(f.rounds + 1) as pool:
             ordered = sorted(cases * f.rounds, key=lambda case: case[0])
             for future in [pool.submit(restart, *case) for case in ordered]:
@@ -131,7 +131,8 @@ def queues(f: Figures) -> None:
 
 
 def conditions(f: Figures) -> str:
-    return f"Kafka 4.4. Median and range of {f.rounds} runs, all processes on {common.machine()}."
+    runs = f"Median and range of {f.rounds} runs" if f.rounds > 1 else "One run"
+    return f"Kafka 4.4. {runs}, all processes on {common.machine()}."
 
 
 def measure(f: Figures, names: list[str]) -> None:

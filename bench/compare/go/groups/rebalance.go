@@ -124,7 +124,7 @@ func restart() result {
 // join adds one member to a group that has been stable for a while.
 func join() result {
 	g := newGroup()
-	time.Sleep(7 * time.Second)
+	time.Sleep(35 * time.Second) // Wellhead shortens heartbeats for 30 s after a rebalance.
 	g.revoked.Store(0)
 	start, added := time.Now(), g.start()
 	g.members = append(g.members, added)
