@@ -294,7 +294,8 @@ impl Leader {
         let isr: Vec<i32> = self.role.replicas.iter().copied().filter(wanted).collect();
         let same =
             isr.len() == self.role.isr.len() && isr.iter().all(|b| self.role.isr.contains(b));
-        if same && !self.retract && !self.role.recovering {
+        // A proposal whose outcome is unknown holds back the high watermark until it is replaced.
+        if same && self.proposed.is_empty() && !self.role.recovering {
             return None;
         }
         let epoch = |b: i32| match self.followers.get(&b) {

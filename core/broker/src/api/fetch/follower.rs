@@ -54,6 +54,10 @@ pub(super) fn read_changed(
 ) -> Vec<PartitionRead> {
     let mut session = fetch_context.session.lock();
     let mut out = Vec::new();
+    // A superseded request must not take changes, which its successor would then clear unread.
+    if session.epoch() != fetch_context.epoch {
+        return out;
+    }
     let mut left = params.max_bytes;
     for slot in session.pending() {
         let Some(e) = session.entry(slot) else {

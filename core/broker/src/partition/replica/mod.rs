@@ -130,12 +130,12 @@ impl Partition {
         // An unusable log, such as one being deleted, must return an error. Otherwise the follower
         // would truncate everything.
         let unusable = |e: LogError| e.code();
-        let written = match self.log.ends() {
-            Err(_) if bugs::on(Bug::GoneLogAnswers) => {
+        if let Err(e) = self.log.ends() {
+            if bugs::on(Bug::GoneLogAnswers) {
                 return Ok(LogMatch::Diverges(EpochEnd { epoch: fetch.last_epoch, end: 0 }));
             }
-            ends => ends.map_err(unusable)?,
-        };
+            return Err(unusable(e));
+        }
         let mut ours = epoch_end(&self.log, fetch.last_epoch).map_err(unusable)?;
         if ours.epoch < 0 {
             // That epoch was deleted, so it ended at or before the log start.
@@ -147,7 +147,9 @@ impl Partition {
             return Err(Code::NOT_LEADER_OR_FOLLOWER);
         };
         let before = leader.watermark();
-        // The follower may know of an append before its hook has run.
+        // The follower may know of an append before its hook has run. The ends are read under the
+        // lock: older ones would undo a sync, and stall the high watermark until the next append.
+        let written = self.log.ends().map_err(unusable)?;
         leader.on_log_advanced(replica_ends(written));
         leader.set_log_start(self.start_for_followers(self.log.log_start_offset()));
         let outcome = leader.fetch(now_ms, fetch, |_| ours)?;

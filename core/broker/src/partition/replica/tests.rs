@@ -649,3 +649,40 @@ fn a_new_replica_starts_over_if_its_next_leader_may_have_expired_a_marker() {
     let distrusted = |id| c.broker(id).p().log.defect().and_then(|d| d.distrust_from);
     assert_eq!([1, 2, 3].map(distrusted), [None, None, Some(0)]);
 }
+
+#[test]
+fn a_lost_isr_expansion_is_retracted_when_its_replica_shuts_down() {
+    let mut c = Cluster::new(&[1, 2]);
+    c.settle();
+    assert_eq!(c.leader().p().propose_isr(c.now(), LAG_MS).unwrap().isr.len(), 3);
+    c.brokers[2].kill();
+    c.role.available.retain(|(id, _)| *id != 3);
+    c.publish_roles();
+    c.leader().produce("a").unwrap();
+    c.clock.advance(1_000);
+    c.settle();
+    assert_eq!(c.leader().p().log.high_watermark(), 0, "the controller may have added 3");
+    c.grow();
+    assert_eq!((&c.role.isr[..], c.leader().p().log.high_watermark()), (&[1, 2][..], 1));
+}
+
+#[test]
+fn a_fetch_that_waits_for_the_lock_does_not_undo_the_leaders_sync() {
+    let c = Cluster::new(&[1, 2]);
+    let leader = c.leader().p();
+    // The test runs the hook's part itself, while it holds the lock.
+    leader.log.set_on_advance(Arc::new(|| {}));
+    for end in 1..=20 {
+        c.leader().produce("a").unwrap();
+        assert!(c.fetch(2, 1_000));
+        c.broker(2).sync();
+        std::thread::scope(|scope| {
+            let mut state = leader.replica_state.state.lock();
+            scope.spawn(|| assert!(c.fetch(2, 1_000)));
+            c.leader().sync();
+            let Replica::Leader(machine) = &mut state.replica else { panic!("it leads") };
+            machine.on_log_advanced(log_ends(&leader.log));
+        });
+        assert_eq!(leader.log.high_watermark(), end);
+    }
+}
