@@ -8,6 +8,7 @@ mod foreign;
 mod group_fixture;
 mod groups;
 mod kafka_dir;
+mod long_poll;
 mod share_consumer;
 mod shared_group;
 mod streams;

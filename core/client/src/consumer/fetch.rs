@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::messages::FetchRequest;
 use wellhead_wire::views::{FetchResponseView, FetchedPartitionView};
@@ -24,6 +25,8 @@ use wellhead_wire::{Reader, headers};
 
 /// Fetch identifies topics by id from version 13 on.
 const NAMED_VERSION_MAX: i16 = 12;
+/// How long a long poll may delay the new records of a partition that it does not include.
+const OUTDATED_POLL_MAX: Duration = Duration::from_millis(500);
 
 /// Wakes a task when the consumer state or the metadata changes.
 pub(super) struct ChangeWatcher {
@@ -149,8 +152,7 @@ async fn until_replaced<T>(
     work: impl Future<Output = T>,
 ) -> Option<T> {
     let mut metadata = inner.cluster.watch();
-    let (mut silent, mut look) =
-        (false, tokio::time::Instant::now() + max_wait + UNRESPONSIVE_AFTER);
+    let (mut silent, mut look) = (false, Instant::now() + max_wait + UNRESPONSIVE_AFTER);
     tokio::pin!(work);
     loop {
         tokio::select! {
@@ -160,7 +162,7 @@ async fn until_replaced<T>(
                 tracing::info!(node, "failing over from an unresponsive broker to the new leaders");
                 return None;
             },
-            () = tokio::time::sleep_until(look) => {
+            () = sleep_until(look) => {
                 (silent, look) = (true, look + UNRESPONSIVE_AFTER);
                 inner.cluster.mark_unresponsive(node);
                 drop_preferred_replica(inner, node);
@@ -225,15 +227,22 @@ async fn fetcher(inner: Arc<Inner>, node: i32) {
         let exchange =
             until_replaced(&inner, node, max_wait, exchange(&inner, &link, &targets, request));
         tokio::pin!(exchange);
+        let mut abandon_at = None;
         let outcome = loop {
+            let outdated = sleep_until(abandon_at.unwrap_or_else(Instant::now));
             tokio::select! {
+                biased;
                 outcome = &mut exchange => break outcome,
+                () = outdated, if abandon_at.is_some() => break None,
                 came = changes.changed() => {
                     if !came || lock(&inner).closed {
                         return;
                     }
                     changes.mark_seen();
-                    fetch_immediately(&inner, node, &mut requested).await;
+                    let is_outdated = fetch_immediately(&inner, node, &mut requested).await;
+                    if is_outdated && max_wait > OUTDATED_POLL_MAX {
+                        abandon_at.get_or_insert(Instant::now() + OUTDATED_POLL_MAX);
+                    }
                 }
             }
         };
@@ -274,19 +283,19 @@ async fn wait_idle(inner: &Inner, changes: &mut ChangeWatcher) -> bool {
 }
 
 /// Fetches partitions that changed since the pending long poll was sent, without a session or a
-/// wait.
+/// wait. Returns whether there were any.
 async fn fetch_immediately(
     inner: &Arc<Inner>,
     node: i32,
     requested: &mut BTreeMap<TopicPartition, FetchTarget>,
-) {
+) -> bool {
     let mut new = validated_targets(inner, node).await;
     // The pending fetch covers the unchanged partitions.
     new.retain(|tp, w| {
         requested.get(tp).is_none_or(|a| a.offset != w.offset || a.topic_id != w.topic_id)
     });
     if new.is_empty() {
-        return;
+        return false;
     }
     requested.extend(new.iter().map(|(tp, w)| (tp.clone(), *w)));
     let fetch = async {
@@ -305,6 +314,7 @@ async fn fetch_immediately(
         // The next regular fetch reports any error.
         let _ = handle_response(inner, node, &frame, &new, None);
     }
+    true
 }
 
 fn request(
