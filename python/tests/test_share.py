@@ -11,6 +11,13 @@ from conftest import heard, read
 
 import wellhead
 from wellhead import AcknowledgeType, ConsumerGroupType, KafkaError, KafkaException, TopicPartition
+from wellhead.admin import (
+    AclBinding,
+    AdminClient,
+    ScramCredentialInfo,
+    ScramMechanism,
+    UserScramCredentialUpsertion,
+)
 
 pytestmark = pytest.mark.skipif(
     "WELLHEAD_TEST_BOOTSTRAP" in os.environ, reason="the tests use Wellhead's group configs"
@@ -269,3 +276,43 @@ def test_consumer_protocol(consumer, admin, fill, broker, topic, group):
             return await c.poll(30)
 
     assert asyncio.run(resume()).offset() == 1
+
+
+def test_redrive_needs_only_the_documented_acls(tmp_path):
+    secured = {
+        "listeners": "SASL_PLAINTEXT://127.0.0.1:0",
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    }
+    with wellhead.Broker(tmp_path, config=secured) as broker:
+        owner = f"embedded:{tmp_path}"
+        root = AdminClient({"bootstrap.servers": owner})
+        scram = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_256, 4096)
+        user = UserScramCredentialUpsertion("ann", scram, b"secret")
+        root.alter_user_scram_credentials([user])["ann"].result()
+        ann = AdminClient(
+            {
+                "bootstrap.servers": broker.bootstrap_servers,
+                "security.protocol": "sasl_plaintext",
+                "sasl.mechanism": "SCRAM-SHA-256",
+                "sasl.username": "ann",
+                "sasl.password": "secret",
+            }
+        )
+        with wellhead.JobQueue("jobs", owner, partitions=1) as queue:
+            queue.put("a")
+            queue.work(reject, until_empty=True)
+            for kind, name, operation in [
+                ("group", queue.group, "describe_configs"),
+                ("topic", "dlq.jobs", "read"),
+                ("topic", "dlq.jobs.redrive", "create"),
+                ("topic", "dlq.jobs.redrive", "read"),
+                ("transactional_id", "dlq.jobs.redrive", "write"),
+                ("topic", "jobs", "write"),
+                ("topic", "dlq.jobs.redrive", "write"),
+            ]:
+                with pytest.raises(KafkaException, match="AUTHORIZATION_FAILED"):
+                    ann.redrive(queue.group).result(30)
+                acl = AclBinding(kind, name, "literal", "User:ann", "*", operation, "allow")
+                root.create_acls([acl])[acl].result()
+            assert ann.redrive(queue.group).result(30).redriven == 1
+            assert drain(queue) == [(b"a", 1)]

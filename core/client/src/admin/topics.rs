@@ -186,8 +186,10 @@ async fn wait_for_leaders(call: &mut AdminCall, mut missing: Vec<(String, usize)
             let shown = |name: &str, count: usize| {
                 let t = topics.get(name);
                 t.is_some_and(|t| {
-                    t.partitions.len() >= count
-                        && t.partitions.iter().all(|p| p.leader >= 0 && p.error.is_none())
+                    // The ACL Create does not imply Describe.
+                    t.error.as_ref().is_some_and(|e| e.code == Code::TOPIC_AUTHORIZATION_FAILED)
+                        || t.partitions.len() >= count
+                            && t.partitions.iter().all(|p| p.leader >= 0 && p.error.is_none())
                 })
             };
             missing.retain(|(name, count)| !shown(name, *count));
