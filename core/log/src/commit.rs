@@ -16,9 +16,29 @@ use crate::shared::DirShared;
 use crate::store::Store;
 use crate::sync::Syncer;
 use std::sync::Arc;
+use std::thread::{Builder, ScopedJoinHandle};
 
 /// The commit thread.
 pub(crate) fn run(shared: &Arc<DirShared>) {
+    std::thread::scope(|scope| {
+        let write = || {
+            if let Err(e) = shared.checkpoint() {
+                tracing::warn!("cannot write the offset checkpoints: {e}");
+            }
+        };
+        // A checkpoint visits every partition, and commits must not wait for that.
+        let mut writer: Option<ScopedJoinHandle<'_, ()>> = None;
+        commit_until_stopped(shared, || {
+            if writer.as_ref().is_some_and(|thread| !thread.is_finished()) {
+                return shared.queue.set_checkpoint_needed(true);
+            }
+            let thread = Builder::new().name("wellhead-checkpoint".into());
+            writer = thread.spawn_scoped(scope, write).inspect_err(|_| write()).ok();
+        });
+    });
+}
+
+fn commit_until_stopped(shared: &DirShared, mut start_checkpoint: impl FnMut()) {
     let store = &*shared.store;
     let interval = store.options.checkpoint_interval_ms.max(1);
     let mut checkpoint_due = None;
@@ -49,9 +69,7 @@ pub(crate) fn run(shared: &Arc<DirShared>) {
         if checkpoint_due.is_some_and(|due| now >= due) {
             // Cleared first, so that a concurrent append schedules the next checkpoint.
             shared.queue.set_checkpoint_needed(false);
-            if let Err(e) = shared.checkpoint() {
-                tracing::warn!("cannot write the offset checkpoints: {e}");
-            }
+            start_checkpoint();
             checkpoint_due = None;
         } else if checkpoint_due.is_none() && shared.queue.is_checkpoint_needed() {
             checkpoint_due = Some(now.saturating_add(interval));

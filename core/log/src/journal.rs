@@ -58,6 +58,16 @@ const BUFFER_KEPT: usize = 256 << 10;
 /// Partitions synced per group commit while the older file waits to be reused.
 const DRAIN_PER_GROUP: usize = 16;
 
+/// A journaled partition is synced once it has this many unsynced bytes. Otherwise reusing a file
+/// would stall all commits for the writeback of everything in it.
+pub(crate) const UNSYNCED_BYTES_MAX: u64 = 1 << 20;
+
+/// The commit thread is busy after this many groups without a pause. It then writes zeros ahead of
+/// small groups, and journals even a single file: a sync that does not grow a file writes no
+/// metadata, and takes less than half of the time on ext4.
+pub(crate) const BUSY_AFTER_GROUPS: u32 = 64;
+const PREALLOCATE_BYTES: usize = 128 << 10;
+
 /// The commit thread counts as idle after this pause. A sync during a busy producer's shorter
 /// pauses would delay its next group.
 const IDLE_PAUSE_MS: i64 = 100;
@@ -76,8 +86,9 @@ const JOURNAL_SYNC_US: u64 = 80;
 const JOURNAL_NS_PER_BYTE: u64 = 1;
 
 /// Whether the journal makes a group durable in less time than syncing its files does.
-pub(crate) fn cheaper(files: u64, bytes: u64) -> bool {
-    files > 1 && JOURNAL_SYNC_US + bytes * JOURNAL_NS_PER_BYTE / 1_000 < files * FILE_SYNC_US
+pub(crate) fn cheaper(files: u64, bytes: u64, is_busy: bool) -> bool {
+    (files > 1 || is_busy)
+        && JOURNAL_SYNC_US + bytes * JOURNAL_NS_PER_BYTE / 1_000 < files * FILE_SYNC_US
 }
 
 /// A partition with entries in the ring.
@@ -85,6 +96,8 @@ struct JournaledPartition {
     partition: Arc<Syncer>,
     /// The journaled data is also synced in the segments.
     synced: bool,
+    /// Journaled since the segments were last synced.
+    bytes: u64,
     /// Which files have entries.
     files: [bool; 2],
 }
@@ -109,6 +122,12 @@ pub(crate) struct Journal {
     unsynced: VecDeque<(String, i64)>,
     /// When the last group commit was done; monotonic milliseconds.
     busy_ms: i64,
+    /// Group commits since the last pause.
+    groups_in_a_row: u32,
+    /// How much of each file this process has written.
+    allocated: [u64; 2],
+    /// A partition that has reached [`UNSYNCED_BYTES_MAX`].
+    oversized: Option<String>,
     /// The other file still has live groups.
     occupied: bool,
     buf: Vec<u8>,
@@ -137,9 +156,16 @@ impl Journal {
             live: HashMap::new(),
             unsynced: VecDeque::new(),
             busy_ms: 0,
+            groups_in_a_row: 0,
+            allocated: [0; 2],
+            oversized: None,
             occupied: false,
             buf: Vec::new(),
         }
+    }
+
+    fn is_busy(&self) -> bool {
+        self.groups_in_a_row >= BUSY_AFTER_GROUPS
     }
 
     /// Selects the partitions to journal, smallest first, while that is cheaper than direct syncs.
@@ -160,7 +186,7 @@ impl Journal {
             if bytes > bytes_max {
                 break;
             }
-            if cheaper(files, bytes) {
+            if cheaper(files, bytes, self.is_busy()) {
                 best = (n + 1, bytes);
             }
         }
@@ -209,8 +235,10 @@ impl Journal {
             return Ok(false);
         }
         let now_ms = store.clock.mono_ms();
-        for (p, _) in jobs {
-            self.track(p, now_ms);
+        for (p, job) in jobs {
+            let bytes =
+                job.dirty.iter().map(|d| job.end(&d.segment).saturating_sub(d.journaled_to));
+            self.track(p, bytes.sum(), now_ms);
         }
         Ok(true)
     }
@@ -221,16 +249,22 @@ impl Journal {
     }
 
     /// Takes note of entries of a partition in the current file.
-    fn track(&mut self, p: &Arc<Syncer>, now_ms: i64) {
+    fn track(&mut self, p: &Arc<Syncer>, bytes: u64, now_ms: i64) {
         let name = p.folder().dir_name();
         let live = self.live.entry(name.to_owned()).or_insert_with(|| JournaledPartition {
             partition: p.clone(),
             synced: true,
+            bytes: 0,
             files: [false; 2],
         });
         live.files[self.current] = true;
         if std::mem::replace(&mut live.synced, false) {
+            live.bytes = 0;
             self.unsynced.push_back((name.to_owned(), now_ms));
+        }
+        live.bytes += bytes;
+        if live.bytes >= UNSYNCED_BYTES_MAX {
+            self.oversized.get_or_insert_with(|| name.to_owned());
         }
     }
 
@@ -255,11 +289,16 @@ impl Journal {
             Err(e) if is_full(&e) || is_resource_exhausted(&e) => return Ok(false),
             Err(e) => return Err(LogError::io("making", &path, e)),
         };
+        let end = self.at + self.buf.len() as u64;
+        if self.is_busy() && end > self.allocated[self.current] && entries < PREALLOCATE_BYTES / 4 {
+            self.buf.resize((self.capacity - self.at).min(PREALLOCATE_BYTES as u64) as usize, 0);
+        }
         match file.write_all_at(&self.buf, self.at) {
             Ok(()) => {}
             Err(e) if is_full(&e) => {
                 // The group may be complete except for its padding. It would never be voided, and
                 // replay would restore deleted data. Truncating it durably needs no space.
+                (self.allocated[self.current], self.groups_in_a_row) = (self.at, 0);
                 return file
                     .set_len(self.at)
                     .and_then(|()| file.sync_data())
@@ -271,7 +310,9 @@ impl Journal {
         if !bugs::on(Bug::JournalNotSynced) {
             file.sync_data().map_err(|e| LogError::io("syncing", &path, e))?;
         }
-        self.at += self.buf.len() as u64;
+        let allocated = &mut self.allocated[self.current];
+        *allocated = (*allocated).max(self.at + self.buf.len() as u64);
+        self.at = end;
         self.seq += 1;
         if self.buf.capacity() > BUFFER_KEPT {
             self.buf = Vec::new();
@@ -351,7 +392,7 @@ impl Journal {
                 Ok(()) => f.sync_data().map_err(|e| LogError::io("syncing", &path, e))?,
                 // A copy-on-write file system needs space to overwrite, but not to remove.
                 Err(e) if is_full(&e) => {
-                    self.files[file] = None;
+                    (self.files[file], self.allocated[file]) = (None, 0);
                     crate::files::remove_if_exists(&*store.disk, &path)?;
                     store
                         .disk
@@ -382,7 +423,16 @@ impl Journal {
             self.live.values().filter(|l| !l.synced).count(),
             "each unsynced partition is queued exactly once"
         );
-        self.busy_ms = store.clock.mono_ms();
+        let now_ms = store.clock.mono_ms();
+        let has_paused = now_ms - std::mem::replace(&mut self.busy_ms, now_ms) >= IDLE_PAUSE_MS;
+        self.groups_in_a_row = if has_paused { 0 } else { self.groups_in_a_row.saturating_add(1) };
+        if let Some(name) = self.oversized.take()
+            && let Some(at) = self.unsynced.iter().position(|u| u.0 == name)
+            && let Some(oversized) = self.unsynced.remove(at)
+        {
+            self.unsynced.push_front(oversized);
+            self.drain(store, 1, false)?;
+        }
         let excess = self.unsynced.len().saturating_sub(self.unsynced_max);
         if excess > 0 {
             self.drain(store, excess, false)?;

@@ -2,7 +2,7 @@
 //! step, and corrupt journal files.
 
 use super::util::*;
-use crate::journal::{FILES, PAGE, cheaper};
+use crate::journal::{BUSY_AFTER_GROUPS, FILES, PAGE, UNSYNCED_BYTES_MAX, cheaper};
 use crate::sim::{Fault, Op, SimDisk};
 use crate::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -295,7 +295,7 @@ fn the_rule_picks_the_cheaper_strategy() {
         (4, 1_000_000, false),
         (1_000, 1_000_000, true),
     ] {
-        assert_eq!(cheaper(files, bytes), journal, "{files} files, {bytes} bytes");
+        assert_eq!(cheaper(files, bytes, false), journal, "{files} files, {bytes} bytes");
     }
 }
 
@@ -546,4 +546,42 @@ fn idle_journaled_partitions_are_synced() {
     f.clock.advance(100);
     // One at a time, since new work may arrive.
     assert_eq!((idle(), idle(), idle()), (Some(0), Some(0), None));
+}
+
+#[test]
+fn a_busy_partition_overwrites_preallocated_space_and_survives_a_power_cut_at_every_step() {
+    for step in 0..150 {
+        let sim = SimDisk::new();
+        let f = fixture(&sim, options());
+        let dir = f.open();
+        let size = || sim.content(&f.path.join(FILES[0])).unwrap().len();
+        let p = group(&dir, 1, "x").remove(0);
+        dir.shared().journal.lock().drain_all(dir.store()).unwrap();
+        for n in 0..BUSY_AFTER_GROUPS + 3 {
+            assert!(n >= BUSY_AFTER_GROUPS || size() == 2 * PAGE);
+            group(&dir, 1, "x");
+        }
+        assert_eq!(size(), 16 * PAGE);
+        sim.power_off_at(sim.changes() + step);
+        while p.append(&mut batch(&["x"]), info()).is_ok() && dir.commit_now().is_ok() {}
+        let visible = p.high_watermark() as usize;
+        drop((p, dir));
+        sim.power_cut(step);
+        let kept = values(&f.open().partition("p", 0, ID, LogConfig::default()).unwrap());
+        assert!((visible..=visible + 1).contains(&kept.len()), "step {step}");
+    }
+}
+
+#[test]
+fn a_partition_is_synced_before_much_of_it_is_only_in_the_journal() {
+    let sim = SimDisk::new();
+    let f = fixture(&sim, LogDirOptions { journal_bytes: 64 << 20, ..options() });
+    let (dir, value) = (f.open(), "x".repeat(UNSYNCED_BYTES_MAX as usize / 32));
+    group(&dir, 3, &value);
+    let syncs_segments = |_: &u32| {
+        let before = sim.count(Op::Sync);
+        group(&dir, 3, &value);
+        sim.count(Op::Sync) > before + 1
+    };
+    assert_eq!((2..60).filter(syncs_segments).collect::<Vec<_>>(), [32, 33, 34]);
 }
