@@ -37,6 +37,7 @@ mod disk;
 mod disk_full;
 mod epochs;
 mod error;
+mod excerpt;
 mod files;
 mod findings;
 mod future;

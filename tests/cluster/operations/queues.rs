@@ -11,6 +11,8 @@ use wellhead_wire::messages::share_fetch_request::{FetchPartition, FetchTopic, S
 
 const POLL: Duration = Duration::from_millis(50);
 const COMMIT: Duration = Duration::from_secs(20);
+const SMALL: &str =
+    "-c offsets.topic.num.partitions=1 -c share.coordinator.state.topic.num.partitions=1";
 
 /// A member of the share group `jobs`, which is created with a dead-letter topic.
 pub fn worker(cluster: &Cluster, topic: &str) -> ShareConsumer {
@@ -74,9 +76,7 @@ fn leader_hint(address: &str) -> Option<i32> {
 
 #[test]
 fn no_job_is_lost_or_repeated_after_its_commit_when_each_node_is_killed() {
-    let args =
-        "-c offsets.topic.num.partitions=1 -c share.coordinator.state.topic.num.partitions=1";
-    let mut cluster = Cluster::start(3, args);
+    let mut cluster = Cluster::start(3, SMALL);
     cluster.run("topic create t --replication-factor 3");
     cluster.write("t", 0..120);
     let worker = worker(&cluster, "t");
@@ -118,4 +118,40 @@ fn no_job_is_lost_or_repeated_after_its_commit_when_each_node_is_killed() {
         admin.list_share_group_offsets("jobs", COMMIT).unwrap()[0].lag == Some(3)
     });
     cluster.run("group delete jobs");
+}
+
+/// Works until these offsets, and no others, are confirmed.
+fn finish(worker: &ShareConsumer, offsets: std::ops::Range<i64>) {
+    let mut delivered = BTreeSet::new();
+    wait_for("the jobs", || {
+        delivered.extend(work(worker));
+        worker.commit_all(COMMIT).is_ok() && delivered.len() >= offsets.clone().count()
+    });
+    assert_eq!(delivered, offsets.collect());
+}
+
+#[test]
+fn jobs_that_reuse_offsets_after_an_unclean_election_are_delivered() {
+    let mut cluster = Cluster::start(3, SMALL);
+    cluster.run(
+        "topic create t --replication-factor 2 -c unclean.leader.election.enable=true \
+         -c min.insync.replicas=1",
+    );
+    cluster.wait_in_sync("t", 2);
+    let worker = worker(&cluster, "t");
+    cluster.write("t", 0..10);
+    finish(&worker, 0..10);
+    let replicas = cluster.partitions("t").remove(0).replicas;
+    cluster.node(replicas[1]).stop();
+    cluster.write("t", 10..30);
+    finish(&worker, 10..30);
+    let admin = wellhead_client::Admin::new([("bootstrap.servers", cluster.servers())]).unwrap();
+    wait_for("the dead letters", || {
+        admin.list_share_group_offsets("jobs", COMMIT).unwrap()[0].lag == Some(0)
+    });
+    cluster.node(replicas[0]).kill();
+    cluster.node(replicas[1]).start();
+    cluster.node(replicas[1]).wait_ready();
+    cluster.write("t", 100..130);
+    finish(&worker, 10..40);
 }

@@ -93,8 +93,11 @@ impl Driver<'_> {
         }
     }
 
-    /// Retries until the update is durable. Returns false if this leader is fenced.
+    /// Retries until the update is durable. Returns false if this leader is fenced or failed.
     async fn write(&self, update: ShareState) -> bool {
+        if !self.sync_log(update.end_offset()).await {
+            return false;
+        }
         let request = StateRequest::Write(update);
         while let Err(code) = self.coordinator.call(&self.leader.key, &request).await {
             if matches!(code, Code::FENCED_LEADER_EPOCH | Code::FENCED_STATE_EPOCH) {
@@ -108,6 +111,18 @@ impl Driver<'_> {
         drop(state);
         self.leader.progress.wake();
         true
+    }
+
+    /// The state must not outlive the records of a `page-cache` topic. After a power failure, new
+    /// records would reuse their offsets and count as finished.
+    async fn sync_log(&self, end_offset: i64) -> bool {
+        let log = self.leader.partition.log.clone();
+        if log.ends().is_ok_and(|ends| ends.durable >= end_offset) {
+            return true;
+        }
+        // A log that cannot sync is offline, and reports that to the next fetch.
+        let synced = self.coordinator.membership.local.spawn_blocking(move || log.flush());
+        matches!(synced.await, Ok(Ok(())))
     }
 
     async fn back_off(&self, error: Error) {

@@ -381,6 +381,52 @@ fn resets_and_deletions_reach_a_loaded_share_partition() {
 }
 
 #[test]
+fn page_cache_records_are_synced_before_their_acknowledgement() {
+    let (node, mut c, mut a) = queue(&[("wellhead.durability", "page-cache")], &[EARLIEST]);
+    let partition = node.broker.as_ref().unwrap().node().partition("t", 0).unwrap();
+    c.produce("t", 0, &["v"; 4]);
+    assert_eq!(a.fetch(4, &[]), [(0..=3, 1)]);
+    assert_eq!(partition.log.ends().unwrap().durable, 0);
+    assert_eq!(a.acknowledge(2..=2, &[ACCEPT]), Code::NONE);
+    assert_eq!(partition.log.ends().unwrap().durable, 4);
+}
+
+#[test]
+fn the_state_of_a_deleted_topic_is_deleted() {
+    let properties = [
+        ("share.coordinator.state.topic.num.partitions", "1"),
+        ("share.coordinator.state.topic.prune.interval.ms", "10"),
+    ];
+    let (_node, mut c, mut a) = queue(&properties, &[EARLIEST]);
+    c.produce("t", 0, &["v"]);
+    a.fetch(1, &[]);
+    assert_eq!(a.acknowledge(0..=0, &[ACCEPT]), Code::NONE);
+    let request = DeleteTopicsRequest { topic_names: vec!["t".into()], ..Default::default() };
+    assert_eq!(c.call(4, &request).responses[0].error_code, 0);
+    until(|| {
+        let fetched = c.call(12, &fetch_request(0, -1, &[(STATE_TOPIC, 0, 0)]));
+        let batches = Batches::new(fetched.responses[0].partitions[0].records.as_ref().unwrap());
+        let last = batches.last().unwrap().unwrap();
+        last.records(&mut Vec::new(), 1 << 20).unwrap().all(|r| r.unwrap().value.is_none())
+    });
+}
+
+#[test]
+fn a_fetch_of_a_few_records_gets_only_those_of_a_large_batch() {
+    let (_node, mut c, mut a) = queue(&[], &[EARLIEST]);
+    let values: Vec<_> = (0..100).map(|n| format!("{n:100}")).collect();
+    c.produce("t", 0, &values.iter().map(String::as_str).collect::<Vec<_>>());
+    let fetched = c.call(12, &fetch_request(0, -1, &[("t", 0, 0)]));
+    let all = records(fetched.responses[0].partitions[0].records.as_ref());
+    for (count, sent) in [(1, 0..1), (25, 1..26), (73, 0..100), (1, 99..100)] {
+        a.send(count, |_| {});
+        let data = a.receive();
+        Batches::new(&data.records).for_each(|batch| batch.unwrap().verify_crc().unwrap());
+        assert_eq!(records(Some(&data.records)), all[sent]);
+    }
+}
+
+#[test]
 fn the_state_log_is_pruned() {
     let properties = [
         ("share.coordinator.state.topic.num.partitions", "1"),

@@ -37,8 +37,16 @@ pub(super) fn encode(request: &MemberRequest, throttle_ms: i32) -> Result<Frame,
             let (leader_id, leader_epoch) =
                 request.current_leader((topic, partition), result, &mut nodes);
             LeaderIdAndEpoch { leader_id, leader_epoch }.write(&mut w, version, FLEXIBLE)?;
-            w.length(result.batches.iter().map(|range| range.len as usize).sum(), FLEXIBLE)?;
-            result.batches.iter().for_each(|range| write_records(&mut w, &mut parts, range));
+            if let ([range], Some(first), Some(last)) =
+                (&result.batches[..], result.acquired.first(), result.acquired.last())
+                && let Some(batch) = range.excerpt(first.first_offset..=last.last_offset)
+            {
+                w.length(batch.len(), FLEXIBLE)?;
+                w.raw(&batch);
+            } else {
+                w.length(result.batches.iter().map(|range| range.len as usize).sum(), FLEXIBLE)?;
+                result.batches.iter().for_each(|range| write_records(&mut w, &mut parts, range));
+            }
             w.array(&result.acquired, version, FLEXIBLE)?;
             w.u8(NO_TAGS);
         }
