@@ -40,6 +40,16 @@ impl Host {
         self.node_id
     }
 
+    /// Whether the node belongs to a cluster.
+    pub fn is_member(&self) -> bool {
+        self.node().is_ok_and(|node| node.member())
+    }
+
+    /// Whether this node's metadata has the topic.
+    pub fn has_topic(&self, name: &str) -> bool {
+        self.node().is_ok_and(|node| node.metadata.image().topic(name).is_some())
+    }
+
     /// The nodes that are neither fenced nor shutting down.
     pub fn live_nodes(&self) -> Vec<i32> {
         let Ok(node) = self.node() else { return Vec::new() };

@@ -66,6 +66,11 @@ impl Instance {
         if let Process::Query(app) = &self.process { Some(app.clone()) } else { None }
     }
 
+    /// The time without probes does not count as time without progress.
+    pub fn suspend_probes(&mut self) {
+        self.probed_ms = None;
+    }
+
     /// Returns the error of an instance that has failed.
     pub fn observe(&mut self, now_ms: i64) -> Result<Observation> {
         let (before, mut has_started) = (self.dropped, false);
@@ -142,8 +147,11 @@ pub fn check_may_run(node: &Node, object: &Object) -> Result<()> {
 
 /// A consumer just waits for a deleted topic, so the query would seem to be healthy.
 pub fn check_sources_exist(node: &Node, object: &Object) -> Result<()> {
-    let (client, mut topics) =
-        (node.admin(&Identity::node())?, object.job.iter().flat_map(|job| &job.reads));
+    let mut topics = object.job.iter().flat_map(|job| &job.reads);
+    if topics.clone().all(|topic| node.host.has_topic(topic)) {
+        return Ok(());
+    }
+    let client = node.admin(&Identity::node())?;
     match topics.find(|topic| matches!(client.topic(topic), Ok(None))) {
         Some(topic) => Err(Error::new(
             Code::UNKNOWN_TOPIC_OR_PART,
@@ -171,18 +179,21 @@ fn config(
     memory_bytes: u64,
 ) -> Result<Config> {
     let id = object.id.application();
+    // Heartbeats and empty fetches serve to detect the failure of another node.
+    let (heartbeat_ms, fetch_wait_ms) =
+        if node.is_alone() { ("15000", "50000") } else { ("3000", "5000") };
     let own = [
         ("application.id", id.clone()),
         ("group.instance.id", id.clone()),
         ("transactional.id", id),
         ("processing.guarantee", "exactly_once_v2".to_owned()),
         ("replication.factor", node.replication_factor().to_string()),
-        ("heartbeat.interval.ms", "3000".to_owned()),
+        ("heartbeat.interval.ms", heartbeat_ms.to_owned()),
         // A failover moves coordinators and leaders too, and each step of a start may meet one.
         ("retry.backoff.ms", "20".to_owned()),
         ("retry.backoff.max.ms", "200".to_owned()),
         ("fetch.error.backoff.ms", "100".to_owned()),
-        ("fetch.wait.max.ms", "5000".to_owned()),
+        ("fetch.wait.max.ms", fetch_wait_ms.to_owned()),
         ("state.max.bytes", memory_bytes.max(1 << 20).to_string()),
     ];
     let own = own.map(|(name, value)| (name.to_owned(), value));

@@ -16,10 +16,19 @@ use wellhead_streams::run::App;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// A query without activity for this long is dormant: its thread sleeps until the runner sees
+/// activity or a metadata change, and otherwise checks rarely for what only time changes.
+const DORMANT_AFTER_MS: i64 = 6_000;
+const DORMANT_POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// A query is parked if it was starting in this many consecutive crashes of one node.
 const CRASHES_MAX: u32 = 3;
 /// A start ends when the query has processed records, or waited for them, for this long.
 const PROBATION_MS: i64 = 1_000;
+
+/// Whether each query is dormant, by name.
+#[cfg(test)]
+pub static DORMANT: Mutex<std::collections::BTreeMap<String, bool>> =
+    Mutex::new(std::collections::BTreeMap::new());
 
 pub struct JobThread {
     shared: Arc<Shared>,
@@ -32,15 +41,32 @@ struct Shared {
     assignment: Mutex<Option<Assignment>>,
     status: Mutex<Status>,
     app: Mutex<Option<Arc<App>>>,
+    /// The activity at which the query became dormant.
+    dormant_at: Mutex<Option<(u64, u64)>>,
     wakeup: Wakeup,
+}
+
+impl Shared {
+    /// Counts the query's work, and the metadata changes. None without a running query.
+    fn activity(&self, node: &Node) -> Option<(u64, u64)> {
+        Some((self.app.lock().as_ref()?.activity(), node.metadata_changes.load(Ordering::Relaxed)))
+    }
 }
 
 impl JobThread {
     pub fn spawn(node: Arc<Node>, assignment: Assignment) -> Result<JobThread> {
         let shared = Arc::new(Shared::default());
         *shared.assignment.lock() = Some(assignment);
-        let (supervisor, instance, marker, checked) = Default::default();
-        let driver = Driver { node, shared: shared.clone(), supervisor, instance, marker, checked };
+        let (supervisor, instance, marker, checked, has_answered) = Default::default();
+        let driver = Driver {
+            node,
+            shared: shared.clone(),
+            supervisor,
+            instance,
+            marker,
+            checked,
+            has_answered,
+        };
         Ok(JobThread { shared, thread: spawn("wellhead-query", move || driver.run())? })
     }
 
@@ -52,6 +78,14 @@ impl JobThread {
         if is_waiting {
             self.shared.wakeup.set();
         }
+    }
+    /// Wakes a dormant query's thread if it has work. Returns whether it stays dormant.
+    pub fn poll_dormant(&self, node: &Node) -> bool {
+        let mut dormant_at = self.shared.dormant_at.lock();
+        if dormant_at.take_if(|at| Some(*at) != self.shared.activity(node)).is_some() {
+            self.shared.wakeup.set();
+        }
+        dormant_at.is_some()
     }
     pub fn revoke(&self) {
         *self.shared.assignment.lock() = None;
@@ -79,12 +113,20 @@ struct Driver {
     marker: Option<CrashMarker>,
     /// The number of metadata changes when the source topics were last checked.
     checked: u64,
+    /// Whether the last action saw the query respond.
+    has_answered: bool,
 }
 
 impl Driver {
     fn run(mut self) {
         lower_priority();
+        let (mut seen, mut active_ms) = (None, 0);
         loop {
+            let activity = self.shared.activity(&self.node);
+            let work = activity.map(|(work, _)| work);
+            if std::mem::replace(&mut seen, work) != work {
+                active_ms = self.node.now_ms();
+            }
             let Some(assignment) = self.shared.assignment.lock().clone() else { break };
             let action = self.supervisor.next(self.node.now_ms(), &assignment);
             if let Err(e) = catch_panic(|| self.perform(action, &assignment.object)) {
@@ -97,7 +139,18 @@ impl Driver {
             if (before.revision, before.state) != (status.revision, status.state) {
                 self.node.heartbeat.set();
             }
+            // A query that hangs has no activity either, but it does not answer the probe.
+            let is_dormant = std::mem::take(&mut self.has_answered)
+                && activity.is_some()
+                && status.state == QueryState::Running
+                && self.marker.is_none()
+                && self.node.now_ms() - active_ms >= DORMANT_AFTER_MS;
+            #[cfg(test)]
+            DORMANT.lock().insert(assignment.object.name.clone(), is_dormant);
+            *self.shared.dormant_at.lock() = activity.filter(|_| is_dormant);
+            self.instance.iter_mut().filter(|_| is_dormant).for_each(Instance::suspend_probes);
             self.shared.wakeup.wait(match status.state {
+                _ if is_dormant => DORMANT_POLL_INTERVAL,
                 _ if action == Action::Stop => Duration::ZERO,
                 QueryState::Starting | QueryState::Restoring => STARTING_POLL_INTERVAL,
                 _ => POLL_INTERVAL,
@@ -146,6 +199,7 @@ impl Driver {
         let instance = self.instance.as_mut().expect("the supervisor observes what it started");
         let observed = instance.observe(self.node.now_ms())?;
         self.supervisor.status.dropped += observed.newly_dropped;
+        self.has_answered = observed.has_started;
         if observed.has_started {
             let now_ms = self.node.now_ms();
             self.marker.take_if(|m| now_ms - *m.running_ms.get_or_insert(now_ms) >= PROBATION_MS);

@@ -25,7 +25,7 @@ mod statements;
 mod view;
 
 #[cfg(test)]
-pub use node::FULL_DISK;
+pub use {job::DORMANT, node::FULL_DISK};
 
 use crate::catalog::{DesiredState, ObjectId};
 use crate::protocol::{

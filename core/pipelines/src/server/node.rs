@@ -79,6 +79,10 @@ impl Node {
         (self.host.live_nodes().len().min(3) as i32).max(configured)
     }
 
+    pub fn is_alone(&self) -> bool {
+        !self.host.is_member()
+    }
+
     /// Holds a query's snapshots, spilled state and crash count.
     pub fn directory_of(&self, id: ObjectId) -> PathBuf {
         self.host.directory().join(id.to_string())

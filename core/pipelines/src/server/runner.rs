@@ -20,7 +20,7 @@ use wellhead_broker::extension::Metric;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 const HEARTBEAT_RETRY: Duration = Duration::from_millis(50);
-/// The interval while the catalog has no queries.
+/// The interval while the catalog has no queries, or a single node only dormant ones.
 const IDLE_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -100,6 +100,7 @@ impl Runner {
         let (node, mut swept) = (&self.node, (Version::default(), 0));
         let mut replicator = Replicator::default();
         while !self.is_stopping.load(Ordering::SeqCst) {
+            let awake = self.jobs.lock().values().filter(|job| !job.poll_dormant(node)).count();
             let report = Report { capacity_bytes: node.capacity_bytes, statuses: self.statuses() };
             let sent_ms = node.now_ms();
             let Ok(synced) = node.sync(Some(report)).inspect_err(|e| tracing::debug!("{e}")) else {
@@ -113,7 +114,8 @@ impl Runner {
             if std::mem::replace(&mut swept, current) != current {
                 self.delete_unused_directories(&synced.catalog);
             }
-            let is_idle = !synced.catalog.all().any(|object| object.needs_node());
+            let is_idle = !synced.catalog.all().any(|object| object.needs_node())
+                || awake == 0 && node.is_alone();
             node.heartbeat.wait(if is_idle { IDLE_HEARTBEAT_INTERVAL } else { HEARTBEAT_INTERVAL });
         }
     }

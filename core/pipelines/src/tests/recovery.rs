@@ -141,3 +141,19 @@ fn queries_gain_replicas_and_fail_over_and_every_node_answers_pull_queries() {
     }
     assert_eq!(connect(&nodes[0]).values("copies").len(), 6);
 }
+
+#[test]
+fn a_dormant_query_wakes_for_records_and_for_a_deleted_source() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&[ORDERS, TOTALS].concat());
+    user.run("CREATE STREAM rare (n int) WITH (partitions = 1);");
+    user.run("CREATE STREAM sleeper AS SELECT n FROM rare;");
+    user.run("CREATE STREAM waker AS SELECT item, n FROM orders;");
+    let is_dormant = |name| crate::server::DORMANT.lock().get(name) == Some(&true);
+    until("dormant queries", || is_dormant("sleeper") && is_dormant("waker"));
+    assert_eq!(user.order("tea", 1)["n"], 1);
+    until("the query is supervised again", || !is_dormant("waker"));
+    user.admin.delete_topics(&["rare"], TIMEOUT).unwrap();
+    user.await_state("sleeper", "failed", "rare");
+}

@@ -57,7 +57,7 @@ use shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{JoinHandle, ThreadId};
 use std::time::{Duration, Instant};
 use wellhead_base::env::SystemClock;
@@ -308,6 +308,8 @@ pub(crate) struct SharedStatus {
     waker: Mutex<Option<port::Waker>>,
     /// The handle was dropped after a `stop`, so no caller waits for the final commit.
     abandoned: Arc<AtomicBool>,
+    /// See [`App::activity`].
+    activity: AtomicU64,
 }
 impl SharedStatus {
     fn new(shutdown: ShutdownSignal) -> Arc<SharedStatus> {
@@ -318,7 +320,11 @@ impl SharedStatus {
             dropped_records: Mutex::new(DroppedRecords::default()),
             waker: Mutex::new(None),
             abandoned: Arc::default(),
+            activity: AtomicU64::default(),
         })
+    }
+    fn record_activity(&self) {
+        self.activity.fetch_add(1, Ordering::Release);
     }
     fn wake_worker(&self) {
         if let Some(wake) = &*self.waker.lock() {
@@ -355,6 +361,7 @@ impl SharedStatus {
         if !matches!(*at, State::Failed(_)) {
             *at = s;
         }
+        self.record_activity();
         self.changed.notify_all();
     }
 }
@@ -577,6 +584,12 @@ impl App {
         }
         end
     }
+    /// A counter that stands still while the application only waits for records.
+    #[doc(hidden)]
+    pub fn activity(&self) -> u64 {
+        self.status.activity.load(Ordering::Acquire)
+    }
+
     /// Discards the current batch of an application with a fixed `transactional.id`, after `stop`
     /// has timed out. A commit in progress continues.
     #[doc(hidden)]

@@ -4,6 +4,7 @@ mod commit;
 mod exactly_once;
 mod idle_member;
 mod inputs;
+mod poll_timeout;
 mod queries;
 mod rebalance;
 mod replicas;
@@ -17,7 +18,6 @@ use super::port::{Cluster, Consumer, is_fatal};
 use super::ranges::{Connection, partitions_of};
 use super::settings::Settings;
 use super::shutdown::stopped;
-use super::standby::StandbyTasks;
 use super::transactions::{is_group_error, is_permanent};
 use super::writer::RecordWriter;
 use super::{
@@ -40,8 +40,6 @@ use wellhead_client::{Event, OFFSET_BEGINNING, TopicPartition, TopicPartitionOff
 
 /// Bounds the delay of timers while no records arrive. Requests interrupt the poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(20);
-/// The poll timeout of a worker that has no timers and no pending work.
-const IDLE_POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long startup waits for the members of an earlier generation to leave, and how often it
 /// polls.
 const MEMBERS_WAIT_MS: i64 = 120_000;
@@ -553,6 +551,9 @@ impl Worker {
         let wait = if r.eager { Duration::ZERO } else { self.poll_timeout(r) };
         let events = r.consumer.poll(self.config.poll_records, wait)?;
         r.eager = !events.is_empty();
+        if r.eager || wait <= POLL_TIMEOUT {
+            self.status.record_activity();
+        }
         let mut rebalanced = false;
         for e in events {
             let rebalances = matches!(e, Event::Assign(_) | Event::Revoke { .. });
@@ -620,29 +621,6 @@ impl Worker {
             return Ok(true);
         }
         Ok(false)
-    }
-
-    fn poll_timeout(&self, r: &WorkerState) -> Duration {
-        let has_work = r.dirty
-            || r.taking_over
-            || r.probe_failed
-            || r.draining.is_some()
-            || r.globals.is_some()
-            || r.replicas.tasks.as_ref().is_some_and(StandbyTasks::is_behind)
-            || r.writer.in_transaction()
-            || !r.catch_up_waiters.is_empty()
-            || !r.engine.is_idle()
-            || r.engine.needs_probe()
-            || r.engine.has_pending_markers()
-            || r.engine.has_wall_clock_timers()
-            || self.clock.mono_ms() - r.fed_ms < IDLE_POLL_TIMEOUT.as_millis() as i64;
-        if has_work {
-            POLL_TIMEOUT
-        } else if r.engine.peer_interval_ms().is_some() || r.replicas.is_in_use() {
-            Duration::from_millis(inputs::IDLE_INTERVAL_MS as u64)
-        } else {
-            IDLE_POLL_TIMEOUT
-        }
     }
 
     /// Whether a consumer error fails the application. With a fixed identity, a supervisor restarts
