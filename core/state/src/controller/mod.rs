@@ -38,6 +38,8 @@ const KAFKA_SESSION_MS: i64 = 9_000;
 const SILENCE_MS: i64 = 1_000;
 /// A shorter gap between ticks never counts as a process pause.
 const PAUSE_MIN_MS: i64 = 400;
+/// A partition change has 50 to 80 bytes, so this many fit in `QUORUM_BATCH_BYTES_MAX`.
+const FAILOVER_PARTITIONS_MAX: usize = 100_000;
 /// Limits on list and string lengths in a registration, which every node stores.
 const ITEMS_MAX: usize = 256;
 const TEXT_MAX: usize = 1_000;
@@ -455,7 +457,14 @@ impl Controller {
                     .get(&b.id)
                     .is_none_or(|c| at.now_ms - c.last_heartbeat_ms > self.session_timeout_ms(b))
         };
-        let mut records = fence(image, image.nodes().filter(silent));
+        // The quorum would reject an oversized batch at every tick. The next tick fences the rest.
+        let mut replicas = 0;
+        let fits = |b: &&Broker| {
+            let is_first = replicas == 0;
+            replicas += image.replica_count(b.id);
+            is_first || replicas.min(image.partition_count()) <= FAILOVER_PARTITIONS_MAX
+        };
+        let mut records = fence(image, image.nodes().filter(silent).take_while(fits));
         let outdated =
             image.raise_feature_level().is_some() || !image.agree_on_defaults().is_empty();
         if records.is_empty() && outdated {
@@ -477,8 +486,7 @@ impl Controller {
                 format!("Broker {id} is not registered."),
             );
         };
-        let held =
-            image.topics().flat_map(|t| &t.partitions).filter(|p| p.replicas.contains(&id)).count();
+        let held = image.replica_count(id);
         if !broker.fenced || held > 0 {
             let why = format!(
                 "Broker {id} holds {held} replica(s) and is {}. Move them and stop it first.",

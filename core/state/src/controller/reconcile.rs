@@ -102,10 +102,11 @@ impl Reconciler {
         let previous = std::mem::take(&mut self.returns);
         let mut records = Vec::new();
         for topic in image.topics() {
+            let mut states = previous.range((topic.id, 0)..).peekable();
             for (index, p) in (0..).zip(&topic.partitions) {
-                let Some(preferred) = p.replicas.first() else { continue };
                 let key = (topic.id, index);
-                let known = previous.get(&key).copied();
+                let known = states.next_if(|(next, _)| **next == key).map(|(_, state)| *state);
+                let Some(preferred) = p.replicas.first() else { continue };
                 if p.leader == *preferred {
                     let recent = known.filter(|state| now_ms - state.returned_ms < STABLE_MS);
                     let reset = |state| (key, LeaderReturn { in_sync_since_ms: None, ..state });

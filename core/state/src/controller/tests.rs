@@ -3,6 +3,7 @@
 mod recovery;
 
 mod convergence;
+mod scale;
 
 use super::*;
 use crate::image::{
@@ -52,6 +53,11 @@ impl Cluster {
         );
         for r in &d.records {
             self.image.replay(r).unwrap();
+        }
+        for broker in self.image.nodes().filter(|_| !d.records.is_empty()) {
+            let partitions = self.image.topics().flat_map(|topic| &topic.partitions);
+            let held = partitions.filter(|p| p.replicas.contains(&broker.id)).count();
+            assert_eq!(self.image.replica_count(broker.id), held);
         }
         self.offset += d.records.len() as i64;
         d.response

@@ -11,7 +11,24 @@ use wellhead_base::{Code, Error};
 /// The per-broker limit for automatic placement, which protects file descriptors and memory.
 pub const REPLICAS_PER_BROKER_MAX: usize = 20_000;
 
+/// The number of replicas on each broker, so that creating a topic does not scan all partitions.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ReplicaCounts(BTreeMap<i32, usize>);
+
+impl ReplicaCounts {
+    pub(super) fn add(&mut self, replicas: &[i32], delta: isize) {
+        for broker in replicas {
+            let count = self.0.entry(*broker).or_default();
+            *count = count.saturating_add_signed(delta);
+        }
+    }
+}
+
 impl MetadataImage {
+    pub(crate) fn replica_count(&self, broker: i32) -> usize {
+        self.replica_counts.0.get(&broker).copied().unwrap_or(0)
+    }
+
     /// Assigns `count` new partitions of a topic that has `existing` ones. Fenced brokers are used
     /// only if necessary. Unlike in Kafka, that includes cleanly stopped ones, so topics can be
     /// created during a rolling restart.
@@ -62,14 +79,10 @@ impl MetadataImage {
 
     fn check_bound(&self, assigned: &[Vec<i32>]) -> Result<(), Error> {
         let mut held: BTreeMap<i32, usize> = BTreeMap::new();
-        let there = self.topics().flat_map(|t| &t.partitions).flat_map(|p| p.replicas.iter());
-        for b in there.chain(assigned.iter().flatten()) {
-            *held.entry(*b).or_default() += 1;
+        for b in assigned.iter().flatten() {
+            *held.entry(*b).or_insert_with(|| self.replica_count(*b)) += 1;
         }
-        match held
-            .into_iter()
-            .find(|(b, n)| *n > REPLICAS_PER_BROKER_MAX && assigned.iter().any(|p| p.contains(b)))
-        {
+        match held.into_iter().find(|(_, n)| *n > REPLICAS_PER_BROKER_MAX) {
             None => Ok(()),
             Some((b, n)) => Err(api_error(
                 Code::POLICY_VIOLATION,

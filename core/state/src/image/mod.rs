@@ -352,6 +352,7 @@ pub struct MetadataImage {
     next_producer_id: i64,
     features: BTreeMap<String, i16>,
     partition_count: usize,
+    replica_counts: assignment::ReplicaCounts,
     /// Shared between clones.
     acls: Arc<Acls>,
     users: BTreeMap<String, BTreeMap<Mechanism, Credential>>,
@@ -375,6 +376,7 @@ impl MetadataImage {
             next_producer_id: 0,
             features: BTreeMap::new(),
             partition_count: 0,
+            replica_counts: assignment::ReplicaCounts::default(),
             acls: Arc::default(),
             users: BTreeMap::new(),
             tokens: BTreeMap::new(),
@@ -479,7 +481,10 @@ impl MetadataImage {
                     ReplayError(format!("partition {partition} of topic {}", topic.name))
                 })?;
                 match at.cmp(&topic.partitions.len()) {
-                    std::cmp::Ordering::Less => topic.partitions[at] = shared,
+                    std::cmp::Ordering::Less => {
+                        let old = std::mem::replace(&mut topic.partitions[at], shared);
+                        self.replica_counts.add(&old.replicas, -1);
+                    }
                     std::cmp::Ordering::Equal => {
                         topic.partitions.push(shared);
                         self.partition_count += 1;
@@ -491,6 +496,7 @@ impl MetadataImage {
                         )));
                     }
                 }
+                self.replica_counts.add(&state.replicas, 1);
             }
             Record::PartitionChange(change) => self.change(change)?,
             Record::Broker(_) | Record::BrokerChange { .. } | Record::RemoveBroker { .. } => {
@@ -523,6 +529,7 @@ impl MetadataImage {
                 self.remove_topic_state(*id);
                 if let Some(topic) = self.topics.remove(&name) {
                     self.partition_count -= topic.partitions.len();
+                    topic.partitions.iter().for_each(|p| self.replica_counts.add(&p.replicas, -1));
                 }
                 if names::has_collision_chars(&name) {
                     self.collisions.remove(&names::unify(&name));
@@ -664,8 +671,13 @@ impl MetadataImage {
             ))
         };
         let state = state.ok_or_else(missing)?;
+        let reassigned = change.replicas.as_ref().map(|new| (state.replicas.clone(), new));
         state.change(change);
         let (unclean, epoch) = (change.recovering == Some(true), state.leader_epoch);
+        if let Some((old, new)) = reassigned {
+            self.replica_counts.add(&old, -1);
+            self.replica_counts.add(new, 1);
+        }
         if unclean && self.feature_level() > 0 {
             self.replay(&Record::unclean_election(change.topic, change.partition, epoch))?;
         }
