@@ -38,9 +38,9 @@ pub fn run(global: &Global, command: Bench) -> CommandResult {
     let outcome = match command {
         Bench::Produce(_) => match args.rate {
             None => setup.produce(args).map(|m| setup.report(global, args, name, &[("batch", m)])),
-            Some(rate) => {
-                setup.paced(args, rate).map(|m| setup.report(global, args, name, &[("due", m)]))
-            }
+            Some(rate) => setup.paced(args, rate).map(|(acknowledged, sent)| {
+                setup.report(global, args, name, &[("due", acknowledged), ("sent", sent)])
+            }),
         },
         Bench::Consume(_) => {
             setup.consume(args).map(|m| setup.report(global, args, name, &[("poll", m)]))
@@ -189,11 +189,12 @@ impl Setup {
         let (cpu, start) = (cpu_time(), Instant::now());
         let (mut sent, mut done, mut progress_at) = (0u64, 0u64, start);
         while done < records {
-            while sent < records {
+            let mut is_full = false;
+            while sent < records && !is_full {
                 let record = ProducerRecord::to(&self.topic).value(payload.value(sent));
                 match producer.send(&record) {
                     Ok(()) => sent += 1,
-                    Err(e) if e.code == Code::QUEUE_FULL => break,
+                    Err(e) if e.code == Code::QUEUE_FULL => is_full = true,
                     Err(e) => return Err(self.cluster.failure(&e)),
                 }
                 if sent.is_multiple_of(65_536) {
@@ -205,7 +206,9 @@ impl Setup {
                 // Nothing more comes that would fill the last batches.
                 let _ = producer.flush(Duration::ZERO);
             }
-            let wait = if all_sent { Duration::from_millis(200) } else { Duration::ZERO };
+            // Spinning on a full queue would take a core from a broker on the same machine.
+            let wait =
+                if all_sent || is_full { Duration::from_millis(200) } else { Duration::ZERO };
             let before = done;
             for report in producer.poll_reports(4_096, wait) {
                 if let Some(e) = report.error {
@@ -234,8 +237,9 @@ impl Setup {
     }
 
     /// Sends at a fixed rate. Latency counts from a record's scheduled time, so a stall shows in
-    /// every record it delayed (the correction for coordinated omission).
-    fn paced(&self, args: &BenchArgs, rate: u64) -> Result<Measurement> {
+    /// every record it delayed (the correction for coordinated omission). Returns the times until
+    /// the acknowledgement and until the send, which is the load generator's own share.
+    fn paced(&self, args: &BenchArgs, rate: u64) -> Result<(Measurement, Measurement)> {
         let records = args.records.unwrap_or(rate.saturating_mul(10));
         let producer = self.producer(args, &[("linger.ms", "0")])?;
         let payload = Payload::new(args.size as usize);
@@ -266,13 +270,17 @@ impl Setup {
             start + Duration::from_nanos((u128::from(n) * 1_000_000_000 / u128::from(rate)) as u64)
         };
         let (mut sent, mut done, mut progress_at) = (0u64, 0u64, start);
+        let mut send_delays = Vec::new();
         while done < records {
             let now = Instant::now();
             while sent < records && due(sent) <= now {
                 match producer
                     .send(&ProducerRecord::to(&self.topic).value(payload.value(sent)).token(sent))
                 {
-                    Ok(()) => sent += 1,
+                    Ok(()) => {
+                        send_delays.push((due(sent).elapsed().as_micros() as u64, 1));
+                        sent += 1;
+                    }
                     Err(e) if e.code == Code::QUEUE_FULL => break,
                     Err(e) => return Err(self.cluster.failure(&e)),
                 }
@@ -308,7 +316,8 @@ impl Setup {
         m.cpu = cpu.zip(cpu_time()).map(|(a, b)| b.saturating_sub(a));
         bar.finish_and_clear();
         producer.close(Duration::from_secs(1));
-        Ok(m)
+        let sends = Measurement { latencies: send_delays, ..m };
+        Ok((m, sends))
     }
 
     fn consume(&self, args: &BenchArgs) -> Result<Measurement> {

@@ -407,6 +407,8 @@ fn benchmarks_report_their_workload() {
         ["bench", "produce", "--embedded", "-n", "300", "--rate", "1000", "-p", "3", "--json"];
     let output = json(&text(&Command::new(BIN).args(args).output().expect("it runs"), &args, 0));
     let due = &output["latency"]["due"];
+    let send_delay_us = output["latency"]["sent"]["max_us"].as_u64();
+    assert!(send_delay_us.is_some() && send_delay_us <= due["max_us"].as_u64(), "{output}");
     assert!(
         output["records"] == 300 && output["seconds"].as_f64().is_some_and(|s| s >= 0.299),
         "{output}"
