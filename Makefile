@@ -6,6 +6,8 @@ MAKEFLAGS += --no-print-directory
 export WELLHEAD_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/wellhead
 export CARGO_TARGET_DIR ?= $(WELLHEAD_CACHE)/target
 export PYTHON ?= python3
+# Tests must not write to the scan cache of one-off SQL; its benchmark and tests choose their own.
+export WELLHEAD_SQL_CACHE := off
 SEEDS ?= 2000
 FROM ?= 0
 PREFIX ?= /usr/local
@@ -114,7 +116,7 @@ test: ## Rust, Python, Go, compatibility and a few simulation seeds
 	@$(STEP) "make test" $(MAKE) test-steps
 
 test-steps: test-setup
-	@$(STEP) tests $(RUN) python go compat rust sim sources
+	@$(STEP) tests $(RUN) python go compat rust sim sources bench
 	@$(MAKE) skips
 
 test-build: checkout
@@ -199,7 +201,9 @@ sim-bugs: sims ## the simulations must find each deliberate bug
 
 LINT := $(CURDIR)/build/lint/bin
 TYPED := tests/tools/run.py bench/compare/processes.py examples/flights/python/windows.py \
-	bench/console.py bench/failover.py bench/spill.py
+	bench/console.py bench/failover.py bench/spill.py bench/instructions.py \
+	$(patsubst %,bench/compare/%.py,growth growth_loads harness idle nexmark nexmark_queries \
+		replication saturation settings engines)
 
 lint-tools:
 	@$(STEP) "lint tools" tests/tools/cached-venv tests/tools/requirements-lint.txt build/lint
@@ -217,7 +221,7 @@ lint-sources: lint-tools deny lint-console
 		test -z "$$unformatted" || { echo "gofmt would change $$unformatted"; exit 1; }
 	@$(LINT)/ruff check --quiet --no-cache
 	@MYPYPATH=python/python $(STEP) mypy $(LINT)/mypy --strict --follow-imports=silent \
-		--untyped-calls-exclude=node \
+		--untyped-calls-exclude={node,broker,cluster,common,streams,growth_loads.Node} \
 		--disable-error-code import-not-found --cache-dir $(WELLHEAD_CACHE)/mypy $(TYPED)
 
 UI := core/console/ui
@@ -267,10 +271,11 @@ package: build ## a tarball, a .deb, the Go module and a container image in buil
 test-packages: package wheel venv-test ## installs the packages outside the checkout and uses them
 	@$(STEP) "package tests" $(RUN_RELEASE) packages
 
-test-release: test-packages released ## packages, installs, a rolling upgrade, long fuzzing
+test-release: test-packages released ## packages, installs, a rolling upgrade, instructions, fuzzing
 	@$(STEP) "installs from git" $(PY) -m pytest -q tests/packages --compile -k git_address
 	@$(MAKE) lib data flights-go
 	@$(STEP) "suites on the release build" $(RUN_RELEASE) interop python go upgrade
+	@$(MAKE) instructions UPDATE=
 	@$(STEP) fuzzing $(MAKE) fuzz FUZZ_SEED=1
 	@$(MAKE) skips
 
@@ -316,11 +321,18 @@ bench: build venv-test ## criterion benchmarks, the in-process path, and one nod
 	for what in produce consume latency; do $(BIN)/wellhead bench $$what --embedded; done
 	$(PY) bench/node.py $(BIN)/wellhead
 
-# ONLY=broker|secure|cluster|transactions|clients|package|streams|sql, FIGURES=name,...
+bench-programs: build
+	@$(STEP) "benchmark programs" cargo build --locked --quiet --release $(PACKAGES) \
+		-p wellhead-streams -p wellhead-state --example measure --example large_cluster
+
+# `bench/compare --help` lists the parts for ONLY, and the FIGURES.
 compare: export WELLHEAD_BIN := $(BIN)/wellhead
-compare: lib venv-test wheel ## measures beside the rivals and writes docs/benchmarks.md [ONLY=...]
-	cargo build --locked --quiet --release $(PACKAGES) -p wellhead-streams --example measure
-	$(PY) bench/compare --target $(CARGO_TARGET_DIR) --only "$(ONLY)" --figures "$(FIGURES)"
+compare: lib bench-programs venv-test wheel ## measures beside the rivals, for docs/benchmarks.md
+	$(PY) bench/compare $(BIN)/wellhead --only "$(ONLY)" --figures "$(FIGURES)"
+
+instructions: bench-programs ## checks the hot paths' instruction counts; UPDATE=1 stores them
+	@$(STEP) "instruction counts" $(PYTHON) bench/instructions.py $(BIN)/wellhead \
+		$(if $(UPDATE),--update)
 
 clean: ## removes what was built inside the checkout
 	rm -rf build $(addprefix go/internal/cabi/,lib include stamp.h built.go)

@@ -1,47 +1,119 @@
-"""`make compare [ONLY=part,...] [FIGURES=name,...]`: everything, or some of `PARTS`, measured
-beside its rivals on this machine. Each run of a figure is a JSON line on standard output; tables
-and plots go to docs/benchmarks.md; the last line counts the aims."""
+"""Measures Wellhead beside its rivals on this machine.
+
+Each run prints a JSON line, each figure a table, and the end lists the targets. A complete figure
+of at least five rounds also replaces its section of docs/benchmarks.md.
+"""
 
 import argparse
+import sys
+import time
+import traceback
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import broker
 import clients
 import cluster
 import common
+import engines
 import groups
+import growth
+import idle
+import nexmark
 import package
 import queries
+import replication
 import secure
 import sql
 import streams
 import transactions
+from settings import OPTIONS, ROUNDS
 
-PARTS = {
-    part.__name__: part
-    for part in (
-        *(broker, secure, cluster, transactions, groups),
-        *(clients, package, streams, sql, queries),
-    )
+Figure = Callable[..., None]
+
+# These run only if they or their part are named.
+OPTIONAL = {"partitions", "transaction_intervals", "transaction_failover", "rebalances"}
+OPTIONAL |= {"growth", "large_cluster"}
+# These figures take a list of their cases.
+CASES = {"stream_rates": streams.WORKLOADS, "nexmark": nexmark.QUERIES, "growth": growth.FEATURES}
+
+
+def by_name(*figures: Figure) -> dict[str, Figure]:
+    return {figure.__name__: figure for figure in figures}
+
+
+def of_module(measure: Figure, *names: str) -> dict[str, Figure]:
+    return {name: partial(measure, names=[name]) for name in names}
+
+
+PARTS: dict[str, dict[str, Figure]] = {
+    "broker": broker.FIGURES,
+    "secure": secure.FIGURES,
+    "cluster": by_name(replication.replicated, replication.failover, cluster.many),
+    "transactions": by_name(
+        transactions.transaction_rate,
+        transactions.transaction_intervals,
+        transactions.transaction_failover,
+    ),
+    "groups": by_name(groups.rebalances, groups.queues),
+    "clients": of_module(clients.measure, *clients.FIGURES),
+    "package": of_module(package.measure, "import"),
+    "streams": by_name(engines.stream_rates, engines.threads, nexmark.nexmark)
+    | by_name(engines.restore, engines.stream_latency)
+    | of_module(streams.measure, "processes", "exactly-once"),
+    "sql": {"sql": partial(sql.measure, names=[])},
+    "queries": by_name(queries.query_failover, queries.pull_queries, idle.idle_queries),
+    "growth": by_name(growth.growth, growth.large_cluster),
 }
+FIGURES = {name: figure for part in PARTS.values() for name, figure in part.items()}
 
 
-def main():
-    p = argparse.ArgumentParser(prog="compare", description=__doc__)
-    p.add_argument("--target", type=Path, required=True, help="the Cargo target folder")
-    p.add_argument("--only", default="", help=", ".join(PARTS))
-    p.add_argument("--figures", default="", help="some of a part's figures, with commas between")
-    p.add_argument("--rounds", type=int, default=3)
-    a = p.parse_args()
+def parse_args() -> argparse.Namespace:
+    def names(text: str) -> list[str]:
+        return [name for name in text.split(",") if name]
+
+    parser = argparse.ArgumentParser(prog="compare", description=__doc__)
+    add = parser.add_argument
+    add("binary", type=Path, help="the command; Cargo's `examples` folder is beside it")
+    add("--only", type=names, default=[], help="parts: " + ", ".join(PARTS))
+    add("--figures", type=names, default=[], help=", ".join(FIGURES))
+    add("--cases", type=names, default=[], help="some cases of one of: " + ", ".join(CASES))
+    add("--rounds", type=int, default=ROUNDS)
+    add("--scale", type=float, default=1, help="shrinks most loads, for a smoke test")
+    add("--no-rivals", action="store_true", help="skips Kafka and the other stream engines")
+    args = parser.parse_args()
+    cases = CASES.get(",".join(args.figures), {})
+    for given, known in ((args.only, PARTS), (args.figures, FIGURES), (args.cases, cases)):
+        if unknown := set(given) - set(known):
+            parser.error(f"unknown name {min(unknown)}; the choices are {list(known)}")
+    if args.rounds < 1 or args.scale <= 0:
+        parser.error("--rounds and --scale must be positive")
+    return args
+
+
+def main() -> None:
+    args = parse_args()
     common.BUILD.mkdir(parents=True, exist_ok=True)
-    common.Wellhead.binary = a.target / "release" / "wellhead"
-    f = common.Figures(a.rounds)
-    names = [n for n in a.figures.split(",") if n]
-    for name, part in PARTS.items():
-        if not a.only or name in a.only.split(","):
-            part.measure(f, names)
-    which = ": " + "; ".join(f.short) if f.short else ""
-    print(f"{len(f.held)} aims hold, {len(f.short)} fall short{which}")
+    common.Wellhead.binary = args.binary.absolute()
+    OPTIONS.scale, OPTIONS.has_rivals = args.scale, not args.no_rivals
+    OPTIONS.writes_docs = args.rounds >= ROUNDS and args.scale == 1
+    OPTIONS.writes_docs &= not (args.cases or args.no_rivals)
+    selected = args.figures or [name for part in args.only for name in PARTS[part]]
+    f, failed = common.Figures(args.rounds), []
+    for name in selected or [name for name in FIGURES if name not in OPTIONAL]:
+        began = time.monotonic()
+        try:
+            FIGURES[name](f, *([args.cases or list(CASES[name])] if name in CASES else []))
+        except (Exception, SystemExit):  # One failure must not cost the other figures.
+            traceback.print_exc()
+            failed.append(name)
+        common.warn(f"{name} took {time.monotonic() - began:.0f} s")
+    for verdict, targets in (("met", f.held), ("NOT MET", f.short)):
+        for target in targets:
+            print(f"{verdict}: {target}")
+    if failed:
+        sys.exit(f"these figures failed: {', '.join(failed)}")
 
 
 if __name__ == "__main__":

@@ -9,8 +9,12 @@ import random
 import re
 import signal
 import time
+from contextlib import ExitStack
 
+import saturation
 from common import KAFKA, OURS, Kafka, Nats, Wellhead, go_program, java, jars, led, librdkafka_performance, machine, number, plot, run, section, spread, steady, table, timed, topic, warn
+from harness import await_idle, fixed_rate, prefault_page_cache, wellhead
+from settings import OPTIONS, scaled
 
 FIGURES = {}
 
@@ -26,6 +30,8 @@ def fresh(side, **properties):
 
 
 def sides():
+    if not OPTIONS.has_rivals:
+        return [OURS]
     if jars() is None:
         warn("kafka is skipped: java and mvn are needed")
         return [OURS]
@@ -51,35 +57,37 @@ class Pair:
 def warm(server):
     """The first topic of a Kafka that just started waits for its controller, and the Java machine interprets and then compiles: over the
     first forty million records what one costs its broker falls to less than half. That would be taken for the clients' slowness."""
-    for n in range(10):
+    for n in range(scaled(10) if server.name == KAFKA else 1):
         name = f"warm-{n}"
         topic(server, name, 4, server.topic_config("page-cache"))
         for client in (librdkafka_produce, bench):
-            client(server, name, 2_000_000, 100)
-        librdkafka_consume(server, name, 2_000_000, 4)
+            client(server, name, scaled(2_000_000), 100)
+        wellhead(server.address, "bench", "consume", "--topic", name, "-n", scaled(4_000_000))
+        fixed_rate(server.address, name, 20_000, 1)
         drop(server, name)
-    os.sync()
 
 
 def librdkafka_produce(server, name, records, size, acks="all", codec="none", **conf):
     """Records a second as librdkafka's tool says, and its CPU seconds."""
     settings = {"linger.ms": 5, "queue.buffering.max.messages": 1_000_000, "batch.num.messages": 100_000, **conf}
     extra = [x for k, v in settings.items() for x in ("-X", f"{k}={v}")]
+    clock = Clock(server)
     out, _, cpu = timed([librdkafka_performance(), "-P", "-b", server.address, "-t", name, "-s", size, "-c", records, "-a", -1 if acks == "all" else acks, "-z", codec, "-q", *extra])
     said = re.search(rf"{records} delivered \(offset \d+, 0 failed\) in (\d+)ms", out)
     if not said:
         raise SystemExit(f"librdkafka's tool did not deliver all to {server.name}:\n{out[-2000:]}")
-    return records / (int(said[1]) / 1000), cpu
+    return saturation.check_throughput(records / (int(said[1]) / 1000), records, cpu, clock.cpu()), cpu
 
 
 def librdkafka_consume(server, name, records, partitions, address=None, **conf):
     parts = [x for p in range(partitions) for x in ("-p", p)]
     extra = [x for k, v in {"fetch.queue.backoff.ms": 10, **conf}.items() for x in ("-X", f"{k}={v}")]
+    clock = Clock(server)
     out, _, cpu = timed([librdkafka_performance(), "-C", "-b", address or server.address, "-t", name, *parts, "-c", records, "-o", "beginning", "-q", *extra])
     said = re.search(r"(\d+) messages \(\d+ bytes\) consumed in (\d+)ms", out)
     if not said or int(said[1]) < records:
         raise SystemExit(f"librdkafka's tool did not get all from {server.name}:\n{out[-2000:]}")
-    return int(said[1]) / (int(said[2]) / 1000), cpu
+    return saturation.check_throughput(int(said[1]) / (int(said[2]) / 1000), records, cpu, clock.cpu()), cpu
 
 
 def java_produce(server, name, records, size, codec="none", acks="all", batch=262_144):
@@ -113,12 +121,7 @@ CASES = {
     "100 B": (2_000_000, {}),
     "1 KB": (600_000, {"size": 1_000}),
     "10 KB": (60_000, {"size": 10_000}),
-    "1 partition": (2_000_000, {"partitions": 1}),
-    "8 partitions": (2_000_000, {"partitions": 8}),
     "64 partitions": (2_000_000, {"partitions": 64}),
-    "acks=1": (2_000_000, {"acks": "1"}),
-    "gzip": (500_000, {"codec": "gzip"}),
-    "snappy": (1_000_000, {"codec": "snappy"}),
     "lz4": (1_000_000, {"codec": "lz4"}),
     "zstd": (1_000_000, {"codec": "zstd"}),
 }
@@ -126,9 +129,11 @@ CASES = {
 
 def in_and_out(f, server, case, durability, n):
     records, different = CASES[case]
+    records = scaled(records)
     how = {"size": 100, "partitions": 4, "acks": "all", "codec": "none", **different}
     name = f"t-{n}-{durability}-{re.sub(r'[^a-z0-9]', '', case.lower())}"
     topic(server, name, how["partitions"], server.topic_config(durability))
+    prefault_page_cache(records * how["size"])
     clock = Clock(server)
     produced, produce_cpu = librdkafka_produce(server, name, records, how["size"], how["acks"], how["codec"])
     cpu_in = clock.cpu()
@@ -147,11 +152,12 @@ def drop(server, name):
 
     admin = AdminClient({"bootstrap.servers": server.address})
     admin.delete_topics([name])[name].result(60)
+    os.sync()  # The next run must not pay for this one's dirty pages.
 
 
 @figure
 def throughput(f):
-    """librdkafka's own performance tool, in and out, case by case; and Java's."""
+    """librdkafka's own performance tool, in and out, case by case."""
     with Pair() as servers:
         for case in CASES:
             for n in range(f.rounds):
@@ -159,15 +165,6 @@ def throughput(f):
                     in_and_out(f, s, case, "page-cache", n)
                 if case in ("100 B", "1 KB", "10 KB", "64 partitions"):
                     in_and_out(f, servers[0], case, "fsync", n)
-        for n in range(f.rounds):
-            for s in servers:
-                name = f"java-{n}"
-                topic(s, name, 4, s.topic_config("page-cache"))
-                clock = Clock(s)
-                rate, cpu = java_produce(s, name, 2_000_000, 100)
-                out = java_consume(s, name, 2_000_000, f"java-{n}")
-                f.note("java", s.name, durability="page-cache", client="java", produce_per_s=rate, produce_client_cpu_s=cpu, broker_cpu_s=clock.cpu(), **out)
-                drop(s, name)
     show_throughput(f)
 
 
@@ -185,15 +182,9 @@ def show_throughput(f):
                 col = lambda k, scale=1.0: spread([r[k] for r in got], scale)
                 rows.append([case, side, durability, col("produce_per_s", 1e-3), col("consume_per_s", 1e-3), col("broker_cpu_s"), col("broker_cpu_s_per_gb"), col("memory_mb")])
     lines += table(["case", "broker", "durability", "produce, 1000/s", "consume, 1000/s", "broker CPU s, in and out", "per GB", "memory MB"], rows)
-    if f.rows("java"):
-        rows = [[r["side"], r["durability"], *(spread(f.values("java", k, side=r["side"]), s) for k, s in (("produce_per_s", 1e-3), ("consume_per_s", 1e-3), ("rebalance_ms", 1), ("broker_cpu_s", 1)))]
-                for r in {r["side"]: r for r in f.rows("java")}.values()]
-        lines += ["Kafka's own Java tools (`ProducerPerformance`, batches of 256 KB, linger 5; `ConsumerPerformance`, a new group), 2 M records of 100 B:", ""]
-        lines += table(["broker", "durability", "produce, 1000/s", "consume, 1000/s (in fetch)", "until the group has partitions, ms", "broker CPU s"], rows)
     cases = [c for c in CASES if f.rows("throughput", case=c)]
-    for value, title, unit, scale in (("produce_per_s", "Produced by librdkafka, page-cache", "1000 records/s", 1e-3), ("broker_cpu_s_per_gb", "Broker CPU for a GB in and out, page-cache", "CPU seconds", 1)):
-        series = {s: [[v * scale for v in f.values("throughput", value, side=s, case=c, durability="page-cache")] for c in cases] for s in (OURS, KAFKA)}
-        lines.append(plot(f"throughput-{value}", title, unit, cases, {s: v for s, v in series.items() if any(v)}))
+    series = {s: [f.values("throughput", "broker_cpu_s_per_gb", side=s, case=c, durability="page-cache") for c in cases] for s in sides()}
+    lines.append(plot("throughput-broker_cpu_s_per_gb", "Broker CPU for a GB in and out, page-cache", "CPU seconds", cases, series))
     section("throughput", "Throughput of one node", lines)
     base = {"case": "100 B", "durability": "page-cache"}
     for what in ("produce", "consume"):
@@ -208,7 +199,7 @@ def nats(f):
     if not go_program("nats"):
         return warn("nats is skipped: go is needed")
     with Nats() as theirs, Wellhead() as ours:
-        for size, records in ((100, 1_000_000), (1_000, 300_000)):
+        for size, records in ((100, scaled(500_000)), (1_000, scaled(200_000))):
             for n in range(f.rounds):
                 name = f"n{n}-{size}"
                 topic(ours, name, 1, ours.topic_config("page-cache"))
@@ -243,7 +234,7 @@ def first_ack(server, name="first", partition=None):
 @figure
 def start(f):
     """From exec to the first acknowledged record, and what an idle broker has in memory."""
-    for _ in range(max(f.rounds, 5)):
+    for _ in range(f.rounds):
         for side in sides():
             with fresh(side) as s:
                 ms = first_ack(s)
@@ -262,8 +253,8 @@ def start(f):
     ]
     titles = ["broker", "first acknowledged record, ms", "memory MB", "its own", "idle CPU %"]
     section("start", "Start", [*text, *table(titles, rows)])
-    f.at_most("start to first acknowledged record", f.median("start", "first_ack_ms", side=OURS), 30, "ms")
-    f.at_most("idle memory", f.median("start", "memory_mb", side=OURS), 15, "MB")
+    f.at_most("start to first acknowledged record", f.median("start", "first_ack_ms", side=OURS), 10, "ms")
+    f.at_most("idle memory", f.median("start", "memory_mb", side=OURS), 12, "MB")
 
 
 @figure
@@ -283,7 +274,7 @@ def group(f):
             for i in range(100):
                 p.produce("t", b"x", partition=i % 4)
             p.flush(30)
-        for n in range(max(f.rounds, 5)):
+        for n in range(-scaled(20), f.rounds):  # Negative rounds warm up.
             for client, make in clients.items():
                 for s in servers:
                     c = make({"bootstrap.servers": s.address, "group.id": f"{client[:4]}-{n}", "auto.offset.reset": "earliest"})
@@ -291,13 +282,14 @@ def group(f):
                     c.subscribe(["t"])
                     while (m := c.poll(5)) is None or m.error():
                         pass
-                    f.note("group", s.name, client=client, first_record_ms=(time.perf_counter() - began) * 1000)
+                    if n >= 0:
+                        f.note("group", s.name, client=client, first_record_ms=(time.perf_counter() - began) * 1000)
                     c.close()
     finally:
         for s in servers:
             s.close()
     rows = [[c, s, spread(f.values("group", "first_record_ms", side=s, client=c))] for c in clients for s in sides()]
-    section("group", "A new group", ["From `subscribe` to the first record, in a new group of one member; each broker with its defaults (Kafka waits 3 s for further members: `group.initial.rebalance.delay.ms`).", "",
+    section("group", "A new group", ["From `subscribe` to the first record, in a new group of one member. Kafka has `group.initial.rebalance.delay.ms=0`; its default adds 3 s.", "",
                                      *table(["client", "broker", "first record, ms"], rows)])
     f.at_most("first record of a new group (our client)", f.median("group", "first_record_ms", side=OURS, client="wellhead"), 100, "ms")
     f.at_most("first record of a new group (librdkafka)", f.median("group", "first_record_ms", side=OURS, client="confluent-kafka (librdkafka)"), 100, "ms")
@@ -308,16 +300,19 @@ def group(f):
 @figure
 def latency(f):
     """Acknowledgements at a fixed rate, from the moment a record was due."""
-    rates = {1_000: 10, 20_000: 15}
+    seconds = scaled(5)
     cases = [(OURS, "page-cache"), (KAFKA, "page-cache"), (OURS, "fsync")]
     with Pair() as servers:
-        for rate, seconds in rates.items():
+        for s in servers:
+            topic(s, "probe", 4)
+        rates = (1_000, min(saturation.sustained_rate(20_000, lambda rate: fixed_rate(s.address, "probe", rate, seconds)["p99_ms"]) for s in servers))
+        for rate in rates:
             for n in range(f.rounds):
                 for side, durability in cases:
                     for s in servers:
                         if s.name == side:
                             paced(f, s, durability, rate, seconds, n)
-    lines = [f"acks=all, no linger, 100 B, 4 partitions, our client (`wellhead bench produce --rate`) against each; 10 and 15 s a run, medians of {f.rounds}. A record's time runs from the moment it was due, so that a stall counts for every record it held up "
+    lines = [f"acks=all, no linger, 100 B, 4 partitions, our client (`wellhead bench produce --rate`) against each; {seconds} s a run, medians of {f.rounds}. A record's time runs from the moment it was due, so that a stall counts for every record it held up "
              "(coordinated omission corrected).", ""]
     rows = [[number(r), s, d, *(spread(f.values("latency", k, side=s, durability=d, rate=r)) for k in ("p50_ms", "p99_ms", "p999_ms", "max_ms", "broker_cpu_s"))] for r in rates for s, d in cases if f.rows("latency", side=s)]
     lines += table(["records/s", "broker", "durability", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "broker CPU s"], rows)
@@ -325,18 +320,17 @@ def latency(f):
     series = {s: [f.values("latency", k, side=s, durability="page-cache", rate=r) for r in rates for k in ("p50_ms", "p99_ms", "p999_ms")] for s in (OURS, KAFKA)}
     lines.append(plot("latency", "Acknowledgement at a fixed rate, page-cache", "milliseconds", groups, {s: v for s, v in series.items() if any(v)}))
     section("latency", "Latency at a fixed rate", lines)
-    page = {"durability": "page-cache", "rate": 20_000}
+    page = {"durability": "page-cache", "rate": rates[1]}
     ratio = f.ratio("latency", "p99_ms", {"side": OURS, **page}, {"side": KAFKA, **page})
-    f.at_most("20 k/s: p99 beside Kafka's", ratio, 1 / 3, "x")
+    f.at_most(f"{rates[1]:,}/s: p99 beside Kafka's", ratio, 1 / 3, "x")
 
 
 def paced(f, server, durability, rate, seconds, n):
     name = f"paced-{rate}-{durability}-{n}"
     topic(server, name, 4, server.topic_config(durability))
     clock = Clock(server)
-    out = json.loads(run([Wellhead.binary, "--bootstrap", server.address, "--json", "bench", "produce", "--topic", name, "--rate", rate, "-n", rate * seconds, "-s", 100]))
-    at = out["latency"]["due"]
-    f.note("latency", server.name, durability=durability, client="wellhead", rate=rate, broker_cpu_s=clock.cpu(), **{f"{p}_ms": at[f"{p}_us"] / 1000 for p in ("p50", "p99", "p999", "max")})
+    out = fixed_rate(server.address, name, rate, seconds)
+    f.note("latency", server.name, durability=durability, client="wellhead", rate=rate, broker_cpu_s=clock.cpu(), **out)
     drop(server, name)
 
 
@@ -344,9 +338,9 @@ def paced(f, server, durability, rate, seconds, n):
 
 def bench(server, name, records, size, **conf):
     """Our client's rate; it knows how to fill batches of a size."""
-    extra = [x for k, v in conf.items() for x in ("-X", f"{k}={v}")]
+    extra, clock = [x for k, v in conf.items() for x in ("-X", f"{k}={v}")], Clock(server)
     out = json.loads(run([Wellhead.binary, "--bootstrap", server.address, "--json", *extra, "bench", "produce", "--topic", name, "-n", records, "-s", size]))
-    return out["records_per_s"]
+    return saturation.check_throughput(out["records_per_s"], records, out["cpu_us_per_record"] * records / 1e6, clock.cpu())
 
 
 @figure
@@ -359,7 +353,7 @@ def fsync(f):
                 for durability in ("fsync", "page-cache") if s.name == OURS else ("fsync",):
                     name = f"f64-{durability}-{n}"
                     topic(s, name, 64, s.topic_config(durability))
-                    records = 400_000 if s.name == OURS else 60_000
+                    records = scaled(400_000 if s.name == OURS else 60_000)
                     rate, _ = steady(lambda: librdkafka_produce(s, name, records, 100, **{"batch.size": 1024}))
                     f.note("fsync-64", s.name, durability=durability, client="librdkafka", produce_per_s=rate)
                     drop(s, name)
@@ -367,6 +361,7 @@ def fsync(f):
                 for client, size, records in (("librdkafka", 100, 1_000_000), ("wellhead", 100, 2_000_000), ("wellhead", 10_000, 60_000)):
                     name = f"f1-{client}-{size}-{n}"
                     topic(s, name, 1, s.topic_config("fsync"))
+                    prefault_page_cache(records * size)
                     if client == "librdkafka":
                         rate, _ = librdkafka_produce(s, name, records, size, **{"batch.size": 262_144})
                     else:
@@ -436,7 +431,7 @@ def show_fsync(f):
         synced, cached = {"durability": "fsync", "client": client}, {"durability": "page-cache", "client": client}
         f.at_least(f"fsync, 1,000 partitions ({client})", f.ratio("fsync-1000", "again_ms", {**theirs, **synced}, {**ours, **synced}), 50)
         f.at_most(f"fsync, 1,000 partitions, beside our page-cache ({client})", f.ratio("fsync-1000", "again_ms", {**ours, **synced}, {**ours, **cached}), 2, "x")
-    f.at_least("fsync, 1 partition, 256 KB batches, 100 B", f.ratio("fsync-1", "produce_per_s", {**ours, "client": "wellhead", "size": 100}, {**theirs, "client": "librdkafka"}), 3)
+    f.at_least("fsync, 1 partition, 256 KB batches, 100 B", f.ratio("fsync-1", "produce_per_s", {**ours, "client": "wellhead", "size": 100}, {**theirs, "client": "wellhead", "size": 100}), 3)
     best, dd = f.median("fsync-1", "mb_s", side=OURS, client="wellhead", size=10_000), f.median("dd", "once_mb_s")
     if best and dd:
         f.at_least("fsync, 1 partition, 256 KB batches, of what dd gives", best / dd * 100, 80, " %")
@@ -478,49 +473,39 @@ def fill(server, topics, partitions, gigabytes, size=10_000):
         raise SystemExit(f"{server.name} did not take {gigabytes} GB")
 
 
-def settled(server):
-    """Waits until the broker has nothing to do any more: what it recovers behind its users' backs is done."""
-    for _ in range(120):
-        before = server.cpu()
-        time.sleep(1)
-        if server.cpu() - before < 0.1:
-            return
-    raise SystemExit(f"{server.name} does not come to rest")
-
-
 @figure
 def restart(f):
-    """6,200 partitions with 2.7 GB, and one topic with 5 GB: memory, and how long a restart takes until a record is acknowledged."""
-    for topics, partitions, gigabytes in ((62, 100, 2.7), (1, 8, 5.0)):
-        for _ in range(f.rounds):  # minutes each
-            for side in sides():
-                with fresh(side) as s:
-                    made = create(s, topics, partitions)
-                    fill(s, topics, partitions, gigabytes)
-                    anon, all = s.rss_mb()
-                    # The disk may still be busy with what was only in the cache; that is not the restart's time.
-                    os.sync()
-                    s.stop(signal.SIGKILL)
-                    s.start()
-                    killed = first_ack(s, "t0", 0)
-                    settled(s)
-                    stop = s.stop(signal.SIGTERM)
-                    s.start()
-                    clean = first_ack(s, "t0", 0)
-                    again, _ = s.rss_mb()
-                    f.note("restart", side, partitions=topics * partitions, gigabytes=gigabytes, durability="fsync" if side == OURS else "page-cache", create_ms=made, memory_anon_mb=anon, memory_mb=all,
-                           killed_ms=killed, stop_ms=stop * 1000, clean_ms=clean, memory_after_anon_mb=again)
+    """6,200 partitions with 2.7 GB: memory, and how long a restart takes until a record is acknowledged."""
+    topics, partitions, gigabytes = scaled(62), 100, 2.7 * OPTIONS.scale
+    with ExitStack() as stack:
+        servers = [stack.enter_context(fresh(side)) for side in sides()]
+        for s in servers:
+            create(s, topics, partitions)
+            fill(s, topics, partitions, gigabytes)
+            s.stop()
+        for s in servers * f.rounds:
+            s.start()
+            clean = first_ack(s, "t0", 0)
+            again, _ = s.rss_mb()
+            fill(s, topics, partitions, gigabytes / 27)
+            anon, all = s.rss_mb()
+            # The disk may still be busy with what was only in the cache; that is not the restart's time.
+            os.sync()
+            s.stop(signal.SIGKILL)
+            s.start()
+            killed = first_ack(s, "t0", 0)
+            busy = await_idle(s.cpu, cores=0.2)
+            stop = saturation.mark(s.stop() * 1000, busy)
+            f.note("restart", s.name, partitions=topics * partitions, memory_anon_mb=anon, memory_mb=all, killed_ms=killed, stop_ms=stop, clean_ms=clean, memory_after_anon_mb=again)
     show_restart(f)
 
 
 def show_restart(f):
     rows = []
-    for parts, gb in ((6200, 2.7), (8, 5.0)):
-        for s in sides():
-            col = lambda k, scale=1.0: spread(f.values("restart", k, side=s, partitions=parts), scale)
-            if f.rows("restart", side=s, partitions=parts):
-                rows.append([f"{number(parts)}, {gb} GB", s, col("memory_anon_mb"), col("killed_ms", 1e-3), col("stop_ms", 1e-3), col("clean_ms", 1e-3), col("memory_after_anon_mb")])
-    section("restart", "Restart", [f"From exec until librdkafka has a record acknowledged, after kill -9 and after a clean stop once the recovery is done; medians of {f.rounds}. Records of 10 KB over all partitions. Memory is RssAnon, which excludes mapped files.", "",
+    for s in sides():
+        col = lambda k, scale=1.0: spread(f.values("restart", k, side=s), scale)
+        rows.append(["6,200, 2.7 GB", s, col("memory_anon_mb"), col("killed_ms", 1e-3), col("stop_ms", 1e-3), col("clean_ms", 1e-3), col("memory_after_anon_mb")])
+    section("restart", "Restart", [f"From exec until librdkafka has a record acknowledged, after kill -9 and after a clean stop once the recovery is done; medians of {f.rounds}. Records of 10 KB over all partitions; another 100 MB are written to them before each kill. After a kill, Kafka also waits for its old session to expire, 9 s by default. Memory is RssAnon, which excludes mapped files.", "",
                                    *table(["partitions and data", "broker", "memory MB", "after kill -9, s", "clean stop, s", "start after it, s", "memory then MB"], rows)])
     many = {"side": OURS, "partitions": 6200}
     f.at_most("6,200 partitions and 2.7 GB: memory", f.median("restart", "memory_anon_mb", **many), 60, "MB")
@@ -539,18 +524,12 @@ def partitions(f):
                     first_ack(s)
                     before, _ = s.rss_mb()
                     made = create(s, max(1, n // 1000), min(n, 1000))
-                    time.sleep(3)
+                    busy = await_idle(s.cpu, cores=0.2)
                     after, _ = s.rss_mb()
                     cpu = s.cpu()
                     time.sleep(5)
-                    f.note("partitions", side, partitions=n, create_ms=made, memory_anon_mb=after, kb_per_partition=(after - before) * 1024 / n, idle_cpu_percent=(s.cpu() - cpu) / 5 * 100)
+                    f.note("partitions", side, partitions=n, create_ms=made, memory_anon_mb=after, kb_per_partition=(after - before) * 1024 / n, idle_cpu_percent=saturation.mark((s.cpu() - cpu) / 5 * 100, busy))
     rows = [[number(n), s, *(spread(f.values("partitions", k, side=s, partitions=n)) for k in ("create_ms", "memory_anon_mb", "kb_per_partition", "idle_cpu_percent"))] for n in counts for s in sides()]
-    section("partitions", "What a partition costs", [f"Empty partitions, at most 1,000 per topic, created 5,000 per request; memory and idle CPU some seconds later (RssAnon); medians of {f.rounds}.", "",
+    section("partitions", "What a partition costs", [f"Empty partitions, at most 1,000 per topic, created 5,000 per request; memory and idle CPU once the broker has created their logs (RssAnon); medians of {f.rounds}.", "",
                                                      *table(["partitions", "broker", "made in ms", "memory MB", "KB a partition", "idle CPU %"], rows)])
     f.at_most("create 5,000 partitions", f.median("partitions", "create_ms", side=OURS, partitions=5_000), 500, "ms")
-
-
-def measure(f, names):
-    for name, what in FIGURES.items():
-        if not names or name in names:
-            what(f)

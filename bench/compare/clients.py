@@ -1,11 +1,11 @@
-"""Clients side by side: ours in Rust, Go and Python beside librdkafka, Java, franz-go and confluent's, each against Wellhead and against
-Apache Kafka. Each is a process of its own that says its rate and the CPU it took; they run in turn."""
+"""Clients side by side: ours in Rust, Go and Python beside librdkafka, Java, franz-go and confluent's, each against one Wellhead
+broker. Each is a process of its own that says its rate and the CPU it took; they run in turn."""
 
 import json
 import sys
 
 import broker
-from common import HERE, KAFKA, OURS, Wellhead, go_program, machine, plot, run, section, spread, steady, table, topic
+from common import HERE, OURS, Wellhead, go_program, machine, plot, run, section, spread, steady, table, topic
 
 RECORDS = 2_000_000
 # Of Python's ways, as many as each takes a second or more for; the first columns of a process load half of pandas.
@@ -29,7 +29,7 @@ def rust(server, verb, name, records=RECORDS):
 
 def librdkafka(server, verb, name):
     rate, cpu = broker.librdkafka_produce(server, name, RECORDS, 100) if verb == "produce" else broker.librdkafka_consume(server, name, RECORDS, 4)
-    return rate, cpu / RECORDS * 1e6
+    return float(rate), cpu / RECORDS * 1e6  # Here the generator is the subject.
 
 
 def jvm(server, verb, name):
@@ -110,15 +110,15 @@ def show_rates(f):
         for s in dict.fromkeys(r["side"] for r in f.rows("client")):
             col = lambda verb, k, scale=1.0: spread(f.values("client", k, side=s, client=client, verb=verb), scale)
             rows.append([client, s, *(col(verb, k, scale) for verb in ("produce", "consume") for k, scale in (("per_s", 1e-3), ("cpu_us", 1), ("broker_cpu_us", 1)))])
-    lines = [f"2 M records of 100 B, 4 partitions, acks=all, page-cache, linger 5 ms; each client against each broker, medians of {f.rounds} alternating runs. {machine()}; client and broker share the cores. "
-             "The Java tools' CPU time includes JVM startup. The broker's cost limits every client: two cores at 0.5 us a record are 4 M/s for a client that costs nothing.", "",
+    lines = [f"2 M records of 100 B, 4 partitions, acks=all, page-cache, linger 5 ms; medians of {f.rounds} alternating runs. {machine()}; client and broker share the cores. "
+             "The Java tools start a new JVM for each run, so their figures include JIT compilation and understate a warm client. The broker's cost limits every client: two cores at 0.5 us a record are 4 M/s for a client that costs nothing.", "",
              *table(["client", "broker", "produce, 1000/s", "client CPU us/record", "broker CPU us", "consume, 1000/s", "client CPU us/record", "broker CPU us"], rows)]
     for verb in ("produce", "consume"):
-        series = {s: [[v / 1000 for v in f.values("client", "per_s", side=s, client=c, verb=verb)] for c in clients] for s in (OURS, KAFKA)}
-        lines.append(plot(f"clients-{verb}", f"Clients: {verb}, 100 B, by the broker they talk to", "1000 records/s", clients, {s: v for s, v in series.items() if any(v)}))
+        series = {s: [[v / 1000 for v in f.values("client", "per_s", side=s, client=c, verb=verb)] for c in clients] for s in (OURS,)}
+        lines.append(plot(f"clients-{verb}", f"Clients: {verb}, 100 B", "1000 records/s", clients, {s: v for s, v in series.items() if any(v)}))
     section("clients", "Clients", lines)
     for verb in ("produce", "consume"):
-        for s in (OURS, KAFKA):
+        for s in (OURS,):
             on = {"side": s, "verb": verb}
             f.at_least(f"Rust client, {verb} on {s}, beside franz-go", f.ratio("client", "per_s", {"client": "wellhead (Rust)", **on}, {"client": "franz-go", **on}), 2)
             f.at_most(f"its CPU a record, {verb} on {s}, beside franz-go's", f.ratio("client", "cpu_us", {"client": "wellhead (Rust)", **on}, {"client": "franz-go", **on}), 0.5, "x")
@@ -136,7 +136,7 @@ def show_python(f):
                     rows.append([title, module, s, spread([r["per_s"] for r in got], 1e-3), *(spread([r[k] for r in got]) for k in ("cpu_us", "broker_cpu_us"))])
     section("python", "Python", [f"Records of 100 B, 4 partitions, acks=all, page-cache; CPython {sys.version.split()[0]}, one process, {machine()}; medians of {f.rounds} alternating runs.", "",
                                  *table(["way", "package", "broker", "1000/s", "CPU us/record", "broker CPU us"], rows)])
-    for s in (OURS, KAFKA):
+    for s in (OURS,):
         def times(way, other=None):
             return f.ratio("python", "per_s", {"client": "wellhead", "way": way, "side": s}, {"client": "confluent_kafka", "way": other or way, "side": s})
 
@@ -152,8 +152,8 @@ FIGURES = {"rates": (rates, show_rates), "python": (python, show_python)}
 def measure(f, names):
     wanted = [v for k, v in FIGURES.items() if not names or k in names]
     if wanted:
-        with broker.Pair() as servers:
+        with Wellhead() as server:
             for what, _ in wanted:
-                what(f, servers)
+                what(f, [server])
         for _, show in wanted:
             show(f)

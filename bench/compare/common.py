@@ -18,16 +18,17 @@ import textwrap
 import threading
 import time
 import zlib
+from functools import cache
 from pathlib import Path
+
+import saturation
+from settings import KAFKA_JVM, KAFKA_PROPERTIES, OPTIONS, stamp
 
 HERE = Path(__file__).resolve().parent
 REPO = HERE.parent.parent
 BUILD = REPO / "build" / "compare"
 DOCS = REPO / "docs"
 OURS, KAFKA = "wellhead", "kafka"
-# Kafka's own start script has these; a heap of 1 GB is its default.
-JVM = ["-Xmx1g", "-Xms1g", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent",
-       "-Djava.awt.headless=true", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
 
 
 def finished(command, seconds, **kw):
@@ -88,11 +89,11 @@ def slow():
     return now > 1.25 * statistics.quantiles(PROBES, n=4)[0]
 
 
-def steady(work, tries=5):
+def steady(work, tries=2):
     """What `work` gives, done while the cores are as quick as they can be; done again where they were not at its end. It is the machine that
     decides, never the result; and after some tries the result is taken as it is."""
     for _ in range(tries):
-        for _ in range(20):
+        for _ in range(3):
             if not slow():
                 break
             time.sleep(0.5)
@@ -104,12 +105,12 @@ def steady(work, tries=5):
 
 # --- programs of others ---------------------------------------------------------------------------------------------------------
 
-def jars():
-    """Kafka's jars by Maven. None without Java."""
+def jars(project="java", folder="jars"):
+    """Kafka's or Flink's jars by Maven. None without Java."""
     if not (shutil.which("java") and shutil.which("mvn")):
         return None
-    made = BUILD / "jars"
-    pom = HERE / "java" / "pom.xml"
+    made = BUILD / folder
+    pom = HERE / project / "pom.xml"
     of = made / "pom.xml"
     if not of.exists() or of.read_text() != pom.read_text():
         shutil.rmtree(made, ignore_errors=True)
@@ -122,6 +123,7 @@ def java(main, *args, heap="512m"):
     return ["java", f"-Xmx{heap}", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", f"{jars()}/*", main, *args]
 
 
+@cache
 def go_program(name):
     """One of the programs in bench/compare/go; "confluent" is our client's with another import line. None without Go."""
     if not shutil.which("go"):
@@ -174,7 +176,7 @@ class Process:
 
     def __init__(self):
         self.folder = Path(tempfile.mkdtemp(prefix="compare-", dir=BUILD))
-        self.process, self.address, self.started = None, None, 0.0
+        self.process, self.address, self.started = None, "", 0.0
 
     def spawn(self, command):
         self.started = time.perf_counter()
@@ -248,7 +250,7 @@ class Wellhead(Process):
 
 
 class Kafka(Process):
-    """Apache Kafka in KRaft mode, broker and controller in one node, its own defaults but for what one node needs. `voters` are the nodes
+    """Apache Kafka in KRaft mode, broker and controller in one node, with the settings of settings.py. `voters` are the nodes
     of a cluster and the ports of their controllers; this is the one with the id `me`."""
 
     name = KAFKA
@@ -269,6 +271,7 @@ class Kafka(Process):
             "transaction.state.log.min.isr": "1",
             "share.coordinator.state.topic.replication.factor": "1",
             "share.coordinator.state.topic.min.isr": "1",
+            **KAFKA_PROPERTIES,
             **properties,
         }
         self.config = self.folder / "server.properties"
@@ -277,7 +280,7 @@ class Kafka(Process):
 
     def begin(self):
         """A start that does not wait: a node of a cluster needs the others."""
-        self.spawn(["java", *JVM, "-cp", f"{jars()}/*", "kafka.Kafka", self.config])
+        self.spawn(["java", *KAFKA_JVM, "-cp", f"{jars()}/*", "kafka.Kafka", self.config])
 
     def start(self):
         self.begin()
@@ -332,9 +335,10 @@ class Figures:
         self.rounds, self.all, self.held, self.short = rounds, [], [], []
 
     def note(self, figure, side, **values):
-        row = {"figure": figure, "side": side, **{k: round(v, 4) if isinstance(v, float) else v for k, v in values.items()}}
+        row = {"figure": figure, "side": side, **{k: round(v, 4) if type(v) is float else v for k, v in values.items()}}
         self.all.append(row)
-        print(json.dumps(row), flush=True)
+        limits = {f"{k}_limit": v.reason for k, v in row.items() if saturation.reason_of(v)}
+        print(json.dumps(row | limits), flush=True)
 
     def rows(self, figure, **match):
         return [r for r in self.all if r["figure"] == figure and all(r.get(k) == v for k, v in match.items())]
@@ -344,23 +348,23 @@ class Figures:
 
     def median(self, figure, value, **match):
         got = self.values(figure, value, **match)
-        return statistics.median(got) if got else None
+        return saturation.median(got) if got else None
 
     def ratio(self, figure, value, a, b):
         """Of the medians of two selections; None where one is missing."""
         x, y = self.median(figure, value, **a), self.median(figure, value, **b)
-        return x / y if x is not None and y else None
+        return saturation.ratio(x, y) if x is not None and y else None
 
     def aim(self, holds, text):
         (self.held if holds else self.short).append(text)
 
     def at_least(self, what, value, aim, unit="x"):
         if value is not None:
-            self.aim(value >= aim, f"{what} >= {aim:g}{unit}: {value:.3g}{unit}")
+            self.aim(*saturation.verdict(value >= aim, f"{what} >= {aim:g}{unit}: {value:.3g}{unit}", value))
 
     def at_most(self, what, value, aim, unit):
         if value is not None:
-            self.aim(value <= aim, f"{what} <= {aim:g} {unit}: {value:.3g} {unit}")
+            self.aim(*saturation.verdict(value <= aim, f"{what} <= {aim:g} {unit}: {value:.3g} {unit}", value))
 
 
 def number(x):
@@ -371,10 +375,8 @@ def spread(values, scale=1.0):
     """Median, least and greatest."""
     if not values:
         return ""
-    values = [v * scale for v in values]
-    if len(values) == 1:
-        return number(values[0])
-    return f"{number(statistics.median(values))} ({number(min(values))} - {number(max(values))})"
+    middle, least, greatest = (number(of(values) * scale) for of in (statistics.median, min, max))
+    return saturation.annotate(middle if len(values) == 1 else f"{middle} ({least} - {greatest})", values)
 
 
 def table(head, rows):
@@ -387,8 +389,10 @@ def section(name, title, lines):
     begin, end = f"<!-- {name}: made by make compare -->", f"<!-- {name}: end -->"
     text = path.read_text()
     prose = lambda line: line if line.startswith(("|", "!")) else textwrap.fill(line, 100, break_long_words=False, break_on_hyphens=False)
-    body = "\n".join(map(prose, lines)).rstrip()
+    body = "\n".join(map(prose, lines)).rstrip() + "\n\n" + stamp(Wellhead.binary)
     print(f"\n## {title}\n{body}\n", flush=True)
+    if not OPTIONS.writes_docs:
+        return
     if begin not in text:
         text = text.rstrip() + f"\n\n## {title}\n{begin}\n{end}\n"
     head, rest = text.split(begin)
@@ -397,6 +401,8 @@ def section(name, title, lines):
 
 def plot(name, title, unit, groups, series):
     """Bars with their range: `series` has per side a list of the runs' values for each of `groups`. The line for the table."""
+    if not OPTIONS.writes_docs:
+        return ""
     import matplotlib
 
     matplotlib.use("svg")
@@ -407,6 +413,7 @@ def plot(name, title, unit, groups, series):
     fig, axes = plt.subplots(figsize=(8, 0.45 * len(groups) * max(1, len(series)) / 1.6 + 1.2))
     height = 0.8 / len(series)
     for i, (side, runs) in enumerate(series.items()):
+        runs = [v if v and saturation.reason_of(saturation.median(v)) != saturation.BACKLOG else [] for v in runs]
         at = [g + i * height for g, values in enumerate(runs) if values]
         mid = [statistics.median(v) for v in runs if v]
         error = [[m - min(v) for m, v in zip(mid, filter(None, runs))], [max(v) - m for m, v in zip(mid, filter(None, runs))]]

@@ -1,11 +1,9 @@
-"""Consumer groups (KIP-848) and share groups beside Apache Kafka. go/groups has the load.
-
-`python bench/compare/groups.py BINARY [FIGURE...]` needs no build but the server's.
-"""
+"""Consumer groups (KIP-848) and share groups beside Apache Kafka. go/groups has the load."""
 
 import itertools
 import json
-import sys
+import os
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
@@ -13,14 +11,17 @@ from functools import cache
 from pathlib import Path
 
 import common
+import saturation
 from broker import drop, sides
 from cluster import own
-from common import BUILD, KAFKA, OURS, Figures, Kafka, Wellhead, run, section, spread, table
+from common import KAFKA, OURS, Figures, Kafka, Wellhead, run, section, spread, table
+from settings import scaled
 
 Server = Wellhead | Kafka
 
 QUEUE_PARTITIONS = 4
 FIXED_RATE = 1000
+JOIN_SPACING_S = 8
 TOPIC_NUMBERS = itertools.count()
 TUNED_KAFKA = "kafka, tuned"
 TUNING = {"consumer.heartbeat.interval.ms": "1000", "consumer.assignment.interval.ms": "0"}
@@ -54,9 +55,17 @@ def load(
         admin.incremental_alter_configs([group])[group].result(60)
     common.topic(server, name, partitions)
     flags |= {"b": server.address, "topic": name, "partitions": partitions}
-    output = run([program(), *(f"-{flag}={value}" for flag, value in flags.items()), verb])
+    command = [program(), *(f"-{flag}={value}" for flag, value in flags.items()), verb]
+    result = json.loads(run(command))
     drop(server, name)
-    return json.loads(output)
+    if "rate" in flags:
+        return saturation.check_latency(result, result["seconds"])
+    if "backlog" in flags:
+        # The broker has at most the CPU time that the generator leaves.
+        rate, cores = result["records_per_s"], result["generator_cores"]
+        rest = (os.cpu_count() or 1) - cores
+        result["records_per_s"] = saturation.check_throughput(rate, rate, cores, rest)
+    return result
 
 
 def rebalances(f: Figures) -> None:
@@ -67,9 +76,14 @@ def rebalances(f: Figures) -> None:
         def restart(side: str, server: Server, configs: dict[str, str]) -> None:
             f.note("rebalance", side, **load(server, "restart", configs, 60, members=20))
 
-        for side, server, configs in cases * f.rounds:
+        def join(turn: int) -> None:
+            side, server, configs = cases[turn % len(cases)]
+            time.sleep(turn * JOIN_SPACING_S)
             f.note("rebalance", side, **load(server, "join", configs, 1000, members=20))
-        # A restart mostly waits for heartbeats, so the runs overlap.
+
+        # The runs mostly wait for heartbeats, so they overlap.
+        with ThreadPoolExecutor(len(cases) * f.rounds) as pool:
+            list(pool.map(join, range(len(cases) * f.rounds)))
         with ThreadPoolExecutor(f.rounds + 1) as pool:
             ordered = sorted(cases * f.rounds, key=lambda case: case[0])
             for future in [pool.submit(restart, *case) for case in ordered]:
@@ -90,7 +104,7 @@ def rebalances(f: Figures) -> None:
         "rolling restart, each member in turn is down for a second, and the group then settles. "
         "Each of 60 partitions gets a record every 50 ms. A partition's time without records is "
         "the sum of its gaps of over 100 ms; the table has the mean. In the join, one more member "
-        "joins a group with 1,000 partitions. Both brokers have their defaults. The tuned Kafka "
+        "joins a group with 1,000 partitions. The runs overlap. The tuned Kafka "
         f"has our heartbeat interval of 1 s, and assigns without delay. {conditions(f)}"
     )
     section("rebalances", "Rebalances", [text, "", *table(["broker", *columns.values()], rows)])
@@ -101,23 +115,23 @@ def rebalances(f: Figures) -> None:
 
 def queues(f: Figures) -> None:
     workloads = {
-        "records/s, 500 per poll": ("records_per_s", {"batch": 500, "backlog": 1_000_000}),
-        "records/s, one per poll": ("records_per_s", {"batch": 1, "backlog": 100_000}),
+        "records/s, 500 per poll": ("records_per_s", {"batch": 500, "backlog": scaled(1_000_000)}),
+        "records/s, one per poll": ("records_per_s", {"batch": 1, "backlog": scaled(100_000)}),
         f"p99 ms at {FIXED_RATE:,} records/s": ("p99_ms", {"rate": FIXED_RATE}),
     }
     rows = []
     with servers() as started:
         for server in started:
-            warm_up = {"members": 16, "batch": 10, "backlog": 1_500_000, "duration": "30s"}
+            warm_up = {"members": 16, "batch": 10, "backlog": scaled(1_500_000), "duration": "30s"}
             load(server, "queue", QUEUE_CONFIGS, QUEUE_PARTITIONS, **warm_up)
-        for (title, (metric, flags)), members in itertools.product(workloads.items(), (1, 16, 200)):
+        for (title, (metric, flags)), members in itertools.product(workloads.items(), (1, 200)):
             case = {"members": members}
             for server in started * f.rounds:
                 values = load(server, "queue", QUEUE_CONFIGS, QUEUE_PARTITIONS, **case, **flags)
                 f.note(title, server.name, durability=own(server.name), **case, **values)
             ratio = f.ratio(title, metric, case | {"side": OURS}, case | {"side": KAFKA})
             runs = [spread(f.values(title, metric, side=side, **case)) for side in (OURS, KAFKA)]
-            rows.append([title, members, *runs, f"{ratio:.3g}" if ratio else ""])
+            rows.append([title, members, *runs, spread([ratio]) if ratio else ""])
             if metric == "records_per_s":
                 f.at_least(f"queue {title}, {members} consumer(s)", ratio, 3)
     text = (
@@ -133,19 +147,3 @@ def queues(f: Figures) -> None:
 def conditions(f: Figures) -> str:
     runs = f"Median and range of {f.rounds} runs" if f.rounds > 1 else "One run"
     return f"Kafka 4.4. {runs}, all processes on {common.machine()}."
-
-
-def measure(f: Figures, names: list[str]) -> None:
-    for figure in (rebalances, queues):
-        if not names or figure.__name__ in names:
-            figure(f)
-
-
-if __name__ == "__main__":
-    if len(sys.argv) < 2:
-        sys.exit(__doc__)
-    BUILD.mkdir(parents=True, exist_ok=True)
-    Wellhead.binary = Path(sys.argv[1]).resolve()
-    figures = Figures(rounds=3)
-    measure(figures, sys.argv[2:])
-    print(f"targets met: {figures.held}\ntargets missed: {figures.short}")

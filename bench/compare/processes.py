@@ -69,7 +69,6 @@ def table(program: Path, bootstrap: str, records: int, rounds: int) -> list[str]
             topic = f"group-{partitions}-{processes}-{turn}"
             figures.append(once(program, bootstrap, topic, records, partitions, processes))
     lines = [
-        "",
         f"Count by another key in 10 s windows without grace, over a backlog of {records:,} "
         f"records; medians of {rounds} alternating runs, without the start. Two processes exchange "
         "rows and watermarks through a repartition topic (fsync). No row was late.",

@@ -59,8 +59,8 @@ def tls(f):
         for s, _ in servers:
             topic(s, "t", PARTITIONS, s.topic_config("page-cache"))
             bench(s, "t", RECORDS, SIZE)
-        # The first round warms Java's machine.
-        for n in range(f.rounds + 1):
+        # Two rounds warm up the JVM.
+        for n in range(-1, f.rounds + 1):
             for s, encrypted in servers:
                 for how, address, conf in (("plain", s.address, {}), ("TLS", encrypted, secure)):
                     for client in ("librdkafka", OURS):
@@ -79,9 +79,3 @@ def tls(f):
                                         "is in every rate, and the broker's seconds are its own.", "", *table(["client", "connection", "broker", "MB/s", "broker CPU s for the GB"], rows)])
     of = lambda side: {"side": side, "how": "TLS", "client": OURS}
     f.at_least("read over TLS beside Kafka", f.ratio("tls", "consume_mb_s", of(OURS), of(KAFKA)), 2)
-
-
-def measure(f, names):
-    for name, what in FIGURES.items():
-        if not names or name in names:
-            what(f)

@@ -2,27 +2,25 @@
 
 Each broker has its default durability: Wellhead syncs every step of a transaction to disk, and
 Kafka syncs none. transaction_load.c describes the load.
-
-`python bench/compare/transactions.py BINARY [FIGURE...]` needs no build but the server's.
 """
 
 import itertools
 import json
-import os
+import resource
 import signal
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import cache
-from pathlib import Path
 from typing import NamedTuple
 
 import common
+import saturation
 from broker import drop, sides
 from cluster import Three, elections, own, wait
 from common import BUILD, HERE, KAFKA, OURS, Figures, Kafka, Wellhead, run, section, spread, table
+from settings import scaled
 
 Cluster = Wellhead | Kafka | Three
 Result = dict[str, float]
@@ -30,6 +28,7 @@ Result = dict[str, float]
 NODES = (1, 3)
 PARTITIONS = 4  # as in the load generators
 FIXED_RATE = 10_000
+C_WARM_UP_S = 0.5
 INTERVALS_MS = (10, 100, 1000)
 STATE_TOPIC = "__transaction_state"
 LIBRDKAFKA, SHORT_BACKOFF, JAVA = "librdkafka", "librdkafka, `retry.backoff.ms=1`", "Java"
@@ -95,7 +94,7 @@ def result(process: "subprocess.Popen[str]") -> Result:
 
 
 def writer(cluster: Cluster, topic: str, load: Load, transactional_id: str) -> list[object]:
-    program, warmup_s = (java_program(), 8) if load.client == JAVA else (c_program(), 0.5)
+    program, warmup_s = (java_program(), 8) if load.client == JAVA else (c_program(), C_WARM_UP_S)
     interval_ms = 10 if load.interval_ms is None else load.interval_ms
     properties = [] if load.interval_ms is None else ["transactional.id", transactional_id]
     pace = [interval_ms, load.rate, warmup_s, load.seconds]
@@ -111,7 +110,11 @@ def fresh_topic(cluster: Cluster) -> Iterator[str]:
         common.topic(cluster, name, PARTITIONS)
     yield name
     drop(cluster, name)
-    os.sync()  # The next run must not pay for this one's dirty pages.
+
+
+def children_cpu_s() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
 
 
 def run_load(
@@ -128,10 +131,18 @@ def run_load(
         writing = stack.enter_context(spawned(*command))
         if writing.stdout and writing.stdout.readline():
             meanwhile()
+        generator_s, cpu_s = children_cpu_s(), cluster.cpu()
         written = result(writing)
+        if not load.rate and load.client != JAVA:
+            share = load.seconds / (load.seconds + C_WARM_UP_S)
+            used = (children_cpu_s() - generator_s) * share, cluster.cpu() - cpu_s
+            rate = saturation.check_throughput(written["records_per_s"], written["records"], *used)
+            written["records_per_s"] = rate
         read = result(reading) if load.rate else written
         if read["records"] != written["records"]:
             raise SystemExit(f"{cluster.name}: wrote {written}, but read {read}")
+        if load.rate:
+            read = saturation.check_latency(read, load.seconds, load.interval_ms or 0)
         return written | read
 
 
@@ -139,7 +150,7 @@ def warm_up(cluster: Cluster) -> None:
     """Creates the coordinator's topic, and gives Kafka's JIT compiler thousands of transactions."""
     run_load(cluster, Load(SHORT_BACKOFF, 10, seconds=2))
     if cluster.name == KAFKA:
-        load = Load(SHORT_BACKOFF, 0, seconds=25)
+        load = Load(SHORT_BACKOFF, 0, seconds=scaled(25))
         with fresh_topic(cluster) as topic, ExitStack() as stack:
             commands = [writer(cluster, topic, load, f"warm-up-{i}") for i in range(16)]
             for process in [stack.enter_context(spawned(*command)) for command in commands]:
@@ -172,7 +183,7 @@ def compare(f: Figures, loads: list[Load]) -> list[str]:
                     f.note(load.title, cluster.name, durability=own(cluster.name), **case, **values)
                 runs = [f.values(load.title, load.metric, side=s, **case) for s in (OURS, KAFKA)]
                 factor = ratio(f, load, nodes)
-                cells = [*map(spread, runs), f"{factor:.3g}" if factor else ""]
+                cells = [*map(spread, runs), spread([factor]) if factor else ""]
                 rows.append([nodes, load.client, load.title, *cells])
     head = ["nodes", "client", "figure", "wellhead (fsync)", "kafka (page-cache)", "ratio"]
     return table(head, rows)
@@ -183,14 +194,14 @@ def conditions(f: Figures) -> str:
 
 
 def transaction_rate(f: Figures) -> None:
-    targets = {Load(LIBRDKAFKA, 0): 10, Load(LIBRDKAFKA, 10): 3}
+    targets = {Load(SHORT_BACKOFF, 0): 10, Load(SHORT_BACKOFF, 10): 3}
     text = (
-        "One librdkafka producer with default settings writes records of 100 bytes to "
+        "One librdkafka producer writes records of 100 bytes to "
         f"{PARTITIONS} partitions. Back to back, a transaction has one record per partition. "
         "Otherwise the producer writes as fast as it can for 10 ms, and then commits. Three nodes "
         "have three replicas. Kafka is warmed up. It rejects a transaction that starts before the "
-        "previous one's markers are written, so much of its time is the client's retry backoff; "
-                "Wellhead holds the request instead. The producer has a delivery callback, as Python's "
+        "previous one's markers are written, so the client retries after 1 ms instead of 100; "
+        "Wellhead holds the request instead. The producer has a delivery callback, as Python's "
         "always does. Without one, librdkafka sleeps 10 ms in each commit, and both brokers are "
         f"equally fast back to back on one node. {conditions(f)}"
     )
@@ -200,7 +211,7 @@ def transaction_rate(f: Figures) -> None:
 
 
 def transaction_intervals(f: Figures) -> None:
-    loads = [Load(SHORT_BACKOFF, 0), Load(SHORT_BACKOFF, 10)]
+    loads = []
     for client in (LIBRDKAFKA, JAVA) if KAFKA in sides() else (LIBRDKAFKA,):
         loads += [Load(client, interval) for interval in (0, *INTERVALS_MS, None)]
         loads += [Load(client, interval, FIXED_RATE, seconds=10) for interval in INTERVALS_MS]
@@ -251,19 +262,3 @@ def transaction_failover(f: Figures) -> None:
     ]
     lines = [text, "", *table(["cluster", "LSO stall, s", "aborted transactions"], rows)]
     section("transaction_failover", "Transaction coordinator failover", lines)
-
-
-def measure(f: Figures, names: list[str]) -> None:
-    for figure in (transaction_rate, transaction_intervals, transaction_failover):
-        if not names or figure.__name__ in names:
-            figure(f)
-
-
-if __name__ == "__main__":
-    if len(sys.argv) < 2:
-        sys.exit(__doc__)
-    BUILD.mkdir(parents=True, exist_ok=True)
-    Wellhead.binary = Path(sys.argv[1]).resolve()
-    figures = Figures(rounds=3)
-    measure(figures, sys.argv[2:])
-    print(f"targets met: {figures.held}\ntargets missed: {figures.short}")

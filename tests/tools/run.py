@@ -134,6 +134,7 @@ SUITES: dict[str, Callable[[], list[Job]]] = {
         *pytest("TLS upgrade", 1, "tests/interop/test_tls_cluster.py", "-m", "upgrade"),
     ],
     "sources": lambda: pytest("package sources", 1, "tests/packages", "-m", "sources"),
+    "bench": lambda: pytest("benchmark harness", 1, "bench/compare"),
     "packages": lambda: pytest("packages", 1, "tests/packages"),
     "interop": lambda: pytest(
         "interop", 3, "tests/interop/" + os.environ.get("ONLY", ""), "-m", "not upgrade"

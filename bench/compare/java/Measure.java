@@ -6,12 +6,15 @@ import java.nio.file.Files;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Properties;
+import java.util.Scanner;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.LongAdder;
 import org.apache.kafka.clients.consumer.ConsumerConfig;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.producer.ProducerConfig;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.Serdes;
+import org.apache.kafka.streams.CloseOptions;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.StreamsConfig;
@@ -26,14 +29,17 @@ import org.apache.kafka.streams.kstream.Suppressed;
 import org.apache.kafka.streams.kstream.TimeWindows;
 import org.apache.kafka.streams.processor.StateRestoreListener;
 import org.apache.kafka.streams.processor.TimestampExtractor;
+import org.apache.kafka.streams.state.BuiltInDslStoreSuppliers;
 
 /**
- * Kafka Streams over the same records as core/streams/examples/measure: Measure WORKLOAD BOOTSTRAP TOPIC RECORDS, or Measure restore BOOTSTRAP TOPIC
- * RECORDS, one JSON line each; or Measure app WORKLOAD BOOTSTRAP TOPIC, until it is killed.
+ * Kafka Streams over the same records as core/streams/examples/measure. Each run prints a JSON line.
+ *
+ * <p>"WORKLOAD BOOTSTRAP" runs once for each input line "TOPIC RECORDS STORE". The other forms are
+ * "restore BOOTSTRAP TOPIC RECORDS", and "app WORKLOAD BOOTSTRAP TOPIC", which runs until killed.
  */
 public class Measure {
     static final JsonFactory JSON = new JsonFactory();
-    static final AtomicLong SEEN = new AtomicLong();
+    static final LongAdder SEEN = new LongAdder();
 
     /** The fields that the workloads use, read by Jackson's streaming parser: its fastest way. */
     record Click(String user, long amount, long ts, long sent) {}
@@ -66,7 +72,7 @@ public class Measure {
     public static class Time implements TimestampExtractor {
         @Override
         public long extract(ConsumerRecord<Object, Object> record, long partitionTime) {
-            SEEN.incrementAndGet();
+            SEEN.increment();
             return record.timestamp();
         }
     }
@@ -81,7 +87,7 @@ public class Measure {
                     .filter((k, c) -> c.amount() < 550)
                     .mapValues(c -> "{\"user\":\"" + c.user() + "\",\"twice\":" + c.amount() * 2 + "}")
                     .to(out, Produced.with(Serdes.String(), Serdes.String()));
-            case "words" -> s.map((k, v) -> org.apache.kafka.streams.KeyValue.pair(parse(v).user(), v))
+            case "words" -> s.map((k, v) -> org.apache.kafka.streams.KeyValue.pair(parse(v).user(), new byte[0]))
                     .groupByKey(Grouped.with(Serdes.String(), Serdes.ByteArray()))
                     .count(Materialized.as("counts-" + workload))
                     .toStream()
@@ -142,10 +148,22 @@ public class Measure {
         p.put(StreamsConfig.consumerPrefix(ConsumerConfig.FETCH_MAX_BYTES_CONFIG), 64 << 20);
         p.put(StreamsConfig.producerPrefix(ProducerConfig.BATCH_SIZE_CONFIG), 262144);
         p.put(StreamsConfig.producerPrefix(ProducerConfig.LINGER_MS_CONFIG), quick ? 0 : 20);
+        p.put(StreamsConfig.RECEIVE_BUFFER_CONFIG, -1);
+        p.put(StreamsConfig.SEND_BUFFER_CONFIG, -1);
+        // A partition with more buffered records is paused, which stops its prefetching.
+        p.put("buffered.records.per.partition", 20000);
+        // Closing waits for the pending poll and fetch, and is part of the measured time.
+        p.put(StreamsConfig.POLL_MS_CONFIG, quick ? 100 : 10);
+        p.put(StreamsConfig.consumerPrefix(ConsumerConfig.FETCH_MAX_WAIT_MS_CONFIG), quick ? 500 : 10);
         return p;
     }
 
     public static void main(String[] args) throws Exception {
+        // The stream threads would keep the process alive after a failure.
+        Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
+            error.printStackTrace();
+            System.exit(1);
+        });
         if (args[0].equals("app")) {
             KafkaStreams app = new KafkaStreams(
                     plan(args[1], args[3]).build(), properties("app-ks-" + args[1] + "-" + ProcessHandle.current().pid(), args[2], true));
@@ -161,7 +179,9 @@ public class Measure {
             restore(args[1], args[2], Long.parseLong(args[3]));
             System.exit(0);
         }
-        run(args[0], args[1], args[2], Long.parseLong(args[3]));
+        for (Scanner in = new Scanner(System.in); in.hasNext(); ) {
+            run(args[0], args[1], in.next(), in.nextLong(), in.next());
+        }
         System.exit(0);
     }
 
@@ -169,10 +189,10 @@ public class Measure {
     static void await(long records) throws Exception {
         long last = -1;
         long quiet = 0;
-        while (SEEN.get() < records) {
+        while (SEEN.sum() < records) {
             Thread.sleep(5);
-            if (SEEN.get() != last) {
-                last = SEEN.get();
+            if (SEEN.sum() != last) {
+                last = SEEN.sum();
                 quiet = System.nanoTime();
             } else if (System.nanoTime() - quiet > 120_000_000_000L) {
                 throw new IllegalStateException("stuck at " + last);
@@ -195,7 +215,8 @@ public class Measure {
         KafkaStreams first = new KafkaStreams(plan("count", topic).build(), properties(application, bootstrap, false));
         first.start();
         await(records);
-        first.close(Duration.ofSeconds(60));
+        first.close(CloseOptions.groupMembershipOperation(CloseOptions.GroupMembershipOperation.LEAVE_GROUP));
+        first.cleanUp();
         AtomicLong restored = new AtomicLong();
         AtomicLong from = new AtomicLong(Long.MAX_VALUE);
         AtomicLong to = new AtomicLong();
@@ -225,24 +246,32 @@ public class Measure {
         }
         double seconds = (System.nanoTime() - begun) / 1e9;
         again.close(Duration.ofSeconds(60));
+        again.cleanUp();
         print(Map.of("side", "kafka-streams", "workload", "restore", "keys", records, "seconds", seconds,
                 "restore_seconds", (to.get() - from.get()) / 1e9, "memory_mb", megabytes()));
     }
 
-    static void run(String workload, String bootstrap, String topic, long records) throws Exception {
-        Properties p = properties("measure-ks-" + workload + "-" + ProcessHandle.current().pid(), bootstrap, false);
-        long begun = System.nanoTime();
+    static long cpuNanos() {
+        return ((com.sun.management.OperatingSystemMXBean) ManagementFactory.getOperatingSystemMXBean()).getProcessCpuTime();
+    }
+
+    static void run(String workload, String bootstrap, String topic, long records, String store) throws Exception {
+        Properties p = properties("measure-ks-" + workload + "-" + System.nanoTime(), bootstrap, false);
+        if (store.equals("in-memory")) {
+            p.put(StreamsConfig.DSL_STORE_SUPPLIERS_CLASS_CONFIG, BuiltInDslStoreSuppliers.InMemoryDslStoreSuppliers.class);
+        }
         KafkaStreams app = new KafkaStreams(plan(workload, topic).build(), p);
+        SEEN.reset();
         app.start();
-        await(records / 2);
-        long half = System.nanoTime();
+        await(1);
+        long begun = System.nanoTime();
+        long cpuBefore = cpuNanos();
         await(records);
         // Closing commits; it is part of the work, as the commit is on the other side.
         app.close(Duration.ofSeconds(60));
         double seconds = (System.nanoTime() - begun) / 1e9;
-        double warm = (System.nanoTime() - half) / 1e9;
-        double cpu = ((com.sun.management.OperatingSystemMXBean) ManagementFactory.getOperatingSystemMXBean()).getProcessCpuTime() / 1e9;
-        print(Map.of("side", "kafka-streams", "workload", workload, "records", records, "seconds", seconds, "per_second", records / seconds,
-                "per_second_warm", records / 2 / warm, "cpu_us_per_record", cpu * 1e6 / records, "memory_mb", megabytes()));
+        double cpuMicros = (cpuNanos() - cpuBefore) / 1e3;
+        app.cleanUp();
+        print(Map.of("store", store, "rate", records / seconds, "cpu_us", cpuMicros / records, "memory_mb", megabytes()));
     }
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -55,21 +56,29 @@ func queue() result {
 		mutex.Lock()
 		sorted := slices.Sorted(slices.Values(latencies[warmUp:]))
 		ms := func(percent int) float64 { return sorted[len(sorted)*percent/100].Seconds() * 1e3 }
-		return result{"p50_ms": ms(50), "p99_ms": ms(99)}
+		return result{"p50_ms": ms(50), "p99_ms": ms(99), "seconds": duration.Seconds()}
 	}
 	gate.Lock()
 	for n := range *backlog {
 		send(p, n, 0)
 	}
 	check(p.Flush(ctx))
-	start := time.Now()
+	start, cpuBefore := time.Now(), cpuSeconds()
 	gate.Unlock()
 	// The last tenth is left out: by then, some partitions are empty.
 	await("the backlog", time.Millisecond, func() bool {
 		return done.Load() >= int64(*backlog*9/10) || time.Since(start) >= *duration
 	})
 	count := float64(done.Load() - int64(warmUp))
-	return result{"records_per_s": count / time.Since(start).Seconds()}
+	seconds := time.Since(start).Seconds()
+	cores := (cpuSeconds() - cpuBefore) / seconds
+	return result{"records_per_s": count / seconds, "generator_cores": cores}
+}
+
+func cpuSeconds() float64 {
+	var usage syscall.Rusage
+	check(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return float64(usage.Utime.Nano()+usage.Stime.Nano()) / 1e9
 }
 
 func newWorker() *kgo.Client {

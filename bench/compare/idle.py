@@ -1,0 +1,56 @@
+"""The idle CPU time and memory of a node with stored queries."""
+
+import time
+
+from common import OURS, Figures, Wellhead, machine, section, spread, table
+from harness import Result, cpu_seconds, wellhead
+from settings import scaled
+
+QUERIES = 100
+SETTLE_S, IDLE_S = 10, 5
+# `top` shows less than this as 0.0 or 0.1 %.
+TARGET_MS_PER_S = 1
+
+
+def start_queries(address: str, count: int) -> None:
+    """Stores counts by key, and waits until each has processed a record."""
+    from wellhead import QueryClient
+
+    query = "WITH (memory = '32 MiB') AS SELECT k, count(*) AS n FROM events GROUP BY k"
+    with QueryClient(address) as client:
+        client.execute("CREATE STREAM events (k string KEY, v int) WITH (partitions = 1)")
+        for n in range(count):
+            client.execute(f"CREATE TABLE totals_{n} {query}", timeout=120)
+        client.execute("INSERT INTO events VALUES ('a', 1)")
+        client.catch_up(120)
+    running = wellhead(address, "--json", "sql", "--server", "-e", "SHOW QUERIES").count(
+        '"running"'
+    )
+    if running != count:
+        raise SystemExit(f"only {running} of {count} stored queries are running")
+
+
+def idle_cost(node: Wellhead) -> Result:
+    assert node.process
+    before, seconds = cpu_seconds(node.process.pid), scaled(IDLE_S)
+    time.sleep(seconds)
+    cpu_ms = (cpu_seconds(node.process.pid) - before) * 1000 / seconds
+    return {"cpu_ms": cpu_ms, "memory_mb": node.rss_mb()[1]}
+
+
+def idle_queries(f: Figures) -> None:
+    with Wellhead() as empty, Wellhead() as loaded:
+        nodes = {0: empty, QUERIES: loaded}
+        start_queries(loaded.address, QUERIES)
+        time.sleep(scaled(SETTLE_S))
+        for count, node in [*nodes.items()] * f.rounds:
+            f.note("idle", OURS, queries=count, **idle_cost(node))
+    rows = [
+        [count, *(spread(f.values("idle", key, queries=count)) for key in ("cpu_ms", "memory_mb"))]
+        for count in nodes
+    ]
+    text = f"One node whose stored queries, counts by key, have no new input. {machine()}."
+    head = ["stored queries", "CPU ms per second", "resident MB"]
+    section("idle_queries", "Idle stored queries", [text, "", *table(head, rows)])
+    cpu_ms = f.median("idle", "cpu_ms", queries=QUERIES)
+    f.at_most(f"idle CPU with {QUERIES} stored queries", cpu_ms, TARGET_MS_PER_S, "ms/s")

@@ -1,0 +1,48 @@
+"""The options of a run, and Kafka's settings, which docs/internals/benchmarking.md explains."""
+
+import os
+import subprocess
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+ROUNDS = 5
+
+KAFKA_JVM = """-Xmx1g -Xms1g -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20
+    -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -XX:MetaspaceSize=96m
+    -XX:G1HeapRegionSize=16M -XX:MinMetaspaceFreeRatio=50 -XX:MaxMetaspaceFreeRatio=80
+    -Djava.awt.headless=true -Dorg.slf4j.simpleLogger.defaultLogLevel=error""".split()
+KAFKA_PROPERTIES = {
+    "socket.send.buffer.bytes": "-1",
+    "socket.receive.buffer.bytes": "-1",
+    "replica.socket.receive.buffer.bytes": "-1",
+    "group.initial.rebalance.delay.ms": "0",
+    "num.recovery.threads.per.data.dir": str(max(2, os.cpu_count() or 1)),
+}
+KAFKA_FAST_FAILOVER = {
+    "broker.session.timeout.ms": "3000",
+    "broker.heartbeat.interval.ms": "500",
+    "controller.quorum.fetch.timeout.ms": "1000",
+    "replica.fetch.backoff.ms": "100",
+}
+
+
+@dataclass
+class Options:
+    scale: float = 1
+    writes_docs: bool = True
+    has_rivals: bool = True
+
+
+OPTIONS = Options()
+
+
+def scaled(size: int) -> int:
+    """A count of records or seconds, reduced for a smoke test."""
+    return max(1, round(size * OPTIONS.scale))
+
+
+def stamp(binary: Path) -> str:
+    """Names the commit that the binary was built from, which need not be the checkout's."""
+    version = subprocess.check_output([binary, "--version"], text=True).strip()
+    return f"Measured on {time.strftime('%Y-%m-%d')} with `{version}`."

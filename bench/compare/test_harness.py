@@ -1,0 +1,97 @@
+"""The checks that keep a misleading figure out of the tables. Nothing here is timed."""
+
+import runpy
+import statistics
+from types import SimpleNamespace
+
+import duckdb
+import growth
+import nexmark
+import pytest
+import replication
+from common import HERE, Figures, spread
+from saturation import (
+    BACKLOG,
+    GENERATOR,
+    check_latency,
+    check_throughput,
+    mark,
+    reason_of,
+    sustained_rate,
+)
+
+
+def queue(rate: int, capacity: int, stall_at_s: float = 0, stall_s: float = 0) -> dict[str, float]:
+    """Five seconds of a model server with one queue."""
+    free_at, delays_ms = 0.0, []
+    for due in (n / rate for n in range(5 * rate)):
+        free_at = max(free_at, due, stall_at_s + stall_s if due >= stall_at_s else 0) + 1 / capacity
+        delays_ms.append((free_at - due) * 1000)
+    cuts = statistics.quantiles(delays_ms, n=100)
+    return check_latency({"p50_ms": cuts[49], "p99_ms": cuts[98], "drain_s": free_at - 5}, 5)
+
+
+def test_a_backlog_is_not_printed_as_a_latency() -> None:
+    """Overload was read as latency in redpanda-data/redpanda#608."""
+    assert spread([queue(1030, 1000)["p99_ms"]]) == BACKLOG
+    assert spread([queue(900, 1000, stall_at_s=4, stall_s=2)["p99_ms"]]) == BACKLOG
+    assert spread([1, 2, mark(9, BACKLOG)]) == "2 (1 - 9); 1 saturated"
+    assert sustained_rate(3600, lambda rate: queue(rate, 1000)["p99_ms"]) == 900
+
+
+def test_a_stall_that_drains_counts_as_latency() -> None:
+    """A paused server went unnoticed in PerfCake/PerfCake#258."""
+    p99_ms = queue(100, 1000, stall_at_s=1, stall_s=1)["p99_ms"]
+    assert p99_ms > 900 and reason_of(p99_ms) is None
+
+
+def test_a_slow_generator_is_named() -> None:
+    """See openmessaging/benchmark#247 for a fixed rate, and nexmark/nexmark#56 for throughput."""
+    for delay_ms, cell in ((15, "generator-bound: 20"), (2, "20")):
+        run = check_latency({"p50_ms": 1, "p99_ms": 20, "send_delay_ms": delay_ms}, 5)
+        assert spread([run["p99_ms"]]) == cell
+    for generator_s, server_s, reason in ((2.5, 1, GENERATOR), (1, 0.5, None), (1.9, 2.1, None)):
+        assert reason_of(check_throughput(500, 1000, generator_s, server_s)) == reason
+
+
+@pytest.mark.parametrize("ours", [None, GENERATOR, BACKLOG])
+@pytest.mark.parametrize("rival", [None, GENERATOR, BACKLOG])
+def test_no_target_is_met_against_a_limited_rival(ours: str | None, rival: str | None) -> None:
+    f = Figures(1)
+    f.note("x", "ours", rate=mark(10, ours))
+    f.note("x", "rival", rate=mark(1, rival))
+    f.at_least("x", f.ratio("x", "rate", {"side": "ours"}, {"side": "rival"}), 4)
+    assert bool(f.held) == (rival is None and ours != BACKLOG)
+
+
+def test_the_failover_probe_builds_no_backlog() -> None:
+    sent = []
+    producer = SimpleNamespace(produce=lambda *_, partition, on_delivery: sent.append(partition))
+    probe = replication.AvailabilityProbe(producer)
+    for _ in range(10):
+        probe.send()
+    probe.delivered(None, SimpleNamespace(partition=lambda: 0))
+    probe.send()
+    assert sorted(sent) == [0, *range(replication.PARTITIONS)]
+
+
+@pytest.mark.parametrize("ours, flink", [([1, 1], [1]), ([1], [1, 2]), ([1], [2]), ([], [])])
+def test_different_or_empty_nexmark_results_fail(ours: list[int], flink: list[int]) -> None:
+    with duckdb.connect() as db:
+        for side, prices in (("wellhead", ours), ("flink", flink)):
+            rows = f"SELECT NULL::TEXT AS k, json_object('price', unnest({prices}::INT[])) AS v"
+            db.execute(f"CREATE TABLE {side} AS {rows}")
+        with pytest.raises(SystemExit, match="only" if ours else "neither"):
+            nexmark.check_outputs(db, "q", 0)
+
+
+def test_superlinear_growth_is_flagged_but_noise_is_not() -> None:
+    for small, large, is_flagged in ((10, 130, False), (10, 1000, True), (0, 30, False)):
+        cell = growth.cells(Figures(1), "x", "cpu_ms", small, large)[1]
+        assert ("superlinear" in cell) == is_flagged
+
+
+def test_changed_or_missing_instruction_counts_fail() -> None:
+    """Uncounted threads and processes looked free in gungraun/gungraun#28 and #255."""
+    check = runpy.run_path(str(HERE.parent / "instructions.py"))["check"]
+    assert [check("x", 100, lambda _: count) for count in (102, 110, 0)] == [True, False, False]
