@@ -26,9 +26,11 @@ def parse(m):
     return json.loads(m.value)
 
 
+# By default, the end of the topic costs half a second, and a full queue one second.
+FETCH = {"fetch.wait.max.ms": "10", "fetch.queue.backoff.ms": "10"}
 flow = Dataflow("measure")
 # tail=False: it ends at the end of the topic.
-values = op.map("parse", op.input("in", flow, KafkaSource([bootstrap], [topic], tail=False, batch_size=10000)), parse)
+values = op.map("parse", op.input("in", flow, KafkaSource([bootstrap], [topic], tail=False, batch_size=10000, add_config=FETCH)), parse)
 if workload == "stateless":
     kept = op.filter("filter", values, lambda v: v["amount"] < 550)
     out = op.map("map", kept, lambda v: KafkaSinkMessage(None, json.dumps({"user": v["user"], "twice": v["amount"] * 2}).encode()))

@@ -34,11 +34,11 @@ def generate(db: Any, broker: Wellhead, prefix: str, events: int) -> None:
         SELECT i, {START_MS} + i + if(i < {events}, 0, {TAIL_MS}) AS ms, md5(i::TEXT) AS extra
         FROM range({events + 50}) AS t(i)""")
     for name, rows in GENERATORS.items():
+        common.topic(broker, f"{prefix}-{name}", 1)
         if (prefix, name) == ("no-bids", "bid"):
             continue
         path = broker.folder / "events.json"
         db.execute(f"COPY ({rows}) TO '{path}'")
-        common.topic(broker, f"{prefix}-{name}", 1)
         wellhead(broker.address, "produce", f"{prefix}-{name}", path)
 
 

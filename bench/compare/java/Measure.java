@@ -152,6 +152,8 @@ public class Measure {
         p.put(StreamsConfig.SEND_BUFFER_CONFIG, -1);
         // A partition with more buffered records is paused, which stops its prefetching.
         p.put("buffered.records.per.partition", 20000);
+        // The second thread gets its tasks only after a heartbeat of the first.
+        p.put(StreamsConfig.consumerPrefix(ConsumerConfig.HEARTBEAT_INTERVAL_MS_CONFIG), 100);
         // Closing waits for the pending poll and fetch, and is part of the measured time.
         p.put(StreamsConfig.POLL_MS_CONFIG, quick ? 100 : 10);
         p.put(StreamsConfig.consumerPrefix(ConsumerConfig.FETCH_MAX_WAIT_MS_CONFIG), quick ? 500 : 10);
