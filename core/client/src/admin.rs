@@ -15,6 +15,7 @@ mod log_dirs;
 mod members;
 mod queues;
 mod quotas;
+mod range_digests;
 mod reassignments;
 mod redrive;
 mod scaling;
@@ -33,6 +34,8 @@ pub use describe_groups::{GroupDetails, GroupType, MemberDetails};
 pub use log_dirs::LogDirDescription;
 pub use queues::{DELIVER_AT_HEADER, NewQueue};
 pub use quotas::Quota;
+#[doc(hidden)]
+pub use range_digests::RangeDigest;
 pub use reassignments::PartitionReassignment;
 pub use redrive::{RedriveOptions, RedriveReport};
 pub use scaling::WantedState;

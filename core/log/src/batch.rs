@@ -159,6 +159,14 @@ impl<'a> HeaderScan<'a> {
         self.offset_min
     }
 
+    /// The stored CRC of the batch that `next` has just returned.
+    pub(crate) fn crc(&self, pos: u64) -> u32 {
+        let at = (pos - self.buf_pos) as usize;
+        u32::from_be_bytes(
+            self.buf[at + AT_CRC..at + AT_ATTRIBUTES].try_into().expect("four bytes"),
+        )
+    }
+
     /// The transaction marker in the batch that `next` returned, if it has one.
     pub(crate) fn marker(
         &self,

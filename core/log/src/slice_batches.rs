@@ -11,6 +11,7 @@ use std::path::Path;
 pub struct BatchLocation {
     pub offsets: Range<i64>,
     pub bytes: FileRange,
+    pub crc: u32,
     /// False for control batches, empty batches, and those of [`ReadSlice::aborted`].
     pub is_deliverable: bool,
 }
@@ -24,10 +25,13 @@ impl ReadSlice {
         let mut aborted = self.aborted.clone();
         let headers = self.parts.iter().flat_map(|part| {
             let mut scan = HeaderScan::new(&*part.file, part.position, part.position + part.len, 0);
-            std::iter::from_fn(move || Some((part, scan.next().transpose()?)))
+            std::iter::from_fn(move || {
+                let next = scan.next().transpose()?;
+                Some((part, next.map(|(position, header)| (position, header, scan.crc(position)))))
+            })
         });
         headers.map(move |(part, header)| {
-            let (position, header) = header.map_err(|error| match error {
+            let (position, header, crc) = header.map_err(|error| match error {
                 ScanError::Io(e) => LogError::io("reading a batch of", log_path, e),
                 ScanError::Corrupt(at) => {
                     LogError::corrupt(log_path, format!("invalid batch header at position {at}"))
@@ -43,6 +47,7 @@ impl ReadSlice {
             Ok(BatchLocation {
                 offsets: header.base_offset..header.next_offset(),
                 bytes: FileRange { file: part.file.clone(), position, len: header.len },
+                crc,
                 is_deliverable: !header.is_control() && header.record_count > 0 && !is_aborted,
             })
         })

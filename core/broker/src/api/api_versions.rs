@@ -40,12 +40,11 @@ pub(super) fn handle(
             let _ = context.peer.software.set(software);
         }
         // Other clients may index an array by API key.
-        if software(&request) == Some(ClientSoftware::Wellhead) && node.extension.get().is_some() {
-            response.api_keys.push(ApiVersion {
-                api_key: EXTENSION_API_KEY,
-                min_version: 0,
-                max_version: 0,
-            });
+        if software(&request) == Some(ClientSoftware::Wellhead) {
+            let extension = node.extension.get().map(|_| EXTENSION_API_KEY);
+            for api_key in extension.into_iter().chain([super::range_digests::API_KEY]) {
+                response.api_keys.push(ApiVersion { api_key, min_version: 0, max_version: 0 });
+            }
         }
         let features = node.metadata.image().features();
         response.finalized_features_epoch = node.metadata.offset();

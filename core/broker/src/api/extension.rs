@@ -1,6 +1,8 @@
 //! Wellhead's API for stored queries. The broker authenticates and throttles a request, and the
 //! extension authorizes and handles it. ApiVersions lists the API only for Wellhead's own client.
+//! RangeDigests shares the framing and the admission checks.
 
+use super::range_digests;
 use super::request::RequestContext;
 use crate::node::extension::{Caller, Identity, encode_result, no_extension};
 use crate::node::{Node, StaleMetadata};
@@ -40,6 +42,10 @@ pub(super) fn handle(node: Arc<Node>, context: RequestContext, body: Bytes) -> S
         let quota = context.quota(&node, QuotaType::Request);
         if let Some(quota) = &quota {
             drop(quota.admit().await);
+        }
+        if context.header.api_key == range_digests::API_KEY {
+            let digests = range_digests::run(node, context.peer.clone(), body, quota).await;
+            return context.respond_raw(encode_result(&digests));
         }
         let caller = Caller::Client(Identity::of(&context.peer));
         context.respond_raw(run(node, caller, body, quota).await)

@@ -67,6 +67,7 @@ mod offset_for_leader_epoch;
 mod operations;
 mod produce;
 mod raft_voters;
+mod range_digests;
 mod request;
 mod sasl;
 mod scram_users;
@@ -368,7 +369,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     }
     let Some(api) = Api::find(key) else {
         return match key {
-            EXTENSION_API_KEY => {
+            EXTENSION_API_KEY | range_digests::API_KEY => {
                 extension::handle(node.clone(), context, frame.freeze().slice(start..))
             }
             links::INTERNAL_API_KEY => {

@@ -2,7 +2,7 @@
 
 use super::Admin;
 use super::call::{AdminCall, outcome};
-use crate::cluster::{RequestClass, Target};
+use crate::cluster::{BrokerConnection, RequestClass, Target};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::headers::encode_request_header;
@@ -22,7 +22,7 @@ async fn send(mut call: AdminCall, body: Vec<u8>) -> Result<Vec<u8>> {
         call.ensure_brokers().await?;
         call.bounded(call.cluster.connection(Target::Any, RequestClass::Control)).await
     };
-    let (connection, cluster) = (call.retry(connect).await?, &call.cluster);
+    let connection = call.retry(connect).await?;
     if !connection.versions.supports(EXTENSION_API_KEY) {
         let reason = format!(
             "the broker at {} does not store queries: that needs Wellhead 0.3 or later on all \
@@ -31,15 +31,26 @@ async fn send(mut call: AdminCall, body: Vec<u8>) -> Result<Vec<u8>> {
         );
         return Err(Error::new(Code::UNSUPPORTED_FEATURE, reason));
     }
+    exchange(&call, &connection, (EXTENSION_API_KEY, "a statement"), &body).await
+}
+
+/// Sends a request of one of Wellhead's own APIs, and returns the response after its error code.
+pub(super) async fn exchange(
+    call: &AdminCall,
+    connection: &BrokerConnection,
+    (api_key, name): (i16, &'static str),
+    body: &[u8],
+) -> Result<Vec<u8>> {
+    let cluster = &call.cluster;
     let (mut frame, id) = (Writer::with_capacity(64 + body.len()), cluster.correlation_id());
-    encode_request_header(&mut frame, EXTENSION_API_KEY, 0, id, Some(&cluster.cfg.client_id))
+    encode_request_header(&mut frame, api_key, 0, id, Some(&cluster.cfg.client_id))
         .map_err(|e| Error::invalid_arg(e.to_string()))?;
-    frame.raw(&body);
+    frame.raw(body);
     let sent = connection.call(vec![frame.into_bytes()]);
     let response = connection.await_response(call.remaining(), sent).await?;
     let mut reader = Reader::new(&response);
     let code = reader.i32().and_then(|_correlation_id| reader.i16());
-    let code = code.map_err(|e| connection.decode_failed("a statement", &e))?;
+    let code = code.map_err(|e| connection.decode_failed(name, &e))?;
     let payload = &response[reader.position()..];
     outcome(code, (code != 0).then(|| String::from_utf8_lossy(payload).into_owned()))?;
     Ok(payload.to_vec())
