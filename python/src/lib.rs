@@ -12,6 +12,8 @@ mod arrow;
 mod batch;
 mod broker;
 #[cfg(feature = "full")]
+mod cached_scan;
+#[cfg(feature = "full")]
 mod command;
 #[cfg(feature = "full")]
 mod console;

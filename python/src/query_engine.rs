@@ -34,6 +34,7 @@ pub fn register() {
                 engine: engine.unbind(),
                 client: client.to_vec(),
                 memory: None,
+                cache: None,
                 timeout,
             }) as Box<dyn Engine>)),
             Err(e) if e.is_instance_of::<PyModuleNotFoundError>(py) => Ok(None),
@@ -50,6 +51,7 @@ struct PythonQueryEngine {
     client: Vec<(String, String)>,
     timeout: Duration,
     memory: Option<MemoryLimit>,
+    cache: Option<bool>,
 }
 
 /// Converts a Python exception to an error at the query's position in the script.
@@ -99,6 +101,7 @@ impl PythonQueryEngine {
             self.client.clone(),
             self.timeout.as_secs_f64(),
             self.memory.map(MemoryLimit::bytes),
+            self.cache,
         );
         let started = self.engine.bind(py).call_method1("answer", args).and_then(|a| a.extract());
         started.map_err(|e| query_error(py, &e, q))
@@ -109,6 +112,9 @@ impl Engine for PythonQueryEngine {
     fn set_memory_limit(&mut self, bytes: usize) -> Result<()> {
         self.memory = Some(MemoryLimit::new(bytes)?);
         Ok(())
+    }
+    fn set_cache(&mut self, enabled: bool) {
+        self.cache = Some(enabled);
     }
     fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String> {
         Python::attach(|py| {

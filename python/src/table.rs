@@ -3,6 +3,8 @@
 //! The importer may read it on non-Python threads. The scan starts with the first batch request and
 //! stops when the stream is released. The streams engine decodes the rows.
 
+#[cfg(feature = "full")]
+use crate::cached_scan::CachedRows;
 use crate::dropped_records::ScanReport;
 use crate::errors;
 use crate::exit;
@@ -116,12 +118,15 @@ impl Table {
     }
     /// Exports a stream of the records that exist when its first batch is requested. The stream
     /// keeps `keep` alive. `wish` is the requested schema, which may project, reorder and cast.
-    #[pyo3(signature = (keep, wish=None))]
+    /// `cache` turns the scan cache on or off; None leaves that to the environment.
+    #[pyo3(signature = (keep, wish, cache))]
+    #[cfg_attr(not(feature = "full"), expect(unused_variables))]
     fn stream<'py>(
         &self,
         py: Python<'py>,
         keep: Py<PyAny>,
         wish: Option<&Bound<'py, PyAny>>,
+        cache: Option<bool>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
         let (columns, schema) = match wish {
             Some(wish) => self.project_to(Schema::from_pyarrow_bound(wish)?)?,
@@ -130,6 +135,10 @@ impl Table {
         let rows = TopicBatchReader {
             open: Some((self.plan.clone(), self.client.clone(), self.timeout)),
             query: ForkGuard::new(Mutex::new(None)),
+            #[cfg(feature = "full")]
+            cache,
+            #[cfg(feature = "full")]
+            cached: ForkGuard::new(Mutex::new(None)),
             ready: VecDeque::new(),
             columns,
             schema,
@@ -160,6 +169,11 @@ struct TopicBatchReader {
     /// The query's arguments, until the first batch opens it.
     open: Option<(Plan, Vec<(String, String)>, Duration)>,
     query: ForkGuard<Mutex<Option<Query>>>,
+    #[cfg(feature = "full")]
+    cache: Option<bool>,
+    /// Replaces `query` if the scan cache applies.
+    #[cfg(feature = "full")]
+    cached: ForkGuard<Mutex<Option<CachedRows>>>,
     ready: VecDeque<RecordBatch>,
     columns: Vec<usize>,
     schema: SchemaRef,
@@ -170,12 +184,40 @@ struct TopicBatchReader {
 }
 
 impl TopicBatchReader {
+    #[cfg(feature = "full")]
+    fn next_cached(&mut self) -> wellhead_base::Result<Option<RecordBatch>> {
+        use wellhead::streams::{plan::NodeOp, run::DroppedRecords};
+        let mut cached = lock(self.cached.get());
+        if let Some((plan, client, timeout)) = &self.open
+            && let NodeOp::Source(source) = &plan.nodes[0].op
+        {
+            *cached = CachedRows::open(self.cache, source, &self.schema, client, *timeout)?;
+        }
+        let Some(rows) = &mut *cached else { return Ok(None) };
+        if self.open.take().is_some() {
+            self.dropped.get().store(DroppedRecords::default());
+        }
+        let Some(batch) = rows.next_batch()? else {
+            *cached = None;
+            return Ok(None);
+        };
+        let columns: Vec<usize> = (0..batch.num_columns()).collect();
+        project_and_cast(Frame::new(&batch).batch(), &columns, &self.schema)
+            .map(Some)
+            .map_err(kernel)
+    }
+
     fn fill(&mut self) -> wellhead_base::Result<bool> {
         if !self.query.in_owning_process() {
             return Err(wellhead_base::Error::new(
                 Code::STATE,
                 "the stream was started before a fork and works only in the parent process",
             ));
+        }
+        #[cfg(feature = "full")]
+        if let Some(batch) = self.next_cached()? {
+            self.ready.push_back(batch);
+            return Ok(true);
         }
         let mut query = lock(self.query.get());
         if let Some((plan, client, timeout)) = self.open.take() {

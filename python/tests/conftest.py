@@ -17,6 +17,9 @@ import pytest
 
 import wellhead
 
+# Tests must not write to the user's scan cache.
+os.environ["WELLHEAD_SQL_CACHE"] = "off"
+
 _numbers = itertools.count()
 
 # An address where nobody listens, and nobody else can while the tests run: bound and not listening.

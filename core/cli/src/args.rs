@@ -478,6 +478,10 @@ pub struct Sql {
     /// $WELLHEAD_SQL_MEMORY_LIMIT, or part of what the machine or container allows]
     #[arg(long, value_name = "SIZE")]
     pub memory_limit: Option<String>,
+    /// Keep decoded topic data on this machine's disk, for faster one-off queries [default:
+    /// $WELLHEAD_SQL_CACHE, or on unless the connection uses TLS or SASL]
+    #[arg(long, value_name = "MODE", value_parser = ["on", "off"])]
+    pub cache: Option<String>,
     /// Use an embedded broker on this directory instead of --bootstrap
     #[arg(long, value_name = "DIR", conflicts_with = "bootstrap")]
     pub data: Option<PathBuf>,

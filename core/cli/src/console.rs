@@ -203,7 +203,10 @@ fn run_query(
     sink: &mut dyn RowSink,
 ) -> Result<Option<Vec<String>>> {
     let memory = Some(MemoryLimit::new(QUERY_MEMORY_BYTES)?);
-    let Some(engine) = sql::engine(client, QUERY_REQUEST_TIMEOUT, memory)? else { return Ok(None) };
+    // The console's users share its disk, so their data is never cached.
+    let Some(engine) = sql::engine(client, QUERY_REQUEST_TIMEOUT, memory, Some(false))? else {
+        return Ok(None);
+    };
     if query.explains() {
         sink.message(engine.explain(query, catalog)?);
         return Ok(Some(Vec::new()));

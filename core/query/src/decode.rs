@@ -46,6 +46,7 @@ pub struct RecordDecoder {
     computed_time: Option<(Bound, Arc<Schema>, Vec<Origin>)>,
     early_filter: Option<FilterEvaluator>,
     warnings: QueryWarnings,
+    normalize: fn(&ArrayRef) -> ArrayRef,
 }
 
 /// Rows, and which of the records they are; None: all of them.
@@ -201,8 +202,17 @@ impl RecordDecoder {
             },
             topic: topic.clone(),
             early_filter: None,
+            normalize: normal,
             warnings,
         })
+    }
+    /// Keeps negative zeros and the payloads of NaNs.
+    pub(crate) fn with_exact_floats(self) -> RecordDecoder {
+        RecordDecoder { normalize: Arc::clone, ..self }
+    }
+    /// Reports the findings of another decoder's input checks that concern this one's columns.
+    pub(crate) fn replay_findings(&self, findings: &[(String, u8, Option<String>)]) {
+        self.key.iter().chain(&self.value).for_each(|decoder| decoder.replay_findings(findings));
     }
     pub fn schema(&self) -> &SchemaRef {
         &self.schema
@@ -259,7 +269,9 @@ impl RecordDecoder {
         let ints = |v: Vec<i64>| Arc::new(Int64Array::from(v)) as ArrayRef;
         let column = |f: &Origin| -> ArrayRef {
             match f {
-                Origin::Key(_) | Origin::Value(_) => normal(of(*f).expect("it was parsed")),
+                Origin::Key(_) | Origin::Value(_) => {
+                    (self.normalize)(of(*f).expect("it was parsed"))
+                }
                 Origin::Time => match self.time.and_then(of).or(computed.as_ref()) {
                     Some(c) => as_time(c),
                     None => Arc::new(TimestampMillisecondArray::from(pick(

@@ -4,9 +4,11 @@
 //! engine is created for the first query.
 
 use crate::batches::RowWidth;
+use crate::cache::ScanCache;
 use crate::columns::{columns, to_stream_types};
 use crate::copy::{self, TextExport};
 use crate::errors::{execution_error, message_of, missing, user_error};
+use crate::estimates::LongestScan;
 use crate::files::{self, FileTable};
 use crate::functions::{self, StreamSemantics, chain, lambda};
 use crate::json_order;
@@ -49,6 +51,7 @@ pub struct Engine {
     cluster: Cluster,
     env: Arc<RuntimeEnv>,
     memory: MemoryLimit,
+    cache: Option<ScanCache>,
 }
 
 /// The streamed result of a query.
@@ -98,7 +101,13 @@ impl Engine {
             cluster: Cluster::new(properties, timeout)?,
             env: env.map_err(|e| no(&e))?,
             memory,
+            cache: ScanCache::detect(None, properties)?,
         })
+    }
+
+    /// Replaces the scan cache, which defaults to [`ScanCache::detect`]. `None` turns it off.
+    pub fn with_cache(self, cache: Option<ScanCache>) -> Engine {
+        Engine { cache, ..self }
     }
 
     /// Starts a query. `catalog` declares the topics' columns.
@@ -206,7 +215,8 @@ impl Engine {
                     pseudo,
                     in_order,
                     warnings.clone(),
-                    self.memory.partitions(),
+                    self.memory,
+                    self.cache.clone(),
                 )),
                 None if name.contains(['.', '/']) => {
                     Self::file(&context, &name, &tree, warnings).map_err(|e| place.annotate(&e))?
@@ -284,6 +294,7 @@ impl Engine {
     fn context(&self, in_order: bool) -> SessionContext {
         let mut config = SessionConfig::new()
             .with_extension(Arc::new(RowWidth::default()))
+            .with_extension(Arc::new(LongestScan::default()))
             .with_round_robin_repartition(!in_order);
         for (name, value) in SETTINGS {
             config = config.set_str(name, value);

@@ -3,10 +3,11 @@
 //! `scan`, `decode` and `latest` read topics as columns. `tree` rewrites a query to standard SQL,
 //! `window_bounds` assigns windows, and `warnings` collects unreadable rows. The Python package
 //! uses these with its own DataFusion. The feature `sql` adds `engine`, the built-in DataFusion,
-//! with its tables, functions and optimizer rules.
+//! with its tables, functions and optimizer rules. `cache` keeps decoded columns on disk.
 
 #[cfg(feature = "sql")]
 mod batches;
+pub mod cache;
 #[cfg(feature = "sql")]
 mod columns;
 #[cfg(feature = "sql")]
@@ -17,6 +18,8 @@ mod dialects;
 mod engine;
 #[cfg(feature = "sql")]
 mod errors;
+#[cfg(feature = "sql")]
+mod estimates;
 #[cfg(feature = "sql")]
 mod files;
 pub mod formulas;

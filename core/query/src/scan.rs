@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_base::{Code, Error, Result};
-use wellhead_client::admin::OffsetSpec;
+use wellhead_base::{Code, Error, Result, TopicId};
+use wellhead_client::admin::{OffsetSpec, RangeDigest};
 use wellhead_client::{Admin, Consumer, Event, RecordSet, TopicPartition};
 use wellhead_streams::arrow::arrow_array::ArrayRef;
 use wellhead_streams::arrow::arrow_array::cast::AsArray;
@@ -121,8 +121,19 @@ impl Cluster {
         let properties: Vec<(String, String)> = given.chain(set).collect();
         Ok(Cluster { admin: Admin::new(properties.iter().cloned())?, properties, timeout })
     }
-    /// The topic's current offset ranges. Blocks until the brokers respond.
-    pub fn parts(&self, topic: &str, range: &Range) -> Result<Vec<PartitionRange>> {
+    pub(crate) fn may_fetch_from_followers(&self) -> bool {
+        self.properties.iter().any(|(name, value)| name == "client.rack" && !value.is_empty())
+    }
+    pub(crate) fn digests(
+        &self,
+        topic: &str,
+        ranges: &[PartitionRange],
+    ) -> Result<Vec<Result<RangeDigest>>> {
+        let ranges = ranges.iter().map(|r| (r.partition, r.from..r.end)).collect();
+        self.admin.range_digests(topic, ranges, self.timeout)
+    }
+    /// The topic's id and current offset ranges. Blocks until the brokers respond.
+    pub fn parts(&self, topic: &str, range: &Range) -> Result<(TopicId, Vec<PartitionRange>)> {
         let meta = self.admin.metadata(Some(topic), self.timeout)?;
         let Some(t) = meta.topics.into_iter().find(|t| *t.name == *topic) else {
             return Err(Error::new(
@@ -148,7 +159,7 @@ impl Cluster {
                 .collect()
         };
         if partitions.is_empty() {
-            return Ok(Vec::new());
+            return Ok((t.id, Vec::new()));
         }
         let (first, end) = (ask(OffsetSpec::Earliest)?, ask(OffsetSpec::Latest)?);
         let since = range.since_ms.map(|ms| ask(OffsetSpec::Timestamp(ms.max(0)))).transpose()?;
@@ -158,7 +169,8 @@ impl Cluster {
             let (from, to) = range.offsets;
             PartitionRange { partition, from: first[i].max(from).max(since), end: end[i].min(to) }
         };
-        Ok(partitions.into_iter().enumerate().map(part).filter(|p| p.from < p.end).collect())
+        let parts = partitions.into_iter().enumerate().map(part);
+        Ok((t.id, parts.filter(|p| p.from < p.end).collect()))
     }
 }
 
@@ -172,19 +184,26 @@ pub struct Reader {
 impl Reader {
     pub fn open(cluster: &Cluster, topic: &Arc<Topic>, parts: &[PartitionRange]) -> Result<Reader> {
         let consumer = Consumer::new(cluster.properties.iter().cloned())?;
-        let name: Arc<str> = topic.source.topic.as_str().into();
-        consumer.assign(
-            &parts
-                .iter()
-                .map(|p| TopicPartition::new(name.clone(), p.partition).at(p.from))
-                .collect::<Vec<_>>(),
-        )?;
-        Ok(Reader {
+        let mut reader = Reader {
             topic: topic.clone(),
             consumer,
-            left: parts.iter().map(|p| (p.partition, *p)).collect(),
+            left: BTreeMap::new(),
             ready: VecDeque::new(),
-        })
+        };
+        reader.assign(parts)?;
+        Ok(reader)
+    }
+    /// Replaces the ranges to read.
+    pub(crate) fn assign(&mut self, parts: &[PartitionRange]) -> Result<()> {
+        let name: Arc<str> = self.topic.source.topic.as_str().into();
+        let start = |p: &PartitionRange| TopicPartition::new(name.clone(), p.partition).at(p.from);
+        self.left = parts.iter().map(|p| (p.partition, *p)).collect();
+        self.ready.clear();
+        self.consumer.assign(&parts.iter().map(start).collect::<Vec<_>>())
+    }
+    /// Distinguishes the end of the ranges from a cancellation.
+    pub(crate) fn is_finished(&self) -> bool {
+        self.left.is_empty()
     }
     /// The next records, or `None` at the end. `keep_waiting` is polled meanwhile, and false
     /// cancels the scan.
@@ -215,6 +234,9 @@ impl Reader {
                         Event::PartitionEof { partition, .. } => self.ended(partition),
                         // Records that cannot be read are not passed over.
                         Event::Error(e) if e.fatal || e.code == Code::BAD_MSG => return Err(e),
+                        Event::Error(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => {
+                            return Err(e);
+                        }
                         Event::Error(e) => {
                             tracing::warn!("{}: {}", self.topic.source.topic, e.message());
                         }

@@ -2,13 +2,16 @@
 //! stream has all rows, and a table the latest row per key, as of planning time.
 
 use crate::batches::{RowWidth, split};
+use crate::cache::{CachedScan, ChunkReader, ScanCache};
 use crate::decode::{EarlyFilter, RecordDecoder};
 use crate::errors::external;
+use crate::estimates::EstimatedScan;
 use crate::latest::LatestByKey;
-use crate::scan::{Cluster, PartitionRange, Range, Reader, Topic, schema};
+use crate::limits::MemoryLimit;
+use crate::scan::{Cluster, PartitionRange, Range, Reader, Topic, normal, schema};
 use crate::warnings::QueryWarnings;
 use async_trait::async_trait;
-use datafusion::arrow::array::{AsArray, RecordBatch};
+use datafusion::arrow::array::{AsArray, RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::TreeNode;
@@ -40,7 +43,8 @@ pub struct TopicTable {
     warnings: QueryWarnings,
     /// The columns that every record has are among the table's.
     schema: SchemaRef,
-    threads: usize,
+    memory: MemoryLimit,
+    cache: Option<ScanCache>,
     in_order: bool,
     row_bytes: OnceLock<usize>,
 }
@@ -53,7 +57,8 @@ impl TopicTable {
         pseudo: bool,
         in_order: bool,
         warnings: QueryWarnings,
-        threads: usize,
+        memory: MemoryLimit,
+        cache: Option<ScanCache>,
     ) -> TopicTable {
         let n = if pseudo { topic.fields().len() } else { topic.declared() };
         TopicTable {
@@ -61,7 +66,8 @@ impl TopicTable {
             cluster,
             topic,
             warnings,
-            threads,
+            memory,
+            cache,
             in_order,
             row_bytes: OnceLock::new(),
         }
@@ -239,21 +245,30 @@ impl TableProvider for TopicTable {
         let columns: Vec<usize> =
             projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
         let test = self.test(session, filters);
-        let (cluster, name, range) =
-            (self.cluster.clone(), self.topic.source.topic.clone(), self.range(filters));
-        let asked = tokio::task::spawn_blocking(move || cluster.parts(&name, &range)).await;
-        let parts = asked.map_err(|e| DataFusionError::External(Box::new(e)))?.map_err(external)?;
         let schema = Arc::new(self.schema.project(&columns)?);
-        if schema.fields().iter().any(|f| !f.data_type().is_primitive())
-            && self.row_bytes.get().is_none()
-        {
-            let (cluster, topic, parts) = (self.cluster.clone(), self.topic.clone(), parts.clone());
-            let sample =
-                tokio::task::spawn_blocking(move || sample_row_bytes(&cluster, &topic, &parts));
-            if let Ok(Some(bytes)) = sample.await {
-                RowWidth::of(session.config()).report(*self.row_bytes.get_or_init(|| bytes));
-            }
+        let needs_width = self.row_bytes.get().is_none()
+            && schema.fields().iter().any(|f| !f.data_type().is_primitive());
+        let (cluster, topic, range) =
+            (self.cluster.clone(), self.topic.clone(), self.range(filters));
+        // A scan with a limit usually ends within its first fetch.
+        let (cache, projection) = (self.cache.clone().filter(|_| limit.is_none()), columns.clone());
+        let planned = tokio::task::spawn_blocking(move || {
+            let (id, parts) = cluster.parts(&topic.source.topic, &range)?;
+            let cached = cache
+                .and_then(|c| CachedScan::plan(&c, &cluster, &topic, (id, &parts), &projection));
+            let row_bytes = needs_width.then(|| {
+                let known = cached.as_ref().and_then(|scan| scan.row_bytes());
+                known.or_else(|| sample_row_bytes(&cluster, &topic, &parts))
+            });
+            Ok((parts, cached, row_bytes.flatten()))
+        });
+        let (parts, cached, row_bytes) =
+            planned.await.map_err(|e| DataFusionError::External(Box::new(e)))?.map_err(external)?;
+        if let Some(bytes) = row_bytes {
+            RowWidth::of(session.config()).report(*self.row_bytes.get_or_init(|| bytes));
         }
+        let threads = session.config().target_partitions();
+        let rows = parts.iter().map(|p| (p.end - p.from) as usize).fold(0, usize::saturating_add);
         let lane = |reads: ReadMode| -> Arc<dyn PartitionStream> {
             Arc::new(TopicPartitionStream {
                 cluster: self.cluster.clone(),
@@ -268,18 +283,36 @@ impl TableProvider for TopicTable {
             })
         };
         let apart = self.in_order || self.topic.source.kind != SourceKind::Stream;
-        let lanes: Vec<_> = if parts.is_empty() {
+        let lanes: Vec<_> = if let Some(scan) = cached {
+            let lane = |chunks| -> Arc<dyn PartitionStream> {
+                Arc::new(CachedPartitionStream {
+                    scan: scan.clone(),
+                    chunks,
+                    filter: test.clone(),
+                    schema: schema.clone(),
+                    warnings: self.warnings.clone(),
+                    memory_bytes: self.memory.bytes() / threads,
+                })
+            };
+            scan.shares(threads, self.in_order).into_iter().map(lane).collect()
+        } else if parts.is_empty() {
             vec![lane(ReadMode::Exclusive(parts))]
         } else if apart {
-            let mut of: Vec<Vec<PartitionRange>> = vec![Vec::new(); parts.len().min(self.threads)];
+            let mut of: Vec<Vec<PartitionRange>> = vec![Vec::new(); parts.len().min(threads)];
             let lanes = of.len();
             parts.into_iter().enumerate().for_each(|(i, p)| of[i % lanes].push(p));
             of.into_iter().map(|parts| lane(ReadMode::Exclusive(parts))).collect()
         } else {
             let shared = Arc::new(Shared { parts, runs: Mutex::default() });
-            (0..self.threads).map(|_| lane(ReadMode::Shared(shared.clone()))).collect()
+            (0..threads).map(|_| lane(ReadMode::Shared(shared.clone()))).collect()
         };
-        Ok(Arc::new(StreamingTableExec::try_new(schema.clone(), lanes, None, None, false, limit)?))
+        let scan = Arc::new(StreamingTableExec::try_new(schema, lanes, None, None, false, limit)?);
+        // A table's offsets say little about its rows.
+        if apart || limit.is_some() {
+            return Ok(scan);
+        }
+        let record_bytes = self.row_bytes.get().copied().unwrap_or(0);
+        Ok(Arc::new(EstimatedScan::new(scan, rows, record_bytes, session.config())))
     }
 }
 
@@ -427,6 +460,47 @@ impl PartitionStream for TopicPartitionStream {
                 let batch = decoding.decode(&set).map_err(external)?.batch;
                 rows += batch.num_rows();
                 if !send(batch) {
+                    break;
+                }
+            }
+            Ok(())
+        });
+        stream.build()
+    }
+}
+
+/// A thread that reads through the scan cache.
+#[derive(Debug)]
+struct CachedPartitionStream {
+    scan: Arc<CachedScan>,
+    chunks: std::ops::Range<usize>,
+    filter: Option<EarlyFilter>,
+    schema: SchemaRef,
+    warnings: QueryWarnings,
+    memory_bytes: usize,
+}
+impl PartitionStream for CachedPartitionStream {
+    fn schema(&self) -> &SchemaRef {
+        &self.schema
+    }
+    fn execute(&self, ctx: Arc<TaskContext>) -> SendableRecordBatchStream {
+        let mut stream =
+            RecordBatchReceiverStreamBuilder::new(self.schema.clone(), QUEUED_BATCHES_MAX);
+        let (tx, batch_rows) = (stream.tx(), ctx.session_config().batch_size());
+        let reader = ChunkReader::new(
+            &self.scan,
+            self.chunks.clone(),
+            self.filter.as_ref(),
+            self.warnings.clone(),
+            self.memory_bytes,
+        );
+        stream.spawn_blocking(move || {
+            let mut reader = reader.map_err(external)?;
+            while let Some(batch) = reader.next(&|| !tx.is_closed()).map_err(external)? {
+                let columns = batch.columns().iter().map(normal).collect();
+                let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+                let batch = RecordBatch::try_new_with_options(batch.schema(), columns, &options)?;
+                if !split(batch, batch_rows).all(|part| tx.blocking_send(part).is_ok()) {
                     break;
                 }
             }

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use wellhead_streams::format::InputCheck;
 
 /// Records of a topic that could not be read, with one of them.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Unreadable {
     pub topic: String,
     pub partition: i32,
@@ -64,8 +64,14 @@ impl QueryWarnings {
                 ),
             }
         };
-        let notes = self.1.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        notes.into_iter().chain(self.2.warnings()).chain(self.all().iter().map(one)).collect()
+        self.notes()
+            .into_iter()
+            .chain(self.2.warnings())
+            .chain(self.all().iter().map(one))
+            .collect()
+    }
+    pub fn notes(&self) -> Vec<String> {
+        self.1.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
     pub fn all(&self) -> Vec<Unreadable> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()

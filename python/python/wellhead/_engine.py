@@ -6,6 +6,7 @@ the command and in streams: those are computed by the streams engine, as functio
 statement calls.
 """
 
+import copy
 import json
 from functools import partial
 from typing import Any, Callable, Dict, List, Optional, Set, Tuple, Union
@@ -111,7 +112,10 @@ def _table(rows: Any) -> Any:
 
 
 def ask(
-    statement: str, find: Callable[[str, Columns], Any], memory_limit: Union[int, str, None] = None
+    statement: str,
+    find: Callable[[str, Columns], Any],
+    memory_limit: Union[int, str, None] = None,
+    cache: Optional[bool] = None,
 ) -> datafusion.DataFrame:
     """The answer to a statement, whose rows are made when somebody takes them. `find` gives the
     table of a name, by what the statement says of it: one of ours, or whatever speaks Arrow."""
@@ -141,7 +145,9 @@ def ask(
         datafusion.RuntimeEnvBuilder().with_fair_spill_pool(memory_bytes),
     )
     for name in topics:
-        rows = found[name]
+        rows = copy.copy(found[name])
+        # The cache does not merge partitions by event time.
+        rows._cache = False if in_order else cache
         if of_every_record:
             more = [c for c in OF_EVERY_RECORD if c not in rows.columns]
             rows = rows.select(*rows.columns, *more)
@@ -169,6 +175,7 @@ def answer(
     client: Columns,
     timeout: float,
     memory_limit: Optional[int],
+    cache: Optional[bool],
 ) -> Tuple[datafusion.DataFrame, Callable[[], List[str]]]:
     """What the command asks: the answer, and who tells behind its last row what is not in it.
     `sources` are topics as plans have them, by the names of the statement; other names are files.
@@ -187,7 +194,7 @@ def answer(
         left_out = [str(rows) for table in read for rows in table.dropped_records()]
         return [line for table in files for line in table.open] + left_out
 
-    return ask(statement, find, memory_limit), told
+    return ask(statement, find, memory_limit, cache), told
 
 
 def plan_of(explained: datafusion.DataFrame) -> str:

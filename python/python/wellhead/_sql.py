@@ -79,6 +79,7 @@ def sql(
     timeout: float = 30.0,
     config: Optional[Mapping[str, Any]] = None,
     memory_limit: Union[int, str, None] = None,
+    cache: Optional[bool] = None,
     **tables: Any,
 ) -> "datafusion.DataFrame":
     """Runs a one-off SQL query on the current contents of topics. Requires `wellhead[sql]`.
@@ -93,8 +94,12 @@ def sql(
     `show()` or `write_parquet()` runs the query again.
 
     `memory_limit` bounds sorts, groups and joins, in bytes or as "2GB". The default is
-    $WELLHEAD_SQL_MEMORY_LIMIT, or part of the machine's or container's memory. The other arguments
-    are as in `wellhead.table`.
+    $WELLHEAD_SQL_MEMORY_LIMIT, or part of the machine's or container's memory.
+
+    `cache` keeps decoded topic data on this machine's disk, for later queries. The default is
+    $WELLHEAD_SQL_CACHE, or on unless the connection uses TLS or SASL.
+
+    The other arguments are as in `wellhead.table`.
     """
     try:
         from ._engine import ask
@@ -107,4 +112,10 @@ def sql(
     if given is not None and not isinstance(given, (int, float, str)):
         # In 0.2.0 this keyword could name a table, and it still can.
         tables["memory_limit"], memory_limit = given, None
-    return ask(statement, Names(tables, bootstrap, strict, timeout, config).find, memory_limit)
+    given = cache
+    if given is not None and not isinstance(given, bool):
+        if isinstance(given, (int, str)):
+            raise TypeError(f"cache must be True, False or None, not {given!r}")
+        tables["cache"], cache = given, None
+    names = Names(tables, bootstrap, strict, timeout, config)
+    return ask(statement, names.find, memory_limit, cache)

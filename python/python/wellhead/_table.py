@@ -132,9 +132,9 @@ class _Topic:
 class TopicTable:
     """A topic as an Arrow stream. Create one with `wellhead.table`.
 
-    Each query streams the topic again; nothing is cached. DuckDB finds the table by its variable
-    name. You can also pass it to `polars.DataFrame`, `pyarrow.table`, `pandas.DataFrame.from_arrow`
-    or `datafusion.SessionContext().from_arrow`.
+    Each query streams the topic again; only `wellhead.sql` uses a cache. DuckDB finds the table by
+    its variable name. You can also pass it to `polars.DataFrame`, `pyarrow.table`,
+    `pandas.DataFrame.from_arrow` or `datafusion.SessionContext().from_arrow`.
     """
 
     def __init__(self, topic: _Topic, columns: Sequence[str], timeout: float) -> None:
@@ -143,6 +143,8 @@ class TopicTable:
         self._timeout = timeout
         #: Its records, once somebody waited for them long enough to ask.
         self._records: Optional[int] = None
+        #: Whether scans use the scan cache; None leaves that to the environment.
+        self._cache: Optional[bool] = False
 
     @property
     def columns(self) -> List[str]:
@@ -168,6 +170,7 @@ class TopicTable:
         """
         have = {**self._topic.columns, **OF_EVERY_RECORD}
         made = TopicTable(self._topic, columns, self._timeout)
+        made._cache = self._cache
         for c in made.columns:
             if c not in have:
                 raise ValueError(f"there is no column {c!r} among {', '.join(have)}")
@@ -224,7 +227,7 @@ class TopicTable:
 
     def __arrow_c_stream__(self, requested_schema: Optional[object] = None) -> object:
         wish = None if requested_schema is None else _Wish(requested_schema)
-        return self._native().stream(self, wish)
+        return self._native().stream(self, wish, self._cache)
 
     def _native(self) -> _Table:
         client = self._topic.cluster.client()

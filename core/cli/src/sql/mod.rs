@@ -57,6 +57,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     session.server = server.transpose()?;
     session.catalog.registry = registry;
     session.selects.memory_limit = memory_limit;
+    session.selects.cache = args.cache.as_ref().map(|mode| mode == "on");
     session.queries.replicas = args.replication_factor.unwrap_or(-1);
     session.queries.guarantee.clone_from(&args.processing_guarantee);
     let done = match script {

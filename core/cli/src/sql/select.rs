@@ -25,6 +25,8 @@ pub trait Engine {
     fn set_memory_limit(&mut self, _bytes: usize) -> Result<()> {
         Err(Error::invalid_arg("this SQL engine does not support --memory-limit"))
     }
+    /// Receives `--cache`, before the first query.
+    fn set_cache(&mut self, _enabled: bool) {}
     /// The query plan as text.
     fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String>;
     /// Starts a query. `catalog` declares the topics' columns.
@@ -59,18 +61,23 @@ pub fn engine(
     client: &[(String, String)],
     timeout: Duration,
     memory: Option<MemoryLimit>,
+    cache: Option<bool>,
 ) -> Result<Option<Box<dyn Engine>>> {
     if let Some(made) = ENGINE_FACTORY.get() {
         let mut engine = made(client, timeout)?;
         if let (Some(engine), Some(memory)) = (&mut engine, memory) {
             engine.set_memory_limit(memory.bytes())?;
         }
+        if let (Some(engine), Some(enabled)) = (&mut engine, cache) {
+            engine.set_cache(enabled);
+        }
         return Ok(engine);
     }
     #[cfg(feature = "sql")]
     {
         let bytes = memory.map_or_else(MemoryLimit::detect, Ok)?.bytes();
-        let engine = wellhead_query::Engine::with_memory_limit(client, timeout, bytes)?;
+        let engine = wellhead_query::Engine::with_memory_limit(client, timeout, bytes)?
+            .with_cache(wellhead_query::cache::ScanCache::detect(cache, client)?);
         Ok(Some(Box::new(built_in::DataFusion(engine))))
     }
     #[cfg(not(feature = "sql"))]
@@ -116,6 +123,7 @@ mod built_in {
 /// Runs the SELECT statements of a session.
 pub struct SelectRunner {
     pub memory_limit: Option<MemoryLimit>,
+    pub cache: Option<bool>,
     cluster: Cluster,
     json: bool,
     signals: Signals,
@@ -126,7 +134,7 @@ pub struct SelectRunner {
 
 impl SelectRunner {
     pub fn new(cluster: Cluster, json: bool, signals: Signals) -> SelectRunner {
-        SelectRunner { memory_limit: None, cluster, json, signals, engine: None }
+        SelectRunner { memory_limit: None, cache: None, cluster, json, signals, engine: None }
     }
 
     /// Runs a one-off query.
@@ -139,8 +147,13 @@ impl SelectRunner {
         queries.catch_up_upstream(&q.topics(catalog))?;
         if self.engine.is_none() {
             self.engine = Some(
-                engine(&self.cluster.properties(&[]), self.cluster.timeout, self.memory_limit)
-                    .map_err(|e| self.cluster.failure(&e))?,
+                engine(
+                    &self.cluster.properties(&[]),
+                    self.cluster.timeout,
+                    self.memory_limit,
+                    self.cache,
+                )
+                .map_err(|e| self.cluster.failure(&e))?,
             );
         }
         let Some(Some(engine)) = &self.engine else { return self.by_streams(q, catalog, queries) };

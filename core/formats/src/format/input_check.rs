@@ -76,6 +76,14 @@ impl InputCheck {
         self.0.lock().warnings.values().flatten().cloned().collect()
     }
 
+    /// The column, kind and warning of each finding, for `SourceDecoder::replay_findings`.
+    #[doc(hidden)]
+    pub fn export(&self) -> Vec<(String, u8, Option<String>)> {
+        let findings = self.0.lock();
+        let all = findings.warnings.iter();
+        all.map(|((_, column, kind), text)| (column.clone(), *kind as u8, text.clone())).collect()
+    }
+
     /// Returns whether the check is still pending.
     fn record(&self, topic: &str, watch: &PendingCheck, evidence: Evidence) -> bool {
         let strong = matches!(evidence, Evidence::Strong(_));
@@ -182,6 +190,20 @@ impl Probe {
             self.check.record(&self.topic, watch, evidence)
         });
         self.open = open;
+    }
+
+    pub fn replay(&self, findings: &[(String, u8, Option<String>)]) {
+        let warnings = &mut self.check.0.lock().warnings;
+        for (name, kind, warning) in findings {
+            if let Some(watch) = self.open.iter().find(|w| w.name == *name && w.kind as u8 == *kind)
+            {
+                let key = (self.topic.clone(), name.clone(), watch.kind);
+                let known = warnings.entry(key).or_insert_with(|| warning.clone());
+                if warning.is_none() {
+                    *known = None;
+                }
+            }
+        }
     }
 
     fn sample(&mut self, payloads: &[Option<&[u8]>]) -> Vec<Value> {

@@ -72,6 +72,12 @@ impl SourceDecoder {
         };
         Ok(SourceDecoder { inner, probe: Probe::new(check, source, format, fields) })
     }
+
+    /// Adopts what an earlier decoder of this source found out about this decoder's columns.
+    #[doc(hidden)]
+    pub fn replay_findings(&self, findings: &[(String, u8, Option<String>)]) {
+        self.probe.replay(findings);
+    }
 }
 
 impl Decoder for SourceDecoder {

@@ -1,6 +1,7 @@
 //! An embedded broker, and a session that queries its topics.
 #![allow(dead_code, reason = "each test file uses some of it")]
 
+use std::path::Path;
 use std::time::Duration;
 use wellhead_broker::Broker;
 use wellhead_client::admin::NewTopic;
@@ -18,7 +19,7 @@ pub struct Session {
     pub admin: Admin,
     pub producer: Producer,
     pub broker: Broker,
-    _dir: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl Session {
@@ -27,23 +28,35 @@ impl Session {
     }
     /// With client properties for the connection that queries read through.
     pub fn with(reader: &[(&str, &str)]) -> Session {
-        let dir = tempfile::tempdir().expect("a directory");
+        Session::start(tempfile::tempdir().expect("a directory"), &[], reader)
+    }
+    /// Stops the broker, passes its data directory to `offline`, and starts it with `properties`.
+    pub fn restart(self, properties: &[(&str, &str)], offline: impl FnOnce(&Path)) -> Session {
+        self.broker.close().expect("a clean shutdown");
+        offline(&self.dir.path().join("data"));
+        Session { catalog: self.catalog, ..Session::start(self.dir, properties, &[]) }
+    }
+    fn start(
+        dir: tempfile::TempDir,
+        properties: &[(&str, &str)],
+        reader: &[(&str, &str)],
+    ) -> Session {
         let pair = |k: &str, v: &str| (k.to_owned(), v.to_owned());
-        let broker = Broker::open(
-            &dir.path().join("data"),
-            &[pair("listeners", "127.0.0.1:0"), pair("wellhead.durability", "page-cache")],
-        );
+        let defaults = [("listeners", "127.0.0.1:0"), ("wellhead.durability", "page-cache")];
+        let properties: Vec<_> =
+            defaults.iter().chain(properties).map(|(k, v)| pair(k, v)).collect();
+        let broker = Broker::open(&dir.path().join("data"), &properties);
         let broker = broker.expect("a broker");
         let client = [pair("bootstrap.servers", &broker.bootstrap_servers())];
         let given: Vec<(String, String)> =
             client.iter().cloned().chain(reader.iter().map(|(k, v)| pair(k, v))).collect();
         Session {
-            engine: Engine::new(&given, WAIT).expect("an engine"),
+            engine: Engine::new(&given, WAIT).expect("an engine").with_cache(None),
             catalog: Catalog::new(),
             admin: Admin::new(client.iter().cloned()).expect("an admin"),
             producer: Producer::new(client.iter().cloned()).expect("a producer"),
             broker,
-            _dir: dir,
+            dir,
         }
     }
     /// Runs the statements and returns the query results as JSON lines.

@@ -2,6 +2,7 @@
 //! DataFusion.
 
 mod aggregates;
+mod cache;
 mod clauses;
 #[path = "../common/mod.rs"]
 mod common;

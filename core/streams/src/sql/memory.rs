@@ -30,22 +30,7 @@ impl MemoryLimit {
 
     /// Parses a size such as `500MB` or `1.5GiB`. `512m` is binary, as in Docker and Java.
     pub fn parse(text: &str) -> Result<MemoryLimit> {
-        let invalid = || {
-            Error::invalid_arg(format!(
-                "the memory limit {text:?} is not a size such as 500MB or 2GiB"
-            ))
-        };
-        let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-        let unit = unit.trim().to_ascii_lowercase();
-        let power = (1..).zip("kmgt".chars()).find_map(|(n, c)| Some((n, unit.strip_prefix(c)?)));
-        let factor = match power {
-            Some((n, "b")) => 1000f64.powi(n),
-            Some((n, "" | "i" | "ib")) => 1024f64.powi(n),
-            None if unit.is_empty() || unit == "b" => 1.0,
-            _ => return Err(invalid()),
-        };
-        let number = number.trim().parse::<f64>().ok().filter(|n| *n >= 0.0).ok_or_else(invalid)?;
-        MemoryLimit::new((number * factor) as usize)
+        MemoryLimit::new(parse_size("the memory limit", text)?)
     }
 
     /// `WELLHEAD_SQL_MEMORY_LIMIT`, or else part of what the process may use.
@@ -100,6 +85,24 @@ impl MemoryLimit {
             self.0 / 1_000_000
         )
     }
+}
+
+/// Parses the size `text` of the setting `name`, as [`MemoryLimit::parse`] does.
+#[doc(hidden)]
+pub fn parse_size(name: &str, text: &str) -> Result<usize> {
+    let invalid =
+        || Error::invalid_arg(format!("{name} {text:?} is not a size such as 500MB or 2GiB"));
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let unit = unit.trim().to_ascii_lowercase();
+    let power = (1..).zip("kmgt".chars()).find_map(|(n, c)| Some((n, unit.strip_prefix(c)?)));
+    let factor = match power {
+        Some((n, "b")) => 1000f64.powi(n),
+        Some((n, "" | "i" | "ib")) => 1024f64.powi(n),
+        None if unit.is_empty() || unit == "b" => 1.0,
+        _ => return Err(invalid()),
+    };
+    let number = number.trim().parse::<f64>().ok().filter(|n| *n >= 0.0).ok_or_else(invalid)?;
+    Ok((number * factor) as usize)
 }
 
 /// The lowest memory limit of the process's cgroup (v1 or v2) and its ancestors.

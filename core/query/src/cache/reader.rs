@@ -1,0 +1,219 @@
+//! Reads consecutive chunks of a scan: hits from the cache, and misses from the brokers.
+
+use super::entry;
+use super::fill::ChunkFill;
+use super::plan::CachedScan;
+use crate::decode::{EarlyFilter, RecordDecoder};
+use crate::scan::{PartitionRange, Reader};
+use crate::warnings::QueryWarnings;
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use wellhead_base::Result;
+use wellhead_client::RecordSet;
+use wellhead_client::admin::RangeDigest;
+use wellhead_streams::arrow::arrow_array::RecordBatch;
+use wellhead_streams::chunk::kernel;
+
+/// The most decoded data that a reader buffers for one entry.
+const ENTRY_BYTES_MAX: usize = 64 << 20;
+
+/// One thread's share of a [`CachedScan`]. Floats are not normalized.
+pub struct ChunkReader {
+    scan: Arc<CachedScan>,
+    /// The indexes of the chunks that have not been started, and the digests of the first of them.
+    remaining: Range<usize>,
+    digests: VecDeque<Option<RangeDigest>>,
+    decoder: RecordDecoder,
+    is_filtered: bool,
+    warnings: QueryWarnings,
+    entry_bytes_max: usize,
+    ready: VecDeque<RecordBatch>,
+    miss: Option<Miss>,
+    fetch: Option<Fetch>,
+}
+
+/// A chunk that is being fetched.
+struct Miss {
+    chunk: PartitionRange,
+    fill: Option<(ChunkFill, RangeDigest)>,
+}
+
+/// A consumer, which consecutive misses share.
+struct Fetch {
+    reader: Reader,
+    /// The partition and offset after the last miss.
+    position: (i32, i64),
+    /// Fetched records beyond that position.
+    surplus: Option<RecordSet>,
+}
+
+impl ChunkReader {
+    /// With a `filter`, which the caller must apply again, misses are not stored. `memory_bytes` is
+    /// the thread's share of the query's memory limit.
+    pub fn new(
+        scan: &Arc<CachedScan>,
+        chunks: Range<usize>,
+        filter: Option<&EarlyFilter>,
+        warnings: QueryWarnings,
+        memory_bytes: usize,
+    ) -> Result<ChunkReader> {
+        let decoder = RecordDecoder::new(&scan.topic, &scan.projection, filter, warnings.clone())?;
+        Ok(ChunkReader {
+            scan: scan.clone(),
+            remaining: chunks,
+            digests: VecDeque::new(),
+            decoder: decoder.with_exact_floats(),
+            is_filtered: filter.is_some(),
+            warnings,
+            entry_bytes_max: ENTRY_BYTES_MAX.min(memory_bytes / 4),
+            ready: VecDeque::new(),
+            miss: None,
+            fetch: None,
+        })
+    }
+
+    /// The next rows, or `None` at the end. `keep_waiting` is polled meanwhile, and false cancels
+    /// the scan.
+    pub fn next(&mut self, keep_waiting: &dyn Fn() -> bool) -> Result<Option<RecordBatch>> {
+        loop {
+            if let Some(batch) = self.ready.pop_front() {
+                return Ok(Some(batch));
+            }
+            if let Some(batch) = self.continue_miss(keep_waiting)? {
+                return Ok(Some(batch));
+            }
+            let Some((chunk, digest)) = self.next_chunk() else { return Ok(None) };
+            if !digest.is_some_and(|digest| self.load(chunk, digest)) {
+                self.start_miss(chunk, digest)?;
+            }
+        }
+    }
+
+    /// Caches the chunks, and returns whether every record is a row that is readable in all columns
+    /// and has an event time from 0 to `time_max_ms`. Only then does the streams engine, which
+    /// drops other records by its own rules, read the same rows. Stops at the first exception.
+    pub fn is_regular(mut self, time_max_ms: i64, keep_waiting: &dyn Fn() -> bool) -> Result<bool> {
+        let scan = self.scan.clone();
+        while let Some((chunk, digest)) = self.next_chunk() {
+            let Some(digest) = digest else { return Ok(false) };
+            let mut entry = scan.entries(chunk, digest).next();
+            if let Some(entry) = &entry {
+                scan.store.count_hit(entry.file_bytes);
+            } else if scan.stores_all.load(Relaxed) && self.is_writable() {
+                self.start_miss(chunk, Some(digest))?;
+                while self.continue_miss(keep_waiting)?.is_some() {}
+                entry = scan.entries(chunk, digest).next();
+            }
+            if entry.and_then(|e| e.summary().regular_until_ms).is_none_or(|ms| ms > time_max_ms) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn next_chunk(&mut self) -> Option<(PartitionRange, Option<RangeDigest>)> {
+        let index = self.remaining.next()?;
+        if self.digests.is_empty() {
+            // Records that were prefetched before these digests might not match them.
+            self.fetch = None;
+            self.digests = self.scan.digests_from(index).into();
+        }
+        Some((self.scan.chunks[index], self.digests.pop_front().flatten()))
+    }
+
+    /// Returns whether the chunk was a hit.
+    fn load(&mut self, chunk: PartitionRange, digest: RangeDigest) -> bool {
+        for entry in self.scan.entries(chunk, digest) {
+            let summary = entry.summary();
+            // The count would include records that the filter skips.
+            if self.is_filtered && !summary.unreadable.is_empty() {
+                continue;
+            }
+            if let Some(batches) = entry.read(&self.scan.projection, self.decoder.schema()) {
+                for u in &summary.unreadable {
+                    self.warnings.unreadable(&u.topic, u.partition, u.offset, &u.why, u.count);
+                }
+                self.decoder.replay_findings(&summary.findings);
+                self.scan.store.count_hit(entry.file_bytes);
+                self.ready = batches.into();
+                return true;
+            }
+        }
+        false
+    }
+
+    fn is_writable(&self) -> bool {
+        self.scan.store.is_writable().unwrap_or_else(|e| {
+            self.warnings.note(e.message().to_owned());
+            false
+        })
+    }
+
+    fn start_miss(&mut self, chunk: PartitionRange, digest: Option<RangeDigest>) -> Result<()> {
+        let following = self.scan.chunks[self.remaining.clone()].iter().take(self.digests.len());
+        let last = following.take_while(|c| c.partition == chunk.partition).last();
+        let range = [PartitionRange { end: last.unwrap_or(&chunk).end, ..chunk }];
+        let (reader, surplus) = match self.fetch.take() {
+            Some(f) if f.position == (chunk.partition, chunk.from) => (f.reader, f.surplus),
+            Some(mut f) if f.position.0 != chunk.partition => {
+                f.reader.assign(&range)?;
+                (f.reader, None)
+            }
+            _ => (Reader::open(&self.scan.cluster, &self.scan.topic, &range)?, None),
+        };
+        self.fetch = Some(Fetch { reader, position: (chunk.partition, chunk.end), surplus });
+        let fill = match digest.filter(|_| !self.is_filtered && self.is_writable()) {
+            Some(digest) => Some((ChunkFill::new(&self.scan, self.entry_bytes_max)?, digest)),
+            None => None,
+        };
+        self.miss = Some(Miss { chunk, fill });
+        Ok(())
+    }
+
+    /// The next rows of the current miss. An error or a cancellation discards its entry.
+    fn continue_miss(&mut self, keep_waiting: &dyn Fn() -> bool) -> Result<Option<RecordBatch>> {
+        let (Some(mut miss), Some(fetch)) = (self.miss.take(), &mut self.fetch) else {
+            return Ok(None);
+        };
+        if fetch.surplus.is_none() {
+            fetch.surplus = fetch.reader.next(keep_waiting)?;
+        }
+        if let Some(set) = fetch.surplus.take_if(|set| set.first_offset() < miss.chunk.end) {
+            let within = set.offsets().partition_point(|offset| *offset < miss.chunk.end);
+            fetch.surplus = (within < set.len()).then(|| set.slice(within..set.len()));
+            let set = set.slice(0..within);
+            let batch = match &mut miss.fill {
+                Some((fill, _)) => {
+                    let batch = fill.decode(&set, &self.warnings)?;
+                    self.decoder.replay_findings(&fill.findings());
+                    batch
+                }
+                None => self.decoder.decode(&set)?.batch,
+            };
+            self.miss = Some(miss);
+            return Ok(Some(batch));
+        }
+        if fetch.surplus.is_none() && !fetch.reader.is_finished() {
+            self.remaining = 0..0;
+        } else if let Some((fill, digest)) = miss.fill
+            && let Err(e) = self.store(miss.chunk, digest, fill)
+        {
+            self.warnings.note(e.message().to_owned());
+        }
+        Ok(None)
+    }
+
+    fn store(&self, chunk: PartitionRange, digest: RangeDigest, fill: ChunkFill) -> Result<()> {
+        let Some((mut summary, batches)) = fill.finish() else { return Ok(()) };
+        // If compaction ran after the first digest and before the fetch, the rows do not match that
+        // digest, which another replica could present again after a failover.
+        if self.scan.digests(&[chunk]) != [Some(digest)] {
+            return Ok(());
+        }
+        let (name, version) = self.scan.identify(chunk, digest, &summary.columns);
+        summary.version = version;
+        self.scan.store.write(&name, &entry::encode(summary, &batches).map_err(kernel)?)
+    }
+}
