@@ -1,19 +1,23 @@
-"""Questions over the flights of 2013: `wellhead sql` over topics beside DuckDB over Parquet.
+"""The 20 flight queries: `wellhead sql` over topics of JSON, beside DuckDB over Parquet.
 
-The topics hold the rows of the CSV files as lines of JSON, DuckDB has them as its own Parquet files: it need not parse, which is what a
-column store is for. Each question is a process of its own on both sides, from its start to its last row, A B A B. The answers have to be
-the same rows."""
+Each run is a new process. The figure is CPU time without start-up, and Wellhead's includes the
+broker's. WELLHEAD_COMPARE_SQL_COPIES=10 repeats the flights ten times."""
 
 import json
 import math
+import os
+import shutil
+import statistics
 import sys
+import time
 
-from common import BUILD, REPO, Wellhead, machine, number, run, section, spread, table, timed, warn
+from common import BUILD, REPO, Wellhead, machine, run, section, spread, table, timed, warn
 
+COPIES = int(os.environ.get("WELLHEAD_COMPARE_SQL_COPIES", "1"))
+STARTUP = "SELECT 1 AS n"
+SIDES = ("wellhead, first", "wellhead, second", "duckdb")
 FILES = ("flights", "weather", "planes", "airlines")
-QUESTIONS = {
-    # What a process costs before it is asked anything: Python's start is in the figures of DuckDB.
-    "nothing": "SELECT 1 AS n",
+QUERIES = {
     "count": "SELECT count(*) AS n FROM flights",
     "sum by carrier": "SELECT carrier, sum(distance) AS miles FROM flights GROUP BY carrier ORDER BY carrier",
     "delay by month": "SELECT month, avg(dep_delay) AS delay, max(dep_delay) AS worst FROM flights GROUP BY month ORDER BY month",
@@ -44,23 +48,29 @@ QUESTIONS = {
 }
 
 
-ASK = """
-import duckdb, json, sys
-folder, question = sys.argv[1:]
+# Python's start-up varies by more than a query takes, so the process subtracts its own.
+DUCKDB = """
+import duckdb, json, sys, time
+folder, startup, query = sys.argv[1:]
 c = duckdb.connect()
 c.sql("SET enable_progress_bar = false")
 for t in %r:
     c.sql(f"CREATE VIEW {t} AS SELECT * FROM '{folder}/{t}.parquet'")
-r = c.sql(question)
-for row in r.fetchall():
-    print(json.dumps(dict(zip(r.columns, row)), default=str))
+c.execute(startup).fetchall()
+started = time.process_time()
+result = c.execute(query).fetchall()
+cpu = time.process_time() - started
+for row in result:
+    print(json.dumps(dict(enumerate(row)), default=str))
+print(json.dumps({"cpu_ms": cpu * 1000, "startup_ms": started * 1000}))
 """ % (FILES,)
 PREPARE = """
 import duckdb, sys
-data, folder = sys.argv[1:]
+folder, copies = sys.argv[1:]
 duckdb.sql("SET enable_progress_bar = false")  # a slow machine would have it among the answers
 for t in %r:
-    rows = f"SELECT * FROM read_csv('{data}/{t}.csv', nullstr='NA', sample_size=-1)"
+    duckdb.sql(f"CREATE TABLE {t} AS FROM read_csv('{folder}/{t}.csv', nullstr='NA', sample_size=-1)")
+    rows = " UNION ALL ".join([f"SELECT * FROM {t}"] * (int(copies) if t == "flights" else 1))
     duckdb.sql(f"COPY ({rows}) TO '{folder}/{t}.parquet'")
     duckdb.sql(f"COPY ({rows}) TO '{folder}/{t}.json' (FORMAT json)")
     named = {"BIGINT": "int", "DOUBLE": "float", "TIMESTAMP": "timestamp", "VARCHAR": "string"}
@@ -83,37 +93,64 @@ def same(a, b):
     return len(a) == len(b) and all(len(x) == len(y) and all(near(p, q) for p, q in zip(x.values(), y.values())) for x, y in zip(a, b))
 
 
+def run_wellhead(broker, script):
+    """The rows, and the CPU seconds of the command and the broker."""
+    broker_clock = (~broker.process.pid << 3) | 2  # clock_getcpuclockid; /proc counts only ticks
+    cache = {"WELLHEAD_SQL_CACHE_DIR": str(broker.folder / "cache"), "WELLHEAD_SQL_CACHE_SIZE": ""}
+    command = [broker.binary, "sql", "--json", "--cache", "on", "-b", broker.address, "-e", script]
+    before = time.clock_gettime(broker_clock)
+    out, _, cpu = timed(command, env={**os.environ, **cache})
+    return rows(out), cpu + time.clock_gettime(broker_clock) - before
+
+
+def measure_query(f, broker, data, declarations, name):
+    """One run of each side."""
+    query = QUERIES[name]
+    shutil.rmtree(broker.folder / "cache", ignore_errors=True)
+    runs = [run_wellhead(broker, declarations + query) for _ in ("first", "second")]
+    startup = statistics.median(run_wellhead(broker, declarations + STARTUP)[1] for _ in range(3))
+    *want, times = rows(run([sys.executable, "-c", DUCKDB, data, STARTUP, query]))
+    f.note(f"sql: {name}", "duckdb", **times)
+    for side, (result, cpu) in zip(SIDES, runs):
+        f.note(f"sql: {name}", side, cpu_ms=(cpu - startup) * 1000, startup_ms=startup * 1000)
+        if not want or not same(result, want):
+            warn(f"{name} ({side}): {result} differs from DuckDB's {want}")
+            f.aim(False, f"{name} ({side}): the same result as DuckDB")
+
+
 def measure(f, names):
-    data, python = BUILD / "flights", sys.executable
+    data = BUILD / "flights"
     run([sys.executable, REPO / "examples" / "flights" / "data.py", data])
-    declared = run([python, "-c", PREPARE, data, data])
-    asked = {n: q for n, q in QUESTIONS.items() if not names or n in names}
+    declarations = run([sys.executable, "-c", PREPARE, data, COPIES])
+    selected = [name for name in QUERIES if not names or name in names]
     with Wellhead(**{"wellhead.durability": "page-cache"}) as broker:
         for t in FILES:
             run([broker.binary, "topic", "create", t, "-b", broker.address])
             run([broker.binary, "produce", t, data / f"{t}.json", "-b", broker.address])
-        for name, question in asked.items():
-            commands = {
-                "wellhead": [broker.binary, "sql", "--json", "-b", broker.address, "-e", declared + question],
-                "duckdb": [python, "-c", ASK, data, question],
-            }
-            answers = {}
-            for _ in range(f.rounds):
-                for side, command in commands.items():
-                    out, seconds, cpu = timed(command)
-                    answers[side] = rows(out)
-                    f.note(f"sql: {name}", side, seconds=seconds, cpu=cpu)
-            if not same(answers["wellhead"], answers["duckdb"]):
-                warn(f"{name}: the answers differ: {answers}")
-                f.aim(False, f"{name}: the same answer")
-    lines = [
-        f"The flights of 2013 (336,776 rows, with planes, airlines and weather): `wellhead sql` reads them from topics as JSON, DuckDB as Parquet. "
-        f"Each query is a separate process, timed from its start to its last row; medians of {f.rounds} alternating runs, with the range "
-        f"in brackets. \"nothing\" is SELECT 1: the startup cost, which for DuckDB includes Python. {machine()}.",
-        "",
-    ]
-    of = lambda name, side, value: spread(f.values(f"sql: {name}", value, side=side), 1000 if value == "seconds" else 1)  # noqa: E731
-    head = ["question", "wellhead ms", "duckdb ms", "wellhead CPU s", "duckdb CPU s"]
-    body = [[n, of(n, "wellhead", "seconds"), of(n, "duckdb", "seconds"), of(n, "wellhead", "cpu"), of(n, "duckdb", "cpu")] for n in asked]
-    total = [sum(f.median(f"sql: {n}", "seconds", side=s) or 0 for n in asked) * 1000 for s in ("wellhead", "duckdb")]
-    section("sql", "One-off queries", lines + table(head, [*body, ["all", *(number(t) for t in total), "", ""]]))
+        for _ in range(f.rounds):
+            for name in selected:
+                measure_query(f, broker, data, declarations, name)
+    report(f, selected)
+
+
+def report(f, names):
+    def values(side, value="cpu_ms"):
+        return [f.values(f"sql: {name}", value, side=side) for name in names]
+
+    totals = [[sum(one_round) for one_round in zip(*values(side))] for side in SIDES]
+    ratio = statistics.median(totals[1]) / statistics.median(totals[2])
+    f.at_most("CPU of repeated one-off queries", ratio, 1, "times DuckDB's")
+    body = [[name, *map(spread, runs)] for name, *runs in zip(names, *map(values, SIDES))]
+    body.append(["all", *map(spread, totals)])
+    startups = [[ms for runs in values(side, "startup_ms") for ms in runs] for side in SIDES]
+    body.append(["start-up (subtracted)", *map(spread, startups)])
+    text = (
+        f"The flights of 2013 ({336_776 * COPIES:,} rows, with planes, airlines and weather): "
+        "`wellhead sql` reads topics of JSON, and DuckDB reads Parquet. Each run is a new process. "
+        "The first query starts with an empty [scan cache](reference/sql.md#the-scan-cache), and "
+        "the second follows it. Figures are CPU milliseconds, including the broker's, without "
+        "start-up: declaring the tables and running SELECT 1, and for DuckDB loading Python. "
+        f"Medians of {f.rounds} alternating runs, with the range in brackets. The second queries "
+        f"take {ratio:.2f} times DuckDB's CPU. {machine()}."
+    )
+    section("sql", "One-off queries", [text, "", *table(["query", *SIDES], body)])
