@@ -21,8 +21,11 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, Operator, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
+use datafusion::physical_plan::stream::{
+    RecordBatchReceiverStreamBuilder, RecordBatchStreamAdapter,
+};
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
+use futures::{StreamExt, stream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use wellhead_client::RecordSet;
@@ -469,7 +472,7 @@ impl PartitionStream for TopicPartitionStream {
     }
 }
 
-/// A thread that reads through the scan cache.
+/// One thread's share of a scan through the scan cache.
 #[derive(Debug)]
 struct CachedPartitionStream {
     scan: Arc<CachedScan>,
@@ -484,9 +487,7 @@ impl PartitionStream for CachedPartitionStream {
         &self.schema
     }
     fn execute(&self, ctx: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let mut stream =
-            RecordBatchReceiverStreamBuilder::new(self.schema.clone(), QUEUED_BATCHES_MAX);
-        let (tx, batch_rows) = (stream.tx(), ctx.session_config().batch_size());
+        let (schema, batch_rows) = (self.schema.clone(), ctx.session_config().batch_size());
         let reader = ChunkReader::new(
             &self.scan,
             self.chunks.clone(),
@@ -494,18 +495,51 @@ impl PartitionStream for CachedPartitionStream {
             self.warnings.clone(),
             self.memory_bytes,
         );
-        stream.spawn_blocking(move || {
-            let mut reader = reader.map_err(external)?;
-            while let Some(batch) = reader.next(&|| !tx.is_closed()).map_err(external)? {
-                let columns = batch.columns().iter().map(normal).collect();
-                let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-                let batch = RecordBatch::try_new_with_options(batch.schema(), columns, &options)?;
-                if !split(batch, batch_rows).all(|part| tx.blocking_send(part).is_ok()) {
-                    break;
-                }
-            }
-            Ok(())
+        // The engine's own thread reads the first hits: a handoff costs more than reading a page.
+        let mut state = Some(reader);
+        let steps = std::iter::from_fn(move || {
+            let mut reader = match state.take()? {
+                Ok(reader) => reader,
+                Err(e) => return Some(stream::iter([Err(external(e))]).boxed()),
+            };
+            let Some(batch) = reader.next_local() else {
+                return (!reader.is_finished())
+                    .then(|| read_on_thread(reader, schema.clone(), batch_rows).boxed());
+            };
+            state = Some(Ok(reader));
+            Some(stream::iter(normalized(batch, batch_rows)).boxed())
         });
-        stream.build()
+        Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), stream::iter(steps).flatten()))
     }
+}
+
+fn read_on_thread(
+    mut reader: ChunkReader,
+    schema: SchemaRef,
+    batch_rows: usize,
+) -> SendableRecordBatchStream {
+    let mut stream = RecordBatchReceiverStreamBuilder::new(schema, QUEUED_BATCHES_MAX);
+    let tx = stream.tx();
+    stream.spawn_blocking(move || {
+        while let Some(batch) = reader.next(&|| !tx.is_closed()).map_err(external)? {
+            if !normalized(batch, batch_rows).all(|part| tx.blocking_send(part).is_ok()) {
+                break;
+            }
+        }
+        Ok(())
+    });
+    stream.build()
+}
+
+/// Splits a batch and normalizes its floats.
+fn normalized(batch: RecordBatch, batch_rows: usize) -> impl Iterator<Item = Result<RecordBatch>> {
+    split(batch, batch_rows).map(|part| {
+        let (schema, columns, rows) = part?.into_parts();
+        let options = RecordBatchOptions::new().with_row_count(Some(rows));
+        Ok(RecordBatch::try_new_with_options(
+            schema,
+            columns.iter().map(normal).collect(),
+            &options,
+        )?)
+    })
 }

@@ -37,7 +37,7 @@ pub struct CachedScan {
     pub(super) stores_all: AtomicBool,
     /// A hash of the topic's id and declaration.
     declaration: Sha256,
-    first_digests: Vec<Option<RangeDigest>>,
+    pub(super) first_digests: Vec<Option<RangeDigest>>,
     digests_failed: AtomicBool,
 }
 

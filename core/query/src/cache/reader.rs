@@ -91,6 +91,23 @@ impl ChunkReader {
         }
     }
 
+    /// The next rows, if they need no request to a broker. Otherwise, continue with `next`.
+    pub fn next_local(&mut self) -> Option<RecordBatch> {
+        debug_assert!(self.digests.is_empty() && self.miss.is_none(), "`next` was called");
+        while self.ready.is_empty() {
+            let index = self.remaining.clone().next()?;
+            if !self.load(self.scan.chunks[index], (*self.scan.first_digests.get(index)?)?) {
+                return None;
+            }
+            self.remaining.start += 1;
+        }
+        self.ready.pop_front()
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.remaining.is_empty() && self.ready.is_empty() && self.miss.is_none()
+    }
+
     /// Caches the chunks, and returns whether every record is a row that is readable in all columns
     /// and has an event time from 0 to `time_max_ms`. Only then does the streams engine, which
     /// drops other records by its own rules, read the same rows. Stops at the first exception.
