@@ -213,18 +213,13 @@ impl BatchBuilder {
             return Err(BatchError::TooLarge { max: MAX });
         }
         self.buf.reserve(5 + len);
-        let mut prefix = varint::Scratch::new();
-        prefix.put_i32(len as i32);
-        prefix.byte(0);
-        prefix.put_i64(timestamp_delta);
-        prefix.put_i32(offset_delta);
-        prefix.put_i32(key.map_or(-1, |k| k.len() as i32));
-        self.buf.extend_from_slice(prefix.as_slice());
-        self.buf.extend_from_slice(key.unwrap_or_default());
+        varint::put(&mut self.buf, len as i64);
+        self.buf.push(0);
+        varint::put(&mut self.buf, timestamp_delta);
+        varint::put(&mut self.buf, offset_delta.into());
+        put_sized(&mut self.buf, key);
         put_sized(&mut self.buf, value);
-        let mut suffix = varint::Scratch::new();
-        suffix.put_i32(header_count);
-        self.buf.extend_from_slice(suffix.as_slice());
+        varint::put(&mut self.buf, header_count.into());
         self.last_offset_delta = offset_delta;
         self.max_timestamp =
             if self.count == 0 { timestamp_ms } else { self.max_timestamp.max(timestamp_ms) };
@@ -345,8 +340,7 @@ fn sized(bytes: Option<&[u8]>) -> usize {
 
 #[inline(always)]
 fn put_sized(buf: &mut Vec<u8>, bytes: Option<&[u8]>) {
-    let mut len = varint::Scratch::new();
-    len.put_i32(bytes.map_or(-1, |b| b.len() as i32));
-    buf.extend_from_slice(len.as_slice());
-    buf.extend_from_slice(bytes.unwrap_or_default());
+    let Some(bytes) = bytes else { return varint::put(buf, -1) };
+    varint::put(buf, bytes.len() as i64);
+    buf.extend_from_slice(bytes);
 }

@@ -61,25 +61,32 @@ impl Partitioner {
     }
 }
 
-const CRC_TABLE: [u32; 256] = {
-    let mut table = [0; 256];
+/// Table `n` has the CRC of each byte followed by `n` zero bytes.
+static CRC_TABLES: [[u32; 256]; 4] = {
+    let mut tables = [[0; 256]; 4];
     let mut i = 0;
     while i < 256 {
         let mut c = i as u32;
         let mut bit = 0;
-        while bit < 8 {
+        while bit < 32 {
             c = if c & 1 == 1 { 0xedb8_8320 ^ (c >> 1) } else { c >> 1 };
+            tables[bit / 8][i] = c;
             bit += 1;
         }
-        table[i] = c;
         i += 1;
     }
-    table
+    tables
 };
 
-/// CRC-32 (IEEE 802.3, as zlib's). Keys are short, so a table is enough.
+/// CRC-32 (IEEE 802.3, as zlib's) by slicing-by-4. Keys are too short for SIMD to pay off.
 pub fn crc32(key: &[u8]) -> u32 {
-    !key.iter().fold(!0, |c, &b| CRC_TABLE[((c ^ u32::from(b)) & 0xff) as usize] ^ (c >> 8))
+    let table = |n: usize, byte: u8| CRC_TABLES[n][usize::from(byte)];
+    let (words, rest) = key.as_chunks::<4>();
+    let crc = words.iter().fold(!0, |crc: u32, word| {
+        let [a, b, c, d] = (crc ^ u32::from_le_bytes(*word)).to_le_bytes();
+        table(3, a) ^ table(2, b) ^ table(1, c) ^ table(0, d)
+    });
+    !rest.iter().fold(crc, |crc, byte| table(0, crc as u8 ^ byte) ^ (crc >> 8))
 }
 
 /// MurmurHash2 with the seed of Java's `Utils.murmur2`; a partition takes its lower 31 bits.

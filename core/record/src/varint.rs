@@ -56,39 +56,15 @@ fn take_long(buf: &mut &[u8], bytes_max: usize) -> Option<u64> {
     None
 }
 
-/// A few varints in a row on the stack, so that a record's prefix goes into the batch with one
-/// copy.
-pub(crate) struct Scratch {
-    bytes: [u8; 48],
-    len: usize,
-}
-impl Scratch {
-    #[inline(always)]
-    pub(crate) fn new() -> Self {
-        Self { bytes: [0; 48], len: 0 }
+/// Appends a varint. A 32-bit value has the same bytes in either width.
+#[inline(always)]
+pub(crate) fn put(buf: &mut Vec<u8>, v: i64) {
+    let mut z = (v << 1 ^ v >> 63) as u64;
+    while z >= 0x80 {
+        buf.push(z as u8 | 0x80);
+        z >>= 7;
     }
-    #[inline(always)]
-    pub(crate) fn byte(&mut self, b: u8) {
-        self.bytes[self.len] = b;
-        self.len += 1;
-    }
-    #[inline(always)]
-    pub(crate) fn put_i64(&mut self, v: i64) {
-        let mut z = (v << 1 ^ v >> 63) as u64;
-        while z >= 0x80 {
-            self.byte(z as u8 | 0x80);
-            z >>= 7;
-        }
-        self.byte(z as u8);
-    }
-    #[inline(always)]
-    pub(crate) fn put_i32(&mut self, v: i32) {
-        self.put_i64(i64::from(v));
-    }
-    #[inline(always)]
-    pub(crate) fn as_slice(&self) -> &[u8] {
-        &self.bytes[..self.len]
-    }
+    buf.push(z as u8);
 }
 
 /// Bytes that `v` takes as a varint; a 32-bit value takes the same number in either width.

@@ -87,11 +87,18 @@ proptest! {
     }
 
     #[test]
+    fn the_crc_of_a_key_is_that_of_zlib(key: Vec<u8>) {
+        let mut zlib = flate2::Crc::new();
+        zlib.update(&key);
+        prop_assert_eq!(partitioner::crc32(&key), zlib.sum());
+    }
+
+    #[test]
     fn varints_round_trip(v: i64, w: i32) {
         for v in [v, i64::from(w), v >> 33, 0, -1, i64::MIN, i64::MAX] {
-            let mut s = varint::Scratch::new();
-            s.put_i64(v);
-            prop_assert_eq!(s.as_slice().len(), varint::size(v));
+            let mut s = Vec::new();
+            varint::put(&mut s, v);
+            prop_assert_eq!(s.len(), varint::size(v));
             let mut r = s.as_slice();
             prop_assert_eq!(varint::take_i64(&mut r), Some(v));
             prop_assert!(r.is_empty());
