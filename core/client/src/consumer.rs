@@ -6,6 +6,7 @@
 //! (`background`). They share `Inner`, whose state mutex is never held across an await.
 
 mod background;
+mod balance;
 mod borrowed_batch;
 mod commit_queue;
 mod cursor;

@@ -3,6 +3,7 @@
 //! `transaction` is the state machine behind the calls in `transaction_api`.
 
 mod accumulator;
+mod bulk;
 mod driver;
 mod metrics;
 mod reports;
@@ -328,7 +329,7 @@ impl Producer {
         // Count first, then check. A commit closes the transaction first, then waits for all
         // counted records. So a concurrent record is either rejected here or part of the commit.
         if let Some(transaction) = &core.transaction {
-            transaction.check_open().inspect_err(|_| core.reports.undo_admit(size))?;
+            transaction.check_open().inspect_err(|_| core.reports.undo_admit(1, size))?;
         }
         let clock = &*core.cluster.clock;
         // A record with its own timestamp and partition needs no clock read.
@@ -357,7 +358,7 @@ impl Producer {
                 Ok(())
             }
             Err(e) => {
-                core.reports.undo_admit(size);
+                core.reports.undo_admit(1, size);
                 Err(e)
             }
         }

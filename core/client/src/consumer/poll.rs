@@ -1,6 +1,7 @@
 //! The consumer's polling API. No call waits while it holds records, so it cannot return records of
 //! a partition that was revoked, repositioned or paused during the wait.
 
+use super::balance::PollQuotas;
 use super::inner::{Inner, lock};
 use super::queue::{CompletedFetch, QueueItem};
 use super::state::{ConsumerState, Done, Readiness, Ready, event_of};
@@ -22,10 +23,22 @@ impl Consumer {
     /// Waits up to `timeout` for events, and returns as soon as there are any, with at most
     /// `max_records` records in total.
     pub fn poll(&self, max_records: usize, timeout: Duration) -> Result<Vec<Event>> {
+        self.poll_balanced(max_records, 1, timeout)
+    }
+
+    /// Like [`Self::poll`], but it spreads the records over `partitions` partitions or more, as far
+    /// as these have prefetched any.
+    #[doc(hidden)]
+    pub fn poll_balanced(
+        &self,
+        max_records: usize,
+        partitions: usize,
+        timeout: Duration,
+    ) -> Result<Vec<Event>> {
         let max = max_records.max(1);
         let found = self.wait_for(timeout, |s| {
             let mut out = s.take_events();
-            self.gather(s, max, Done::Given, true, &mut out);
+            self.gather(s, max, partitions, Done::Given, true, &mut out);
             (!out.is_empty() || self.inner().woken.swap(false, Ordering::Relaxed)).then_some(out)
         });
         Ok(found?.unwrap_or_default())
@@ -144,7 +157,7 @@ impl Consumer {
     pub fn take(&self, max: usize, done: Done) -> Result<Vec<Event>> {
         let found = self.wait_for(Duration::ZERO, |s| {
             let mut out = Vec::new();
-            self.gather(s, max, done, false, &mut out);
+            self.gather(s, max, 1, done, false, &mut out);
             Some(out)
         });
         Ok(found?.unwrap_or_default())
@@ -218,30 +231,40 @@ impl Consumer {
         &self,
         s: &mut MutexGuard<'_, ConsumerState>,
         max: usize,
+        partitions: usize,
         done: Done,
         errors: bool,
         out: &mut Vec<Event>,
     ) {
         let inner = self.inner();
         let (mut given, mut decompressed) = (0, 0);
+        let mut quotas = (partitions > 1).then(|| PollQuotas::new(max.div_ceil(partitions)));
         while given < max && decompressed < FETCH_DECOMPRESSED_BYTES.min(inner.cfg.queued_bytes_max)
         {
             if !errors && matches!(s.queue.items.front(), Some(QueueItem::Error(_))) {
                 return;
+            }
+            if let Some(quotas) = &mut quotas {
+                s.end_leases();
+                quotas.select(&mut s.queue);
             }
             match s.pop() {
                 None => return,
                 Some(QueueItem::CompletedFetch(mut fetch)) => {
                     decode_unlocked(s, &mut fetch);
                     decompressed += fetch.decompressed_bytes;
-                    given += s.deliver(
+                    let partition = fetch.tp.partition;
+                    let quota = quotas.as_ref().map_or(max, |q| q.remaining(partition));
+                    let count = s.deliver(
                         fetch,
-                        max - given,
+                        quota.min(max - given),
                         done,
                         &inner.cfg,
                         || inner.cluster.now_ms(),
                         out,
                     );
+                    quotas.iter_mut().for_each(|q| q.charge(partition, count));
+                    given += count;
                 }
                 Some(other) => {
                     given += usize::from(!errors);

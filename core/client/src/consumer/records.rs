@@ -44,6 +44,8 @@ impl Rows {
         self.timestamps.reserve(n);
         self.spans.reserve(n);
     }
+    #[expect(clippy::inline_always, reason = "the call costs as much as parsing the record")]
+    #[inline(always)]
     pub fn push(&mut self, offset: i64, timestamp: i64, span: Span, headers: HeaderSpan) {
         if headers.count > 0 || !self.headers.is_empty() {
             self.headers.resize(self.offsets.len(), HeaderSpan::default());

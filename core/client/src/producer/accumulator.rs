@@ -231,6 +231,7 @@ pub(crate) struct SenderProgress {
 }
 
 /// An upper bound of a record's encoded size.
+#[inline]
 pub(crate) fn record_bytes(r: &ProducerRecord<'_>) -> usize {
     let headers: usize = r.headers.iter().map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len)).sum();
     record_size_max(

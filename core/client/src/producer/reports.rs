@@ -97,18 +97,29 @@ impl ReportQueue {
             self.outstanding.fetch_add(1, Ordering::SeqCst) + self.waiting.load(Ordering::Relaxed);
         let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
         if records >= self.records_max || (before > 0 && before + bytes > self.bytes_max) {
-            self.undo_admit(bytes);
+            self.undo_admit(1, bytes);
             return if self.discard_unpolled() { self.admit(bytes) } else { Err(self.full()) };
         }
         if self.closed.load(Ordering::SeqCst) {
-            self.undo_admit(bytes);
+            self.undo_admit(1, bytes);
             return Err(Error::new(Code::STATE, "the producer is closed"));
         }
         Ok(())
     }
-    pub fn undo_admit(&self, bytes: usize) {
+    /// Like `admit`, for several records or none. Returns whether they fit.
+    pub fn try_admit_all(&self, records: usize, bytes: usize) -> bool {
+        let queued = self.outstanding.fetch_add(records, Ordering::SeqCst) + self.waiting();
+        let fit = self.bytes.fetch_add(bytes, Ordering::Relaxed) + bytes <= self.bytes_max
+            && queued + records <= self.records_max
+            && !self.closed.load(Ordering::SeqCst);
+        if !fit {
+            self.undo_admit(records, bytes);
+        }
+        fit
+    }
+    pub fn undo_admit(&self, records: usize, bytes: usize) {
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
-        self.release(1);
+        self.release(records);
     }
     /// The `QUEUE_FULL` error, with a hint for applications that never poll reports.
     #[cold]

@@ -173,6 +173,20 @@ impl Topic {
         wall_ms: impl FnOnce() -> i64,
         now_us: impl FnOnce() -> i64,
     ) -> Result<AppendOutcome> {
+        let acc = self.accumulator(parts, partitioning, r, wall_ms)?;
+        let begun = acc.queue.lock().append(partitioning.limits, r, size, timestamp_ms, now_us)?;
+        Ok(if begun { AppendOutcome::NewBatch(acc.index) } else { AppendOutcome::Appended })
+    }
+
+    /// Chooses a record's partition.
+    #[inline]
+    pub fn accumulator<'a>(
+        &self,
+        parts: &'a [Arc<Accumulator>],
+        partitioning: &Partitioning<'_>,
+        r: &ProducerRecord<'_>,
+        wall_ms: impl FnOnce() -> i64,
+    ) -> Result<&'a Arc<Accumulator>> {
         let n = parts.len();
         // Other negative partitions fail the lookup below.
         let partition = if r.partition == PARTITION_ANY {
@@ -189,14 +203,12 @@ impl Topic {
         } else {
             r.partition
         };
-        let Some(acc) = parts.get(partition as usize) else {
-            return Err(Error::new(
+        parts.get(partition as usize).ok_or_else(|| {
+            Error::new(
                 Code::UNKNOWN_PARTITION,
                 format!("{} has {n} partitions and no partition {partition}", self.name),
-            ));
-        };
-        let begun = acc.queue.lock().append(partitioning.limits, r, size, timestamp_ms, now_us)?;
-        Ok(if begun { AppendOutcome::NewBatch(acc.index) } else { AppendOutcome::Appended })
+            )
+        })
     }
 
     /// The sticky partition for records without a key (KIP-480). On expiry it moves to the next
