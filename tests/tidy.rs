@@ -217,8 +217,9 @@ fn layer_offences(path: &str, text: &str) -> Vec<String> {
 }
 
 /// Files in which `unsafe` may stand, by the end of their path: the one map, the calls at a fork, a
-/// signal, and a fuzz target that calls what C calls.
+/// signal, SIMD, and a fuzz target that calls what C calls.
 const FENCES: &[&str] = &[
+    "core/formats/src/format/json/simd.rs",
     "core/log/src/map.rs",
     "core/net/src/fork.rs",
     "core/net/src/sigpipe.rs",
@@ -257,6 +258,7 @@ fn unsafe_offences(path: &str, text: &str) -> Vec<String> {
 /// The number of unsafe blocks per file. Adding or removing one requires an edit here, which makes
 /// the change visible in review.
 const UNSAFE_BLOCKS: &[(&str, usize)] = &[
+    ("core/formats/src/format/json/simd.rs", 4),
     ("core/log/src/map.rs", 1),
     ("core/net/src/fork.rs", 6),
     ("core/net/src/sigpipe.rs", 1),

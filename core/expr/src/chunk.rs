@@ -151,8 +151,9 @@ impl Chunk {
         let p = arrow_select::filter::FilterBuilder::new(keep).optimize().build();
         let columns =
             self.columns.iter().map(|c| p.filter(c).map_err(kernel)).collect::<Result<Vec<_>>>()?;
-        let chosen = |i: &usize| keep.is_valid(*i) && keep.value(*i);
-        let rows: Vec<usize> = (0..self.len()).filter(chosen).collect();
+        let chosen = keep.nulls().map(|valid| valid.inner() & keep.values());
+        let mut rows = Vec::with_capacity(picked);
+        rows.extend(chosen.as_ref().unwrap_or(keep.values()).set_indices_u32());
         Ok(self.rebuilt(columns, &rows))
     }
     /// Selects rows by index. An index may repeat.
@@ -163,23 +164,23 @@ impl Chunk {
             .iter()
             .map(|c| arrow_select::take::take(c, &index, None).map_err(kernel))
             .collect::<Result<Vec<_>>>()?;
-        let rows: Vec<usize> = rows.iter().map(|r| *r as usize).collect();
-        Ok(self.rebuilt(columns, &rows))
+        Ok(self.rebuilt(columns, rows))
     }
-    fn rebuilt(&self, columns: Vec<ArrayRef>, rows: &[usize]) -> Chunk {
-        let times: Vec<i64> = rows.iter().map(|r| self.times[*r]).collect();
-        let ops = self.ops.as_ref().map(|o| rows.iter().map(|r| o[*r]).collect::<Arc<[Op]>>());
+    fn rebuilt(&self, columns: Vec<ArrayRef>, rows: &[u32]) -> Chunk {
+        let rows = || rows.iter().map(|row| *row as usize);
+        let times: Vec<i64> = rows().map(|r| self.times[r]).collect();
+        let ops = self.ops.as_ref().map(|o| rows().map(|r| o[r]).collect::<Arc<[Op]>>());
         let origin = self.origin.as_ref().map(|o| {
             let offsets = if o.offsets.is_empty() {
                 ScalarBuffer::from(vec![])
             } else {
-                rows.iter().map(|r| o.offsets[*r]).collect::<Vec<_>>().into()
+                rows().map(|r| o.offsets[r]).collect::<Vec<_>>().into()
             };
             Arc::new(Origin { topic: o.topic.clone(), partition: o.partition, offsets })
         });
         let mut c = Chunk::new(self.schema.clone(), columns, times).with_ops(ops);
         c.origin = origin;
-        c.with_headers(self.headers.as_ref().and_then(|h| h.take(rows.iter().map(|r| Some(*r)))))
+        c.with_headers(self.headers.as_ref().and_then(|h| h.take(rows().map(Some))))
     }
     /// Splits after the first `n` rows.
     pub fn split_at(&self, n: usize) -> (Chunk, Chunk) {

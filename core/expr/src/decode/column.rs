@@ -12,6 +12,7 @@ use arrow_array::{
     StringArray,
 };
 use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// A builder of one column. Appending a value of another type panics.
@@ -113,6 +114,13 @@ impl Column {
         }
         self.valid.push(true);
     }
+    pub fn ints(&mut self, values: &[i64]) {
+        let ColumnData::Int(v) = &mut self.data else {
+            unreachable!("integers for a column of {}", self.ty)
+        };
+        v.extend_from_slice(values);
+        self.valid.resize(v.len(), true);
+    }
     #[inline]
     pub fn float(&mut self, x: f64) {
         match &mut self.data {
@@ -158,20 +166,23 @@ impl Column {
             Ok(())
         })
     }
-    /// A fast path that appends `source[from..to]` with a fixed 16-byte copy. Returns `None`
-    /// without appending if the value is longer, or starts within 16 bytes of the end of `source`.
+    /// Like `bytes` for each range of `source`. The ranges must not overlap.
     #[inline]
-    pub fn short(&mut self, source: &[u8], from: usize, to: usize) -> Option<()> {
-        let ColumnData::Bytes(ends, bytes) = &mut self.data else { return None };
-        let n = to.checked_sub(from).filter(|n| *n <= 16)?;
-        let chunk = source.get(from..)?.first_chunk::<16>()?;
-        let end = bytes.len() + n;
-        let offset = i32::try_from(end).ok()?;
-        bytes.extend_from_slice(chunk);
-        bytes.truncate(end);
-        ends.push(offset);
-        self.valid.push(true);
-        Some(())
+    pub fn byte_ranges(
+        &mut self,
+        source: &[u8],
+        ranges: impl Iterator<Item = Range<usize>>,
+    ) -> Result<(), &'static str> {
+        let ColumnData::Bytes(ends, bytes) = &mut self.data else {
+            unreachable!("bytes for a column of {}", self.ty)
+        };
+        i32::try_from(bytes.len() + source.len()).map_err(|_| TOO_LONG)?;
+        ends.extend(ranges.map(|range| {
+            super::append_range(bytes, source, range);
+            bytes.len() as i32
+        }));
+        self.valid.resize(ends.len() - 1, true);
+        Ok(())
     }
     /// Appends the bytes that `write` produces, or nothing if it fails.
     pub fn bytes_with<E: From<&'static str>>(

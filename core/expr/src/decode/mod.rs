@@ -14,6 +14,7 @@ pub use column::Column;
 use crate::types::Type;
 use arrow_array::{Array, ArrayRef, StringArray};
 use base64::Engine;
+use std::ops::Range;
 
 /// Parses JSON texts as a nested type. The error is the first row that does not fit, and why.
 pub fn from_json(texts: &StringArray, ty: &Type) -> Result<ArrayRef, (usize, String)> {
@@ -38,6 +39,19 @@ fn parse_texts(texts: &StringArray, ty: &Type) -> (ArrayRef, Option<(usize, Stri
         }
     }
     (column.finish(), first_error)
+}
+
+/// Appends `source[range]`. A short range takes one 16-byte copy, which is faster than `memcpy`.
+#[inline]
+pub fn append_range(out: &mut Vec<u8>, source: &[u8], range: Range<usize>) {
+    match source[range.start..].first_chunk::<16>() {
+        Some(padded) if range.len() <= 16 => {
+            let end = out.len() + range.len();
+            out.extend_from_slice(padded);
+            out.truncate(end);
+        }
+        _ => out.extend_from_slice(&source[range]),
+    }
 }
 
 /// Truncates and escapes a payload for an error message.

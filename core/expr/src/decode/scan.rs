@@ -27,7 +27,7 @@ pub struct Scanner<'a> {
 }
 
 const ONES: u64 = 0x0101_0101_0101_0101;
-const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
+pub const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
 
 /// Loads eight bytes little-endian, padded with zeros past the end.
 #[inline]
@@ -59,7 +59,7 @@ fn equal(w: u64, c: u8) -> u64 {
 /// Sets the high bit of each quote, backslash or control character. Only the lowest set bit is
 /// reliable.
 #[inline]
-fn special(w: u64) -> u64 {
+pub fn special(w: u64) -> u64 {
     (w.wrapping_sub(ONES * 0x20) & !w & HIGH_BITS) | equal(w, b'"') | equal(w, b'\\')
 }
 /// Sets the high bit of exactly the bytes that are not digits.
@@ -223,54 +223,6 @@ impl<'a> Scanner<'a> {
         self.at += 1;
         self.skip_whitespace();
         Ok((name, escaped))
-    }
-    /// Like [`Self::value`], with inline paths for plain strings of up to 14 bytes and numbers of
-    /// up to 15 digits.
-    #[expect(
-        clippy::inline_always,
-        reason = "the compiler does not inline this, and the call costs a fifth of decoding time"
-    )]
-    #[inline(always)]
-    pub fn value_fast(&mut self, depth: u32) -> Result<bool, SyntaxError> {
-        let w = load(self.bytes, self.at);
-        let byte = |w: u64, bit: u32| (w >> (bit & !7)) as u8;
-        match w as u8 {
-            b'"' => {
-                // The shifted-in zero ends the search like a control character. Non-ASCII bytes end
-                // it too, since the slow path must record them.
-                let text = w >> 8;
-                let stop = (special(text) | text & HIGH_BITS).trailing_zeros();
-                if byte(text, stop) == b'"' {
-                    self.at += stop as usize / 8 + 2;
-                    return Ok(false);
-                }
-                let text = load(self.bytes, self.at + 8);
-                let more = special(text) | text & HIGH_BITS;
-                if stop >= 56 && more != 0 && byte(text, more.trailing_zeros()) == b'"' {
-                    self.at += 9 + more.trailing_zeros() as usize / 8;
-                    return Ok(false);
-                }
-            }
-            b'1'..=b'9' => {
-                let (mut w, mut at, mut stop) = (w, self.at, non_digit_mask(w));
-                if stop == 0 {
-                    at += 8;
-                    w = load(self.bytes, at);
-                    stop = non_digit_mask(w);
-                }
-                let mut end = stop.trailing_zeros();
-                let behind = stop & stop.wrapping_sub(1);
-                if byte(w, end & 63) == b'.' && behind.trailing_zeros() > end + 8 {
-                    end = behind.trailing_zeros();
-                }
-                if end < 64 && !matches!(byte(w, end), b'.' | b'e' | b'E') {
-                    self.at = at + end as usize / 8;
-                    return Ok(false);
-                }
-            }
-            _ => {}
-        }
-        self.value(depth)
     }
     /// Skips a value at nesting level `depth`. Returns whether it is a string with escapes.
     #[inline]

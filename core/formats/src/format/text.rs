@@ -84,6 +84,13 @@ impl Encoder for TextCodec {
         ends: &mut Vec<usize>,
     ) -> Result<()> {
         let column = single_column(&self.fields, columns)?;
+        if let Some(strings) = column.as_string_opt::<i32>().filter(|s| s.null_count() == 0) {
+            let offsets = strings.value_offsets();
+            let (first, last) = (offsets[0] as usize, offsets[strings.len()] as usize);
+            ends.extend(offsets[1..].iter().map(|end| out.len() + *end as usize - first));
+            out.extend_from_slice(&strings.value_data()[first..last]);
+            return Ok(());
+        }
         for row in 0..column.len() {
             if column.is_valid(row) {
                 write(&self.fields[0].ty, column, row, out);
@@ -134,6 +141,15 @@ mod tests {
     fn strings_keep_null_and_empty_apart() {
         let decoded = decode(&[Some("\u{feff}é".as_bytes()), None, Some(b"")]);
         assert_eq!(decoded, (vec![Some("é"), None, Some("")].into(), vec![]));
+    }
+
+    #[test]
+    fn a_slice_of_strings_is_appended_to_earlier_payloads() {
+        let column = StringArray::from(vec!["a", "bc", "", "d", "e"]).slice(1, 3);
+        let (mut out, mut ends) = (b"xyz".to_vec(), vec![3]);
+        let mut codec = TextCodec::new(&[Field::new("key", Type::String)]).unwrap();
+        codec.encode(&[Arc::new(column)], &mut out, &mut ends).unwrap();
+        assert_eq!((out, ends), (b"xyzbcd".to_vec(), vec![3, 5, 5, 6]));
     }
 
     #[test]

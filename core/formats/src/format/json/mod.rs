@@ -20,12 +20,14 @@
 //! | struct | an object; missing fields are null and undeclared ones are skipped |
 //! | map | an object whose names are the keys |
 //!
-//! Decoding has two passes per chunk. The first locates the requested values, by a cached `shape`
+//! Decoding has two passes per block. The first locates the requested values, by a cached `shape`
 //! or else by a full scan. The second converts them, one column at a time. Property tests compare
 //! both with serde_json.
 
+mod block;
 mod read;
 mod shape;
+mod simd;
 mod write;
 
 #[cfg(test)]
@@ -33,6 +35,7 @@ mod tests;
 
 use super::Column;
 use super::{Decoded, Decoder};
+use block::{BLOCK_ROWS, Block, RowSet, rows_of};
 use shape::{Leaf, ShapeCache};
 pub(crate) use wellhead_expr::decode::json::{append, check, children, unescape};
 use wellhead_expr::decode::scan::{self, Scanner, SyntaxError};
@@ -68,6 +71,9 @@ impl Span {
     }
 }
 
+/// One field's values in the rows of a block.
+type BlockSpans = [Span; BLOCK_ROWS];
+
 /// The names of the requested fields.
 struct FieldNames {
     names: Vec<Box<[u8]>>,
@@ -79,8 +85,8 @@ pub(crate) struct JsonDecoder {
     fields: Vec<Field>,
     names: FieldNames,
     shapes: ShapeCache,
-    /// One per row and field, in row-major order.
-    spans: Vec<Span>,
+    /// The fields of the record that is being scanned.
+    scanned: Vec<Span>,
     work: ScanState,
 }
 
@@ -108,7 +114,7 @@ impl JsonDecoder {
             fields: fields.to_vec(),
             names: FieldNames { names, dotted },
             shapes: ShapeCache::default(),
-            spans: Vec::new(),
+            scanned: vec![Span::NONE; fields.len()],
             work,
         }
     }
@@ -119,41 +125,56 @@ impl JsonDecoder {
         r.shapes.disable();
         r
     }
+
+    /// Finds the fields' values in the records of a block, and reports the malformed ones.
+    fn locate(
+        &mut self,
+        block: &Block,
+        payloads: &[Option<&[u8]>],
+        spans: &mut [BlockSpans],
+        bad: &mut Vec<(usize, String)>,
+    ) {
+        spans.iter_mut().for_each(|field| field[..payloads.len()].fill(Span::NONE));
+        let all = RowSet::MAX >> (BLOCK_ROWS - payloads.len());
+        let mut pending = self.shapes.predict(block, all, spans);
+        while let Some(row) = rows_of(pending).next() {
+            pending ^= 1 << row;
+            let Some(bytes) = payloads[row] else { continue };
+            self.scanned.fill(Span::NONE);
+            if let Err(e) = scan_record(bytes, &self.names, &mut self.work, &mut self.scanned) {
+                bad.push((row, format!("not a JSON object: {e}")));
+                continue;
+            }
+            spans.iter_mut().zip(&self.scanned).for_each(|(field, span)| field[row] = *span);
+            if !block.oversized && self.shapes.learn(bytes, &self.work, &self.scanned) {
+                pending = self.shapes.predict_new(block, pending, spans);
+            }
+        }
+    }
 }
 
 impl Decoder for JsonDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
-        let width = self.fields.len();
-        let mut bad = Vec::new();
-        self.spans.clear();
-        self.spans.resize(width * payloads.len(), Span::NONE);
-        for (row, payload) in payloads.iter().enumerate() {
-            let Some(bytes) = payload else { continue };
-            let out = &mut self.spans[row * width..][..width];
-            if self.shapes.predict(bytes, out) {
-                continue;
-            }
-            out.fill(Span::NONE);
-            match scan_record(bytes, &self.names, &mut self.work, out) {
-                Ok(()) => self.shapes.learn(bytes, &self.work, out),
-                Err(fault) => {
-                    out.fill(Span::NONE);
-                    bad.push((row, format!("not a JSON object: {fault}")));
+        let mut columns: Vec<Column> =
+            self.fields.iter().map(|f| Column::new(&f.ty, payloads.len())).collect();
+        let mut spans = vec![[Span::NONE; BLOCK_ROWS]; columns.len()];
+        let mut block = Block::new();
+        let (mut first, mut bad, mut errors) = (0, Vec::new(), Vec::new());
+        while first < payloads.len() {
+            let payloads = &payloads[first..first + block.fill(&payloads[first..])];
+            self.locate(&block, payloads, &mut spans, &mut errors);
+            for (i, field) in self.fields.iter().enumerate() {
+                let known = errors.len();
+                let cells = read::Cells { field, block: &block, payloads, spans: &spans[i] };
+                cells.append_to(&mut columns[i], &mut errors);
+                for (row, _) in &errors[known..] {
+                    columns[..i].iter_mut().for_each(|column| column.void(first + row));
+                    // The remaining columns see this row as absent.
+                    spans.iter_mut().for_each(|field| field[*row] = Span::NONE);
                 }
             }
-        }
-        let mut columns: Vec<Column> = Vec::with_capacity(width);
-        for (i, f) in self.fields.iter().enumerate() {
-            let faults = bad.len();
-            let column = read::column(f, payloads, &self.spans, i, width, &mut bad);
-            for (row, _) in &bad[faults..] {
-                for c in &mut columns {
-                    c.void(*row);
-                }
-                // The remaining columns see this row as absent.
-                self.spans[row * width..][..width].fill(Span::NONE);
-            }
-            columns.push(column);
+            bad.extend(errors.drain(..).map(|(row, reason)| (first + row, reason)));
+            first += payloads.len();
         }
         bad.sort_by_key(|(row, _)| *row);
         Decoded { columns: columns.into_iter().map(Column::finish).collect(), bad, stop: None }

@@ -1,72 +1,87 @@
-//! Converts the located JSON values to columns, with SWAR fast paths for short numbers and strings.
+//! Converts the located JSON values to columns, with fast paths for short numbers and strings.
 
-use super::{Field, Span, Type};
+use super::block::{BLOCK_ROWS, Block};
+use super::simd::{WINDOW_BYTES, parse_suffix};
+use super::{BlockSpans, Field, Type};
+use std::ops::Range;
 use wellhead_expr::decode::Column;
 use wellhead_expr::decode::json::{POWERS, value};
 use wellhead_expr::decode::scan::{load, non_digit_mask};
 
-/// Builds one column. A value of the wrong type becomes null, and its row is added to `bad`.
-pub(super) fn column(
-    field: &Field,
-    payloads: &[Option<&[u8]>],
-    spans: &[Span],
-    index: usize,
-    width: usize,
-    bad: &mut Vec<(usize, String)>,
-) -> Column {
-    let cells = Cells { field, payloads, spans, index, width };
-    // Choose the fast path outside the loop. Values that it declines take the general path.
-    match field.ty {
-        Type::Int | Type::Timestamp => {
-            cells.column(bad, |bytes, from, to, _, c| fast_int(bytes, from, to).map(|x| c.int(x)))
-        }
-        Type::Float => cells
-            .column(bad, |bytes, from, to, _, c| fast_float(bytes, from, to).map(|x| c.float(x))),
-        Type::String => cells.column(bad, |bytes, from, to, escaped, c| {
-            let plain = bytes.get(from) == Some(&b'"') && !escaped;
-            if plain { c.short(bytes, from + 1, to - 1) } else { None }
-        }),
-        _ => cells.column(bad, |_, _, _, _, _| None),
-    }
+/// One field's values in a block.
+pub(super) struct Cells<'a> {
+    pub field: &'a Field,
+    pub block: &'a Block,
+    pub payloads: &'a [Option<&'a [u8]>],
+    pub spans: &'a BlockSpans,
 }
 
-struct Cells<'a> {
-    field: &'a Field,
-    payloads: &'a [Option<&'a [u8]>],
-    spans: &'a [Span],
-    index: usize,
-    width: usize,
-}
 impl Cells<'_> {
-    #[inline]
-    fn column(
-        &self,
-        bad: &mut Vec<(usize, String)>,
-        short: impl Fn(&[u8], usize, usize, bool, &mut Column) -> Option<()>,
-    ) -> Column {
-        let mut column = Column::new(&self.field.ty, self.payloads.len());
-        let spans = self.spans.iter().skip(self.index).step_by(self.width);
-        for (row, (payload, span)) in self.payloads.iter().zip(spans).enumerate() {
-            let (Some(bytes), false) = (payload, span.is_none()) else {
-                column.null();
-                continue;
+    /// A value of the wrong type becomes null, and its row is added to `bad`.
+    pub fn append_to(&self, column: &mut Column, bad: &mut Vec<(usize, String)>) {
+        let (mut row, end, mut ints) = (0, self.payloads.len(), [0; BLOCK_ROWS]);
+        while row < end {
+            // A fast path returns how many leading rows it took. The next takes the general path.
+            row += match self.field.ty {
+                _ if self.block.oversized || self.spans[row].is_none() => 0,
+                Type::Int | Type::Timestamp => self.append_ints(row..end, &mut ints, column),
+                Type::Float => self.append_floats(row..end, column),
+                Type::String => self.append_strings(row..end, column),
+                _ => 0,
             };
-            let (from, to) = (span.start(), span.end as usize);
-            if short(bytes, from, to, span.escaped(), &mut column).is_some() {
-                continue;
-            }
-            if let Err(why) = value(&bytes[from..to], span.escaped(), &mut column) {
+            let Some(payload) = self.payloads.get(row) else { break };
+            let span = self.spans[row];
+            let text = &payload.unwrap_or_default()[span.start()..span.end as usize];
+            if span.is_none() {
+                column.null();
+            } else if let Err(why) = value(text, span.escaped(), column) {
                 column.null();
                 bad.push((row, format!("field \"{}\": {why}", self.field.name)));
             }
+            row += 1;
         }
-        column
+    }
+
+    /// Where a value lies in the block. It is empty if the value is absent.
+    #[inline]
+    fn range(&self, row: usize) -> Range<usize> {
+        let (base, span) = (self.block.record(row).start, self.spans[row]);
+        base + span.start()..base + span.end as usize
+    }
+
+    fn append_ints(&self, rows: Range<usize>, scratch: &mut [i64], column: &mut Column) -> usize {
+        let parsed = rows.zip(&mut *scratch).map_while(|(row, slot)| {
+            let Range { start, end } = self.range(row);
+            parse_suffix(self.block.window(end - WINDOW_BYTES), end - start).map(|x| *slot = x)
+        });
+        let count = parsed.count();
+        column.ints(&scratch[..count]);
+        count
+    }
+
+    fn append_floats(&self, rows: Range<usize>, column: &mut Column) -> usize {
+        let parsed = rows.map_while(|row| {
+            let Range { start, end } = self.range(row);
+            fast_float(self.block.window(start), 0, end - start).map(|x| column.float(x))
+        });
+        parsed.count()
+    }
+
+    fn append_strings(&self, rows: Range<usize>, column: &mut Column) -> usize {
+        let is_plain = |row: &usize| {
+            let (span, first) = (self.spans[*row], self.block.window(self.range(*row).start)[0]);
+            !span.is_none() && !span.escaped() && first == b'"'
+        };
+        let count = rows.clone().take_while(is_plain).count();
+        let quoted = (rows.start..rows.start + count).map(|row| self.range(row));
+        let contents = quoted.map(|range| range.start + 1..range.end - 1);
+        column.byte_ranges(&self.block.bytes, contents).map_or(0, |()| count)
     }
 }
 
 /// Parses eight ASCII digits, the first in the lowest byte, by combining pairs and then quads.
 #[inline]
-fn parse_eight_digits(digits: u64) -> u64 {
+pub(super) fn parse_eight_digits(digits: u64) -> u64 {
     let x = (digits & 0x0f0f_0f0f_0f0f_0f0f).wrapping_mul(2561) >> 8;
     let x = (x & 0x00ff_00ff_00ff_00ff).wrapping_mul(6_553_601) >> 16;
     (x & 0x0000_ffff_0000_ffff).wrapping_mul(42_949_672_960_001) >> 32
@@ -81,28 +96,6 @@ fn parse_leading_digits(digits: u64, n: usize) -> u64 {
 #[inline]
 fn low_bytes_mask(n: usize) -> u64 {
     u64::MAX >> (8 * (8 - n))
-}
-
-/// Parses an unsigned integer of up to 16 digits.
-#[inline]
-fn fast_int(bytes: &[u8], from: usize, to: usize) -> Option<i64> {
-    let n = to.wrapping_sub(from);
-    let a = load(bytes, from);
-    if n.wrapping_sub(1) < 8 {
-        return (non_digit_mask(a) & low_bytes_mask(n) == 0)
-            .then(|| parse_leading_digits(a, n) as i64);
-    }
-    if n.wrapping_sub(9) < 8 {
-        let b = load(bytes, from + 8);
-        return ((non_digit_mask(a) | (non_digit_mask(b) & low_bytes_mask(n - 8))) == 0).then(
-            || {
-                const TENS: [u64; 9] =
-                    [1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
-                (parse_eight_digits(a) * TENS[n - 8] + parse_leading_digits(b, n - 8)) as i64
-            },
-        );
-    }
-    None
 }
 
 /// Parses up to 8 bytes of digits with an optional point. The mantissa and the power of ten are
@@ -133,7 +126,8 @@ fn fast_float(bytes: &[u8], from: usize, to: usize) -> Option<f64> {
 #[cfg(test)]
 pub(super) fn int_of(text: &str) -> Option<i64> {
     let x = wellhead_expr::decode::json::int(text.as_bytes());
-    if let Some(s) = fast_int(text.as_bytes(), 0, text.len()) {
+    let padded = format!("{text:>WINDOW_BYTES$}");
+    if let Some(s) = parse_suffix(padded.as_bytes().last_chunk().expect("padded"), text.len()) {
         assert_eq!(Some(s), x, "{text}");
     }
     x

@@ -4,9 +4,15 @@
 //! A record with the same bytes and well-formed values between them is itself well-formed and has
 //! the same fields. Any mismatch falls back to a full scan, so shapes affect speed but never
 //! results.
+//!
+//! A shape is matched one field at a time against all records of a block. The iterations of that
+//! loop are independent and take the same branches, so the processor overlaps them.
 
-use super::{ScanState, Span};
-use wellhead_expr::decode::scan::{Scanner, load};
+use super::block::{BLOCK_ROWS, Block, RowSet, rows_of};
+use super::simd::{WINDOW_BYTES, digits_len, plain_len};
+use super::{BlockSpans, ScanState, Span};
+use std::cmp::Reverse;
+use wellhead_expr::decode::scan::Scanner;
 
 /// A scanned value.
 #[derive(Clone, Copy, Debug)]
@@ -29,29 +35,34 @@ const LITERAL_MAX: usize = 4096;
 /// If shapes never repeat, only one in this many records is learned.
 const BACKOFF_MAX: u32 = 64;
 
-const SKIPPED: u32 = u32::MAX;
-
 struct Shape {
-    /// The literal bytes around the values, as 8-byte words with a mask of the significant bytes.
-    words: Vec<(u64, u64)>,
     steps: Vec<Step>,
-    /// The word count and byte length of the literal after the last value.
-    tail: (u32, u32),
+    /// The bytes after the last value.
+    tail: Literal,
+    /// How many records of the last block matched.
+    hits: u32,
     used: bool,
 }
+
+/// A value and the bytes before it.
 struct Step {
-    words: u32,
-    len: u32,
-    /// The column index, or `SKIPPED`.
-    field: u32,
+    literal: Literal,
+    field: Option<usize>,
     /// The value must not be an object, since a dotted name would refer into it.
     scalar: bool,
     depth: u32,
 }
 
+/// Expected bytes as windows, each with a mask of its significant bytes.
+struct Literal {
+    first: (u128, u128),
+    rest: Vec<(u128, u128)>,
+    len: usize,
+}
+
 #[derive(Default)]
 pub(super) struct ShapeCache {
-    /// The most recently matched shape is first.
+    /// The shape with the most hits is first.
     shapes: Vec<Shape>,
     disabled: bool,
     /// The number of records to skip before learning another shape.
@@ -64,113 +75,167 @@ impl ShapeCache {
     pub fn disable(&mut self) {
         self.disabled = true;
     }
-    /// Locates a record's values by a cached shape. If none matches, returns false and leaves `out`
-    /// unspecified.
-    #[inline]
-    pub fn predict(&mut self, bytes: &[u8], out: &mut [Span]) -> bool {
-        for i in 0..self.shapes.len() {
-            if self.shapes[i].fits(bytes, out) {
-                self.shapes[i].used = true;
-                if i > 0 {
-                    self.shapes.swap(0, i);
-                }
-                return true;
-            }
-            out.fill(Span::NONE);
-        }
-        false
+    /// Locates the values of the `pending` rows that match a shape. Returns the other rows.
+    pub fn predict(&mut self, block: &Block, pending: RowSet, out: &mut [BlockSpans]) -> RowSet {
+        let rest = self.shapes.iter_mut().fold(pending, |rows, s| s.locate(block, rows, out));
+        self.shapes.sort_by_key(|shape| Reverse(shape.hits));
+        rest
     }
-    /// Caches the shape of a successfully scanned record.
-    pub fn learn(&mut self, bytes: &[u8], work: &ScanState, out: &[Span]) {
-        if self.disabled
-            || work.overlap
-            || work.leaves.len() > LEAVES_MAX
-            || bytes.len() >= super::ESCAPED as usize
-        {
-            return;
+    /// Like `predict`, with only the shape that `learn` has just added.
+    pub fn predict_new(
+        &mut self,
+        block: &Block,
+        pending: RowSet,
+        out: &mut [BlockSpans],
+    ) -> RowSet {
+        self.shapes[0].locate(block, pending, out)
+    }
+    /// May cache the shape of a successfully scanned record. Returns whether it did.
+    pub fn learn(&mut self, bytes: &[u8], work: &ScanState, out: &[Span]) -> bool {
+        if self.disabled || work.overlap || work.leaves.len() > LEAVES_MAX {
+            return false;
         }
         if self.wait > 0 {
             self.wait -= 1;
-            return;
+            return false;
         }
-        let Some(shape) = Shape::of(bytes, work, out) else { return };
+        let Some(shape) = Shape::of(bytes, work, out) else { return false };
         if self.shapes.len() == SHAPES_MAX {
             let last = self.shapes.pop().is_some_and(|s| s.used);
             self.backoff = if last { 0 } else { (self.backoff * 2 + 1).min(BACKOFF_MAX) };
             self.wait = self.backoff;
         }
         self.shapes.insert(0, shape);
+        true
     }
 }
 
 impl Shape {
     fn of(bytes: &[u8], work: &ScanState, out: &[Span]) -> Option<Shape> {
-        let mut shape = Shape {
-            words: Vec::new(),
-            steps: Vec::with_capacity(work.leaves.len()),
-            tail: (0, 0),
-            used: false,
-        };
+        let value_bytes: usize = work.leaves.iter().map(|leaf| leaf.end - leaf.start).sum();
+        if bytes.len() - value_bytes > LITERAL_MAX {
+            return None;
+        }
         let mut at = 0;
-        for leaf in &work.leaves {
-            let words = shape.literal(&bytes[at..leaf.start]);
+        let step = |leaf: &Leaf| Step {
+            literal: Literal::new(&bytes[std::mem::replace(&mut at, leaf.end)..leaf.start]),
             // Skip a field that a later duplicate replaced.
-            let field =
-                leaf.field.filter(|f| out[*f].start() == leaf.start).map_or(SKIPPED, |f| f as u32);
-            shape.steps.push(Step {
-                words,
-                len: (leaf.start - at) as u32,
-                field,
-                scalar: leaf.reached,
-                depth: leaf.depth,
-            });
-            at = leaf.end;
-        }
-        let rest = &bytes[at..];
-        shape.tail = (shape.literal(rest), rest.len() as u32);
-        (shape.words.len() * 8 <= LITERAL_MAX).then_some(shape)
-    }
-    fn literal(&mut self, bytes: &[u8]) -> u32 {
-        for part in bytes.chunks(8) {
-            let mask = u64::MAX >> (8 * (8 - part.len()));
-            self.words.push((load(part, 0), mask));
-        }
-        bytes.len().div_ceil(8) as u32
-    }
-    #[inline]
-    fn fits(&self, bytes: &[u8], out: &mut [Span]) -> bool {
-        let mut scan = Scanner::new(bytes);
-        let mut words = &self.words[..];
-        let mut literal = |at: usize, n: u32, len: u32| {
-            let Some((these, rest)) = words.split_at_checked(n as usize) else { return false };
-            words = rest;
-            let mut differ = 0;
-            for (i, (word, mask)) in these.iter().enumerate() {
-                differ |= (load(bytes, at + i * 8) ^ word) & mask;
-            }
-            // Loads are zero-padded past the end, and literals contain no zeros.
-            differ == 0 && at + len as usize <= bytes.len()
+            field: leaf.field.filter(|f| out[*f].start() == leaf.start),
+            scalar: leaf.reached,
+            depth: leaf.depth,
         };
+        let steps = work.leaves.iter().map(step).collect();
+        Some(Shape { steps, tail: Literal::new(&bytes[at..]), hits: 0, used: false })
+    }
+
+    /// Returns the `pending` rows that do not match, and resets their spans.
+    fn locate(&mut self, block: &Block, pending: RowSet, out: &mut [BlockSpans]) -> RowSet {
+        self.hits = 0;
+        if pending == 0 {
+            return 0;
+        }
+        let mut positions = std::array::from_fn(|row| block.record(row).start as u16);
+        let (mut matching, mut skipped) = (pending, [Span::NONE; BLOCK_ROWS]);
         for step in &self.steps {
-            if !literal(scan.at, step.words, step.len) {
-                return false;
-            }
-            scan.at += step.len as usize;
-            let start = scan.at;
-            let first = scan.peek();
-            if step.scalar && first == b'{' {
-                return false;
-            }
-            let Ok(escaped) = scan.value_fast(step.depth) else { return false };
-            if let Some(slot) = out.get_mut(step.field as usize) {
-                *slot = Span::new(start, scan.at, escaped);
+            let spans = step.field.map_or(&mut skipped, |field| &mut out[field]);
+            matching = step.advance(block, matching, &mut positions, spans);
+        }
+        for row in rows_of(matching) {
+            if self.tail.skip(block, positions[row].into()) != Some(block.record(row).end) {
+                matching ^= 1 << row;
             }
         }
-        if !literal(scan.at, self.tail.0, self.tail.1)
-            || scan.at + self.tail.1 as usize != bytes.len()
-        {
-            return false;
+        self.hits = matching.count_ones();
+        self.used |= matching != 0;
+        for row in rows_of(pending ^ matching) {
+            out.iter_mut().for_each(|spans| spans[row] = Span::NONE);
         }
-        bytes.len() < super::ESCAPED as usize && scan.utf8().is_ok()
+        pending ^ matching
+    }
+}
+
+impl Step {
+    /// Moves the position of each row past this step. Returns the rows that match it.
+    #[inline(never)]
+    fn advance(
+        &self,
+        block: &Block,
+        mut rows: RowSet,
+        positions: &mut [u16; BLOCK_ROWS],
+        spans: &mut BlockSpans,
+    ) -> RowSet {
+        for row in rows_of(rows) {
+            if let Some(start) = self.literal.skip(block, positions[row].into())
+                && let Some((end, escaped)) = skip_simple_value(block, start)
+                    .map(|end| (end, false))
+                    .or_else(|| self.skip_value(block, start))
+            {
+                let base = block.record(row).start;
+                spans[row] = Span::new(start - base, end - base, escaped);
+                positions[row] = end as u16;
+            } else {
+                rows ^= 1 << row;
+            }
+        }
+        rows
+    }
+
+    /// Returns the end of a valid value, and whether it is a string with escapes.
+    #[cold]
+    fn skip_value(&self, block: &Block, start: usize) -> Option<(usize, bool)> {
+        let mut scan = Scanner::new(&block.bytes[start..]);
+        if self.scalar && scan.peek() == b'{' {
+            return None;
+        }
+        let escaped = scan.value(self.depth).ok()?;
+        scan.bytes = &scan.bytes[..scan.at];
+        scan.utf8().ok().map(|()| (start + scan.at, escaped))
+    }
+}
+
+/// The end of an ASCII string without escapes, or of a short number without sign and exponent.
+#[inline]
+fn skip_simple_value(block: &Block, start: usize) -> Option<usize> {
+    let byte = |at: usize| block.window(at)[0];
+    if byte(start) == b'"' {
+        let mut end = start + 1;
+        loop {
+            let len = plain_len(block.window(end));
+            end += len;
+            if len < WINDOW_BYTES {
+                return (byte(end) == b'"').then_some(end + 1);
+            }
+        }
+    }
+    let mut digits = digits_len(block.window(start));
+    let mut end = start + digits;
+    if digits == 0 || byte(start) == b'0' && digits > 1 {
+        return None;
+    }
+    if byte(end) == b'.' {
+        digits = digits_len(block.window(end + 1));
+        end += 1 + digits;
+    }
+    (digits > 0 && matches!(byte(end), b',' | b'}')).then_some(end)
+}
+
+impl Literal {
+    fn new(bytes: &[u8]) -> Literal {
+        let mut windows = bytes.chunks(WINDOW_BYTES).map(|part| {
+            let mut padded = [0; WINDOW_BYTES];
+            padded[..part.len()].copy_from_slice(part);
+            (u128::from_le_bytes(padded), u128::MAX >> (8 * (WINDOW_BYTES - part.len())))
+        });
+        let first = windows.next().unwrap_or_default();
+        Literal { first, rest: windows.collect(), len: bytes.len() }
+    }
+
+    /// Its end, if it is at `at`. It has no NUL, so a match stays within the record.
+    #[inline]
+    fn skip(&self, block: &Block, at: usize) -> Option<usize> {
+        let matches = |(n, (bytes, mask)): (usize, &(u128, u128))| {
+            u128::from_le_bytes(*block.window(at + n * WINDOW_BYTES)) & mask == *bytes
+        };
+        (matches((0, &self.first)) && (1..).zip(&self.rest).all(matches)).then_some(at + self.len)
     }
 }

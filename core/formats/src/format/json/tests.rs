@@ -279,6 +279,49 @@ fn near_misses_of_a_shape() {
 }
 
 #[test]
+fn records_of_any_size_and_shape_keep_their_rows_across_blocks() {
+    // Up to three records per block, then around the size of a block.
+    let lengths = (0..300).chain([5000; 7]).chain(16_330..16_360).chain(0..3);
+    let rows = lengths.enumerate().map(|(row, len)| {
+        let text = "x".repeat(len);
+        match row % if len < 5000 { 11 } else { 1 } {
+            3 => (format!(r#"{{"b":"{text}","a":{row}}}"#), Some(text)),
+            5 => (format!(r#"{{"a":{row},"b":"{text}é\n"}}"#), Some(text + "é\n")),
+            6 => (format!(r#"{{"a":{row},"b":1}}"#), None),
+            // Together, these two would be valid.
+            8 => (format!(r#"{{"a":{row},"b":"{text}"#), None),
+            9 => (r#""}"#.to_owned(), None),
+            _ => (format!(r#"{{"a":{row},"b":"{text}"}}"#), Some(text)),
+        }
+    });
+    let (records, texts): (Vec<String>, Vec<Option<String>>) = rows.unzip();
+    let payloads: Vec<_> = records.iter().map(|record| Some(record.as_bytes())).collect();
+    let decoded = JsonDecoder::new(&fields(&["a int", "b string"])).decode(&payloads);
+    let bad = (0..texts.len()).filter(|row| texts[*row].is_none());
+    assert!(decoded.bad.iter().map(|(row, _)| *row).eq(bad));
+    let numbers: arrow_array::Int64Array =
+        (0..).zip(&texts).map(|(row, text)| text.as_ref().map(|_| row)).collect();
+    assert!(decoded.columns[0].as_ref() == &numbers);
+    assert!(decoded.columns[1].as_ref() == &arrow_array::StringArray::from(texts));
+}
+
+#[test]
+fn a_shape_accepts_the_same_values_as_a_full_scan() {
+    let alphabet = b"01.e-\"\\,}\xc3\0";
+    let mut values = vec![Vec::new(), b"1234567890123456".to_vec()];
+    for _ in 0..3 {
+        let longer = values.iter().flat_map(|v| alphabet.map(|byte| [&v[..], &[byte]].concat()));
+        values.extend(longer.collect::<Vec<_>>());
+    }
+    let records: Vec<_> = values.iter().map(|v| [br#"{"a":"#, &v[..], b"}"].concat()).collect();
+    let payloads: Vec<_> = records.iter().map(|record| Some(&record[..])).collect();
+    let fs = fields(&["a json"]);
+    let [got, want] =
+        [JsonDecoder::new(&fs), JsonDecoder::unpredicted(&fs)].map(|mut d| d.decode(&payloads));
+    assert_eq!((got.bad, got.columns), (want.bad, want.columns));
+}
+
+#[test]
 fn numbers_as_std_reads_them() {
     for x in [
         "0",

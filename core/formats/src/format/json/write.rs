@@ -11,12 +11,59 @@ use arrow_array::types::{Decimal128Type, Float64Type};
 use arrow_array::{Array, ArrayRef, cast::AsArray};
 use wellhead_base::Result;
 use wellhead_expr::decimal;
+use wellhead_expr::decode::append_range;
 use wellhead_expr::types::nested;
 
 pub(crate) struct JsonEncoder {
     fields: Vec<Field>,
-    /// The bytes before each value: a brace or comma, the name and a colon.
+    /// The bytes before each value: a brace or comma, the name and a colon. `PADDING` follows.
     prefixes: Vec<Vec<u8>>,
+}
+
+/// Lets `append_range` take its fast path.
+const PADDING: [u8; 16] = [0; 16];
+
+/// How a column is written, which is decided once per batch.
+enum ColumnWriter<'a> {
+    /// No value is null.
+    Ints(&'a [i64]),
+    /// The offsets and bytes of strings. No value is null or needs an escape.
+    PlainStrings(&'a [i32], &'a [u8]),
+    Any(&'a Type, &'a ArrayRef),
+}
+
+impl<'a> ColumnWriter<'a> {
+    fn new(ty: &'a Type, column: &'a ArrayRef) -> ColumnWriter<'a> {
+        match ty {
+            _ if column.null_count() > 0 => {}
+            Type::Int | Type::Timestamp => return ColumnWriter::Ints(integers(column)),
+            Type::String => {
+                let strings = column.as_string::<i32>();
+                let (offsets, bytes) = (strings.value_offsets(), strings.value_data());
+                let used = &bytes[offsets[0] as usize..offsets[strings.len()] as usize];
+                // Without an early exit, the compiler vectorizes the loop.
+                let escapes = |b: u8| b < 0x20 || b == b'"' || b == b'\\';
+                if !used.iter().fold(false, |found, byte| found | escapes(*byte)) {
+                    return ColumnWriter::PlainStrings(offsets, bytes);
+                }
+            }
+            _ => {}
+        }
+        ColumnWriter::Any(ty, column)
+    }
+
+    #[inline]
+    fn write(&self, row: usize, out: &mut Vec<u8>) {
+        match *self {
+            ColumnWriter::Ints(values) => json(&values[row], out),
+            ColumnWriter::PlainStrings(offsets, bytes) => {
+                out.push(b'"');
+                append_range(out, bytes, nested::range(offsets, row));
+                out.push(b'"');
+            }
+            ColumnWriter::Any(ty, column) => write_value(ty, column, row, out),
+        }
+    }
 }
 
 impl JsonEncoder {
@@ -25,6 +72,7 @@ impl JsonEncoder {
             let mut h = vec![if i == 0 { b'{' } else { b',' }];
             json(&f.name, &mut h);
             h.push(b':');
+            h.extend(PADDING);
             h
         };
         JsonEncoder {
@@ -135,10 +183,13 @@ impl Encoder for JsonEncoder {
         ends: &mut Vec<usize>,
     ) -> Result<()> {
         let rows = check_columns(&self.fields, columns)?;
+        let writers: Vec<_> =
+            self.fields.iter().zip(columns).map(|(f, c)| ColumnWriter::new(&f.ty, c)).collect();
+        ends.reserve(rows);
         for row in 0..rows {
-            for ((f, head), column) in self.fields.iter().zip(&self.prefixes).zip(columns) {
-                out.extend_from_slice(head);
-                write_value(&f.ty, column, row, out);
+            for (prefix, writer) in self.prefixes.iter().zip(&writers) {
+                append_range(out, prefix, 0..prefix.len() - PADDING.len());
+                writer.write(row, out);
             }
             out.push(b'}');
             ends.push(out.len());

@@ -1,0 +1,151 @@
+//! Scans and parses 16 bytes at a time; the only unsafe code in this crate.
+//!
+//! Every x86-64 processor has SSE2, so these functions need no run-time detection and can be
+//! inlined. Most JSON values are too short for wider vectors. Other targets use `portable`.
+#![allow(unsafe_code)]
+
+#[cfg(not(all(target_arch = "x86_64", target_feature = "sse2")))]
+pub(super) use portable::*;
+#[cfg(all(target_arch = "x86_64", target_feature = "sse2"))]
+pub(super) use sse2::*;
+
+pub(super) const WINDOW_BYTES: usize = 16;
+pub(super) type Window = [u8; WINDOW_BYTES];
+
+/// Entry `n` selects the last `n + 1` bytes of a window.
+static SUFFIX_MASKS: [Window; WINDOW_BYTES] = {
+    let (mut masks, mut n) = ([[0; WINDOW_BYTES]; WINDOW_BYTES], 0);
+    while n < WINDOW_BYTES {
+        masks[n] = (u128::MAX << (8 * (WINDOW_BYTES - 1 - n))).to_le_bytes();
+        n += 1;
+    }
+    masks
+};
+
+/// The same operations on 64-bit words (SWAR).
+#[cfg(any(test, not(all(target_arch = "x86_64", target_feature = "sse2"))))]
+mod portable {
+    use super::super::read::parse_eight_digits;
+    use super::{SUFFIX_MASKS, Window};
+    use wellhead_expr::decode::scan::{HIGH_BITS, load, non_digit_mask, special};
+
+    #[inline]
+    fn position(window: &Window, mask: impl Fn(u64) -> u64) -> usize {
+        match mask(load(window, 0)) {
+            0 => 8 + mask(load(window, 8)).trailing_zeros() as usize / 8,
+            found => found.trailing_zeros() as usize / 8,
+        }
+    }
+
+    #[inline]
+    pub fn plain_len(window: &Window) -> usize {
+        position(window, |word| special(word) | word & HIGH_BITS)
+    }
+
+    #[inline]
+    pub fn digits_len(window: &Window) -> usize {
+        position(window, non_digit_mask)
+    }
+
+    #[inline]
+    pub fn parse_suffix(window: &Window, len: usize) -> Option<i64> {
+        let mask = SUFFIX_MASKS.get(len.wrapping_sub(1))?;
+        let half = |at| {
+            let (word, mask) = (load(window, at), load(mask, at));
+            (non_digit_mask(word) & mask == 0).then(|| parse_eight_digits(word & mask) as i64)
+        };
+        Some(half(0)? * 100_000_000 + half(8)?)
+    }
+}
+
+#[cfg(all(target_arch = "x86_64", target_feature = "sse2"))]
+mod sse2 {
+    use super::{SUFFIX_MASKS, WINDOW_BYTES, Window};
+    use std::arch::x86_64::*;
+
+    #[inline]
+    fn load(window: &Window) -> __m128i {
+        // SAFETY: the target has SSE2, and a window has the 16 bytes that this unaligned load reads
+        // (tested: both_paths_agree_with_a_byte_loop).
+        unsafe { _mm_loadu_si128(window.as_ptr().cast()) }
+    }
+
+    /// The number of leading ASCII bytes that are no quote, backslash or control character.
+    #[inline]
+    pub fn plain_len(window: &Window) -> usize {
+        let bytes = load(window);
+        // SAFETY: the target has SSE2 (tested: both_paths_agree_with_a_byte_loop).
+        let stops = unsafe {
+            let quotes = _mm_cmpeq_epi8(bytes, _mm_set1_epi8(b'"' as i8));
+            let backslashes = _mm_cmpeq_epi8(bytes, _mm_set1_epi8(b'\\' as i8));
+            // The comparison is signed, so it includes the bytes beyond ASCII.
+            let others = _mm_cmplt_epi8(bytes, _mm_set1_epi8(0x20));
+            _mm_movemask_epi8(_mm_or_si128(_mm_or_si128(quotes, backslashes), others))
+        };
+        (stops | 1 << WINDOW_BYTES).trailing_zeros() as usize
+    }
+
+    /// The number of leading digits.
+    #[inline]
+    pub fn digits_len(window: &Window) -> usize {
+        // SAFETY: the target has SSE2 (tested: both_paths_agree_with_a_byte_loop).
+        let stops = unsafe { above_nine(digit_values(window)) };
+        (stops | 1 << WINDOW_BYTES).trailing_zeros() as usize
+    }
+
+    /// Parses the last `len` bytes, if they are 1 to 16 digits.
+    #[inline]
+    pub fn parse_suffix(window: &Window, len: usize) -> Option<i64> {
+        let mask = load(SUFFIX_MASKS.get(len.wrapping_sub(1))?);
+        // SAFETY: the target has SSE2 (tested: both_paths_agree_with_a_byte_loop).
+        unsafe {
+            let digits = _mm_and_si128(digit_values(window), mask);
+            // Each step combines neighbors: to numbers of two, four and eight digits.
+            let twos = _mm_srli_epi16::<8>(_mm_mullo_epi16(digits, _mm_set1_epi16((10 << 8) + 1)));
+            let fours = _mm_madd_epi16(twos, _mm_set1_epi32((1 << 16) + 100));
+            let fours = _mm_packs_epi32(fours, fours);
+            let eights = _mm_madd_epi16(fours, _mm_set1_epi32((1 << 16) + 10_000));
+            let both = _mm_cvtsi128_si64(eights);
+            (above_nine(digits) == 0).then_some((both & 0xffff_ffff) * 100_000_000 + (both >> 32))
+        }
+    }
+
+    #[inline]
+    #[target_feature(enable = "sse2")]
+    fn digit_values(window: &Window) -> __m128i {
+        _mm_xor_si128(load(window), _mm_set1_epi8(b'0' as i8))
+    }
+
+    /// One bit per byte.
+    #[inline]
+    #[target_feature(enable = "sse2")]
+    fn above_nine(values: __m128i) -> i32 {
+        _mm_movemask_epi8(_mm_adds_epu8(values, _mm_set1_epi8(0x7f - 9)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_paths_agree_with_a_byte_loop() {
+        for (at, byte) in (0..WINDOW_BYTES).flat_map(|at| (0..=255).map(move |byte| (at, byte))) {
+            let mut window = *b"9999012345678999";
+            window[at] = byte;
+            let is_plain = |b: &&u8| (0x20..0x80).contains(*b) && !b"\"\\".contains(b);
+            let plain = window.iter().take_while(is_plain).count();
+            assert_eq!([plain_len(&window), portable::plain_len(&window)], [plain; 2]);
+            let digits = window.iter().take_while(|b| b.is_ascii_digit()).count();
+            assert_eq!([digits_len(&window), portable::digits_len(&window)], [digits; 2]);
+            for len in 0..=WINDOW_BYTES + 1 {
+                let mut suffix = window[WINDOW_BYTES.saturating_sub(len)..].iter();
+                let want = suffix
+                    .try_fold(0, |x, b| Some(x * 10 + i64::from(char::from(*b).to_digit(10)?)))
+                    .filter(|_| (1..=WINDOW_BYTES).contains(&len));
+                let got = [parse_suffix(&window, len), portable::parse_suffix(&window, len)];
+                assert_eq!(got, [want; 2], "the last {len} bytes of {window:?}");
+            }
+        }
+    }
+}
