@@ -7,7 +7,7 @@
 use crate::chunk::kernel;
 use crate::types::{Type, nested};
 use arrow_array::builder::{
-    BinaryBuilder, BooleanBuilder, Decimal128Builder, Float64Builder, Int64Builder, StringBuilder,
+    BinaryBuilder, BooleanBuilder, Decimal128Builder, Float64Builder, Int64Builder,
 };
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
@@ -18,6 +18,7 @@ use arrow_array::{
 use arrow_buffer::{NullBufferBuilder, OffsetBuffer};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::decode::{Column, append_range};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
@@ -238,9 +239,10 @@ pub fn encode(types: &[Type], columns: &[ArrayRef], len: usize, layout: Layout, 
         && is_plain(column)
     {
         // The usual key is one string, which needs no check per row.
+        let (offsets, bytes) = (column.value_offsets(), column.value_data());
         rows.ends.extend((0..len).map(|row| {
             rows.bytes.push(1);
-            rows.bytes.extend_from_slice(column.value(row).as_bytes());
+            append_range(&mut rows.bytes, bytes, nested::range(offsets, row));
             rows.bytes.extend_from_slice(&[0, 0]);
             rows.bytes.len()
         }));
@@ -334,7 +336,7 @@ enum ColumnBuilder {
     Time(Int64Builder),
     Float(Float64Builder),
     Decimal(Decimal128Builder),
-    Text(StringBuilder),
+    Text(Column),
     Bytes(BinaryBuilder),
     Nested(Box<NestedBuilder>),
 }
@@ -349,9 +351,7 @@ impl ColumnBuilder {
             Type::Decimal { .. } => ColumnBuilder::Decimal(
                 Decimal128Builder::with_capacity(len).with_data_type(t.arrow()),
             ),
-            Type::String | Type::Json => {
-                ColumnBuilder::Text(StringBuilder::with_capacity(len, len * 8))
-            }
+            Type::String | Type::Json => ColumnBuilder::Text(Column::new(t, len)),
             Type::Bytes => ColumnBuilder::Bytes(BinaryBuilder::with_capacity(len, len * 8)),
             Type::List(of) => NestedBuilder::start(t, [&**of]),
             Type::Map(key, value) => NestedBuilder::start(t, [&**key, &**value]),
@@ -364,7 +364,7 @@ impl ColumnBuilder {
             ColumnBuilder::Int(b) | ColumnBuilder::Time(b) => b.append_null(),
             ColumnBuilder::Float(b) => b.append_null(),
             ColumnBuilder::Decimal(b) => b.append_null(),
-            ColumnBuilder::Text(b) => b.append_null(),
+            ColumnBuilder::Text(b) => b.null(),
             ColumnBuilder::Bytes(b) => b.append_null(),
             ColumnBuilder::Nested(b) => b.null(),
         }
@@ -390,26 +390,30 @@ impl ColumnBuilder {
                 );
                 b.append_value((units ^ WIDE_SIGN) as i128);
             }
-            ColumnBuilder::Text(b) => b.append_value(
-                std::str::from_utf8(text(from, layout, scratch)?).map_err(|_| corrupt_row())?,
-            ),
+            ColumnBuilder::Text(b) => {
+                let text = text(from, layout, scratch)?;
+                if !text.is_ascii() && std::str::from_utf8(text).is_err() {
+                    return Err(corrupt_row());
+                }
+                b.bytes(text).map_err(Error::invalid_arg)?;
+            }
             ColumnBuilder::Bytes(b) => b.append_value(text(from, layout, scratch)?),
             ColumnBuilder::Nested(b) => b.read(from, layout, scratch)?,
         }
         Ok(())
     }
-    fn finish(mut self) -> ArrayRef {
-        match &mut self {
-            ColumnBuilder::Bool(b) => Arc::new(b.finish()),
-            ColumnBuilder::Int(b) => Arc::new(b.finish()),
-            ColumnBuilder::Time(b) => {
+    fn finish(self) -> ArrayRef {
+        match self {
+            ColumnBuilder::Bool(mut b) => Arc::new(b.finish()),
+            ColumnBuilder::Int(mut b) => Arc::new(b.finish()),
+            ColumnBuilder::Time(mut b) => {
                 Arc::new(b.finish().reinterpret_cast::<TimestampMillisecondType>())
             }
-            ColumnBuilder::Float(b) => Arc::new(b.finish()),
-            ColumnBuilder::Decimal(b) => Arc::new(b.finish()),
-            ColumnBuilder::Text(b) => Arc::new(b.finish()),
-            ColumnBuilder::Bytes(b) => Arc::new(b.finish()),
-            ColumnBuilder::Nested(b) => b.finish(),
+            ColumnBuilder::Float(mut b) => Arc::new(b.finish()),
+            ColumnBuilder::Decimal(mut b) => Arc::new(b.finish()),
+            ColumnBuilder::Text(b) => b.finish(),
+            ColumnBuilder::Bytes(mut b) => Arc::new(b.finish()),
+            ColumnBuilder::Nested(mut b) => b.finish(),
         }
     }
 }

@@ -22,6 +22,7 @@ impl Default for KeyHash {
     }
 }
 impl KeyHash {
+    #[inline]
     pub fn of(&self, key: &[u8]) -> u64 {
         self.0.hash_one(key)
     }
@@ -54,6 +55,15 @@ fn widen(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }
 
+/// Compares keys of the usual length without a call to `memcmp`.
+#[inline]
+fn keys_equal(a: &[u8], b: &[u8]) -> bool {
+    if a.len() == b.len() && (8..=16).contains(&a.len()) {
+        return a.first_chunk::<8>() == b.first_chunk() && a.last_chunk::<8>() == b.last_chunk();
+    }
+    a == b
+}
+
 impl KeyIndex {
     pub fn len(&self) -> usize {
         self.index.len()
@@ -61,20 +71,25 @@ impl KeyIndex {
     pub fn is_empty(&self) -> bool {
         self.index.is_empty()
     }
+    #[inline]
     pub fn find(&self, key: &[u8]) -> Option<u32> {
-        let hash = self.hash.of(key) as u32;
-        self.index.find(widen(hash), |s| self.key(*s) == key).copied()
+        self.find_hashed(key, self.hash.of(key) as u32)
+    }
+    #[inline]
+    fn find_hashed(&self, key: &[u8], hash: u32) -> Option<u32> {
+        self.index.find(widen(hash), |s| keys_equal(self.key(*s), key)).copied()
     }
     /// The key's slot, and whether it is new.
+    #[inline]
     pub fn insert(&mut self, key: &[u8]) -> (u32, bool) {
         let hash = self.hash.of(key) as u32;
-        let (slots, arena) = (&self.slots, &self.arena);
-        if let Some(s) = self.index.find(widen(hash), |s| {
-            let x = &slots[*s as usize];
-            x.hash == hash && &arena[x.at..x.at + x.len as usize] == key
-        }) {
-            return (*s, false);
+        match self.find_hashed(key, hash) {
+            Some(slot) => (slot, false),
+            None => (self.insert_new(key, hash), true),
         }
+    }
+    #[inline(never)]
+    fn insert_new(&mut self, key: &[u8], hash: u32) -> u32 {
         let slot = Slot { hash, at: self.arena.len(), len: key.len() as u32 };
         self.arena.extend_from_slice(key);
         let s = if let Some(s) = self.free.pop() {
@@ -86,8 +101,9 @@ impl KeyIndex {
         };
         let slots = &self.slots;
         self.index.insert_unique(widen(hash), s, |s| widen(slots[*s as usize].hash));
-        (s, true)
+        s
     }
+    #[inline]
     pub fn key(&self, slot: u32) -> &[u8] {
         let s = &self.slots[slot as usize];
         &self.arena[s.at..s.at + (s.len & !REMOVED) as usize]

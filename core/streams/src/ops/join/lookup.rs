@@ -65,6 +65,7 @@ impl Operator for LookupJoin {
         let keys = self.right.keys(&key, chunk.len());
         let table =
             if self.global { cx.globals.get(&self.table) } else { cx.tables.get(&self.table) };
+        let nullable = key.iter().all(|column| column.null_count() > 0);
         let mut found = NullableRows::default();
         let mut kept: Vec<u32> = Vec::with_capacity(chunk.len());
         let (mut skipped, mut no_value) = (SkippedRows::default(), SkippedRows::default());
@@ -77,7 +78,7 @@ impl Operator for LookupJoin {
                 no_value.add(i);
                 continue;
             }
-            let null = null_key(&key, i);
+            let null = nullable && null_key(&key, i);
             let mut buffer = None;
             let row =
                 sides::lookup(table.filter(|_| !null), keys.get(i), &mut buffer)?.map(|e| e.row);

@@ -152,11 +152,13 @@ impl Worker {
         }
         let mut failed = None;
         let (options, writer) = (&self.options, &mut r.writer);
+        let (mut store, mut topic) = (String::new(), String::new());
         r.engine.drain(&mut |id, spec, key, value| {
+            if store != spec.name {
+                (store, topic) = (spec.name.clone(), options.changelog_topic(&spec.name));
+            }
             if failed.is_none() {
-                failed = writer
-                    .write_change(&options.changelog_topic(&spec.name), id.partition, key, value)
-                    .err();
+                failed = writer.write_change(&topic, id.partition, key, value).err();
             }
         });
         failed.map_or_else(|| r.engine.check_state(), Err)
