@@ -285,6 +285,7 @@ def test_only_the_processing_thread_is_nice(program: WordCount) -> None:
     "name, value",
     [
         ("num.standby.replicas", "-1"),
+        ("num.stream.threads", "257"),
         ("thread.nice", "20"),
         ("query.listener", "7000"),
         ("query.listener", "0.0.0.0:7000"),

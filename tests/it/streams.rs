@@ -98,6 +98,33 @@ fn words() -> (Plan, usize) {
 }
 
 #[test]
+fn several_threads_write_each_record_once_and_in_order() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let broker = open(dir.path());
+    let bootstrap = broker.bootstrap_servers();
+    topics(&bootstrap, &[("lines", 3), ("copy", 1)]);
+    produce(&bootstrap, "lines", (0..30_000).map(|i| (i % 3, i.to_string(), 1)));
+    let builder = Builder::new();
+    builder.stream(Source::text("lines")).select([("n", "cast(value AS int)")]).to("copy");
+    let config = Config::from_pairs([
+        ("application.id", "threads"),
+        ("bootstrap.servers", &bootstrap),
+        ("processing.guarantee", "exactly_once_v2"),
+        ("num.stream.threads", "3"),
+        ("poll.records", "9000"),
+    ]);
+    let app = App::start(&builder.plan().unwrap(), Functions::default(), config.unwrap()).unwrap();
+    app.catch_up(WAIT).unwrap();
+    app.stop(WAIT).unwrap();
+    let mut next = [0, 1, 2];
+    for (_, value) in read_all(&bootstrap, "copy") {
+        let n: usize = value.trim_matches(|c: char| !c.is_ascii_digit()).parse().unwrap();
+        assert_eq!(std::mem::replace(&mut next[n % 3], n + 3), n);
+    }
+    assert_eq!(next, [30_000, 30_001, 30_002]);
+}
+
+#[test]
 fn a_word_count_goes_on_after_a_restart_and_counts_nothing_twice() {
     let dir = tempfile::tempdir().expect("a directory");
     let broker = open(dir.path());

@@ -73,4 +73,7 @@ pub use wellhead_formats::{format, registry};
 #[cfg(all(test, feature = "spill"))]
 mod spill_tests;
 #[cfg(test)]
+#[cfg_attr(not(feature = "spill"), allow(dead_code))]
+mod test_topologies;
+#[cfg(test)]
 mod tests;

@@ -6,8 +6,9 @@
 //! - `run WORKLOAD BOOTSTRAP TOPIC RECORDS` measures from startup to the last commit. Workloads:
 //!   stateless (filter and map), count (by key), tumbling (10 s, by key), hop (10 s every 2 s),
 //!   session (500 ms gap), join (stream-table), words (re-keyed count), windowed-words (the same in
-//!   10 s windows).
+//!   10 s windows), regex (CPU-bound: a regular expression and MD5, then a count by key).
 //! - `run ... GUARANTEE COMMIT_MS` sets `processing.guarantee` and `commit.interval.ms`.
+//! - `run ... NAME=VALUE...` sets properties, such as `num.stream.threads=1`.
 //! - `member WORKLOAD BOOTSTRAP TOPIC` is one of several processes, controlled through stdin.
 //! - `restore BOOTSTRAP TOPIC RECORDS` measures the restore of a count by key.
 //! - `app WORKLOAD BOOTSTRAP TOPIC` runs until it is killed.
@@ -33,11 +34,8 @@ fn main() {
         ["generate", bootstrap, topic, records, partitions, keys] => {
             generate::generate(bootstrap, topic, records, partitions, keys)
         }
-        ["run", workload, bootstrap, topic, records] => {
-            work::run(workload, bootstrap, topic, records, "at_least_once", "1000")
-        }
-        ["run", workload, bootstrap, topic, records, guarantee, commit_ms] => {
-            work::run(workload, bootstrap, topic, records, guarantee, commit_ms)
+        ["run", workload, bootstrap, topic, records, ref options @ ..] => {
+            properties(options).and_then(|set| work::run(workload, bootstrap, topic, records, &set))
         }
         ["restore", bootstrap, topic, records] => work::restore(bootstrap, topic, records),
         ["member", workload, bootstrap, topic] => work::member(workload, bootstrap, topic),
@@ -53,6 +51,15 @@ fn main() {
         eprintln!("{e}");
         std::process::exit(1);
     }
+}
+
+fn properties<'a>(options: &[&'a str]) -> Result<Vec<(&'a str, &'a str)>> {
+    let mut positional = ["processing.guarantee", "commit.interval.ms"].into_iter();
+    let property = |option: &&'a str| {
+        let pair = option.split_once('=').or_else(|| Some((positional.next()?, *option)));
+        pair.ok_or_else(|| Error::invalid_arg(format!("{option} is not NAME=VALUE")))
+    };
+    options.iter().map(property).collect()
 }
 
 fn number(text: &str) -> Result<i64> {

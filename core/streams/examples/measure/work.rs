@@ -40,6 +40,14 @@ pub fn plan(workload: &str, topic: &str) -> Result<Plan> {
         "windowed-words" => {
             b.stream(all(&[])).group_by(&["user"]).window(tumbling(ten)).agg(&[count("n")]).to(out);
         }
+        "regex" => b
+            .stream(Source::json(topic, &[("ts", Type::Int)]).key("user", Type::String))
+            .select([("digest", "md5(concat(user, cast(ts AS string)))")])
+            .select([("swapped", r"regexp_replace(digest, '([a-f]+)([0-9]+)', '\2\1', 'g')")])
+            .filter("md5(swapped) < '8'")
+            .group_by(&["user"])
+            .agg(&[count("n")])
+            .to(out),
         "count" => by_key().agg(&[count("n")]).to(out),
         "tumbling" => by_key().window(tumbling(ten)).agg(&[count("n")]).to(out),
         "hop" => by_key()
@@ -129,22 +137,18 @@ pub fn run(
     bootstrap: &str,
     topic: &str,
     records: &str,
-    guarantee: &str,
-    commit_ms: &str,
+    properties: &[(&str, &str)],
 ) -> Result<()> {
     let records = number(records)?;
     let plan = plan(workload, topic)?;
     let application = format!("measure-{workload}-{}", std::process::id());
     let probe = Probe::new(&application, bootstrap, topic)?;
-    let config = Config::from_pairs([
-        ("application.id", application.as_str()),
-        ("bootstrap.servers", bootstrap),
-        ("processing.guarantee", guarantee),
-        ("commit.interval.ms", commit_ms),
-    ])?;
+    let required = [("application.id", application.as_str()), ("bootstrap.servers", bootstrap)];
+    let config = Config::from_pairs([&required, properties].concat())?;
     let begun = Instant::now();
     let app = App::start(&plan, Functions::default(), config)?;
     app.wait_running(WAIT)?;
+    let startup = begun.elapsed();
     let half = finish(&app, &probe, records, begun)?;
     let all = begun.elapsed();
     let (cpu, rss) = usage();
@@ -158,6 +162,7 @@ pub fn run(
             "per_second_warm":
                 (records / 2) as f64 / all.saturating_sub(half.unwrap_or(all)).as_secs_f64(),
             "cpu_us_per_record": cpu * 1e6 / records as f64, "memory_mb": rss,
+            "startup_seconds": startup.as_secs_f64(),
             "records_out": m.counters.records_out, "state_bytes": m.state_bytes,
         })
     );

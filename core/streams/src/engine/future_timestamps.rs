@@ -17,6 +17,11 @@ impl FutureBound {
         time > self.now_ms.saturating_add(self.ahead_ms)
     }
 
+    /// Whether a batch with this greatest time can have outliers.
+    pub fn may_reject(&self, max_time: i64) -> bool {
+        self.exceeded_by(max_time) && !self.exceeded_by(self.latest)
+    }
+
     /// The rows that jump beyond both the wall clock and the rows before them, with the reason.
     /// Data that lies in the future as a whole has none.
     pub fn outliers(&self, times: &[i64]) -> Vec<(usize, String)> {

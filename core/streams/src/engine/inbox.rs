@@ -217,6 +217,23 @@ impl Inbox {
         self.queues.values().filter_map(|q| q.items.front()).map(QueueItem::key).min()
     }
 
+    /// About how many rows `mode` lets the task process now.
+    pub fn runnable_rows(&self, mode: DequeueMode) -> usize {
+        let bound = match mode {
+            DequeueMode::InOrder(bound) => bound.min(self.horizon().unwrap_or(UNBOUNDED)),
+            DequeueMode::Forced(bound) => bound,
+            DequeueMode::Volatile => (NEVER, QueueId::FIRST),
+        };
+        let still_waits = self
+            .awaited
+            .iter()
+            .any(|node| self.queues_of(*node).any(|(_, q)| q.remote && q.items.is_empty()));
+        let items = self.queues.iter().filter(|_| !still_waits).flat_map(|(port, q)| {
+            q.items.iter().take_while(move |item| item.volatile || (item.key(), *port) <= bound)
+        });
+        items.filter_map(|item| item.rows.as_ref()).map(QueuedRows::len).sum()
+    }
+
     /// How far the source partitions with unread records have been read.
     pub fn horizon(&self) -> Option<ProcessingBound> {
         self.queues.iter().filter(|(_, q)| q.has_unread).map(|(port, q)| (q.frontier, *port)).min()

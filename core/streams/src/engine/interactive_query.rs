@@ -8,7 +8,7 @@ use super::ExecutionPlan;
 use super::task::Task;
 use crate::chunk::Chunk;
 use crate::keys::KeyRange;
-use crate::ops::{self, Cx, Readers, TableCodec};
+use crate::ops::{self, Cx, TableCodec};
 use crate::plan::{How, Kind, NodeKind, NodeOp};
 use crate::state::TableStore;
 use crate::types::Schema;
@@ -139,8 +139,7 @@ impl Task {
         if rows.is_empty() {
             return Ok(None);
         }
-        let mut op =
-            ops::build_operator(at, shared.plan.as_ref(), &shared.functions, Readers::default())?;
+        let mut op = ops::build(at, shared.plan.as_ref(), &shared.functions, false)?;
         let (mut counters, mut dropped) = Default::default();
         let at = (&*shared.plan, at);
         let mut cx = Cx {

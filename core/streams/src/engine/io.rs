@@ -2,6 +2,7 @@
 
 use super::future_timestamps::FutureBound;
 use super::outputs::{OutputBatch, Outputs};
+use super::queued_rows::max_time;
 use crate::chunk::{Chunk, Op, Origin};
 use crate::expr::Bound;
 use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder};
@@ -40,6 +41,15 @@ impl InputBatch<'_> {
 pub(crate) struct DecodedBatch {
     pub rows: Chunk,
     pub dead_letters: Chunk,
+    /// The last offset and the greatest event time, including dead letters.
+    pub(super) last_offset: Option<i64>,
+    pub(super) max_record_time: i64,
+}
+
+impl DecodedBatch {
+    pub(super) fn max_row_time(&self) -> i64 {
+        if self.dead_letters.is_empty() { self.max_record_time } else { max_time(&self.rows.times) }
+    }
 }
 
 pub(crate) struct SourceReader {
@@ -125,7 +135,9 @@ impl SourceReader {
         for i in (0..n).filter(|i| times[*i] < 0) {
             bad.entry(i).or_insert_with(|| format!("its event time {} is before 1970", times[i]));
         }
-        for (i, reason) in self.future.iter().flat_map(|bound| bound.outliers(&times)) {
+        let (last_offset, max_record_time) = (input.offsets.last().copied(), max_time(&times));
+        let future = self.future.filter(|bound| bound.may_reject(max_record_time));
+        for (i, reason) in future.iter().flat_map(|bound| bound.outliers(&times)) {
             bad.entry(i).or_insert(reason);
         }
         if self.source.strict
@@ -148,7 +160,8 @@ impl SourceReader {
             offsets: input.offsets.to_vec().into(),
         }));
         if bad.is_empty() {
-            return Ok(DecodedBatch { rows, dead_letters: Chunk::empty(&self.dead_schema) });
+            let dead_letters = Chunk::empty(&self.dead_schema);
+            return Ok(DecodedBatch { rows, dead_letters, last_offset, max_record_time });
         }
         let keep: BooleanArray = (0..n).map(|i| Some(!bad.contains_key(&i))).collect();
         let rows = rows.filter(&keep)?;
@@ -167,6 +180,8 @@ impl SourceReader {
             rows,
             dead_letters: Chunk::new(self.dead_schema.clone(), columns, times)
                 .with_headers(headers),
+            last_offset,
+            max_record_time,
         })
     }
 }
@@ -225,7 +240,10 @@ impl SinkWriter {
         match &mut self.key_encoder {
             Some(e) => {
                 e.encode(&keys, &mut b.keys.bytes, &mut b.keys.ends)?;
-                b.null_keys = (0..chunk.len()).map(|i| keys.iter().all(|c| c.is_null(i))).collect();
+                let nullable = keys.iter().all(|c| c.null_count() > 0);
+                b.null_keys = (0..chunk.len())
+                    .map(|i| nullable && keys.iter().all(|c| c.is_null(i)))
+                    .collect();
             }
             None => {
                 b.keys.ends = vec![0; chunk.len()];

@@ -1,4 +1,4 @@
-//! The tasks of one process, as a deterministic state machine without I/O, threads or clocks.
+//! The tasks of one process, as a deterministic state machine without I/O or clocks.
 //!
 //! The engine schedules operators, tracks watermarks and repartitions rows. `run` connects it to a
 //! cluster, and `driver` to a test.
@@ -10,12 +10,17 @@
 mod checkpoint;
 mod exchange;
 mod exchange_state;
+mod feed;
+mod fork_join;
 mod future_timestamps;
 mod inbox;
 mod interactive_query;
 mod io;
 mod keying;
 mod outputs;
+mod parallel;
+#[cfg(test)]
+mod parallel_tests;
 mod processing_time;
 mod progress;
 mod queued_rows;
@@ -31,6 +36,9 @@ mod timing;
 mod watermark;
 
 pub use checkpoint::Checkpoint;
+#[cfg(test)]
+pub(crate) use fork_join::SPAWNED;
+pub(crate) use fork_join::STACK_BYTES;
 pub use io::InputBatch;
 pub(crate) use keying::{KeyEncoding, KeyGroup, key_groups};
 pub use outputs::{OutputBatch, Outputs};
@@ -39,17 +47,16 @@ pub use task_id::TaskId;
 pub(crate) use timing::upstream_subtopologies;
 
 use crate::chunk::Chunk;
-use crate::dropped::{DropReason, DroppedRecords};
+use crate::dropped::DroppedRecords;
 use crate::keys::Keys;
 use crate::limits::PAST_RESULTS_MAX;
-use crate::ops::{self, Counters, Functions, Materialize, NO_KEY, SkippedRows};
+use crate::ops::{Counters, Functions};
 use crate::plan::{self, Checked, Kind, NodeKind, NodeOp, StoreSpec};
 use crate::state::sorted::SortedStore;
 use crate::state::spill::MemoryBudget;
 use crate::state::{Store, TableStore};
-use future_timestamps::FutureBound;
-use inbox::{NEVER, QueueId, QueueItem};
-pub(crate) use io::SourceReader;
+use inbox::{NEVER, QueueId};
+pub(crate) use io::{DecodedBatch, SourceReader};
 use progress::HybridClock;
 use queued_rows::QueuedRows;
 use repartition::Repartition;
@@ -187,6 +194,7 @@ pub type OnTaskChange<'a> = dyn FnMut(TaskId, &StoreSpec, &[u8], Option<&[u8]>) 
 pub struct Engine {
     shared: Arc<ExecutionPlan>,
     repartition_mode: RepartitionMode,
+    threads: usize,
     tasks: BTreeMap<TaskId, Task>,
     globals: HashMap<usize, TableStore>,
     global_readers: HashMap<usize, SourceReader>,
@@ -299,6 +307,7 @@ impl Engine {
         Ok(Engine {
             shared,
             repartition_mode,
+            threads: 1,
             tasks: BTreeMap::new(),
             globals: HashMap::new(),
             global_readers,
@@ -397,112 +406,6 @@ impl Engine {
         })
     }
 
-    /// Queues records of one partition for `run`. `now_ms` is the wall clock.
-    pub fn feed(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        input: &InputBatch<'_>,
-        now_ms: i64,
-    ) -> Result<()> {
-        let _limits = self.shared.apply_limits();
-        let node = self.node_of(topic)?;
-        if self.shared.plan.nodes[node].shape == Kind::Global {
-            return self.feed_global(node, topic, partition, input);
-        }
-        let id = self.shared.task_of(node, partition);
-        self.now_ms = now_ms;
-        let fed = if self.shared.repartitions.contains_key(&node) {
-            self.receive(id, node, input)
-        } else {
-            self.feed_source(id, node, topic, input)
-        };
-        self.update_run_queues(id);
-        fed
-    }
-
-    fn feed_source(
-        &mut self,
-        id: TaskId,
-        node: usize,
-        topic: &str,
-        input: &InputBatch<'_>,
-    ) -> Result<()> {
-        let (shared, now_ms) = (self.shared.clone(), self.now_ms);
-        let (timing, timed) = (&shared.timing, &shared.timing.nodes[node]);
-        let clocks = timing.clocks.iter().filter(|(_, clock)| clock.sources.contains(&node));
-        let latest = self.clocks[timed.clock].latest;
-        let future =
-            shared.timestamp_ahead_ms.map(|ahead_ms| FutureBound { now_ms, ahead_ms, latest });
-        let bounded = shared.plan.nodes[node].shape == Kind::Stream
-            && clocks.clone().any(|(_, clock)| clock.drops_late_rows);
-        let stamp = self.stamps.next(now_ms);
-        let task = self.task(id)?;
-        let rows = task.decode(&shared, node, topic, input, future.filter(|_| bounded))?;
-        let latest = rows.times.iter().copied().fold(latest, i64::max);
-        let source = task.sources.entry(node).or_default();
-        source.fed_ms = Some(now_ms);
-        let read_at =
-            input.offsets.last().and_then(|last| source.known_since(*last)).unwrap_or(stamp);
-        let item = QueueItem::new(Some(shared.queue(rows)), task.watermark(timed.domain), read_at);
-        task.inbox.queue(QueueId::new(timing, node, id.partition)).push(item);
-        if timing.probed[id.subtopology] {
-            self.stamps.observe(read_at, NEVER);
-        }
-        self.clocks[timed.clock].latest = latest;
-        clocks.for_each(|(clock, _)| self.clocks[*clock].active_ms = now_ms);
-        if future.is_some_and(|bound| bound.exceeded_by(latest)) && self.in_future.insert(node) {
-            tracing::warn!(
-                "{topic} has the timestamp {latest}, which is {} in the future. Check the \
-                 producer's clock and the time unit",
-                crate::dropped::format_duration(latest.saturating_sub(now_ms))
-            );
-        }
-        Ok(())
-    }
-
-    fn feed_global(
-        &mut self,
-        node: usize,
-        topic: &str,
-        partition: i32,
-        input: &InputBatch<'_>,
-    ) -> Result<()> {
-        let reader = self.global_readers.get_mut(&node).expect("global sources have a reader");
-        let read = reader.read(topic, partition, input)?;
-        if !read.dead_letters.is_empty() {
-            task::record_unreadable(
-                &mut self.dropped_records,
-                topic,
-                &read.dead_letters,
-                DropReason::Unreadable,
-            );
-        }
-        let materialized = self.shared.readers[node][0]
-            .iter()
-            .map(|(n, _)| *n)
-            .find(|n| matches!(self.shared.plan.nodes[*n].kind, NodeKind::Materialize));
-        let materialized = materialized.expect("a global source is materialized");
-        let table =
-            self.globals.entry(materialized).or_insert_with(|| self.shared.new_store(topic));
-        let mut skipped = SkippedRows::default();
-        Materialize::new(materialized, &self.shared.plan.nodes[materialized].schema).apply(
-            table,
-            &read.rows,
-            usize::MAX,
-            &mut skipped,
-        )?;
-        ops::record_dropped(
-            &mut self.dropped_records,
-            DropReason::Skipped,
-            (&read.rows, skipped),
-            topic,
-            || NO_KEY.to_owned(),
-        );
-        // A global table has no changelog: it is restored from its source topic.
-        table.drain(&mut |_, _| {});
-        Ok(())
-    }
     /// Sets whether a partition has unread records. The task's other inputs then wait for it, so
     /// that rows are processed in event-time order.
     pub fn set_has_unread(&mut self, topic: &str, partition: i32, more: bool) -> Result<()> {
@@ -530,7 +433,8 @@ impl Engine {
     ) -> Result<bool> {
         let (node, shared) = (self.node_of(topic)?, self.shared.clone());
         let task = self.task(shared.task_of(node, partition))?;
-        let first = task.decode(&shared, node, topic, input, None)?.times.first().copied();
+        let batch = task.decode(node, topic, input, None)?;
+        let first = task.accept_decoded(&shared, node, topic, batch).times.first().copied();
         let queue = task.inbox.queue(QueueId::new(&shared.timing, node, partition));
         // Rows of the very same time may have been processed before these were written.
         queue.frontier = queue.frontier.max(first.map_or(NEVER, |time| time.saturating_add(1)));

@@ -50,7 +50,7 @@ impl QueuedRows {
             blocks.push_back(Block {
                 len: part.len(),
                 first_time: part.times[0],
-                max_time: max_time(&part),
+                max_time: max_time(&part.times),
                 first_offset: first_offset(&part),
             });
             from += part.len();
@@ -82,7 +82,7 @@ impl QueuedRows {
 
     pub fn max_time(&self) -> i64 {
         match &self.location {
-            Location::Memory(rows) => max_time(rows),
+            Location::Memory(rows) => max_time(&rows.times),
             Location::Disk { blocks, .. } => blocks.iter().fold(i64::MIN, |t, b| t.max(b.max_time)),
         }
     }
@@ -124,8 +124,11 @@ impl QueuedRows {
     }
 }
 
-fn max_time(rows: &Chunk) -> i64 {
-    rows.times.iter().copied().fold(i64::MIN, i64::max)
+/// Four independent maxima are faster than one chain of comparisons.
+pub(super) fn max_time(times: &[i64]) -> i64 {
+    let (groups, rest) = times.as_chunks::<4>();
+    let raise = |max: [i64; 4], group: &[i64; 4]| std::array::from_fn(|i| max[i].max(group[i]));
+    groups.iter().fold([i64::MIN; 4], raise).iter().chain(rest).copied().fold(i64::MIN, i64::max)
 }
 
 fn first_offset(rows: &Chunk) -> Option<i64> {

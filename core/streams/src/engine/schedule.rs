@@ -11,6 +11,7 @@ use super::task::{Task, TaskContext};
 use super::timing::Component;
 use super::{Engine, RepartitionMode, TaskId};
 use crate::search_steps::record;
+use std::collections::BTreeMap;
 use wellhead_base::Result;
 
 impl Engine {
@@ -51,7 +52,9 @@ impl Engine {
         let mut progressed = false;
         for &subtopology in &component.subtopologies {
             let ordered = self.shared.timing.ordered[subtopology];
-            for id in self.queued.range(TaskId::all(subtopology)).copied().collect::<Vec<_>>() {
+            let ids: Vec<TaskId> = self.queued.range(TaskId::all(subtopology)).copied().collect();
+            let mut modes = BTreeMap::new();
+            for &id in &ids {
                 let waits = self.repartition_mode == RepartitionMode::Topics
                     && self.is_throttled(id)
                     || self.suspended && self.shared.timing.probed[subtopology];
@@ -62,12 +65,20 @@ impl Engine {
                 };
                 let mode =
                     if force { DequeueMode::Forced(bound) } else { DequeueMode::InOrder(bound) };
-                if self.with_task(id, |task, env| task.run(env, mode))? {
-                    self.needs_flush.insert(id);
-                    progressed = true;
-                }
-                self.update_run_queues(id);
+                modes.insert(id, mode);
             }
+            self.with_tasks(
+                &ids,
+                |task| task.inbox.runnable_rows(modes[&task.id]),
+                |task, env| task.run(env, modes[&task.id]),
+                |engine, id, processed| {
+                    if processed {
+                        engine.needs_flush.insert(id);
+                        progressed = true;
+                    }
+                    engine.update_run_queues(id);
+                },
+            )?;
             if paced && self.repartition_mode == RepartitionMode::Local && !self.suspended {
                 progressed |= self.propagate_watermarks(subtopology, horizon.0)?;
             }
@@ -123,17 +134,16 @@ impl Engine {
             // A processor may have set a timer that is due already.
             if engine.shared.has_timers[s] { engine.tasks_in(s) } else { ids }
         };
-        self.upstream_first(choose, |task, env| {
+        let flush = |task: &mut Task, env: &mut TaskContext<'_>| {
             task.for_each_operator(env, |op, cx| op.round(cx))
-        })?;
+        };
+        self.upstream_first(choose, flush)?;
         // Results may have returned to a task that was already flushed.
         let mut rounds = 0..self.shared.repartitions.len();
         while self.needs_flush.iter().any(|id| !self.shared.has_timers[id.subtopology])
             && rounds.next().is_some()
         {
-            self.upstream_first(choose, |task, env| {
-                task.for_each_operator(env, |op, cx| op.round(cx))
-            })?;
+            self.upstream_first(choose, flush)?;
         }
         Ok(())
     }
@@ -176,12 +186,12 @@ impl Engine {
     fn upstream_first(
         &mut self,
         choose: impl Fn(&mut Engine, usize) -> Vec<TaskId>,
-        act: impl Fn(&mut Task, &mut TaskContext<'_>) -> Result<()>,
+        act: impl Fn(&mut Task, &mut TaskContext<'_>) -> Result<()> + Sync,
     ) -> Result<()> {
         let shared = self.shared.clone();
         for subtopology in shared.timing.components.iter().flat_map(|c| &c.subtopologies) {
             let ids = choose(self, *subtopology);
-            ids.iter().try_for_each(|id| self.with_task(*id, &act))?;
+            self.with_tasks(&ids, Task::pending_results, &act, |_, _, ()| {})?;
             if !ids.is_empty()
                 && self.repartition_mode == RepartitionMode::Local
                 && !shared.repartitions.is_empty()

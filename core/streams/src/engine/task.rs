@@ -4,7 +4,7 @@ use super::ExecutionPlan;
 use super::exchange_state::{OutboundRows, RepartitionSender, UncommittedRows};
 use super::future_timestamps::FutureBound;
 use super::inbox::{Inbox, NEVER, QueueId, QueueItem};
-use super::io::{InputBatch, SinkWriter, SourceReader};
+use super::io::{DecodedBatch, InputBatch, SinkWriter, SourceReader};
 use super::outputs::Outputs;
 use super::source_progress::SourceProgress;
 use super::task_id::TaskId;
@@ -60,7 +60,7 @@ pub(super) fn record_unreadable(
 pub(super) struct Task {
     pub id: TaskId,
     pub(super) operators: HashMap<usize, Box<dyn Operator>>,
-    readers: HashMap<usize, SourceReader>,
+    pub(super) readers: HashMap<usize, SourceReader>,
     sinks: HashMap<usize, SinkWriter>,
     pub(super) tables: HashMap<usize, TableStore>,
     pub inbox: Inbox,
@@ -77,6 +77,7 @@ pub(super) struct Task {
     pub counters: Counters,
     pub dropped_records: DroppedRecords,
     pub outbox: Vec<OutboundRows>,
+    pub calls_user_functions: bool,
 }
 
 impl Task {
@@ -96,8 +97,8 @@ impl Task {
             active_ms: 0,
             counters: Counters::default(),
             dropped_records: DroppedRecords::default(),
-
             outbox: Vec::new(),
+            calls_user_functions: false,
         };
         let past = shared.closed_results_max[id.subtopology];
         for at in &shared.plan.subtopologies[id.subtopology].nodes {
@@ -122,16 +123,46 @@ impl Task {
                 }
                 NodeKind::ForeignLeft { .. } => {
                     // The task owns this table, because two operators share it.
-                    t.operators.insert(at, build_operator(shared, at, store, readers)?);
+                    t.add_operator(shared, at, store, readers)?;
                     t.tables.insert(at, shared.new_store(store));
                 }
                 _ => {
-                    t.operators.insert(at, build_operator(shared, at, store, readers)?);
+                    t.add_operator(shared, at, store, readers)?;
                 }
             }
         }
         t.reset_inputs(shared);
         Ok(t)
+    }
+
+    /// Builds an operator, and puts its store under the memory budget if there is one.
+    fn add_operator(
+        &mut self,
+        shared: &ExecutionPlan,
+        at: usize,
+        store: &str,
+        readers: Readers,
+    ) -> Result<()> {
+        let (linked, node) = (ops::link(&shared.functions), &shared.plan.nodes[at]);
+        let build = || ops::build_operator(at, &shared.timing.plan, &shared.functions, readers);
+        let mut operator = build()?;
+        if let Some(budget) = &shared.budget
+            && operator.store().is_some_and(|own| !own.set_budget(budget, store))
+        {
+            let instances = [operator, build()?]
+                .map(|op| op.into_pageable().expect("every other store can be paged"));
+            let key_len = shared.plan.nodes[node.inputs[0].node].schema.key_len();
+            operator = Box::new(PagedOperator::new(instances, key_len, budget, store));
+        }
+        self.calls_user_functions |= linked.is_used()
+            || matches!(
+                node.kind,
+                NodeKind::Plan(
+                    NodeOp::Map { .. } | NodeOp::Foreach { .. } | NodeOp::Process { .. }
+                )
+            );
+        self.operators.insert(at, operator);
+        Ok(())
     }
 
     /// Discards queued rows and the progress of sources and repartitions.
@@ -162,18 +193,27 @@ impl Task {
     /// Decodes records of a source. Those that cannot be read become dead letters.
     pub fn decode(
         &mut self,
-        shared: &ExecutionPlan,
         node: usize,
         topic: &str,
         input: &InputBatch<'_>,
         future: Option<FutureBound>,
-    ) -> Result<Chunk> {
-        self.counters.records_in += input.len() as u64;
+    ) -> Result<DecodedBatch> {
         let reader = self.readers.get_mut(&node).ok_or_else(|| {
             Error::new(Code::STATE, format!("task {} does not read {topic}", self.id))
         })?;
         reader.future = future;
-        let read = reader.read(topic, self.id.partition, input)?;
+        reader.read(topic, self.id.partition, input)
+    }
+
+    /// Counts a batch's records, queues its dead letters and returns its rows.
+    pub fn accept_decoded(
+        &mut self,
+        shared: &ExecutionPlan,
+        node: usize,
+        topic: &str,
+        read: DecodedBatch,
+    ) -> Chunk {
+        self.counters.records_in += (read.rows.len() + read.dead_letters.len()) as u64;
         if !read.dead_letters.is_empty() {
             self.counters.dead += read.dead_letters.len() as u64;
             let taken = !shared.readers[node][1].is_empty();
@@ -192,7 +232,7 @@ impl Task {
                 self.inbox.queue(QueueId::new(&shared.timing, *to, 0)).push(item);
             }
         }
-        Ok(read.rows)
+        read.rows
     }
 
     /// Passes a node's output to its readers: in steps, if there is a memory budget.
@@ -285,6 +325,10 @@ impl Task {
         Ok(())
     }
 
+    pub fn pending_results(&self) -> usize {
+        self.operators.values().map(|op| op.pending_results()).sum()
+    }
+
     /// Calls every operator in topological order.
     pub fn for_each_operator(
         &mut self,
@@ -353,23 +397,4 @@ impl Task {
         }
         n
     }
-}
-
-/// Builds an operator, and puts its store under the memory budget if there is one.
-fn build_operator(
-    shared: &ExecutionPlan,
-    at: usize,
-    store: &str,
-    readers: Readers,
-) -> Result<Box<dyn Operator>> {
-    let build = || ops::build_operator(at, &shared.timing.plan, &shared.functions, readers);
-    let mut operator = build()?;
-    let Some(budget) = &shared.budget else { return Ok(operator) };
-    if operator.store().is_none_or(|own| own.set_budget(budget, store)) {
-        return Ok(operator);
-    }
-    let instances =
-        [operator, build()?].map(|op| op.into_pageable().expect("every other store can be paged"));
-    let input = &shared.plan.nodes[shared.plan.nodes[at].inputs[0].node];
-    Ok(Box::new(PagedOperator::new(instances, input.schema.key_len(), budget, store)))
 }

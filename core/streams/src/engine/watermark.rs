@@ -1,6 +1,7 @@
 //! Watermarks within one task: how they rise with the rows, and how they reach the operators.
 
 use super::inbox::{DequeueMode, NEVER, Step};
+use super::queued_rows::max_time;
 use super::task::{Task, TaskContext};
 use super::timing::WatermarkListener;
 use crate::chunk::Chunk;
@@ -72,7 +73,7 @@ impl Task {
         let (mut current, mut start) = (announced.max(watermark), 0);
         if lateness.is_empty() && !node.forks {
             current = watermarks.iter().copied().fold(current, i64::max);
-            current = rows.times.iter().copied().fold(current, i64::max);
+            current = current.max(max_time(&rows.times));
         } else {
             for (i, &time) in rows.times.iter().enumerate() {
                 let next = current.max(time).max(watermarks.get(i).copied().unwrap_or(NEVER));

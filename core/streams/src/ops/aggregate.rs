@@ -22,6 +22,7 @@ use crate::types::{Schema, Type};
 use arrow_array::{Array, ArrayRef, TimestampMillisecondArray, UInt32Array};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -61,6 +62,21 @@ pub struct GroupBy {
     tombstones: Vec<Vec<u8>>,
     old_values: BTreeMap<(i64, u32), Vec<u8>>,
     keys: Rows,
+}
+
+/// The distinct keys of a chunk. A row in several hopping windows is hashed only once.
+struct DistinctKeys {
+    id_of_row: Vec<u32>,
+    /// By id: the start of the last window that had the key, and its slot there.
+    slots: Vec<Option<(i64, u32)>>,
+}
+
+impl DistinctKeys {
+    fn new(keys: &Rows) -> DistinctKeys {
+        let mut index = KeyIndex::default();
+        let id_of_row = keys.iter().map(|key| index.insert(key).0).collect();
+        DistinctKeys { id_of_row, slots: vec![None; index.len()] }
+    }
 }
 
 const NEVER: i64 = i64::MIN;
@@ -129,6 +145,15 @@ impl GroupBy {
         }
     }
 
+    /// The times that are in the same windows as `time`.
+    fn pane(&self, time: i64) -> Range<i64> {
+        let (size, advance) = self.spec.window.and_then(Window::grid).expect("fixed windows");
+        let since_start = time.rem_euclid(advance);
+        let since_end = (since_start - size).rem_euclid(advance);
+        time.saturating_sub(since_start.min(since_end))
+            ..time.saturating_add(advance - since_start.max(since_end))
+    }
+
     /// Gets or creates a window. One that the current chunk closed stays here until it is emitted.
     fn open_window(&mut self, start: i64) -> Result<&mut WindowState> {
         WindowState::get_or_create(&mut self.open_windows, start, &self.columns)
@@ -141,6 +166,7 @@ impl GroupBy {
         chunk: &Chunk,
         args: &[Option<ArrayRef>],
         rows: Option<&[u32]>,
+        mut distinct: Option<&mut DistinctKeys>,
         cx: &mut Cx<'_>,
     ) -> Result<()> {
         let n = rows.map_or(chunk.len(), <[u32]>::len);
@@ -159,7 +185,14 @@ impl GroupBy {
             let mut to = from;
             while to < n {
                 let i = row(to);
-                let (slot, new) = window.keys.insert(keys.get(i));
+                let cached = distinct.as_mut().map(|d| &mut d.slots[d.id_of_row[i] as usize]);
+                let (slot, new) = match cached {
+                    Some(Some((window, slot))) if *window == start => (*slot, false),
+                    _ => window.keys.insert(keys.get(i)),
+                };
+                if let Some(cached) = cached {
+                    *cached = Some((start, slot));
+                }
                 if every {
                     if !new && seen.marked(slot) {
                         break;
@@ -472,53 +505,53 @@ impl Operator for GroupBy {
             return self.table_changes(&chunk, &args, cx);
         }
         if self.spec.window.is_none() {
-            return self.add_to_window(0, &chunk, &args, None, cx);
+            return self.add_to_window(0, &chunk, &args, None, None, cx);
         }
-        // Assign rows to windows. Input is mostly in time order, so the last window is cached.
+        // Assign rows to windows. Input is mostly in time order, so runs of rows share a pane.
         let mut by_window: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
         let (mut late, mut partly): (Vec<u32>, Vec<u32>) = Default::default();
-        let mut starts = Vec::new();
-        let mut guess: (i64, Vec<u32>) = (NEVER, Vec::new());
-        for i in 0..chunk.len() {
-            let time = chunk.times[i];
-            self.stream_time = self.stream_time.max(time);
-            self.windows(time, &mut starts);
-            let (mut open, mut closed) = (false, false);
-            for s in &starts {
-                if self.closed(*s) {
-                    closed = true;
-                    continue;
-                }
-                open = true;
-                if *s != guess.0 {
-                    let last = std::mem::replace(
-                        &mut guess,
-                        (*s, by_window.remove(s).unwrap_or_default()),
-                    );
-                    if !last.1.is_empty() {
-                        by_window.insert(last.0, last.1);
-                    }
-                }
-                guess.1.push(i as u32);
+        let (mut starts, mut next) = (Vec::new(), 0);
+        while let [time, later @ ..] = &chunk.times[next..] {
+            let (pane, first, mut latest) = (self.pane(*time), next, *time);
+            let same_pane = later.iter().take_while(|time| pane.contains(time));
+            next += 1 + same_pane.inspect(|time| latest = latest.max(**time)).count();
+            // A row cannot close its own windows, so the same ones are open for the whole run.
+            self.stream_time = self.stream_time.max(latest);
+            self.windows(*time, &mut starts);
+            let (run, closed) =
+                (first as u32..next as u32, starts.partition_point(|s| self.closed(*s)));
+            for start in &starts[closed..] {
+                by_window.entry(*start).or_default().extend(run.clone());
             }
-            if !open {
-                late.push(i as u32);
-            } else if closed {
-                partly.push(i as u32);
+            if closed == starts.len() {
+                late.extend(run);
+            } else if closed > 0 {
+                partly.extend(run);
             }
-        }
-        if !guess.1.is_empty() {
-            by_window.insert(guess.0, guess.1);
         }
         if !partly.is_empty() {
             cx.partly_late(&chunk.take(&partly)?, self.stream_time);
         }
         emit_late_rows(&chunk, &late, self.stream_time, cx)?;
+        let lookups: usize = by_window.values().map(Vec::len).sum();
+        let mut distinct = (lookups > 2 * chunk.len()).then(|| DistinctKeys::new(&self.keys));
         for (start, rows) in by_window {
             let all = rows.len() == chunk.len();
-            self.add_to_window(start, &chunk, &args, (!all).then_some(&rows[..]), cx)?;
+            self.add_to_window(
+                start,
+                &chunk,
+                &args,
+                (!all).then_some(&rows[..]),
+                distinct.as_mut(),
+                cx,
+            )?;
         }
         self.close(cx)
+    }
+
+    fn pending_results(&self) -> usize {
+        let windows = self.open_windows.values().take_while(|_| self.spec.emit == Emit::Changes);
+        windows.map(|window| window.pending.len()).sum()
     }
 
     fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {

@@ -38,7 +38,7 @@ pub use functions::{AnyError, ChunkFn, ForeachFn, Functions, MapFn};
 pub use process::{Clock, ProcessFn, Processor, State};
 #[doc(hidden)]
 pub use table::{Materialize, TableCodec};
-pub(crate) use udf::catch_panic;
+pub(crate) use udf::{catch_panic, link};
 
 use crate::chunk::{Chunk, Op};
 use crate::dropped::{self, DropReason, DroppedRecords, Example};
@@ -223,6 +223,10 @@ pub trait Operator: Send {
     fn round(&mut self, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
     }
+    /// About how many rows `round` would emit. It decides whether tasks flush in parallel.
+    fn pending_results(&self) -> usize {
+        0
+    }
     /// Advances event time to at least `time` without a row.
     fn advance(&mut self, _time: i64, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
@@ -289,15 +293,17 @@ pub fn build(
     functions: &Functions,
     before: bool,
 ) -> Result<Box<dyn Operator>> {
+    let _linked = link(functions);
     build_operator(at, plan, functions, Readers { before, ..Readers::default() })
 }
+
+/// The caller must `link` the functions first.
 pub(crate) fn build_operator(
     at: usize,
     plan: &Checked,
     functions: &Functions,
     readers: Readers,
 ) -> Result<Box<dyn Operator>> {
-    let _linked = udf::link(functions);
     let node = &plan.nodes[at];
     let input = &plan.nodes[node.inputs[0].node];
     if let Some(op) = stateless::build(node, &input.schema, functions)? {

@@ -462,6 +462,10 @@ impl Operator for SessionWindows {
         self.close(cx)
     }
 
+    fn pending_results(&self) -> usize {
+        self.events.len()
+    }
+
     fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {
         self.emit_results(cx)?;
         self.close(cx)

@@ -11,7 +11,9 @@ use arrow_array::types::{Int64Type, TimestampMillisecondType};
 use arrow_array::{Array, ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow_buffer::ScalarBuffer;
 use std::any::Any;
+use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
@@ -42,10 +44,25 @@ pub(super) fn invoke<T>(function: &str, call: impl FnOnce() -> Result<T>) -> Res
     }
 }
 
+/// The scope of `link`.
+pub(crate) struct LinkedFunctions {
+    _scope: Box<dyn Any>,
+    used: Rc<Cell<bool>>,
+}
+
+impl LinkedFunctions {
+    /// Whether an expression has bound one of the functions.
+    pub fn is_used(&self) -> bool {
+        self.used.get()
+    }
+}
+
 /// Until the result is dropped, expressions that this thread binds call these scalar functions.
-pub(super) fn link(functions: &Functions) -> impl Sized + use<> {
-    let registered = functions.map.clone();
-    udf::link(Box::new(move |signature| -> Result<Implementation> {
+pub(crate) fn link(functions: &Functions) -> LinkedFunctions {
+    let (registered, used) = (functions.map.clone(), Rc::new(Cell::new(false)));
+    let bound = used.clone();
+    let scope = udf::link(Box::new(move |signature| -> Result<Implementation> {
+        bound.set(true);
         let Signature { name, args, returns, .. } = signature.clone();
         let f = registered.get(&name).cloned().ok_or_else(|| {
             Error::invalid_arg(format!(
@@ -72,7 +89,8 @@ pub(super) fn link(functions: &Functions) -> impl Sized + use<> {
                 Error::invalid_arg(format!("the function \"{name}\" returned {what}"))
             })
         }))
-    }))
+    }));
+    LinkedFunctions { _scope: Box::new(scope), used }
 }
 
 /// A returned column, coerced to its declared type.

@@ -1,11 +1,11 @@
 //! Converts fetched records to engine input, and applies backpressure.
 
 use super::port::Consumer;
-use crate::engine::{Engine, InputBatch};
+use crate::engine::{DecodedBatch, Engine, InputBatch};
 use crate::headers::Headers;
 use std::collections::BTreeSet;
 use wellhead_base::Result;
-use wellhead_client::{RecordSet, TopicPartition};
+use wellhead_client::{Event, RecordSet, TopicPartition};
 
 /// A partition is paused when this many of its rows wait for other partitions, and resumed at the
 /// lower number.
@@ -35,27 +35,38 @@ pub(super) fn pause_waiting(
     Ok(())
 }
 
+/// Decodes the records of a poll in parallel, if that pays off. Returns one entry per event.
+pub(super) fn decode_ahead(
+    engine: &mut Engine,
+    events: &[Event],
+) -> Vec<Option<Result<DecodedBatch>>> {
+    let sets = events.iter().map(|e| if let Event::Records(set) = e { Some(set) } else { None });
+    let fetched: Vec<&RecordSet> = sets.clone().flatten().collect();
+    let batches: Vec<_> =
+        fetched.iter().map(|set| (&*set.topic, set.partition, set.len())).collect();
+    let decoded = engine.decode_ahead(&batches, |reader, index| {
+        let set = fetched[index];
+        with_input_batch(set, set.len(), |input| reader.read(&set.topic, set.partition, input))
+    });
+    let mut decoded = decoded.into_iter();
+    sets.map(|set| set.and_then(|_| decoded.next()?)).collect()
+}
+
 /// Calls `f` with the first `n` records of a set.
 pub(super) fn with_input_batch<R>(
     set: &RecordSet,
     n: usize,
     f: impl FnOnce(&InputBatch<'_>) -> R,
 ) -> R {
-    let (mut keys, mut values) = (Vec::with_capacity(n), Vec::with_capacity(n));
-    let (mut times, mut offsets) = (Vec::with_capacity(n), Vec::with_capacity(n));
-    for r in set.iter().take(n) {
-        keys.push(r.key);
-        values.push(r.value);
-        times.push(r.timestamp);
-        offsets.push(r.offset);
-    }
+    let set = set.slice(0..n);
+    let (keys, values): (Vec<_>, Vec<_>) = (set.keys().collect(), set.values().collect());
     let headers =
-        if set.has_headers() { Headers::of(set.iter().take(n).map(|r| r.headers())) } else { None };
+        if set.has_headers() { Headers::of(set.iter().map(|r| r.headers())) } else { None };
     f(&InputBatch {
         keys: &keys,
         values: &values,
-        times: &times,
-        offsets: &offsets,
+        times: set.timestamps(),
+        offsets: set.offsets(),
         headers: headers.as_ref(),
     })
 }

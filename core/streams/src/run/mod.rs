@@ -1,4 +1,5 @@
-//! Runs a plan against a cluster, on one thread that polls, processes, produces and commits.
+//! Runs a plan against a cluster, on one thread that polls, processes, produces and commits. It
+//! shares large batches with further threads (`engine::parallel`).
 //!
 //! A commit first flushes the outputs and changelog records, then commits the input offsets and the
 //! changelog end offsets in one request. A restart restores each changelog up to its committed
@@ -45,6 +46,7 @@ pub use query::{Query, Until};
 pub use topics::default_topic_config;
 
 use crate::chunk::Chunk;
+use crate::engine::STACK_BYTES;
 use crate::keys::Keys;
 use crate::ops::{self, Counters, Functions};
 use crate::plan::{Checked, NodeOp, Plan, SourceKind};
@@ -64,9 +66,6 @@ use wellhead_base::env::SystemClock;
 use wellhead_base::lock::{Condvar, Mutex};
 use wellhead_base::{Code, Error, Result};
 use worker::Worker;
-
-/// Operators and expressions recurse, and an overflow would abort the host process.
-const WORKER_STACK_BYTES: usize = 16 << 20;
 
 /// The configuration of an application. `client` holds librdkafka-style connection properties, such
 /// as `bootstrap.servers`, and `processing.guarantee`, which makes the clients transactional.
@@ -401,6 +400,13 @@ impl App {
         for warning in clients.ignored(&config.application) {
             tracing::warn!("{}: {warning}", config.application);
         }
+        if settings.state_max_bytes.is_some() && settings.stream_threads > 1 {
+            tracing::warn!(
+                "{}: num.stream.threads has no effect, because an application with \
+                 state.max.bytes runs on one thread. Start more processes instead",
+                config.application
+            );
+        }
         // Callers block while the request queue is full.
         let (requests, inbox): (Sender<WorkerRequest>, Receiver<WorkerRequest>) = bounded(64);
         let ((trigger, shutdown), (exit_guard, terminated)) =
@@ -413,7 +419,7 @@ impl App {
         let peers = router.peers.clone();
         let thread = std::thread::Builder::new()
             .name("wellhead-streams".to_owned())
-            .stack_size(WORKER_STACK_BYTES)
+            .stack_size(STACK_BYTES)
             .spawn(move || {
                 let _exit_guard = exit_guard;
                 let run = || {

@@ -111,6 +111,14 @@ pub trait Consumer {
     fn unassign(&self) -> Result<()>;
     fn incremental_unassign(&self, partitions: &[TopicPartition]) -> Result<()>;
     fn poll(&self, records_max: usize, wait: Duration) -> Result<Vec<Event>>;
+    fn poll_balanced(
+        &self,
+        records_max: usize,
+        _partitions: usize,
+        wait: Duration,
+    ) -> Result<Vec<Event>> {
+        self.poll(records_max, wait)
+    }
     fn pause(&self, partitions: &[TopicPartition]) -> Result<()>;
     fn resume(&self, partitions: &[TopicPartition]) -> Result<()>;
     fn cached_watermarks(&self, partition: &TopicPartition) -> (i64, i64);
@@ -124,7 +132,7 @@ pub trait Consumer {
 
 /// The methods of `wellhead_client::Producer` that the worker uses.
 pub trait Producer {
-    fn send(&self, record: &ProducerRecord<'_>) -> Result<()>;
+    fn send_all(&self, records: &mut &[ProducerRecord<'_>]) -> Result<()>;
     fn poll_reports(&self, max: usize, wait: Duration) -> Vec<DeliveryReport>;
     fn reports_waiting(&self) -> usize;
     /// Returns the number of unacknowledged records.
@@ -492,6 +500,14 @@ impl Consumer for InterruptibleConsumer {
     fn poll(&self, records_max: usize, wait: Duration) -> Result<Vec<Event>> {
         self.consumer.poll(records_max.min(self.records_max), wait)
     }
+    fn poll_balanced(
+        &self,
+        records_max: usize,
+        partitions: usize,
+        wait: Duration,
+    ) -> Result<Vec<Event>> {
+        self.consumer.poll_balanced(records_max.min(self.records_max), partitions, wait)
+    }
     fn pause(&self, partitions: &[TopicPartition]) -> Result<()> {
         self.consumer.pause(partitions)
     }
@@ -530,8 +546,8 @@ impl Consumer for InterruptibleConsumer {
 }
 
 impl Producer for client::Producer {
-    fn send(&self, record: &ProducerRecord<'_>) -> Result<()> {
-        self.send(record)
+    fn send_all(&self, records: &mut &[ProducerRecord<'_>]) -> Result<()> {
+        self.send_all(records)
     }
     fn poll_reports(&self, max: usize, wait: Duration) -> Vec<DeliveryReport> {
         self.poll_reports(max, wait)

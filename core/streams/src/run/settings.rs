@@ -8,14 +8,22 @@ use wellhead_base::{Error, Result};
 
 /// The simulations use budgets that hold a few keys.
 const STATE_BYTES_MIN: usize = if cfg!(test) { 1 } else { 1 << 20 };
-pub const NAMES: &[&str] =
-    &["num.standby.replicas", "query.listener", "state.max.bytes", "thread.nice"];
+/// The worker thread alone polls and produces, so more threads rarely help.
+const DEFAULT_THREADS_MAX: usize = 8;
+pub const NAMES: &[&str] = &[
+    "num.standby.replicas",
+    "num.stream.threads",
+    "query.listener",
+    "state.max.bytes",
+    "thread.nice",
+];
 
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
     pub standby_replicas: usize,
     pub query_listener: QueryListener,
-
+    /// 0 selects the default.
+    pub stream_threads: usize,
     /// The nice value of the processing thread, on Linux. 0 leaves it unchanged.
     pub thread_nice: i32,
     /// `transactional.id` is set. A successor with the same ids replaces this process, which must
@@ -31,6 +39,7 @@ impl Settings {
         for (name, value) in properties {
             match name.as_str() {
                 "num.standby.replicas" => settings.standby_replicas = number(name, value, 0..=100)?,
+                "num.stream.threads" => settings.stream_threads = number(name, value, 0..=256)?,
                 "query.listener" => settings.query_listener = QueryListener::parse(value)?,
                 "thread.nice" => settings.thread_nice = number(name, value, 0..=19)?,
                 "transactional.id" => settings.fixed_identity = !value.is_empty(),
@@ -43,6 +52,16 @@ impl Settings {
             }
         }
         Ok(settings)
+    }
+
+    /// The maximum number of processing threads. The default respects CPU affinity and quotas.
+    pub fn threads(&self) -> usize {
+        match self.stream_threads {
+            0 => {
+                std::thread::available_parallelism().map_or(1, usize::from).min(DEFAULT_THREADS_MAX)
+            }
+            threads => threads,
+        }
     }
 }
 

@@ -10,7 +10,7 @@ mod rebalance;
 mod replicas;
 
 use super::deploy::{Deployer, Deployment, StartOutcome};
-use super::input::{pause_waiting, with_input_batch};
+use super::input::{decode_ahead, pause_waiting, with_input_batch};
 use super::lookup::Peers;
 use super::manifest::{CommittedOffsets, MisplacedRecord};
 use super::placement::{PlacementMonitor, without_self_joins};
@@ -24,7 +24,7 @@ use super::{
     Config, DroppedRecords, ExistingOutput, ExtendedMetrics, Metrics, SharedStatus, State,
     WorkerRequest, sink_ownership, topics,
 };
-use crate::engine::{Engine, EngineOptions, TaskId};
+use crate::engine::{DecodedBatch, Engine, EngineOptions, TaskId};
 use crate::ops::{self, Functions};
 use crate::plan::{Checked, Kind, NodeKind};
 use crossbeam_channel::{Receiver, Sender};
@@ -372,7 +372,8 @@ impl Worker {
         let producer = self.cluster.producer(self.options.partitioner.name())?;
         let mut writer =
             RecordWriter::new(producer, self.clock.clone(), self.status.shutdown.clone());
-        let Some((deployment, engine)) = self.deploy(&mut writer)? else { return Ok(None) };
+        let Some((deployment, mut engine)) = self.deploy(&mut writer)? else { return Ok(None) };
+        engine.set_threads(self.settings.threads());
         (self.plan, self.options) = (deployment.plan.clone(), deployment.options.clone());
         if self.settings.fixed_identity {
             // Its supervisor has moved on by then, and a successor repeats the batch.
@@ -549,19 +550,20 @@ impl Worker {
 
     fn iterate(&mut self, r: &mut WorkerState) -> Result<bool> {
         let wait = if r.eager { Duration::ZERO } else { self.poll_timeout(r) };
-        let events = r.consumer.poll(self.config.poll_records, wait)?;
+        let events =
+            r.consumer.poll_balanced(self.config.poll_records, r.engine.threads(), wait)?;
         r.eager = !events.is_empty();
         if r.eager || wait <= POLL_TIMEOUT {
             self.status.record_activity();
         }
         let mut rebalanced = false;
-        for e in events {
+        for (decoded, e) in decode_ahead(&mut r.engine, &events).into_iter().zip(events) {
             let rebalances = matches!(e, Event::Assign(_) | Event::Revoke { .. });
             // What was fetched before a rebalance or a recovery is fetched again.
             let stale = (rebalanced || r.writer.failure().is_some())
                 && matches!(e, Event::Records(_) | Event::PartitionEof { .. });
             if !r.needs_restart && !stale {
-                self.handle_event(r, e)?;
+                self.handle_event(r, e, decoded)?;
             }
             rebalanced |= rebalances;
         }
@@ -642,9 +644,14 @@ impl Worker {
         })
     }
 
-    fn handle_event(&mut self, r: &mut WorkerState, e: Event) -> Result<()> {
+    fn handle_event(
+        &mut self,
+        r: &mut WorkerState,
+        e: Event,
+        decoded: Option<Result<DecodedBatch>>,
+    ) -> Result<()> {
         match e {
-            Event::Records(set) => self.feed(r, &set)?,
+            Event::Records(set) => self.feed(r, &set, decoded)?,
             Event::Assign(list) => {
                 // A restore that outlasts max.poll.interval.ms loses its partitions without a
                 // revocation. Their work must not be committed in the new generation.

@@ -52,6 +52,9 @@ struct ChangelogEnd {
     marker_follows: bool,
 }
 
+/// How many records go to the producer in one call, which may hold a partition's lock throughout.
+const RECORDS_PER_SEND: usize = 256;
+
 /// The delivery token of changelog records.
 const TRACKED: u64 = 1;
 
@@ -87,15 +90,19 @@ impl RecordWriter {
 
     /// Sends; waits while the producer's queue is full.
     pub fn send(&mut self, record: &ProducerRecord<'_>) -> Result<()> {
+        self.send_all(std::slice::from_ref(record))
+    }
+    /// Takes at least one record, all for one topic.
+    fn send_all(&mut self, records: &[ProducerRecord<'_>]) -> Result<()> {
         if self.transactions.is_some() && !self.begin()? {
             return Ok(());
         }
-        self.enqueue(record).or_else(|e| self.fail(e))
+        self.enqueue(records).or_else(|e| self.fail(e))
     }
-    fn enqueue(&mut self, record: &ProducerRecord<'_>) -> Result<()> {
-        let mut last_progress_ms = None;
+    fn enqueue(&mut self, mut records: &[ProducerRecord<'_>]) -> Result<()> {
+        let (topic, mut last_progress_ms) = (records[0].topic, None);
         loop {
-            match self.producer.send(record) {
+            match self.producer.send_all(&mut records) {
                 Ok(()) => return Ok(()),
                 Err(e) if e.code == Code::QUEUE_FULL => {
                     let now = self.clock.mono_ms();
@@ -106,42 +113,39 @@ impl RecordWriter {
                     if self.timed_out(*last_progress_ms.get_or_insert(now), Duration::MAX) {
                         return Err(Error::new(
                             Code::TIMED_OUT,
-                            format!(
-                                "writing to {}: the cluster is not accepting records",
-                                record.topic
-                            ),
+                            format!("writing to {topic}: the cluster is not accepting records"),
                         ));
                     }
                 }
                 Err(e) => {
                     // An earlier record's failure may be the cause.
                     self.take_reports(Duration::ZERO)?;
-                    return Err(Error::new(
-                        e.code,
-                        format!("writing to {}: {}", record.topic, e.message()),
-                    ));
+                    return Err(Error::new(e.code, format!("writing to {topic}: {}", e.message())));
                 }
             }
         }
     }
     pub fn write(&mut self, batch: &OutputBatch) -> Result<()> {
-        let mut headers = Vec::new();
-        for i in 0..batch.len() {
-            if let Some(h) = &batch.headers {
-                headers.clear();
-                headers.extend(h.get(i));
+        for first in (0..batch.len()).step_by(RECORDS_PER_SEND) {
+            let rows = first..batch.len().min(first + RECORDS_PER_SEND);
+            let (mut headers, mut ends) = (Vec::new(), vec![0; rows.len() + 1]);
+            if let Some(all) = &batch.headers {
+                for (i, end) in rows.clone().zip(&mut ends[1..]) {
+                    headers.extend(all.get(i));
+                    *end = headers.len();
+                }
             }
-            let r = ProducerRecord {
+            let record = |i: usize| ProducerRecord {
                 topic: &batch.topic,
                 partition: batch.partition,
                 key: batch.key(i),
                 value: batch.value(i),
-                headers: &headers,
+                headers: &headers[ends[i - first]..ends[i - first + 1]],
                 // The producer treats 0 as the current time, so timestamp 0 is written as 1.
                 timestamp_ms: batch.times[i].max(1),
                 token: 0,
             };
-            self.send(&r)?;
+            self.send_all(&rows.map(record).collect::<Vec<_>>())?;
         }
         Ok(())
     }

@@ -1,6 +1,5 @@
 //! A budget changes no result. `WELLHEAD_SEEDS=n` runs n seeds per topology.
 
-use super::topologies::{NAMES, Topology, value};
 use crate::driver::Record;
 use crate::engine::TaskId;
 use crate::limits::PAST_MS;
@@ -8,6 +7,7 @@ use crate::search_steps;
 use crate::state::Store;
 use crate::state::sorted::SortedStore;
 use crate::state::spill::MemoryBudget;
+use crate::test_topologies::{NAMES, Topology, value};
 use crate::{Code, Keys, TestDriver};
 use std::collections::BTreeMap;
 use std::sync::Arc;

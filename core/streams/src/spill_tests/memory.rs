@@ -2,11 +2,11 @@
 //!
 //! `WELLHEAD_TOPOLOGIES=a,b` and `WELLHEAD_VALUE_BYTES=n` measure other stores and sizes.
 
-use super::topologies::{Topology, value};
 use crate::Keys;
 use crate::engine::{Engine, InputBatch};
 use crate::run::snapshot;
 use crate::state::spill::MemoryBudget;
+use crate::test_topologies::{Topology, value};
 use peak_alloc::PeakAlloc;
 use std::path::Path;
 use std::process::Command;

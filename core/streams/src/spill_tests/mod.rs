@@ -3,4 +3,3 @@
 mod equivalence;
 mod fan_out;
 mod memory;
-mod topologies;

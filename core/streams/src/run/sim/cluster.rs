@@ -705,7 +705,7 @@ impl SimProducer {
     }
 }
 
-impl Producer for SimProducer {
+impl SimProducer {
     fn send(&self, r: &ProducerRecord<'_>) -> Result<()> {
         self.world.alive(self.id)?;
         if self.world.below(16) == 0 {
@@ -730,6 +730,12 @@ impl Producer for SimProducer {
             self.deliver_one();
         }
         Ok(())
+    }
+}
+
+impl Producer for SimProducer {
+    fn send_all(&self, records: &mut &[ProducerRecord<'_>]) -> Result<()> {
+        std::iter::from_fn(|| records.split_off_first()).try_for_each(|record| self.send(record))
     }
     fn poll_reports(&self, max: usize, _: Duration) -> Vec<DeliveryReport> {
         let mut reports = self.reports.borrow_mut();

@@ -124,6 +124,8 @@ impl SimApplication {
             ..Config::new("program", "")
         };
         config.client.extend(budget.map(|bytes| ("state.max.bytes".into(), bytes)));
+        let threads = std::env::var("WELLHEAD_THREADS").unwrap_or(kind.threads.to_string());
+        config.client.push(("num.stream.threads".into(), threads));
         let (processes, started, want) = Default::default();
         let (plan, config) = (plan.into(), config.into());
         let program = Rc::new(SimApplication {
@@ -402,6 +404,7 @@ struct Scenario {
     transactional_input: bool,
     state_max_bytes: Option<usize>,
     standbys: usize,
+    threads: usize,
     /// Planted bugs.
     snapshot_before_commit: bool,
     standby_reads_past_commit: bool,
@@ -415,6 +418,7 @@ const SCENARIO: Scenario = Scenario {
     transactional_input: false,
     state_max_bytes: None,
     standbys: 0,
+    threads: 1,
     snapshot_before_commit: false,
     standby_reads_past_commit: false,
 };
@@ -560,4 +564,15 @@ fn the_same_seed_gives_the_same_run() {
     for seed in 0..3 {
         assert_eq!(run(seed, kind), run(seed, kind), "seed {seed}");
     }
+}
+
+#[test]
+fn the_number_of_threads_does_not_change_a_run() {
+    each_seed(9, |seed| {
+        let rows = [Rows::Stay, Rows::Move, Rows::Merge][seed as usize % 3];
+        let guarantee = [Guarantee::ExactlyOnce, Guarantee::Mixed][seed as usize % 2];
+        let kind = Scenario { rows, guarantee, processes: 2, ..SCENARIO };
+        assert_eq!(run(seed, kind), run(seed, Scenario { threads: 3, ..kind }));
+    });
+    assert!(crate::engine::SPAWNED.get() > 0 || std::env::var("WELLHEAD_STATE_MAX_BYTES").is_ok());
 }

@@ -3,6 +3,7 @@
 
 use super::{Worker, WorkerState};
 use crate::dropped::{DropReason, Example};
+use crate::engine::DecodedBatch;
 use crate::run::input::with_input_batch;
 use crate::run::manifest::{self, MisplacedRecord, checkpoint};
 use crate::run::placement::PlacementMonitor;
@@ -22,7 +23,12 @@ const PLAN_READER_DELAY_MS: i64 = 1_000;
 const STALL_MS: i64 = 30_000;
 
 impl Worker {
-    pub(super) fn feed(&mut self, r: &mut WorkerState, set: &RecordSet) -> Result<()> {
+    pub(super) fn feed(
+        &mut self,
+        r: &mut WorkerState,
+        set: &RecordSet,
+        decoded: Option<Result<DecodedBatch>>,
+    ) -> Result<()> {
         let tp = partition_of(set);
         let Some(&expected) = r.positions.get(&tp) else { return Ok(()) };
         if let Some(monitor) = r.monitors.get_mut(&*tp.topic)
@@ -39,9 +45,12 @@ impl Worker {
             return Ok(());
         }
         let (now, next) = (self.clock.wall_ms(), set.last_offset() + 1);
-        with_input_batch(set, set.len(), |input| {
-            r.engine.feed(&set.topic, set.partition, input, now)
-        })?;
+        let feed = |batch: Result<_>| r.engine.feed_decoded(&tp.topic, tp.partition, batch?, now);
+        if !decoded.map_or(Ok(false), feed)? {
+            with_input_batch(set, set.len(), |input| {
+                r.engine.feed(&set.topic, set.partition, input, now)
+            })?;
+        }
         r.engine.set_position(&tp.topic, tp.partition, next);
         r.positions.insert(tp, next);
         (r.fed_ms, r.dirty) = (self.clock.mono_ms(), true);

@@ -118,11 +118,14 @@ impl Topology {
         Topology { plan: b.plan().unwrap(), table, exact_output, window_ms }
     }
 
-    pub fn driver(&self, budget: Option<&Arc<MemoryBudget>>) -> TestDriver {
+    pub fn functions(&self) -> Functions {
         let delay_ms = self.window_ms;
-        let functions = Functions::default().with_process("timers", move || Timers { delay_ms });
+        Functions::default().with_process("timers", move || Timers { delay_ms })
+    }
+
+    pub fn driver(&self, budget: Option<&Arc<MemoryBudget>>) -> TestDriver {
         let options = EngineOptions { budget: budget.cloned(), ..EngineOptions::new("test") };
-        TestDriver::open(&self.plan, functions, &BTreeMap::new(), options).unwrap()
+        TestDriver::open(&self.plan, self.functions(), &BTreeMap::new(), options).unwrap()
     }
 
     pub fn topics(&self) -> Vec<String> {

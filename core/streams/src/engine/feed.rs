@@ -1,0 +1,148 @@
+//! Decodes fetched records, and queues their rows or applies them to a global table.
+
+use super::future_timestamps::FutureBound;
+use super::inbox::{NEVER, QueueId, QueueItem};
+use super::{DecodedBatch, Engine, InputBatch, TaskId, task};
+use crate::dropped::DropReason;
+use crate::ops::{self, Materialize, NO_KEY, SkippedRows};
+use crate::plan::{Kind, NodeKind};
+use crate::state::Store;
+use wellhead_base::Result;
+
+impl Engine {
+    /// Queues records of one partition for `run`. `now_ms` is the wall clock.
+    pub fn feed(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        input: &InputBatch<'_>,
+        now_ms: i64,
+    ) -> Result<()> {
+        let _limits = self.shared.apply_limits();
+        let node = self.node_of(topic)?;
+        if self.shared.plan.nodes[node].shape == Kind::Global {
+            return self.feed_global(node, topic, partition, input);
+        }
+        let id = self.shared.task_of(node, partition);
+        self.now_ms = now_ms;
+        let fed = if self.shared.repartitions.contains_key(&node) {
+            self.receive(id, node, input)
+        } else {
+            let bound = self.outlier_bound(node);
+            let batch = self.task(id)?.decode(node, topic, input, bound)?;
+            self.queue_decoded(id, node, topic, batch)
+        };
+        self.update_run_queues(id);
+        fed
+    }
+
+    /// Like `feed`, for a result of `decode_ahead`. Returns false if the records must go to `feed`
+    /// instead: which timestamps are outliers depends on the batches before.
+    pub(crate) fn feed_decoded(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        batch: DecodedBatch,
+        now_ms: i64,
+    ) -> Result<bool> {
+        self.now_ms = now_ms;
+        let node = self.node_of(topic)?;
+        if self.outlier_bound(node).is_some_and(|bound| bound.may_reject(batch.max_record_time)) {
+            return Ok(false);
+        }
+        let id = self.shared.task_of(node, partition);
+        self.queue_decoded(id, node, topic, batch)?;
+        self.update_run_queues(id);
+        Ok(true)
+    }
+
+    fn future_bound(&self, source: usize) -> Option<FutureBound> {
+        let latest = self.clocks[self.shared.timing.nodes[source].clock].latest;
+        Some(FutureBound { now_ms: self.now_ms, ahead_ms: self.shared.timestamp_ahead_ms?, latest })
+    }
+
+    /// The bound of a source whose future timestamps would make other rows late.
+    fn outlier_bound(&self, source: usize) -> Option<FutureBound> {
+        let mut clocks = self.shared.timing.clocks.values();
+        let bounded = self.shared.plan.nodes[source].shape == Kind::Stream
+            && clocks.any(|clock| clock.sources.contains(&source) && clock.drops_late_rows);
+        self.future_bound(source).filter(|_| bounded)
+    }
+
+    fn queue_decoded(
+        &mut self,
+        id: TaskId,
+        node: usize,
+        topic: &str,
+        batch: DecodedBatch,
+    ) -> Result<()> {
+        let (shared, now_ms) = (self.shared.clone(), self.now_ms);
+        let (timing, timed) = (&shared.timing, &shared.timing.nodes[node]);
+        let clocks = timing.clocks.iter().filter(|(_, clock)| clock.sources.contains(&node));
+        let latest = self.clocks[timed.clock].latest.max(batch.max_row_time());
+        let (future, stamp) = (self.future_bound(node), self.stamps.next(now_ms));
+        let task = self.task(id)?;
+        let source = task.sources.entry(node).or_default();
+        source.fed_ms = Some(now_ms);
+        let read_at = batch.last_offset.and_then(|last| source.known_since(last)).unwrap_or(stamp);
+        let rows = task.accept_decoded(&shared, node, topic, batch);
+        let item = QueueItem::new(Some(shared.queue(rows)), task.watermark(timed.domain), read_at);
+        task.inbox.queue(QueueId::new(timing, node, id.partition)).push(item);
+        if timing.probed[id.subtopology] {
+            self.stamps.observe(read_at, NEVER);
+        }
+        self.clocks[timed.clock].latest = latest;
+        clocks.for_each(|(clock, _)| self.clocks[*clock].active_ms = now_ms);
+        if future.is_some_and(|bound| bound.exceeded_by(latest)) && self.in_future.insert(node) {
+            tracing::warn!(
+                "{topic} has the timestamp {latest}, which is {} in the future. Check the \
+                 producer's clock and the time unit",
+                crate::dropped::format_duration(latest.saturating_sub(now_ms))
+            );
+        }
+        Ok(())
+    }
+
+    fn feed_global(
+        &mut self,
+        node: usize,
+        topic: &str,
+        partition: i32,
+        input: &InputBatch<'_>,
+    ) -> Result<()> {
+        let reader = self.global_readers.get_mut(&node).expect("global sources have a reader");
+        let read = reader.read(topic, partition, input)?;
+        if !read.dead_letters.is_empty() {
+            task::record_unreadable(
+                &mut self.dropped_records,
+                topic,
+                &read.dead_letters,
+                DropReason::Unreadable,
+            );
+        }
+        let materialized = self.shared.readers[node][0]
+            .iter()
+            .map(|(n, _)| *n)
+            .find(|n| matches!(self.shared.plan.nodes[*n].kind, NodeKind::Materialize));
+        let materialized = materialized.expect("a global source is materialized");
+        let table =
+            self.globals.entry(materialized).or_insert_with(|| self.shared.new_store(topic));
+        let mut skipped = SkippedRows::default();
+        Materialize::new(materialized, &self.shared.plan.nodes[materialized].schema).apply(
+            table,
+            &read.rows,
+            usize::MAX,
+            &mut skipped,
+        )?;
+        ops::record_dropped(
+            &mut self.dropped_records,
+            DropReason::Skipped,
+            (&read.rows, skipped),
+            topic,
+            || NO_KEY.to_owned(),
+        );
+        // A global table has no changelog: it is restored from its source topic.
+        table.drain(&mut |_, _| {});
+        Ok(())
+    }
+}

@@ -1,0 +1,190 @@
+//! Several threads give the results of one. `run::sim` adds commits, crashes and rebalances.
+
+use super::{Engine, EngineOptions, InputBatch, RepartitionMode, SPAWNED, fork_join};
+use crate::build::{Builder, Source, count};
+use crate::ops::{Functions, catch_panic};
+use crate::state::spill::MemoryBudget;
+use crate::test_topologies::{NAMES, Topology, value};
+use crate::{Plan, Result, Type};
+use std::sync::{Arc, Barrier};
+use std::thread;
+use wellhead_base::env::Rng;
+
+const PARTITIONS: i32 = 4;
+
+/// Keys, values and timestamps of one partition.
+type Records = Vec<(String, Option<String>, i64)>;
+
+fn open(plan: &Plan, functions: Functions, options: EngineOptions, threads: usize) -> Engine {
+    let plan = Arc::new(plan.check().unwrap());
+    let counts = plan.sources().map(|(_, s)| (s.topic.clone(), PARTITIONS)).collect();
+    let mut engine =
+        Engine::new(plan, functions, options, &counts, RepartitionMode::Local).unwrap();
+    engine.open_all().unwrap();
+    engine.set_threads(threads);
+    engine
+}
+
+fn with_input<T>(records: &Records, f: impl FnOnce(&InputBatch<'_>) -> T) -> T {
+    let keys: Vec<_> = records.iter().map(|r| Some(r.0.as_bytes())).collect();
+    let values: Vec<_> = records.iter().map(|r| r.1.as_deref().map(str::as_bytes)).collect();
+    let (offsets, times): (Vec<i64>, Vec<i64>) = (0..).zip(records.iter().map(|r| r.2)).unzip();
+    f(&InputBatch { keys: &keys, values: &values, times: &times, offsets: &offsets, headers: None })
+}
+
+/// Processes one batch per partition, as the worker does. Returns how many threads it started.
+fn poll(engine: &mut Engine, topic: &str, records: &[Records]) -> Result<usize> {
+    SPAWNED.set(0);
+    let batches: Vec<_> = (0..).zip(records).map(|(p, own)| (topic, p, own.len())).collect();
+    let decoded = engine.decode_ahead(&batches, |reader, index| {
+        with_input(&records[index], |input| reader.read(topic, index as i32, input))
+    });
+    for ((partition, own), decoded) in (0..).zip(records).zip(decoded) {
+        if !decoded.map_or(Ok(false), |batch| engine.feed_decoded(topic, partition, batch?, 0))? {
+            with_input(own, |input| engine.feed(topic, partition, input, 0))?;
+        }
+    }
+    engine.step(false, Some(0)).map(|()| SPAWNED.get())
+}
+
+/// Valid records with distinct keys, in these numbers per partition.
+fn records(counts: &[u64]) -> Vec<Records> {
+    let record = |i| (format!("k{i}"), Some(value(i, "x")), 1);
+    counts.iter().map(|count| (0..*count).map(record).collect()).collect()
+}
+
+/// Includes tombstones, malformed values, late rows and future timestamps.
+fn random_records(rng: &mut Rng, partition: i32, now: i64) -> Records {
+    let count = rng.below(14);
+    let record = |_| {
+        let value = match rng.below(12) {
+            0 => None,
+            1 => Some("{".to_owned()),
+            text => Some(value(rng.below(16), &text.to_string())),
+        };
+        let time = if rng.below(60) == 0 { 1 << 40 } else { now + rng.below(50) as i64 };
+        (format!("k{}", rng.below(4) as i32 * PARTITIONS + partition), value, time)
+    };
+    (0..count).map(record).collect()
+}
+
+/// Results that depended on the thread count: zonation-core#2, and swarm#74 with surplus threads.
+#[test]
+fn outputs_changelogs_watermarks_and_queries_equal_those_of_one_thread() {
+    for (seed, name) in (0..).zip(NAMES.into_iter().chain(["rekeyed-pairs"])) {
+        let (topology, mut rng, mut spawned) = (Topology::new(name, 40), Rng::seeded(seed), 0);
+        let options = EngineOptions { timestamp_ahead_ms: Some(9000), ..EngineOptions::new("t") };
+        let mut engines = [1, 2 + seed as usize % 5]
+            .map(|threads| open(&topology.plan, topology.functions(), options.clone(), threads));
+        for (round, topic) in (0..8).zip(topology.topics().iter().cycle()) {
+            let records: Vec<_> =
+                (0..PARTITIONS).map(|p| random_records(&mut rng, p, 20 * round)).collect();
+            let [want, got] = engines.each_mut().map(|engine| {
+                spawned += poll(engine, topic, &records).unwrap();
+                let mut changes = std::collections::BTreeMap::new();
+                engine.drain(&mut |id, store, key, value| {
+                    changes.insert((id, store.name.clone(), key.to_vec()), value.map(Vec::from));
+                });
+                let table = topology.table.map(|node| engine.view(node).unwrap().columns);
+                let clocks: Vec<_> = engine.clocks.iter().map(|clock| clock.latest).collect();
+                let time = (engine.watermarks(), clocks, engine.max_watermarks.clone());
+                let outputs = format!("{:?}", (engine.take_outputs(), engine.dropped_records()));
+                (outputs, changes, table, time, engine.counters())
+            });
+            assert_eq!(got, want, "{name}, round {round}");
+        }
+        assert!(spawned > 0 && engines[1].counters().records_out > 0, "{name}");
+    }
+}
+
+/// Workers without input that used a core (bytewax#220), and small batches that more workers made
+/// slower (bytewax#405).
+#[test]
+fn threads_start_only_for_enough_rows_in_several_partitions() {
+    let plan = Topology::new("count", 40).plan;
+    let mut engine = open(&plan, Functions::default(), EngineOptions::new("t"), 3);
+    // The phases are decoding, processing and flushing.
+    for (counts, per_phase) in [(&[][..], 0), (&[50], 0), (&[50, 1], 0), (&[9, 9], 1), (&[9; 4], 2)]
+    {
+        assert_eq!(poll(&mut engine, "a", &records(counts)), Ok(3 * per_phase), "{counts:?}");
+    }
+}
+
+#[test]
+fn rows_that_wait_for_another_partition_start_no_thread() {
+    let plan = Topology::new("lookup", 40).plan;
+    let mut engine = open(&plan, Functions::default(), EngineOptions::new("t"), 3);
+    (0..PARTITIONS).for_each(|partition| engine.set_has_unread("b", partition, true).unwrap());
+    poll(&mut engine, "a", &records(&[9; 4])).unwrap();
+    assert_eq!((poll(&mut engine, "a", &[]), engine.is_idle()), (Ok(0), false));
+}
+
+#[test]
+fn a_memory_budget_keeps_one_thread() {
+    let budget = Some(MemoryBudget::new(1 << 20, None));
+    let options = EngineOptions { budget, ..EngineOptions::new("t") };
+    let mut engine = open(&Topology::new("count", 40).plan, Functions::default(), options, 4);
+    assert_eq!(poll(&mut engine, "a", &records(&[9; 4])), Ok(0));
+}
+
+#[test]
+fn only_decoding_is_parallel_in_a_subtopology_with_a_user_function() {
+    let caller = thread::current().id();
+    let check_thread = move || assert_eq!(thread::current().id(), caller);
+    let functions = Topology::new("process", 40)
+        .functions()
+        .with_foreach("visit", move |_| {
+            check_thread();
+            Ok(())
+        })
+        .with_scalar("same", move |args, _| {
+            check_thread();
+            Ok(args[0].clone())
+        });
+    let signature = crate::expr::udf::Signature::new("same", &[Type::String], Type::String);
+    let call = || signature.call([crate::expr::col("v")]).unwrap();
+    for case in 0..6 {
+        let builder = Builder::new();
+        let rows = builder.stream(Source::json("a", &[("v", Type::String)]).key("k", Type::String));
+        match case {
+            0 => rows.foreach("visit").to("out"),
+            1 => rows.map("same", &[("value", Type::String)]).to("out"),
+            2 => rows.process("timers", &[("n", Type::Int)]).to("out"),
+            3 => rows.select([("v", call())]).to("out"),
+            4 => rows.group_by(&["k"]).agg(&[crate::build::max("v", call())]).to("out"),
+            _ => rows.group_by(&["k"]).agg(&[count("n")]).to_stream().foreach("visit").to("out"),
+        }
+        let mut engine =
+            open(&builder.plan().unwrap(), functions.clone(), EngineOptions::new("t"), 2);
+        assert_eq!(poll(&mut engine, "a", &records(&[9; 4])), Ok(1), "case {case}");
+    }
+}
+
+#[test]
+fn the_error_of_the_first_failing_partition_is_reported() {
+    let builder = Builder::new();
+    let statements = "CREATE STREAM a (v int) WITH (strict = true);
+        CREATE STREAM out WITH (format = 'int32') AS SELECT v FROM a";
+    builder.sql(statements).unwrap();
+    for (values, message) in [
+        (["1", "1", "?", "?"], "a-2 at offset 0"),
+        (["1", "5000000000", "6000000000", "1"], "5000000000 of column"),
+    ] {
+        let records = values.map(|v| vec![(String::new(), Some(format!("{{\"v\":{v}}}")), 1); 9]);
+        let mut engine =
+            open(&builder.plan().unwrap(), Functions::default(), EngineOptions::new("t"), 4);
+        let error = poll(&mut engine, "a", &records).unwrap_err();
+        assert!(error.message().contains(message) && SPAWNED.get() > 0, "{error}");
+    }
+}
+
+#[test]
+fn jobs_run_concurrently_and_a_panic_reaches_the_caller() {
+    let (caller, both_running) = (thread::current().id(), Barrier::new(2));
+    let job = |()| {
+        both_running.wait();
+        assert!(thread::current().id() == caller, "in another thread");
+    };
+    let error = catch_panic(|| Ok(fork_join::map(2, vec![(); 2], job))).unwrap_err();
+    assert_eq!(error.message(), "the application panicked: in another thread");
+}
