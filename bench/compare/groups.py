@@ -124,7 +124,7 @@ def queues(f: Figures) -> None:
         for server in started:
             warm_up = {"members": 16, "batch": 10, "backlog": scaled(1_500_000), "duration": "30s"}
             load(server, "queue", QUEUE_CONFIGS, QUEUE_PARTITIONS, **warm_up)
-        for (title, (metric, flags)), members in itertools.product(workloads.items(), (1, 200)):
+        for (title, (metric, flags)), members in itertools.product(workloads.items(), (1, 16, 200)):
             case = {"members": members}
             for server in started * f.rounds:
                 values = load(server, "queue", QUEUE_CONFIGS, QUEUE_PARTITIONS, **case, **flags)

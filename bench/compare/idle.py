@@ -7,7 +7,7 @@ from harness import Result, cpu_seconds, wellhead
 from settings import scaled
 
 QUERIES = 100
-SETTLE_S, IDLE_S = 10, 5
+SETTLE_S, IDLE_S = 10, 10
 # `top` shows less than this as 0.0 or 0.1 %.
 TARGET_MS_PER_S = 1
 
