@@ -11,6 +11,8 @@ use crate::types::{OFFSET_INVALID, TopicPartition};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
+use wellhead_base::process::PerProcess;
 use wellhead_base::{Code, Error, Result};
 
 /// The refresh interval while a topic or partition is missing.
@@ -29,18 +31,16 @@ pub(super) async fn with_retries<T, F: Future<Output = Result<T, (Error, bool)>>
     timeout: Duration,
     mut once: impl FnMut(Duration) -> F,
 ) -> Result<T> {
-    let deadline = tokio::time::Instant::now() + timeout.min(Duration::from_secs(86_400));
+    let deadline = Instant::now() + timeout.min(Duration::from_secs(86_400));
     let mut failures = 0;
     loop {
-        let left = deadline
-            .saturating_duration_since(tokio::time::Instant::now())
-            .max(Duration::from_millis(1));
+        let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
         match once(left).await {
             Ok(v) => return Ok(v),
             Err((e, again)) => {
                 failures += 1;
                 let pause = Duration::from_millis(cluster.retry_backoff().after(failures));
-                if !again || tokio::time::Instant::now() + pause >= deadline {
+                if !again || Instant::now() + pause >= deadline {
                     return Err(e);
                 }
                 tokio::time::sleep(pause).await;
@@ -117,14 +117,28 @@ fn refresh_every(inner: &Inner, i: &Interests) -> Duration {
     }
 }
 
+/// The next of the instants, [`GROUP_LEADER_REFRESH`] apart, at which all consumers of the process
+/// wake together. Waking a thread costs more than the refresh itself.
+fn next_tick(after: Instant) -> Instant {
+    static FIRST: PerProcess<Instant> = PerProcess::new();
+    let first = *FIRST.get_or_init(|| after);
+    let phase = after.duration_since(first).as_nanos() % GROUP_LEADER_REFRESH.as_nanos();
+    after + GROUP_LEADER_REFRESH - Duration::from_nanos(phase as u64)
+}
+
+fn refresh_due(inner: &Inner, interests: &Interests, requested: Instant) -> Instant {
+    let interval = refresh_every(inner, interests);
+    if interval == GROUP_LEADER_REFRESH { next_tick(requested) } else { requested + interval }
+}
+
 async fn metadata(inner: &Arc<Inner>) {
     let mut missing = MissingTopics::default();
     let mut failures = 0;
-    let mut requested = tokio::time::Instant::now();
+    let mut requested = Instant::now();
     loop {
         // The subscription and the group leadership may change at any time.
-        let due = requested + refresh_every(inner, &interests(inner));
-        let wake_at = due.min(tokio::time::Instant::now() + GROUP_LEADER_REFRESH);
+        let due = refresh_due(inner, &interests(inner), requested);
+        let wake_at = due.min(next_tick(Instant::now()));
         let wanted = tokio::select! {
             () = inner.metadata_wanted.notified() => true,
             () = tokio::time::sleep_until(wake_at) => false,
@@ -133,10 +147,10 @@ async fn metadata(inner: &Arc<Inner>) {
             return;
         }
         let now = interests(inner);
-        if !wanted && requested + refresh_every(inner, &now) > tokio::time::Instant::now() {
+        if !wanted && refresh_due(inner, &now, requested) > Instant::now() {
             continue;
         }
-        requested = tokio::time::Instant::now();
+        requested = Instant::now();
         if now.topics.is_empty() && !now.patterns {
             continue;
         }
