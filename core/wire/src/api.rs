@@ -9,6 +9,8 @@ pub const PRODUCE_ADVERTISED_MIN: i16 = 0;
 /// Wellhead's API for stored queries ("WQ"), outside Kafka's range. Its only version is 0. The
 /// request body is opaque. The response has an error code, then the opaque result or the message.
 pub const EXTENSION_API_KEY: i16 = 0x5751;
+/// Wellhead's API for validating cached records, with the same framing.
+pub const RANGE_DIGESTS_API_KEY: i16 = 0x5752;
 
 impl ApiKey {
     pub fn get(self) -> i16 {

@@ -42,7 +42,7 @@ pub(super) fn handle(
         // Other clients may index an array by API key.
         if software(&request) == Some(ClientSoftware::Wellhead) {
             let extension = node.extension.get().map(|_| EXTENSION_API_KEY);
-            for api_key in extension.into_iter().chain([super::range_digests::API_KEY]) {
+            for api_key in extension.into_iter().chain([wellhead_wire::RANGE_DIGESTS_API_KEY]) {
                 response.api_keys.push(ApiVersion { api_key, min_version: 0, max_version: 0 });
             }
         }

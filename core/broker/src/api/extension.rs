@@ -43,7 +43,7 @@ pub(super) fn handle(node: Arc<Node>, context: RequestContext, body: Bytes) -> S
         if let Some(quota) = &quota {
             drop(quota.admit().await);
         }
-        if context.header.api_key == range_digests::API_KEY {
+        if context.header.api_key == wellhead_wire::RANGE_DIGESTS_API_KEY {
             let digests = range_digests::run(node, context.peer.clone(), body, quota).await;
             return context.respond_raw(encode_result(&digests));
         }

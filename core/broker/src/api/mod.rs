@@ -369,7 +369,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     }
     let Some(api) = Api::find(key) else {
         return match key {
-            EXTENSION_API_KEY | range_digests::API_KEY => {
+            EXTENSION_API_KEY | wellhead_wire::RANGE_DIGESTS_API_KEY => {
                 extension::handle(node.clone(), context, frame.freeze().slice(start..))
             }
             links::INTERNAL_API_KEY => {

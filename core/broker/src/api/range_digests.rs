@@ -16,9 +16,8 @@ use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, Error, Result};
 use wellhead_log::ReadUpTo;
 use wellhead_net::Peer;
-use wellhead_wire::{DecodeError, EXTENSION_API_KEY, Reader, Writer};
+use wellhead_wire::{DecodeError, Reader, Writer};
 
-pub(super) const API_KEY: i16 = EXTENSION_API_KEY + 1;
 const RANGES_MAX: usize = 32;
 const RANGE_OFFSETS_MAX: i64 = 1 << 16;
 const RANGE_BYTES_MAX: u64 = 256 << 20;

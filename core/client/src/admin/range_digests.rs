@@ -7,9 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
-use wellhead_wire::{DecodeError, EXTENSION_API_KEY, Reader, Writer};
-
-const API_KEY: i16 = EXTENSION_API_KEY + 1;
+use wellhead_wire::{DecodeError, RANGE_DIGESTS_API_KEY, Reader, Writer};
 
 /// Identifies the committed records of an offset range.
 #[doc(hidden)]
@@ -48,7 +46,7 @@ async fn request(
     for (leader, items) in by_leader {
         let connecting = call.cluster.connection(Target::Node(leader), RequestClass::Control);
         let connection = call.bounded(connecting).await?;
-        if !connection.versions.supports(API_KEY) {
+        if !connection.versions.supports(RANGE_DIGESTS_API_KEY) {
             let reason = format!("broker {leader} is not Wellhead 0.3 or later");
             return Err(Error::new(Code::UNSUPPORTED_FEATURE, reason));
         }
@@ -59,7 +57,7 @@ async fn request(
             body.i64(offsets.start);
             body.i64(offsets.end);
         }
-        let api = (API_KEY, "RangeDigests");
+        let api = (RANGE_DIGESTS_API_KEY, "RangeDigests");
         let response = extension::exchange(&call, &connection, api, body.as_slice()).await?;
         let mut reader = Reader::from_slice(&response);
         for i in items {
