@@ -180,7 +180,7 @@ def nexmark(f: Figures, names: list[str]) -> None:
         f"({EVENTS['no-bids']:,} for the queries that skip the bids, 92 % of them). Both run the "
         "same SQL with a parallelism of 1, from JSON topics to a JSON topic of one broker. "
         "The CPU time of a job with 50 events is subtracted. Flink runs in one warm JVM, but "
-        "compiles each job's generated code anew. Wellhead writes changelogs, and Flink no "
+        "compiles each job's generated code again. Wellhead writes changelogs, and Flink no "
         "checkpoints. The results of the warm-up runs must be equal. Published Nexmark "
         f"figures use neither topics nor JSON, and are not comparable. {common.machine()}."
     )
