@@ -444,7 +444,7 @@ async fn members_are_added_changed_and_removed() {
     // Its directory was wiped, so it is a new member that replaces the old one.
     let replacement = Member { directory_id: directory(77), ..member(2) };
     quorum.add(replacement.clone()).await.unwrap();
-    assert_eq!(quorum.status().learners, std::slice::from_ref(&replacement));
+    learns(&quorum, std::slice::from_ref(&replacement)).await;
     for (refused, expected) in [
         (quorum.set_voters(Vec::new()).await, "needs a voter"),
         (quorum.set_voters(vec![member(5)]).await, "is not in this cluster yet"),
@@ -455,6 +455,7 @@ async fn members_are_added_changed_and_removed() {
     }
     quorum.remove(&replacement).await.unwrap();
     quorum.remove(&replacement).await.unwrap();
+    learns(&quorum, &[]).await;
     assert_eq!(quorum.status().members().collect::<Vec<_>>(), [&member(1)]);
 }
 
