@@ -51,8 +51,9 @@ pub(super) async fn load(
 fn truncation_point(leader: &ShareLeader, stored: &ShareState) -> Result<Option<i64>> {
     let log = &leader.partition.log;
     let end = match log.offset_for_leader_epoch(stored.leader_epoch)?.end_offset {
-        ..0 => log.offsets()?.log_end,
-        epoch_end => epoch_end,
+        // The current epoch has not ended, even if a damaged epoch checkpoint says so.
+        epoch_end @ 0.. if stored.leader_epoch != leader.epoch => epoch_end,
+        _ => log.offsets()?.log_end,
     };
     if stored.leader_epoch > leader.epoch || !leader.is_open() {
         return Err(Code::FENCED_LEADER_EPOCH.into());
