@@ -15,6 +15,8 @@ use wellhead_base::TopicId;
 
 /// Bounds the metadata batch of one step; the next step continues.
 const RECORDS_PER_STEP_MAX: usize = 1_000;
+/// Each step scans all partitions, so one step returns all the leaderships of a full broker.
+const ELECTIONS_PER_STEP_MAX: usize = 10_000;
 /// How long a preferred replica is in the ISR before it leads again.
 const RETURN_DELAY_MS: i64 = 1_000;
 /// The delay doubles, up to this, each time the replica loses the leadership within `STABLE_MS`.
@@ -43,6 +45,8 @@ pub struct ReconcilePolicy {
 pub(super) struct Reconciler {
     /// The metadata offset at which the replicas last needed no change.
     converged_at: Option<i64>,
+    /// The metadata offset at which all preferred replicas led, and no backoff was left to expire.
+    balanced_at: Option<i64>,
     returns: BTreeMap<(TopicId, i32), LeaderReturn>,
     /// Partitions that were offline, and whose preferred replica has not led since.
     restarted: BTreeSet<(TopicId, i32)>,
@@ -76,11 +80,12 @@ impl Controller {
             }
             self.reconciler.converged_at = Some(at.offset);
         }
-        if policy.return_leaders {
-            self.reconciler.return_leaders(at.now_ms, image, &leaving)
-        } else {
-            Vec::new()
+        if !policy.return_leaders || self.reconciler.balanced_at == Some(at.offset) {
+            return Vec::new();
         }
+        let records = self.reconciler.return_leaders(at.now_ms, image, &leaving);
+        self.reconciler.balanced_at = self.reconciler.returns.is_empty().then_some(at.offset);
+        records
     }
 }
 
@@ -124,7 +129,7 @@ impl Reconciler {
                     if self.restarted.contains(&key) { RETURN_DELAY_AFTER_OUTAGE_MS } else { 0 };
                 let wait_ms = state.delay_ms.max(minimum_ms);
                 let due = state.in_sync_since_ms.is_some_and(|ms| now_ms - ms >= wait_ms);
-                if due && records.len() < RECORDS_PER_STEP_MAX {
+                if due && records.len() < ELECTIONS_PER_STEP_MAX {
                     records.extend(reassignment::preferred(image, topic, index, p));
                     let delay_ms = (state.delay_ms * 2).min(RETURN_DELAY_MAX_MS);
                     state = LeaderReturn { delay_ms, in_sync_since_ms: None, returned_ms: now_ms };

@@ -170,6 +170,21 @@ fn leadership_returns_promptly_and_backs_off_from_a_flapping_node() {
 }
 
 #[test]
+fn a_balanced_cluster_notices_the_next_failover() {
+    let mut c = Cluster::of(2);
+    c.topic("t", &[1, 2], &[]);
+    c.step(POLICY);
+    c.die(1);
+    c.join(1, 11, -1).unwrap();
+    c.catch_up("t");
+    for leader in [2, 1] {
+        c.step(POLICY);
+        assert_eq!(c.p("t").leader, leader);
+        c.now += 1_000;
+    }
+}
+
+#[test]
 fn leaders_stay_for_a_while_after_a_full_restart() {
     let mut c = Cluster::of(2);
     c.topic("t", &[1, 2], &[]);
