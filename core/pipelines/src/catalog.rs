@@ -15,7 +15,7 @@ use wellhead_streams::sql::{self, QueryResult, Statement, names};
 /// The prefix of the stored queries' groups, transactional ids and internal topics. The group
 /// coordinator knows it too, and never expires these groups' offsets.
 pub const PREFIX: &str = "wellhead-query-";
-/// Every node holds the whole catalog, and receives it again after each change.
+/// Every node holds the whole catalog, and receives it again from each new leader.
 pub const CATALOG_BYTES_MAX: usize = 4 << 20;
 /// Stands for the schema registry's URL, which differs between nodes and may hold a password.
 /// The domain `invalid` never resolves (RFC 6761).

@@ -7,9 +7,9 @@ use crate::catalog::{
     CATALOG_BYTES_MAX, Catalog, DesiredState, Object, ObjectId, Record, object_record,
     placement_record,
 };
-use crate::protocol::{QueryState, Report, Snapshot, Status, Version, try_again};
+use crate::protocol::{CatalogUpdate, QueryState, Report, Snapshot, Status, Version, try_again};
 use crate::scheduler::{Candidate, schedule};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use wellhead_base::{Code, Error, Result};
 
 /// A node loses its queries when the controller fences it, or after this long without a heartbeat.
@@ -18,6 +18,8 @@ const SESSION_TIMEOUT_MS: i64 = 10_000;
 const REBALANCE_INTERVAL_MS: i64 = 60_000;
 /// By this time a new leader has heard from every node that runs queries.
 const DISCOVERY_MS: i64 = 1_000;
+/// A node that is more changes behind than this gets the whole catalog.
+const RECENT_CHANGES_MAX: usize = 16;
 
 /// What a decision needs from its driver.
 pub struct Context<'a> {
@@ -30,6 +32,8 @@ pub struct Context<'a> {
 pub struct Coordinator {
     catalog: Catalog,
     version: Version,
+    /// The records of the latest changes, oldest first.
+    recent: VecDeque<Vec<Record>>,
     members: BTreeMap<i32, Member>,
     loaded_ms: i64,
     changed_ms: i64,
@@ -46,6 +50,7 @@ impl Coordinator {
         Coordinator {
             catalog: Catalog::from_records(records),
             version: Version { session, changes: 0 },
+            recent: VecDeque::new(),
             members: BTreeMap::new(),
             loaded_ms: now_ms,
             changed_ms: now_ms,
@@ -100,9 +105,20 @@ impl Coordinator {
         let queries = queries.filter(|_| with_statuses);
         Snapshot {
             version: self.version,
-            records: (known != self.version).then(|| self.catalog.records()),
+            update: self.update_from(known),
             statuses: queries.map(|object| (object.id, self.status(now_ms, object))).collect(),
         }
+    }
+
+    fn update_from(&self, known: Version) -> CatalogUpdate {
+        let oldest = self.version.changes - self.recent.len() as u64;
+        if known.session != self.version.session
+            || !(oldest..=self.version.changes).contains(&known.changes)
+        {
+            return CatalogUpdate::Full(self.catalog.records());
+        }
+        let missed = self.recent.range((known.changes - oldest) as usize..);
+        CatalogUpdate::Delta(missed.flatten().cloned().collect())
     }
 
     /// Appends the records together with the placements that they cause.
@@ -123,6 +139,10 @@ impl Coordinator {
         if !records.is_empty() {
             (cx.append)(&records)?;
             self.catalog.apply(&records);
+            if self.recent.len() == RECENT_CHANGES_MAX {
+                self.recent.pop_front();
+            }
+            self.recent.push_back(records);
             self.version.changes += 1;
             self.changed_ms = cx.now_ms;
         }

@@ -1,9 +1,10 @@
 //! The JSON bodies of the broker's extension API.
 
-use crate::catalog::{Object, ObjectId, Record, to_json};
+use crate::catalog::{Catalog, Object, ObjectId, Record, to_json};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::Field;
 
@@ -162,10 +163,28 @@ pub struct Version {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Snapshot {
     pub version: Version,
-    /// None if the caller has this version.
-    pub records: Option<Vec<Record>>,
+    pub update: CatalogUpdate,
     /// Empty in the response to a heartbeat.
     pub statuses: BTreeMap<ObjectId, Status>,
+}
+
+/// Takes a node's copy of the catalog to the leader's version.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CatalogUpdate {
+    Full(Vec<Record>),
+    /// The records after the version that the node has.
+    Delta(Vec<Record>),
+}
+
+impl CatalogUpdate {
+    pub fn apply(&self, catalog: &mut Arc<Catalog>) {
+        match self {
+            Self::Full(records) => *catalog = Arc::new(Catalog::from_records(records)),
+            Self::Delta(records) if records.is_empty() => {}
+            Self::Delta(records) => Arc::make_mut(catalog).apply(records),
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -8,9 +8,10 @@ use crate::catalog::{
     CATALOG_BYTES_MAX, Catalog, DesiredState, Job, Object, ObjectId, Record, Work,
 };
 use crate::coordinator::{Context, Coordinator};
-use crate::protocol::{QueryState, Report, Version, try_again};
+use crate::protocol::{CatalogUpdate, QueryState, Report, Version, try_again};
 use crate::supervisor::{Action, Assignment, Supervisor};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_base::env::Rng;
 use wellhead_broker::extension::Identity;
@@ -159,8 +160,9 @@ impl World {
             });
             let delay_ms = if self.fault(20) { self.rng.below(4_000) as i64 } else { 0 };
             self.nodes[at].response = snapshot.ok().map(|snapshot| {
-                let catalog = snapshot.records.map_or(catalog, |all| Catalog::from_records(&all));
-                ((snapshot.version, catalog, now_ms), now_ms + delay_ms)
+                let mut catalog = Arc::new(catalog);
+                snapshot.update.apply(&mut catalog);
+                ((snapshot.version, Arc::unwrap_or_clone(catalog), now_ms), now_ms + delay_ms)
             });
         }
         if let Some((known, _)) = self.nodes[at].response.take_if(|(_, ms)| *ms <= now_ms) {
@@ -353,4 +355,28 @@ fn a_full_catalog_refuses_definitions_but_not_drops() {
     let dropped =
         Object { desired: DesiredState::Dropped { delete_topic_id: None }, ..object.clone() };
     assert_eq!([commit(&object), commit(&changed), commit(&dropped)], [true, false, true]);
+}
+
+#[test]
+fn a_node_gets_only_the_changes_that_it_missed() {
+    let mut world = World::with_all_queries();
+    let object = Object::clone(world.log.all().next().unwrap());
+    let snapshot = |world: &mut World, known| {
+        world.on_leader(|leader, _| Ok(leader.snapshot(0, known, false))).unwrap()
+    };
+    let mut copies = Vec::new();
+    for revision in 0..20 {
+        let base = snapshot(&mut world, Version::default()).version;
+        copies.push((base, Arc::new(world.log.clone())));
+        let changed = Object { revision, ..object.clone() };
+        world.on_leader(|leader, cx| leader.commit(cx, base, &changed)).unwrap();
+    }
+    for (behind, (known, mut catalog)) in (1..).zip(copies.into_iter().rev()) {
+        let update = snapshot(&mut world, known).update;
+        assert_eq!(matches!(&update, CatalogUpdate::Delta(d) if d.len() == behind), behind <= 16);
+        update.apply(&mut catalog);
+        assert_eq!(catalog.records(), world.log.records());
+        let foreign = Version { session: !known.session, ..known };
+        assert_eq!(snapshot(&mut world, foreign).update, CatalogUpdate::Full(catalog.records()));
+    }
 }

@@ -98,11 +98,11 @@ impl Node {
         if report.is_none() && !self.host.catalog_exists() {
             return Ok(Synced::default());
         }
-        let (known, unchanged) = self.cached.lock().clone();
-        let Snapshot { version, records, statuses } = self
+        let (known, mut catalog) = self.cached.lock().clone();
+        let Snapshot { version, update, statuses } = self
             .call(self.leader()?, &NodeRequest::Sync { known, report }, SYNC_TIMEOUT)
             .map_err(|e| try_again(format!("the catalog is unavailable: {}", e.message())))?;
-        let catalog = records.map_or(unchanged, |all| Arc::new(Catalog::from_records(&all)));
+        update.apply(&mut catalog);
         let mut cached = self.cached.lock();
         if cached.0.session != version.session || cached.0.changes < version.changes {
             *cached = (version, catalog.clone());
