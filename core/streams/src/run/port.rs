@@ -69,7 +69,8 @@ pub trait Cluster {
     fn remove_predecessor(&self, group: &str) -> Result<bool>;
     /// Removes the members whose process on this machine has died, unless membership is static.
     fn expire_dead_members(&self, group: &str);
-    fn topics(&self) -> Result<Vec<TopicInfo>>;
+    /// Those of the named topics that exist, or all topics.
+    fn topics(&self, names: Option<Vec<String>>) -> Result<Vec<TopicInfo>>;
     /// Returns each topic's result, in request order.
     fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<(String, Result<()>)>>;
     fn delete_topic(&self, topic: &str) -> Result<()>;
@@ -307,13 +308,15 @@ impl Cluster for KafkaCluster {
     fn producer(&self, partitioner: &str) -> Result<Box<dyn Producer>> {
         Ok(Box::new(client::Producer::new(self.clients.producer(partitioner))?))
     }
-    fn topics(&self) -> Result<Vec<TopicInfo>> {
-        let all = self
-            .admin_request(|admin, timeout| admin.metadata(None, timeout))?
-            .topics
+    fn topics(&self, names: Option<Vec<String>>) -> Result<Vec<TopicInfo>> {
+        let found = self.admin_request(move |admin, timeout| match &names {
+            Some(names) => admin
+                .describe_topics(&names.iter().map(String::as_str).collect::<Vec<_>>(), timeout),
+            None => Ok(admin.metadata(None, timeout)?.topics),
+        })?;
+        Ok(found
             .into_iter()
-            .filter(|t| t.error.is_none());
-        Ok(all
+            .filter(|t| t.error.is_none())
             .map(|t| TopicInfo {
                 name: t.name.to_string(),
                 id: format!("{:?}", t.id),

@@ -90,7 +90,7 @@ pub fn claim_sinks(connection: Connection<'_>, plan: &Checked, config: &Config) 
     let cluster = connection.cluster;
 
     let sinks = sinks(plan);
-    let mut existing = cluster.topics()?;
+    let mut existing = cluster.topics(None)?;
     existing.retain(|t| sinks.contains(t.name.as_str()));
     match ownership(&cluster.group_offsets(&config.application)?, &existing, sinks.len()) {
         Ownership::Same => return Ok(()),

@@ -56,7 +56,16 @@ fn writes_table(n: &CheckedNode, s: &Sink) -> bool {
 
 /// The partition count of every topic.
 pub fn existing(cluster: &dyn Cluster) -> Result<BTreeMap<String, i32>> {
-    Ok(cluster.topics()?.into_iter().map(|t| (t.name, t.partitions)).collect())
+    Ok(cluster.topics(None)?.into_iter().map(|t| (t.name, t.partitions)).collect())
+}
+
+/// Like [`existing`] for some topics, at a cost that does not grow with the cluster.
+pub fn existing_among<'a>(
+    cluster: &dyn Cluster,
+    names: impl Iterator<Item = &'a String>,
+) -> Result<BTreeMap<String, i32>> {
+    let found = cluster.topics(Some(names.cloned().collect()))?;
+    Ok(found.into_iter().map(|t| (t.name, t.partitions)).collect())
 }
 
 /// The partition counts of the sources. A missing one is an error, unless `create.sources` is set.
@@ -205,10 +214,10 @@ pub fn create_missing(
     config: &Config,
     records: bool,
 ) -> Result<()> {
-    let have = existing(cluster)?;
     let mut new: Vec<NewTopic> = Vec::new();
     let mut topics = required_topics(engine.effective_plan(), options, engine.partitions(), config);
     topics.extend(records.then(|| (plan_topic(config), false)));
+    let have = existing_among(cluster, topics.iter().map(|(t, _)| &t.name))?;
     for (t, exact) in topics {
         match have.get(&t.name) {
             Some(n) if exact && *n != t.partitions => {

@@ -386,7 +386,7 @@ impl Worker {
         }
         let counts = deployment.counts.clone();
         let topic_ids: BTreeMap<String, String> =
-            self.cluster.topics()?.into_iter().map(|t| (t.name, t.id)).collect();
+            self.cluster.topics(None)?.into_iter().map(|t| (t.name, t.id)).collect();
         let into = sink_ownership::sinks(&self.plan)
             .into_iter()
             .filter(|_| self.config.former != ExistingOutput::Joined);
@@ -636,7 +636,7 @@ impl Worker {
         if !self.settings.fixed_identity {
             return Ok(());
         }
-        let existing = topics::existing(&*self.cluster)?;
+        let existing = topics::existing_among(&*self.cluster, r.deployment.counts.keys())?;
         let missing = r.deployment.counts.keys().find(|topic| !existing.contains_key(*topic));
         missing.map_or(Ok(()), |topic| {
             let text = format!("the source topic {topic} was deleted, or access to it is denied");

@@ -335,10 +335,11 @@ impl Cluster for SimCluster {
     }
     /// `rebalance_event` ends the sessions of the dead.
     fn expire_dead_members(&self, _: &str) {}
-    fn topics(&self) -> Result<Vec<TopicInfo>> {
+    fn topics(&self, names: Option<Vec<String>>) -> Result<Vec<TopicInfo>> {
         self.world.inject_faults(self.id)?;
         Ok(counts(&self.world)
             .into_iter()
+            .filter(|(name, _)| names.as_ref().is_none_or(|names| names.contains(name)))
             .map(|(name, partitions)| TopicInfo { id: name.clone(), name, partitions })
             .collect())
     }

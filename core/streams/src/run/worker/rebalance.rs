@@ -120,7 +120,7 @@ impl Worker {
     }
 
     pub(super) fn sources_grew(&self, r: &WorkerState) -> Result<bool> {
-        let topics = topics::existing(&*self.cluster)?;
+        let topics = topics::existing_among(&*self.cluster, r.deployment.counts.keys())?;
         Ok(r.deployment.counts.iter().any(|(topic, n)| topics.get(topic) > Some(n)))
     }
 
