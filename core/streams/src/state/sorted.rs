@@ -2,24 +2,26 @@
 //!
 //! With a memory budget, the B-tree holds recent changes, and reads merge it with the cold tier.
 
+use super::inline_key::InlineKey;
 use super::spill::{ColdTier, MemoryBudget, OnEntry, TieredStore};
 use super::{OnKey, Store};
 use std::borrow::Cow;
 use std::cell::RefCell;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// The estimated memory of an entry beyond its key and value.
-const ENTRY_OVERHEAD_BYTES: usize = 112;
+/// The estimated memory of an entry beyond its value and a long key. Nodes may be half empty.
+const ENTRY_OVERHEAD_BYTES: usize = 152;
+const DIRTY_KEY_BYTES: usize = 96;
 /// A scan that begins with this many shadowed entries on disk remembers where they end.
 const SKIPPED_ENTRIES_MIN: usize = 8;
 
 /// A B-tree whose entries are exactly those of its changelog.
 #[derive(Default)]
 pub struct SortedStore {
-    entries: BTreeMap<Box<[u8]>, Value>,
+    entries: BTreeMap<InlineKey, Value>,
     /// The keys that changed since the last commit.
     dirty: DirtyKeys,
     bytes: usize,
@@ -39,28 +41,28 @@ struct Value {
 
 #[derive(Default)]
 struct DirtyKeys {
-    keys: BTreeSet<Box<[u8]>>,
+    keys: BTreeSet<InlineKey>,
     bytes: usize,
 }
 
 impl DirtyKeys {
     fn insert(&mut self, key: &[u8]) -> bool {
         let is_new = self.keys.insert(key.into());
-        self.bytes += usize::from(is_new) * (key.len() + ENTRY_OVERHEAD_BYTES);
+        self.bytes += usize::from(is_new) * (InlineKey::heap_bytes(key) + DIRTY_KEY_BYTES);
         is_new
     }
 
     fn remove(&mut self, key: &[u8]) -> bool {
-        let existed = self.keys.remove(key);
-        self.bytes -= usize::from(existed) * (key.len() + ENTRY_OVERHEAD_BYTES);
+        let existed = self.keys.remove(&key.into());
+        self.bytes -= usize::from(existed) * (InlineKey::heap_bytes(key) + DIRTY_KEY_BYTES);
         existed
     }
 }
 
 impl SortedStore {
     pub fn get(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>> {
-        Ok(match (self.entries.get(key), self.spilled()) {
-            (None, Some(cold)) if !self.dirty.keys.contains(key) => {
+        Ok(match (self.entries.get(&key.into()), self.spilled()) {
+            (None, Some(cold)) if !self.dirty.keys.contains(&key.into()) => {
                 cold.entries.get(key)?.map(Cow::Owned)
             }
             (value, _) => value.map(|value| Cow::Borrowed(&*value.bytes)),
@@ -68,16 +70,21 @@ impl SortedStore {
     }
 
     pub fn put(&mut self, key: &[u8], value: &[u8]) {
-        if let Some(old) = self.entries.get_mut(key) {
-            self.bytes = self.bytes - old.bytes.len() + value.len();
-            old.bytes = value.into();
-            if !std::mem::replace(&mut old.dirty, true) {
-                self.dirty.insert(key);
+        match self.entries.entry(key.into()) {
+            Entry::Occupied(old) => {
+                let old = old.into_mut();
+                self.bytes = self.bytes - old.bytes.len() + value.len();
+                old.bytes = value.into();
+                if !std::mem::replace(&mut old.dirty, true) {
+                    self.dirty.insert(key);
+                }
             }
-        } else {
-            // A dirty key without an entry is a pending tombstone.
-            let logged = !self.dirty.insert(key);
-            self.insert(key, Value { bytes: value.into(), logged, dirty: true });
+            Entry::Vacant(slot) => {
+                // A dirty key without an entry is a pending tombstone.
+                let logged = !self.dirty.insert(key);
+                self.bytes += entry_bytes(key, value);
+                slot.insert(Value { bytes: value.into(), logged, dirty: true });
+            }
         }
         self.after_write();
     }
@@ -103,14 +110,15 @@ impl SortedStore {
     /// Visits the entries that have the prefix and are not below `from`, in key order.
     pub fn scan_from(&self, prefix: &[u8], from: &[u8], each: &mut OnEntry<'_>) -> Result<()> {
         let from = from.max(prefix);
-        let range = self.entries.range::<[u8], _>((Bound::Included(from), Bound::Unbounded));
+        let range = self.entries.range(InlineKey::from(from)..);
         let mut hot = range.take_while(|(key, _)| key.starts_with(prefix)).peekable();
         let mut more = true;
         self.scan_cold(prefix, from, &mut |cold_key, cold_value| {
             while let Some((key, value)) = hot.next_if(|(key, _)| more && ***key <= *cold_key) {
                 more = each(key, &value.bytes)?;
             }
-            more = more && (self.entries.contains_key(cold_key) || each(cold_key, cold_value)?);
+            more = more
+                && (self.entries.contains_key(&cold_key.into()) || each(cold_key, cold_value)?);
             Ok(more)
         })?;
         while more && let Some((key, value)) = hot.next() {
@@ -128,7 +136,7 @@ impl SortedStore {
             if !key.starts_with(prefix) {
                 return Ok(false);
             }
-            if !self.dirty.keys.contains(key) {
+            if !self.dirty.keys.contains(&key.into()) {
                 skipped = None;
                 return each(key, value);
             }
@@ -136,7 +144,7 @@ impl SortedStore {
             if skipped >= Some(SKIPPED_ENTRIES_MIN) {
                 self.skips.borrow_mut().insert(from.to_vec(), key.to_vec());
             }
-            Ok(!self.entries.contains_key(key) || each(key, value)?)
+            Ok(!self.entries.contains_key(&key.into()) || each(key, value)?)
         })
     }
 
@@ -151,16 +159,15 @@ impl SortedStore {
         }
     }
 
-    fn insert(&mut self, key: &[u8], value: Value) {
-        self.bytes += key.len() + value.bytes.len() + ENTRY_OVERHEAD_BYTES;
-        self.entries.insert(key.into(), value);
-    }
-
     fn take(&mut self, key: &[u8]) -> Option<Value> {
-        let old = self.entries.remove(key)?;
-        self.bytes -= key.len() + old.bytes.len() + ENTRY_OVERHEAD_BYTES;
+        let old = self.entries.remove(&key.into())?;
+        self.bytes -= entry_bytes(key, &old.bytes);
         Some(old)
     }
+}
+
+fn entry_bytes(key: &[u8], value: &[u8]) -> usize {
+    InlineKey::heap_bytes(key) + value.len() + ENTRY_OVERHEAD_BYTES
 }
 
 impl TieredStore for SortedStore {
@@ -192,7 +199,9 @@ impl Store for SortedStore {
         }
         self.take(key);
         if let Some(value) = value {
-            self.insert(key, Value { bytes: value.into(), logged: true, dirty: false });
+            self.bytes += entry_bytes(key, value);
+            self.entries
+                .insert(key.into(), Value { bytes: value.into(), logged: true, dirty: false });
         }
         Ok(())
     }
