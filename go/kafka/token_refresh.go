@@ -13,6 +13,8 @@ const (
 	tokenRetry = 10 * time.Second
 	// tokenCheckInterval is how often a producer checks whether a refresh is due.
 	tokenCheckInterval = 100 * time.Millisecond
+	// tokenLifetimeMax keeps the arithmetic from overflowing for a token that never expires.
+	tokenLifetimeMax = 50 * 365 * 24 * time.Hour
 )
 
 // tokenRefresher schedules OAuthBearerTokenRefresh events: at startup, and after 80% of each
@@ -50,7 +52,7 @@ func (t *tokenRefresher) due() (OAuthBearerTokenRefresh, bool) {
 }
 
 func (t *tokenRefresher) scheduleRefresh(expires time.Time) {
-	t.next.Store(time.Now().Add(time.Until(expires) * 4 / 5).UnixNano())
+	t.next.Store(time.Now().Add(min(time.Until(expires), tokenLifetimeMax) * 4 / 5).UnixNano())
 }
 
 func (t *tokenRefresher) scheduleRetry() { t.next.Store(time.Now().Add(tokenRetry).UnixNano()) }
