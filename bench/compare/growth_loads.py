@@ -3,7 +3,9 @@
 A load's docstring is its title in the table.
 """
 
+import importlib
 import json
+import sys
 import time
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack, closing
@@ -13,25 +15,27 @@ from typing import Any
 import broker
 import idle
 from cluster import wait
-from common import Wellhead, free_port, topic
+from common import REPO, Wellhead, free_port, topic
 from harness import wellhead as command
 
 import wellhead
 
 EVENTS = "CREATE STREAM events (k int, v int) WITH (partitions = 2);"
 TOTALS = "CREATE TABLE totals AS SELECT k, sum(v) AS total FROM events GROUP BY k"
+SINK = "CREATE SINK archive FROM events WITH (connection = 'lake', commit_interval = '100 ms')"
 
 
 class Node(Wellhead):
-    """A node with HTTP ingest, the console, and a folder for sinks."""
+    """A node with HTTP ingest, the console, and a connection for sinks, by default a folder."""
 
-    def start(self) -> None:
+    def start(self, connection: dict[str, str] | None = None) -> None:
         self.address = f"127.0.0.1:{free_port()}"
         self.ingest, self.console = (f"127.0.0.1:{free_port()}" for _ in range(2))
         self.config = {"bootstrap.servers": self.address}
         listeners = ["--listen", self.address, "--ingest", self.ingest, "--console", self.console]
-        lake = f"wellhead.connection.lake.url=file://{self.folder}"
-        self.spawn([self.binary, "serve", "--data", self.folder / "data", *listeners, "-c", lake])
+        keys = connection or {"url": f"file://{self.folder}"}
+        lake = [f"-cwellhead.connection.lake.{key}={value}" for key, value in keys.items()]
+        self.spawn([self.binary, "serve", "--data", self.folder / "data", *listeners, *lake])
         self.listening()
         command(self.address, "topic", "list")
 
@@ -159,10 +163,15 @@ def process(node: Node, statement: str, rows: int) -> None:
         client.catch_up(300)
 
 
-def query_keys(node: Node, size: int) -> None:
-    """keys of a stored query with the default budget"""
-    process(node, TOTALS, size)
+def query_keys(node: Node, size: int, memory: str = "1 GiB") -> None:
+    """keys of a stored query, in memory"""
+    process(node, TOTALS.replace(" AS ", f" WITH (memory = '{memory}') AS ", 1), size)
     assert command(node.address, "consume", "totals", "-e").count("\n") == size
+
+
+def spilled_keys(node: Node, size: int) -> None:
+    """keys of a stored query that spills to disk, with a budget of 8 MiB"""
+    query_keys(node, size, "8 MiB")
 
 
 def pull_queries(node: Node, size: int) -> None:
@@ -186,10 +195,34 @@ def sink_rows(node: Node, size: int) -> None:
     """rows of a Parquet sink"""
     from pyarrow.parquet import read_metadata
 
-    options = "connection = 'lake', commit_interval = '100 ms'"
-    process(node, f"CREATE SINK archive FROM events WITH ({options})", size)
+    process(node, SINK, size)
     files = node.folder / "events"
     wait(lambda: sum(read_metadata(path).num_rows for path in files.glob("*.parquet")) == size)
+
+
+def sink_targets() -> Any:
+    """The servers of the interop tests."""
+    sys.path.append(str(REPO / "tests" / "interop"))
+    return importlib.import_module("sink_targets")
+
+
+def run_sink(node: Node, target: Any, size: int) -> None:
+    node.stop()
+    node.start(target.keys())
+    process(node, SINK, size)
+    wait(lambda: len(target.rows("events")) == size)
+
+
+def s3_rows(node: Node, size: int) -> None:
+    """rows of an S3 sink (MinIO)"""
+    with closing(sink_targets().Minio(node.folder / "minio")) as minio:
+        run_sink(node, minio, size)
+
+
+def postgres_rows(node: Node, size: int) -> None:
+    """rows of a PostgreSQL sink"""
+    with closing(sink_targets().Postgres()) as postgres:
+        run_sink(node, postgres, size)
 
 
 def console_topics(node: Node, size: int) -> None:
@@ -217,10 +250,13 @@ USUAL_SIZES: dict[Callable[[Node, int], None], int] = {
     delayed_jobs: 4000,
     stored_queries: 10,
     query_keys: 100_000,
+    spilled_keys: 200_000,
     pull_queries: 500,
     ingest_requests: 200,
     ingest_lines: 20_000,
     sink_rows: 200_000,
+    s3_rows: 100_000,
+    postgres_rows: 50_000,
     console_topics: 300,
     console_search: 200_000,
 }
