@@ -116,7 +116,7 @@ pub struct Serve {
     /// Deprecated alias of --sasl
     #[arg(long)]
     pub login: bool,
-    /// Serve /metrics, /healthz and /readyz over HTTP at this address [default: nowhere]
+    /// Serve /metrics, /healthz, /readyz and /restartz at this address [default: nowhere]
     #[arg(long, value_name = "HOST:PORT")]
     pub admin: Option<String>,
     /// Serve a Confluent-compatible schema registry at this address [default: nowhere]
