@@ -357,3 +357,31 @@ fn a_directory_without_its_properties_is_served_under_a_new_id() {
     assert_ne!(broker.cluster_id(), id);
     broker.close().expect("a clean stop");
 }
+
+/// The procedure of docs/guides/operations.md for a backup of a running node.
+#[test]
+fn a_live_copy_without_the_journal_has_every_acknowledged_record() {
+    let root = tempfile::tempdir().expect("a directory");
+    let (live, backup) = (root.path().join("live"), root.path().join("backup"));
+    let broker = open(&[&live]);
+    create(&broker, "t", 64);
+    // Small batches for many partitions are committed through the journal.
+    let config = [("bootstrap.servers", &*broker.bootstrap_servers()), ("linger.ms", "60000")]
+        .map(|(k, v)| (k, v.to_owned()));
+    let producer = Producer::new(config).expect("a producer");
+    for partition in 0..64 {
+        producer
+            .send(&ProducerRecord::to("t").partition(partition).value("x".as_bytes()))
+            .expect("send");
+    }
+    assert_eq!(producer.flush(WAIT), 0);
+    // `cp` reports a temporary file that vanishes, but copies the rest.
+    std::process::Command::new("cp").arg("-a").args([&live, &backup]).status().expect("cp runs");
+    let removed = [0, 1].map(|n| fs::remove_file(backup.join(format!("wellhead-journal-{n}"))));
+    assert!(removed.iter().any(Result::is_ok), "the journal was not used");
+    producer.close(WAIT);
+    broker.close().expect("a clean stop");
+
+    let restored = open(&[&backup]);
+    (0..64).for_each(|partition| assert_eq!(read(&restored, "t", partition), ["x"]));
+}
