@@ -170,10 +170,11 @@ fn a_store_that_cannot_spill_fails_with_its_name_and_the_budget() {
     assert!(fill("journal", &budget(100_000).0, 1).contains("a single key"));
 }
 
+/// Each entry counts as 1,000 bytes.
 fn sorted_store(budget: &Arc<MemoryBudget>, keys: u32) -> SortedStore {
     let mut store = SortedStore::default();
     store.set_budget(budget, "store");
-    (0..keys).for_each(|key| store.apply(&key.to_be_bytes(), Some(&[0; 884])).unwrap());
+    (0..keys).for_each(|key| store.apply(&key.to_be_bytes(), Some(&[0; 848])).unwrap());
     store
 }
 
