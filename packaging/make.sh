@@ -19,8 +19,8 @@ rm -rf "$out"
 mkdir -p "$out"
 
 # The newest glibc symbol version that the binaries require.
-glibc=$(readelf -VW "$built/wellhead" "$built/libwellhead_c.so" | grep -o 'GLIBC_[0-9.]*' |
-    sort -Vu | tail -1 | cut -d_ -f2)
+glibc=$(readelf -VW "$built/wellhead" "$built/libwellhead_c.so" |
+    sed 's/GLIBC_ABI_DT_RELR/GLIBC_2.36/' | grep -o 'GLIBC_[0-9.]*' | sort -Vu | tail -1 | cut -d_ -f2)
 
 name=wellhead-$version-linux-$machine
 packaging/install.sh "$out/$name" "$built"
