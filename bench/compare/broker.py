@@ -234,6 +234,12 @@ def first_ack(server, name="first", partition=None):
 @figure
 def start(f):
     """From exec to the first acknowledged record, and what an idle broker has in memory."""
+    # Resident memory depends on how the file entered the page cache. Load it as after a reboot.
+    with open(Wellhead.binary, "rb") as program:
+        os.fsync(program.fileno())
+        os.posix_fadvise(program.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    with fresh(OURS) as s:
+        first_ack(s)
     for _ in range(f.rounds):
         for side in sides():
             with fresh(side) as s:
