@@ -144,7 +144,7 @@ impl Setup {
                 _ => {}
             }
         }
-        let partitions = topic::one(cluster, &admin, &name)?.partitions.len();
+        let partitions = topic::propagated(cluster, &admin, &name)?.partitions.len();
         // Brokers that are not Wellhead do not have the property, and acknowledge what is in the
         // page cache.
         let durability = topic::config(cluster, &admin, &name, "wellhead.durability")

@@ -9,6 +9,7 @@ use crate::output::Out;
 use crate::stderr::note;
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
+use std::time::{Duration, Instant};
 use wellhead::admin::{
     AlterOp, ConfigChange, ConfigEntry, ConfigResource, NewTopic, OffsetSpec, ResourceType,
 };
@@ -157,6 +158,22 @@ pub fn one(cluster: &Cluster, admin: &Admin, name: &str) -> Result<TopicMetadata
     existing(cluster, admin, &[name.to_owned()])?
         .pop()
         .ok_or_else(|| cluster.no_such_topic(admin, name))
+}
+
+/// A topic that the controller has confirmed. Waits for a broker whose metadata still lacks it.
+pub fn propagated(cluster: &Cluster, admin: &Admin, name: &str) -> Result<TopicMetadata> {
+    const BACKOFF: Duration = Duration::from_millis(20);
+    let start = Instant::now();
+    while start.elapsed() < cluster.timeout {
+        let described = admin.describe_topics(&[name], cluster.timeout);
+        let Some(topic) = described.map_err(|e| cluster.failure(&e))?.pop() else { break };
+        match &topic.error {
+            None => return Ok(topic),
+            Some(e) if e.code == Code::UNKNOWN_TOPIC_OR_PART => std::thread::sleep(BACKOFF),
+            Some(_) => break,
+        }
+    }
+    one(cluster, admin, name)
 }
 
 /// Partitions per request, each request with its own --timeout. The timeout is meant for
