@@ -101,3 +101,32 @@ def test_an_admin_call_leaves_a_node_that_hangs(tmp_path, call):
         other = nodes.all[controller - 1]
         at(other, "topic", *call, "--timeout", 29)
         assert call[1] in [t["topic"] for t in json.loads(at(other, "topic", "list", "--json"))]
+
+
+def test_the_scan_cache_is_validated_by_each_leader_and_survives_a_failover(tmp_path, monkeypatch):
+    cache = tmp_path / "cache"
+    monkeypatch.setenv("WELLHEAD_SQL_CACHE_DIR", str(cache))
+    query = "CREATE STREAM t (n int); SELECT sum(n) AS n FROM t"
+
+    def total():
+        output = nodes.run("--json", "sql", "--cache", "on", "-e", query)
+        return json.loads(output.splitlines()[-1])["n"]
+
+    def files():
+        return {file.name: file.stat().st_ino for file in cache.iterdir()}
+
+    with running(tmp_path) as nodes:
+        nodes.together()
+        nodes.run("topic", "create", "t", "-p", 3, "--replication-factor", 3)
+        for partition in range(3):
+            nodes.run("produce", "t", "-p", partition, stdin='{"n":1}\n' * 2000)
+        assert total() == 6000
+        cached = files()
+        assert len(cached) >= 3
+        assert total() == 6000 and files() == cached
+
+        nodes.all[-1].kill()
+        nodes.each_partition("t", lambda leader, isr: leader in (1, 2))
+        for partition in range(3):
+            nodes.run("produce", "t", "-p", partition, stdin='{"n":100}\n')
+        assert total() == 6300

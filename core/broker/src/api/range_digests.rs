@@ -116,3 +116,38 @@ fn write_digest(partition: &Partition, offsets: Range<i64>, out: &mut Writer) ->
     out.raw(&hash.finalize());
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use wellhead_base::env::Rng;
+
+    fn encode(topic: &str, ranges: &[PartitionRange]) -> Vec<u8> {
+        let mut body = [&(topic.len() as i16).to_be_bytes()[..], topic.as_bytes()].concat();
+        for (partition, offsets) in ranges {
+            body.extend(partition.to_be_bytes());
+            body.extend(offsets.start.to_be_bytes());
+            body.extend(offsets.end.to_be_bytes());
+        }
+        body
+    }
+
+    #[test]
+    fn a_mutated_request_is_rejected_or_decoded_in_full() {
+        let (mut rng, mut accepted) = (Rng::seeded(1), 0);
+        for _ in 0..20_000 {
+            let mut body = encode("orders", &vec![(1, 2..3); rng.below(40) as usize]);
+            let position = rng.below(body.len() as u64) as usize;
+            body[position] = rng.below(256) as u8;
+            if rng.below(2) == 0 {
+                body.truncate(rng.below(body.len() as u64) as usize);
+            }
+            if let Ok((topic, ranges)) = decode(&body) {
+                assert!(ranges.len() <= RANGES_MAX);
+                assert_eq!(encode(topic, &ranges), body);
+                accepted += 1;
+            }
+        }
+        assert!((5_000..15_000).contains(&accepted), "{accepted}");
+    }
+}
