@@ -13,6 +13,7 @@ that a program is built for.
 
 import re
 import shutil
+import subprocess
 import sys
 import zipfile
 from pathlib import Path
@@ -100,6 +101,9 @@ def library_module(to: Path, platform: str, library: Path) -> None:
     to.mkdir(parents=True)
     shutil.copy(library, to / "libwellhead.a")
     shutil.copy(REPO / "LICENSE", to)
+    with (to / "rust-licenses.txt").open("wb") as notices:
+        script = REPO / "packaging" / "licenses.py"
+        subprocess.run([sys.executable, script, "wellhead-ffi"], stdout=notices, check=True)
     go = re.search(r"^go .+$", (REPO / "go" / "go.mod").read_text(), re.M)
     assert go, "go.mod says which Go it needs"
     (to / "go.mod").write_text(f"module {LIBRARIES}/{platform}\n\n{go[0]}\n")

@@ -24,6 +24,9 @@ glibc=$(readelf -VW "$built/wellhead" "$built/libwellhead_c.so" |
 
 name=wellhead-$version-linux-$machine
 packaging/install.sh "$out/$name" "$built"
+trap 'rm -r "${out:?}/$name"' EXIT
+docs=$out/$name/share/doc/wellhead
+"${PYTHON:-python3}" packaging/licenses.py wellhead-cli wellhead-ffi >"$docs/rust-licenses.txt"
 install -D -m 644 packaging/wellhead.service "$out/$name/share/wellhead/wellhead.service"
 install -D -m 644 packaging/server.properties "$out/$name/share/wellhead/server.properties"
 tar -C "$out" --owner=0 --group=0 --sort=name -czf "$out/$name.tar.gz" "$name"
@@ -70,7 +73,6 @@ else
 fi
 
 "${PYTHON:-python3}" packaging/go.py "$out/go" "linux_$deb_arch=$out/$name/lib/libwellhead.a"
-rm -r "${out:?}/$name"
 
 if [ "$machine" != "$(uname -m)" ]; then
     echo "skipping image/: this machine is not $machine"
@@ -82,6 +84,7 @@ install -D -m 755 "$built/wellhead" "$root/usr/bin/wellhead"
 ldd "$built/wellhead" | grep -o '/[^ ]*' | while read -r lib; do
     install -D -m 755 "$lib" "$root$lib"
 done
+install -D -m 644 -t "$root/usr/share/doc/wellhead" "$docs"/*
 install -d -m 1777 "$root/tmp"
 install -d -m 755 -o 65532 -g 65532 "$root/data" 2>/dev/null || install -d -m 777 "$root/data"
 install -m 644 packaging/Containerfile "$out/image/Containerfile"

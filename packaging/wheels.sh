@@ -29,6 +29,10 @@ maturin() {
 }
 
 maturin sdist
+licenses=python/wellhead/licenses.txt
+trap 'rm -f "$licenses"' EXIT
+"$tools/bin/python" ../packaging/licenses.py wellhead-python >"$licenses"
+cat ../core/console/ui/dist/licenses.txt >>"$licenses"
 for target in "${targets[@]}"; do
     case $target in
     native)

@@ -34,6 +34,8 @@ def test_the_tarball_runs_where_it_was_unpacked(unpacked: Path, tmp_path: Path) 
         "man/man1/wellhead-consume.1",
     ):
         assert "consume" in (unpacked / "share" / file).read_text(), file
+    notices = (unpacked / "share/doc/wellhead/rust-licenses.txt").read_text()
+    assert "Tokio Contributors" in notices and "Apache DataFusion" in notices
 
 
 @pytest.mark.parametrize("static", [False, True], ids=["shared", "static"])

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 import tarfile
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -45,6 +46,8 @@ def installed(
 def test_the_wheel_needs_nothing(version: str, tmp_path: Path) -> None:
     wheel = python_package("*.whl")
     assert wheel.stat().st_size < WHEEL_BYTES_MAX
+    with zipfile.ZipFile(wheel) as files:
+        assert b"Tokio Contributors" in files.read("wellhead/licenses.txt")
     installed(tmp_path, "--no-index", wheel, by=interpreters()[version])
 
 
