@@ -174,6 +174,7 @@ surface: test-setup ## adds new public names to the lists in tests/compat
 fixture: test-setup ## stores this version's data for tests/compat: make fixture NAME=v3
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_data.py $(NAME)
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_cluster.py $(NAME)
+	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_features.py $(NAME)
 
 test-confluent-python: test-setup ## confluent-kafka-python's own tests: FROM=its-checkout
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/interop/confluent_python.py $(FROM)
@@ -201,7 +202,7 @@ sim-bugs: sims ## the simulations must find each deliberate bug
 
 LINT := $(CURDIR)/build/lint/bin
 TYPED := tests/tools/run.py bench/compare/processes.py examples/flights/python/windows.py \
-	bench/console.py bench/failover.py bench/spill.py bench/instructions.py \
+	bench/console.py bench/failover.py bench/spill.py bench/instructions.py packaging/licenses.py \
 	$(patsubst %,bench/compare/%.py,growth growth_loads harness idle nexmark nexmark_queries \
 		replication saturation settings engines)
 
