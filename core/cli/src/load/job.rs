@@ -247,6 +247,18 @@ pub(super) fn ensure_topic(
     }
 }
 
+fn producer(job: &Job) -> Result<Producer> {
+    let defaults = [
+        // Retries must not create duplicates.
+        ("enable.idempotence", "true"),
+        ("linger.ms", "5"),
+        // With the client's default of 1 GiB, a slow broker makes memory grow with the file.
+        ("queue.buffering.max.kbytes", "32768"),
+    ];
+    let more = job.producer.iter().chain(&job.properties).map(|(k, v)| (k.as_str(), v.as_str()));
+    Producer::new(defaults.into_iter().chain(more))
+}
+
 pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Result<Outcome> {
     if job.options.base.strict {
         for input in &inputs {
@@ -256,10 +268,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         }
     }
     let admin = Admin::new(job.properties.iter().map(|(k, v)| (k, v)))?;
-    // Retries must not create duplicates.
-    let ours = [("enable.idempotence", "true"), ("linger.ms", "5")];
-    let more = job.producer.iter().chain(&job.properties).map(|(k, v)| (k.as_str(), v.as_str()));
-    let producer = Producer::new(ours.into_iter().chain(more))?;
+    let producer = producer(job)?;
     let mut outcome = Outcome::default();
     let mut about = None;
     for input in inputs {
@@ -560,5 +569,22 @@ fn without_credentials(url: &str) -> String {
             )
         }
         None => url.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_producer_queue_is_small_unless_the_user_sets_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let servers = format!("embedded://{}", directory.path().display());
+        let properties = vec![("bootstrap.servers".into(), servers)];
+        let mut job = Job { properties, ..Job::default() };
+        let default = producer(&job).unwrap();
+        assert_eq!(default.stats().bytes_max, 32 << 20);
+        job.properties.push(("queue.buffering.max.kbytes".into(), "64".into()));
+        assert_eq!(producer(&job).unwrap().stats().bytes_max, 64 << 10);
     }
 }
