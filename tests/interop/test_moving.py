@@ -9,7 +9,13 @@ import time
 import pytest
 from client import PATIENCE, Record, Refused
 from clients import FOREIGN, OURS, Kcat
-from confluent_kafka import Consumer, ElectionType, KafkaError, KafkaException
+from confluent_kafka import (
+    Consumer,
+    ConsumerGroupTopicPartitions,
+    ElectionType,
+    KafkaError,
+    KafkaException,
+)
 from confluent_kafka.admin import AdminClient, ConfigResource
 from conftest import until
 from nodes import Nodes
@@ -126,6 +132,33 @@ def metadata(admin):
     return until(told, 60)
 
 
+def has_preferred_leaders(admin):
+    topics = metadata(admin).topics
+    assert "__consumer_offsets" in topics
+    return all(p.leader == p.replicas[0] for t in topics.values() for p in t.partitions.values())
+
+
+def committed_total(admin, group):
+    """Returns the sum of the group's committed offsets, retrying while its coordinator moves."""
+    retriable = (
+        KafkaError.NOT_COORDINATOR,
+        KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
+        KafkaError.COORDINATOR_NOT_AVAILABLE,
+        KafkaError._TIMED_OUT,
+        KafkaError._TRANSPORT,
+    )
+
+    def fetch():
+        request = [ConsumerGroupTopicPartitions(group)]
+        try:
+            return admin.list_consumer_group_offsets(request, request_timeout=2)[group].result()
+        except KafkaException as e:
+            assert e.args[0].code() in retriable, e
+            return None
+
+    return sum(max(p.offset, 0) for p in until(fetch, 60).topic_partitions)
+
+
 def admin_of(address):
     return AdminClient({"bootstrap.servers": address, "log_level": 0})
 
@@ -174,7 +207,12 @@ def test_foreign_clients_go_on_while_leaders_move(nodes):
         )
         node.start()
         until(whole, 60)
-        nodes.run("cluster", "rebalance", "--yes", check=False)
+    # Coordinators return to the restarted nodes too. Each member must find its new one before it
+    # leaves, because Sarama does not retry a LeaveGroup request after NOT_COORDINATOR.
+    until(lambda: has_preferred_leaders(admin), 60)
+    members = [load for load in loads if "groups" in load.kind.has]
+    committed = {load: committed_total(admin, load.topic) for load in members}
+    each(members, "commits", lambda load: committed_total(admin, load.topic) > committed[load])
     for load in loads:
         load.ends.set()
     for load in loads:
