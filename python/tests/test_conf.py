@@ -6,7 +6,7 @@ import pytest
 from conftest import NOWHERE
 
 from wellhead import AdminClient, Broker, Consumer, KafkaError, KafkaException, Producer
-
+from wellhead.streams import App
 
 
 def refused(make, code=KafkaError._INVALID_ARG):
@@ -133,3 +133,11 @@ def test_a_broker_refuses_unknown_properties_and_a_taken_directory(tmp_path, pyt
     b.close()
     with Broker(tmp_path, listen="127.0.0.1:0") as b:
         assert b.listen.startswith("127.0.0.1:") and b.listen == b.bootstrap_servers
+
+
+@pytest.mark.parametrize("bootstrap", [{"bootstrap.servers": NOWHERE}, [NOWHERE]])
+def test_a_bootstrap_of_the_wrong_type_is_rejected(bootstrap):
+    app = App("app", bootstrap)
+    app.stream("in", schema={"n": int}).to("out")
+    with pytest.raises(TypeError, match=f"or a Broker, not {type(bootstrap).__name__}"):
+        app.start()

@@ -149,11 +149,21 @@ class Broker:
         return f"<wellhead.Broker {self.data!r} {'closed' if self.closed else self.bootstrap_servers}>"
 
 
+def _require_broker(value: Broker) -> Broker:
+    """Rejects a `bootstrap` argument of the wrong type, such as a client's configuration."""
+    if not hasattr(value, "bootstrap_servers"):
+        raise TypeError(
+            f"bootstrap must be 'HOST:PORT,...', '{EMBEDDED}DIR' or a Broker, "
+            f"not {type(value).__name__}"
+        )
+    return value
+
+
 def borrow(bootstrap: Bootstrap) -> Tuple[str, Optional[Broker]]:
     """Where clients reach what `bootstrap` names. `embedded://DIR` opens a broker on the directory,
     unless one of this process has it; what is returned beside the address wants `give_back`."""
     if not isinstance(bootstrap, str):
-        return bootstrap.bootstrap_servers, None
+        return _require_broker(bootstrap).bootstrap_servers, None
     if not bootstrap.startswith(EMBEDDED):
         return bootstrap, None
     data = bootstrap[len(EMBEDDED) :]
@@ -177,7 +187,7 @@ def registry_of(bootstrap: Bootstrap) -> Optional[str]:
     process and serves one, else $WELLHEAD_REGISTRY."""
     broker: Optional[Broker] = None
     if not isinstance(bootstrap, str):
-        broker = bootstrap
+        broker = _require_broker(bootstrap)
     elif bootstrap.startswith(EMBEDDED):
         broker = _open_on(bootstrap[len(EMBEDDED) :])
     else:
