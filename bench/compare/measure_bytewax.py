@@ -12,6 +12,7 @@ from bytewax.connectors.kafka import KafkaSinkMessage, KafkaSource
 from bytewax.connectors.kafka import KafkaSink
 from bytewax.dataflow import Dataflow
 from bytewax.testing import run_main
+from peak_memory import peak_memory_mb
 
 workload, bootstrap, topic, records = sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4])
 seen = 0
@@ -58,5 +59,5 @@ usage = resource.getrusage(resource.RUSAGE_SELF)
 print(json.dumps({
     "side": "bytewax", "workload": workload, "records": seen, "seconds": end - begun, "per_second": seen / (end - begun),
     "per_second_warm": (seen - records // 2) / (end - half) if half else 0, "cpu_us_per_record": (usage.ru_utime + usage.ru_stime) * 1e6 / max(seen, 1),
-    "memory_mb": usage.ru_maxrss / 1024,
+    "memory_mb": peak_memory_mb(),
 }))

@@ -9,6 +9,7 @@ import tempfile
 import time
 from datetime import timedelta
 
+from peak_memory import peak_memory_mb
 from quixstreams import Application
 
 workload, bootstrap, topic, records = sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4])
@@ -64,5 +65,5 @@ usage = resource.getrusage(resource.RUSAGE_SELF)
 print(json.dumps({
     "side": "quix", "workload": workload, "records": seen, "seconds": end - begun, "per_second": seen / (end - begun),
     "per_second_warm": (seen - records // 2) / (end - half) if half else 0, "cpu_us_per_record": (usage.ru_utime + usage.ru_stime) * 1e6 / max(seen, 1),
-    "memory_mb": usage.ru_maxrss / 1024,
+    "memory_mb": peak_memory_mb(),
 }))
