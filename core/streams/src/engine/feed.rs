@@ -84,7 +84,7 @@ impl Engine {
         let task = self.task(id)?;
         let source = task.sources.entry(node).or_default();
         source.fed_ms = Some(now_ms);
-        let read_at = batch.last_offset.and_then(|last| source.known_since(last)).unwrap_or(stamp);
+        let read_at = batch.last_offset.map_or(stamp, |last| source.known_since(last, stamp));
         let rows = task.accept_decoded(&shared, node, topic, batch);
         let item = QueueItem::new(Some(shared.queue(rows)), task.watermark(timed.domain), read_at);
         task.inbox.queue(QueueId::new(timing, node, id.partition)).push(item);

@@ -5,11 +5,12 @@ use std::collections::VecDeque;
 /// The most probes that a partition remembers.
 const PROBES_MAX: usize = 64;
 
-/// An end offset, with the first and the last stamp at which it was probed.
+/// An end offset, with the last stamp at which it was probed.
 struct EndOffsetProbe {
     end: i64,
-    first: i64,
     last: i64,
+    /// The stamp at which the first of its records was read.
+    read_at: Option<i64>,
 }
 
 #[derive(Default)]
@@ -27,7 +28,7 @@ impl SourceProgress {
         self.unreached.truncate(PROBES_MAX);
         match self.unreached.back_mut() {
             Some(probe) if probe.end == end => probe.last = stamp,
-            _ => self.unreached.push_back(EndOffsetProbe { end, first: stamp, last: stamp }),
+            _ => self.unreached.push_back(EndOffsetProbe { end, last: stamp, read_at: None }),
         }
     }
 
@@ -42,8 +43,11 @@ impl SourceProgress {
         !self.unreached.is_empty()
     }
 
-    /// The first stamp at which the record was known to exist.
-    pub fn known_since(&self, offset: i64) -> Option<i64> {
-        self.unreached.iter().find(|probe| offset < probe.end).map(|probe| probe.first)
+    /// A stamp by which the record that is read at `now` had been written. The records of one probe
+    /// share it, so a backlog waits for the other processes only once. The probe's own stamp would
+    /// be too early: it precedes the listing, which can include records written in between.
+    pub fn known_since(&mut self, offset: i64, now: i64) -> i64 {
+        let probe = self.unreached.iter_mut().find(|probe| offset < probe.end);
+        probe.map_or(now, |probe| *probe.read_at.get_or_insert(now))
     }
 }

@@ -75,7 +75,16 @@ fn feed(
     engine: &mut Engine,
     topic: &str,
     offset: i64,
+    record: InputRecord<'_>,
+) -> crate::Result<()> {
+    feed_partition(engine, (topic, 0, offset), record, 0)
+}
+
+fn feed_partition(
+    engine: &mut Engine,
+    (topic, partition, offset): (&str, i32, i64),
     (key, value, time): InputRecord<'_>,
+    now_ms: i64,
 ) -> crate::Result<()> {
     let input = InputBatch {
         keys: &[key],
@@ -84,7 +93,8 @@ fn feed(
         offsets: &[offset],
         headers: None,
     };
-    engine.feed(topic, 0, &input, 0)?;
+    engine.feed(topic, partition, &input, now_ms)?;
+    engine.set_position(topic, partition, offset + 1);
     engine.step(false, None)
 }
 
@@ -111,6 +121,50 @@ fn rows_count_with_their_marker_and_those_of_a_release_at_once() {
         assert_eq!(results, counted);
         assert_eq!(receiver.watermarks().into_values().collect::<Vec<_>>(), [500]);
     }
+}
+
+/// Two processes start to list end offsets at the same time. A write to both partitions lands
+/// between the responses, so the process that saw an empty partition is not caught up with it.
+#[test]
+fn rows_written_during_a_probe_wait_for_the_other_senders() {
+    let plan = plan("CREATE TABLE out AS SELECT count(*) AS n FROM a GROUP BY v, TUMBLE('1s')");
+    let (plan, counts) = (Arc::new(plan.check().unwrap()), BTreeMap::from([("a".to_owned(), 2)]));
+    let open = |subtopology: usize, partitions: &[i32]| {
+        let (options, mode) = (EngineOptions::new("t"), RepartitionMode::Topics);
+        let mut engine =
+            Engine::new(plan.clone(), Functions::default(), options, &counts, mode).unwrap();
+        for &partition in partitions {
+            engine.open(TaskId { subtopology, partition }).unwrap();
+        }
+        engine.set_repartition_mode(mode);
+        engine
+    };
+    let (mut senders, mut receiver) = ([open(0, &[0]), open(0, &[1])], open(1, &[0, 1]));
+    let mut offsets = 0..;
+    // (partition, start of the probe, listed end offset, event time of the row that is read next)
+    for (partition, now_ms, end, time) in [
+        (1, 10, 0, None),
+        (0, 10, 1, Some(5_000)),
+        (1, 20, 1, Some(500)),
+        (0, 30, 1, None),
+        (1, 30, 1, None),
+    ] {
+        let sender = &mut senders[partition as usize];
+        sender.request_progress(now_ms);
+        sender.probed(now_ms, [("a", partition, end)].into_iter());
+        if let Some(time) = time {
+            feed_partition(sender, ("a", partition, 0), row(time), now_ms + 5).unwrap();
+        }
+        sender.prepare_commit();
+        sender.finish_commit();
+        for (batch, offset) in sender.take_outputs().iter().zip(&mut offsets) {
+            let at = (&*batch.topic, batch.partition, offset);
+            feed_partition(&mut receiver, at, (None, batch.value(0), batch.times[0]), now_ms + 5)
+                .unwrap();
+        }
+    }
+    let results: usize = receiver.take_outputs().iter().map(|batch| batch.times.len()).sum();
+    assert_eq!((results, receiver.counters().late), (2, 0));
 }
 
 #[test]
