@@ -55,6 +55,8 @@ pub struct World {
     /// The records that were written without a transaction, and that no commit of their writer
     /// covers. The writer is None if it had died.
     pub uncommitted: RefCell<BTreeMap<(TopicPartition, i64), Option<Writer>>>,
+    /// Input that arrives while the next probe of end offsets is in flight.
+    pub during_probe: RefCell<Vec<(TopicPartition, SimRecord)>>,
     /// How many assignments each process has received.
     assignments: RefCell<BTreeMap<Id, u32>>,
     /// Gives a turn to a process that is in none.
@@ -76,6 +78,7 @@ impl World {
             same_identity: RefCell::default(),
             late: RefCell::default(),
             uncommitted: RefCell::default(),
+            during_probe: RefCell::default(),
             assignments: RefCell::default(),
             other: RefCell::default(),
             trace: RefCell::default(),
@@ -210,17 +213,21 @@ impl World {
             self.step_transaction(id);
         }
         if self.below(10_000) < f.stalls {
-            let other = self.other.borrow().clone();
-            for _ in 0..self.below(40) {
-                if let Some(turn) = &other {
-                    turn();
-                }
-                if self.below(4) == 0 {
-                    self.late_one();
-                }
-            }
+            self.stall();
         }
         self.alive(id)
+    }
+    /// Other processes run before the current call continues.
+    fn stall(&self) {
+        let other = self.other.borrow().clone();
+        for _ in 0..self.below(40) {
+            if let Some(turn) = &other {
+                turn();
+            }
+            if self.below(4) == 0 {
+                self.late_one();
+            }
+        }
     }
 }
 
@@ -385,6 +392,14 @@ impl Cluster for SimCluster {
     fn probe(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>> {
         if self.world.below(10_000) < self.world.faults.get().stalls {
             return Err(Error::code(Code::TIMED_OUT));
+        }
+        let input = self.world.during_probe.take();
+        if !input.is_empty() {
+            self.world.stall();
+            for (tp, record) in input {
+                self.world.append(&tp, record);
+            }
+            self.world.clock.advance(1);
         }
         self.list_offsets(partitions, OffsetSpec::Latest, false)
     }

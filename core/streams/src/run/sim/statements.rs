@@ -169,6 +169,36 @@ fn windows_close_in_every_partition_and_lose_no_row() {
     }
 }
 
+/// Other processes list their end offsets before the write, but after the slow probe began.
+#[test]
+fn rows_that_arrive_during_a_probe_are_not_late() {
+    let sql = format!(
+        "{STREAMS} CREATE TABLE out AS SELECT count(*) AS n FROM a WHERE v > 0
+         GROUP BY g, TUMBLE('200ms') EMIT FINAL"
+    );
+    each_seed(8, |seed| {
+        let faults = [NONE, ALL][seed as usize % 2];
+        let (mut rng, program) = (Rng::seeded(seed), program(seed, &sql, 3, faults));
+        let world = &program.world;
+        let input: Input = (0..PHASES).flat_map(|p| backlog(&mut rng, p, BY_KEY, false)).collect();
+        for rows in input.chunks(12) {
+            (program.alive()..3).for_each(|_| program.start());
+            world.during_probe.replace(rows.to_vec());
+            for _ in 0..world.below(60) {
+                program.turn();
+                world.clock.advance(world.below(20) as i64);
+            }
+            program.append(&world.during_probe.take());
+        }
+        let end = TopicPartition::new("in", partition_of(Consistent, b"end", PARTITIONS));
+        program.append(&vec![(end, record("end", 99, 0, 1_000_000))]);
+        program.settle();
+        world.clock.advance(10_000);
+        program.settle();
+        assert_eq!(total(&program.output()), (PHASES * ROWS) as i64);
+    });
+}
+
 #[test]
 fn a_window_waits_for_the_unmatched_rows_of_a_left_join() {
     for (column, placed) in [("k", BY_KEY), ("g", [Some(Consistent), Some(Murmur2)])] {
