@@ -61,7 +61,8 @@ def reserve_port() -> socket.socket:
 class Node:
     """A directory and its addresses: a plain listener, one with logins, a registry, admin pages."""
 
-    def __init__(self, number: int, data: Path) -> None:
+    def __init__(self, number: int, data: Path, *properties: str) -> None:
+        self.properties = [f"node.id={number}", *PROPERTIES, *properties]
         self.number, self.data, self.log = number, data, data.with_name(data.name + ".log")
         self.reserved = [reserve_port() for _ in range(4)]
         addresses = (f"127.0.0.1:{s.getsockname()[1]}" for s in self.reserved)
@@ -72,7 +73,7 @@ class Node:
         listen = f"PLAINTEXT://{self.address},SASL_PLAINTEXT://{self.guarded}"
         command = [str(binary), "serve", "--data", str(self.data), "--listen", listen]
         command += ["--registry", self.registry, "--admin", self.admin, *arguments]
-        for p in [f"node.id={self.number}", *PROPERTIES]:
+        for p in self.properties:
             command += ["-c", p]
         environment = {**os.environ, "WELLHEAD_TOKEN": token}
         with open(self.log, "ab") as log:
@@ -97,9 +98,10 @@ class Node:
 class Cluster:
     """The directories `node-N` of a folder. At the end of `with` what still runs is killed."""
 
-    def __init__(self, binary: Path, folder: Path) -> None:
+    def __init__(self, binary: Path, folder: Path, *properties: str) -> None:
         folder.mkdir(exist_ok=True)
-        self.binary, self.nodes = binary, [Node(n, folder / f"node-{n}") for n in NODES]
+        self.binary = binary
+        self.nodes = [Node(n, folder / f"node-{n}", *properties) for n in NODES]
 
     def __enter__(self) -> "Cluster":
         return self

@@ -1,6 +1,7 @@
-"""Writes features-NAME.tar.gz: a killed node with transactions, a queue and a stored query.
+"""Writes features-NAME.tar.gz: transactions, a queue and a stored query.
 
-These raise the data format, so the other fixtures lack them. `make fixture NAME=v3` runs this.
+It has them on a killed node and on a killed cluster. These features raise the data format, so the
+other fixtures lack them. `make fixture NAME=v3` runs this.
 """
 
 import json
@@ -13,6 +14,7 @@ import wellhead
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from cluster import Cluster
 from kit import HERE, WELLHEAD, Server, run
 from make_data import nobodys
 from make_topics import create, until, wait
@@ -72,8 +74,13 @@ def main(name):
             populate(server.address)
         finally:
             server.kill()
+        with Cluster(WELLHEAD, Path(folder) / "cluster", *NO_EXPIRY) as cluster:
+            cluster.found()
+            populate(cluster.address)
         with tarfile.open(HERE / f"features-{name}.tar.gz", "w:gz") as tar:
             tar.add(data, data.name, filter=nobodys)
+            for node in cluster.nodes:
+                tar.add(node.data, node.data.relative_to(folder), filter=nobodys)
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ import tarfile
 import pytest
 import wellhead
 
+from cluster import Cluster
 from kit import HERE, WELLHEAD, Server, run
 from make_features import NO_EXPIRY, begin_transaction, sql, wait_for_total
 from make_topics import until
@@ -12,12 +13,22 @@ from wire import PATIENCE_S
 
 
 @pytest.fixture(scope="module", params=sorted(f.name for f in HERE.glob("features-*.tar.gz")))
-def address(request, tmp_path_factory):
+def root(request, tmp_path_factory):
     root = tmp_path_factory.mktemp("features")
     with tarfile.open(HERE / request.param) as tar:
         tar.extractall(root, filter="data")
-    with Server(root / "data", *NO_EXPIRY) as server:
-        yield server.address
+    return root
+
+
+@pytest.fixture(scope="module", params=["node", pytest.param("cluster", marks=pytest.mark.cluster)])
+def address(request, root):
+    if request.param == "node":
+        with Server(root / "data", *NO_EXPIRY) as server:
+            yield server.address
+    else:
+        with Cluster(WELLHEAD, root / "cluster", *NO_EXPIRY) as cluster:
+            cluster.open()
+            yield cluster.address
 
 
 def test_aborted_and_open_transactions_stay_invisible(address):
