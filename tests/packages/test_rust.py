@@ -51,7 +51,12 @@ def test_every_crate_can_be_packaged(tmp_path: Path) -> None:
         tmp_path,
     ]
     run(["cargo", "package", *options, *published()], cwd=REPO)
-    assert len(list((tmp_path / "package").glob("*.crate"))) == len(published()) / 2
+    crates = list((tmp_path / "package").glob("*.crate"))
+    assert len(crates) == len(published()) / 2
+    for crate in crates:
+        with tarfile.open(crate) as files:
+            text = files.extractfile(f"{crate.stem}/LICENSE")
+            assert text and text.read() == (REPO / "LICENSE").read_bytes()
 
 
 @pytest.mark.compiles
