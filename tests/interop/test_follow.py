@@ -90,6 +90,17 @@ def test_each_line_is_loaded_once_through_kills_and_rotations(logs: Logs) -> Non
     assert follower.wait(30) == 0
 
 
+def test_a_rotation_before_the_first_commit_loses_no_line(logs: Logs) -> None:
+    logs.append(3000)
+    follower = logs.follow("-X", "batch.num.messages=1")
+    follower.kill()
+    follower.wait()
+    (logs.home / "app.log").rename(logs.home / "app.log.1")
+    logs.append(1)
+    logs.follow()
+    logs.assert_exactly_once()
+
+
 def test_a_follower_fences_its_predecessor_and_again_starts_over(logs: Logs) -> None:
     logs.append(1)
     first = logs.follow("--name", "web-1")

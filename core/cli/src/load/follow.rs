@@ -116,14 +116,17 @@ impl Shipper<'_> {
             claim.state.extend(std::mem::take(&mut state).into_keys().map(|key| (key, None)));
         }
         claim.state.push((OWNER.to_owned(), Some(self.owner.clone())));
-        self.commit(&producer, &claim)?;
         self.follower.restore(&state)?;
+        let baseline = self.follower.baseline();
+        print_warnings(&baseline);
+        claim.state.extend(baseline.state);
+        self.commit(&producer, &claim)?;
         Ok(producer)
     }
 
     fn ship(&mut self, producer: &Producer) -> Result<()> {
         let batch = self.follower.poll();
-        batch.warnings.iter().for_each(|warning| note(format_args!("{warning}.")));
+        print_warnings(&batch);
         if !batch.state.is_empty() {
             self.commit(producer, &batch)?;
         }
@@ -157,6 +160,10 @@ impl Shipper<'_> {
             batch.state.iter().try_for_each(|(k, v)| self.store.write(k, v.as_deref(), send))
         })
     }
+}
+
+fn print_warnings(batch: &Batch) {
+    batch.warnings.iter().for_each(|warning| note(format_args!("{warning}.")));
 }
 
 fn host_name() -> Option<String> {

@@ -98,8 +98,18 @@ impl Follower {
         Ok(())
     }
 
+    /// Records which archives predate the new patterns, without reading any line. Until this state
+    /// is committed, a restart would also skip the archives that were rotated in the meantime.
+    pub fn baseline(&mut self) -> Batch {
+        if self.patterns.iter().any(|p| p.is_new) { self.scan(false) } else { Batch::default() }
+    }
+
     /// Reads what is new, without waiting. A file that cannot be read is reported and retried.
     pub fn poll(&mut self) -> Batch {
+        self.scan(true)
+    }
+
+    fn scan(&mut self, read_lines: bool) -> Batch {
         let mut batch = Batch::default();
         let mut patterns: BTreeMap<String, Vec<&PathPattern>> = BTreeMap::new();
         for pattern in &self.patterns {
@@ -110,7 +120,12 @@ impl Follower {
         }
         for (path, directory) in &mut self.directories {
             let patterns = patterns.remove(path).unwrap_or_default();
-            if let Err(e) = directory.poll(path, &patterns, &mut self.next_number, &mut batch) {
+            let result = match directory.refresh(path, &patterns, &mut self.next_number, &mut batch)
+            {
+                Ok(true) if read_lines => directory.read(&mut batch),
+                result => result.map(drop),
+            };
+            if let Err(e) = result {
                 batch.warnings.push(format!("{path} is not followed until it is readable: {e}"));
             }
         }
@@ -190,15 +205,16 @@ impl PathPattern {
 }
 
 impl Directory {
-    fn poll(
+    /// Matches the positions with the files. False if a rotation happened during the scan.
+    fn refresh(
         &mut self,
         path: &str,
         patterns: &[&PathPattern],
         next_number: &mut u64,
         batch: &mut Batch,
-    ) -> io::Result<()> {
+    ) -> io::Result<bool> {
         let names: Vec<&Pattern> = patterns.iter().map(|pattern| &pattern.name).collect();
-        let Some(matching) = self.scan(Path::new(path), &names)? else { return Ok(()) };
+        let Some(matching) = self.scan(Path::new(path), &names)? else { return Ok(false) };
         batch.warnings.extend(matching.warnings.iter().map(|text| format!("{path}/{text}")));
         let mut added = BTreeMap::new();
         for id in &matching.new {
@@ -227,7 +243,7 @@ impl Directory {
                 batch.warnings.push(format!("{path}/{name} cannot be decompressed fully: {error}"));
             }
         }
-        self.read(batch)
+        Ok(true)
     }
 
     /// None if a rotation happened during the scan.

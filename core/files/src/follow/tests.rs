@@ -1,8 +1,8 @@
 //! Rotation of real files, with a follower that is restarted from its committed state.
 
-use super::Follower;
 use super::follower::IDLE_POLLS_MAX;
 use super::position::LINE_BYTES_MAX;
+use super::{Batch, Follower};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write;
@@ -63,24 +63,31 @@ impl Logs {
         }
     }
 
+    fn commit(&mut self, batch: &Batch) {
+        self.warnings.extend_from_slice(&batch.warnings);
+        for (key, value) in &batch.state {
+            self.state.remove(key);
+            self.state.extend(value.clone().map(|value| (key.clone(), value)));
+        }
+    }
+
+    fn start(&mut self) -> Follower {
+        let mut follower = Follower::new(&[self.path(self.pattern)]).unwrap();
+        follower.restore(&self.state).unwrap();
+        self.commit(&follower.baseline());
+        follower
+    }
+
     /// Commits everything that is new, and returns the lines, each followed by a space.
     fn poll(&mut self) -> String {
-        let paths = [self.path(self.pattern)];
-        let follower = self.follower.get_or_insert_with(|| {
-            let mut follower = Follower::new(&paths).unwrap();
-            follower.restore(&self.state).unwrap();
-            follower
-        });
+        let mut follower = self.follower.take().unwrap_or_else(|| self.start());
         let mut lines = String::new();
         loop {
             let batch = follower.poll();
             lines.extend(batch.lines().flat_map(|(_, line)| [str::from_utf8(line).unwrap(), " "]));
-            self.warnings.extend(batch.warnings);
-            for (key, value) in batch.state {
-                self.state.remove(&key);
-                self.state.extend(value.map(|value| (key, value)));
-            }
+            self.commit(&batch);
             if !batch.has_more {
+                self.follower = Some(follower);
                 return lines;
             }
         }
@@ -125,6 +132,34 @@ fn old_archives_and_other_logs_are_left_alone() {
     assert_eq!(logs.restart(), "");
     logs.pattern = "*.log";
     assert_eq!(logs.restart(), "other ");
+}
+
+#[test]
+fn a_log_that_is_rotated_before_its_first_commit_is_read() {
+    for mode in 0..16 {
+        let [exists, copies, compresses, restarts] = [1, 2, 4, 8].map(|bit| mode & bit != 0);
+        let mut logs = Logs::new("app.log");
+        logs.append("app.log.9", "old\n");
+        if exists {
+            logs.write("app.log", "a\n");
+        }
+        let mut follower = logs.start();
+        logs.write("app.log", "a\n");
+        assert_eq!(follower.poll().lines().count(), 1);
+        // That batch is lost, in a crash or in a failed transaction.
+        follower.restore(&logs.state).unwrap();
+        logs.follower = (!restarts).then_some(follower);
+        if copies {
+            logs.write("app.log.1", "a\n");
+        } else {
+            logs.rename("app.log", "app.log.1");
+        }
+        if compresses {
+            logs.compress("app.log.1", "app.log.1.gz");
+        }
+        logs.write("app.log", "b\n");
+        assert_eq!(logs.poll(), "a b ", "mode {mode}");
+    }
 }
 
 /// Vector #2701 and #25079: small files were skipped, and files with one header were confused.
