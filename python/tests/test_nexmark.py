@@ -251,7 +251,7 @@ class Stage:
         with wellhead.Consumer({**self.servers, "group.id": self.app.application_id}) as c:
             while (so_far := sum(max(p.offset, 0) for p in c.committed(sources, timeout=10))) < n:
                 assert time.monotonic() < end, f"the program committed {so_far} of {n} records"
-                self.app.commit()
+                self.app.commit(max(end - time.monotonic(), 0))
         assert so_far == n
 
 
