@@ -368,7 +368,7 @@ class Figures:
 
 
 def number(x):
-    return f"{x:,.0f}" if abs(x) >= 1000 else f"{x:.3g}"
+    return f"{x:,.0f}" if abs(x) >= 999.5 else f"{x:.3g}"
 
 
 def spread(values, scale=1.0):
