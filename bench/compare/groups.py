@@ -20,7 +20,8 @@ from settings import scaled
 Server = Wellhead | Kafka
 
 QUEUE_PARTITIONS = 4
-FIXED_RATE = 1000
+QUEUE_MEMBERS = (1, 16, 200)
+LATENCY_RATE_MAX = 1000
 JOIN_SPACING_S = 8
 TOPIC_NUMBERS = itertools.count()
 TUNED_KAFKA = "kafka, tuned"
@@ -113,18 +114,33 @@ def rebalances(f: Figures) -> None:
     f.at_most("a join settles in", f.median("rebalance", "settled_s", side=OURS), 1.5, "s")
 
 
+def sustained_rate(server: Server, members: int) -> int:
+    def p99_ms(rate: int) -> float:
+        flags = {"members": members, "rate": rate}
+        return load(server, "queue", QUEUE_CONFIGS, QUEUE_PARTITIONS, **flags)["p99_ms"]
+
+    return saturation.sustained_rate(LATENCY_RATE_MAX, p99_ms)
+
+
+def queue_cases(started: list[Server]) -> Iterator[tuple[str, str, int, dict[str, int]]]:
+    """Each row's title, metric, number of consumers and load."""
+    for size, batch, backlog in (("500", 500, 1_000_000), ("one", 1, 100_000)):
+        for members in QUEUE_MEMBERS:
+            flags = {"batch": batch, "backlog": scaled(backlog)}
+            yield f"records/s, {size} per poll", "records_per_s", members, flags
+    for members in QUEUE_MEMBERS:
+        # Two probes each, since one can pass by chance at a rate near the limit.
+        rate = min(sustained_rate(server, members) for server in started * 2)
+        yield f"p99 ms at {rate:,} records/s", "p99_ms", members, {"rate": rate}
+
+
 def queues(f: Figures) -> None:
-    workloads = {
-        "records/s, 500 per poll": ("records_per_s", {"batch": 500, "backlog": scaled(1_000_000)}),
-        "records/s, one per poll": ("records_per_s", {"batch": 1, "backlog": scaled(100_000)}),
-        f"p99 ms at {FIXED_RATE:,} records/s": ("p99_ms", {"rate": FIXED_RATE}),
-    }
     rows = []
     with servers() as started:
         for server in started:
             warm_up = {"members": 16, "batch": 10, "backlog": scaled(1_500_000), "duration": "30s"}
             load(server, "queue", QUEUE_CONFIGS, QUEUE_PARTITIONS, **warm_up)
-        for (title, (metric, flags)), members in itertools.product(workloads.items(), (1, 16, 200)):
+        for title, metric, members, flags in queue_cases(started):
             case = {"members": members}
             for server in started * f.rounds:
                 values = load(server, "queue", QUEUE_CONFIGS, QUEUE_PARTITIONS, **case, **flags)
@@ -138,7 +154,8 @@ def queues(f: Figures) -> None:
         f"franz-go share consumers drain {QUEUE_PARTITIONS} partitions of 100-byte records on one "
         "node. Each polls, accepts what it got, and waits for the broker's confirmation. Wellhead "
         "syncs acknowledgements to disk first, and Kafka does not. Latency runs from the time a "
-        f"record was due to be produced until that confirmation. Kafka is warm. {conditions(f)}"
+        "record was due to be produced until that confirmation. Its rate is halved until both "
+        f"brokers sustain it. Kafka is warm. {conditions(f)}"
     )
     head = ["figure", "consumers", "wellhead (fsync)", "kafka (page-cache)", "ratio"]
     section("queues", "Queues", [text, "", *table(head, rows)])
