@@ -7,6 +7,7 @@ mod clauses;
 #[path = "../common/mod.rs"]
 mod common;
 mod file_tables;
+mod files;
 mod nested;
 mod pushed_down;
 mod results;

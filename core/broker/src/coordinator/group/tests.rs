@@ -1,4 +1,4 @@
-//! Tests of the group machine on the runtime. `tests/groups.rs` tests whole nodes.
+//! Tests of the group machine on the runtime. `tests/broker` tests whole nodes.
 
 use super::*;
 use crate::coordinator::runtime::tests::{Bench, LOAD_WAIT_MS};

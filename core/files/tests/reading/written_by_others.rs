@@ -1,13 +1,11 @@
 //! Parquet and Avro files from pyarrow, DuckDB and fastavro: row groups, nulls, decimals, time
 //! zones and nested types.
 
-mod common;
+use crate::common::of;
 
-use common::of;
-
-const PYARROW: &[u8] = include_bytes!("../vectors/pyarrow.parquet");
-const DUCKDB: &[u8] = include_bytes!("../vectors/duckdb.parquet");
-const FASTAVRO: &[u8] = include_bytes!("../vectors/fastavro.avro");
+const PYARROW: &[u8] = include_bytes!("../../vectors/pyarrow.parquet");
+const DUCKDB: &[u8] = include_bytes!("../../vectors/duckdb.parquet");
+const FASTAVRO: &[u8] = include_bytes!("../../vectors/fastavro.avro");
 
 #[test]
 fn parquet_of_pyarrow() {

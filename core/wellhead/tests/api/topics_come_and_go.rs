@@ -1,5 +1,4 @@
 //! Tests clients while topics are created, deleted, recreated or given more partitions.
-#![cfg(feature = "broker")]
 
 use std::time::{Duration, Instant};
 use wellhead::admin::NewTopic;

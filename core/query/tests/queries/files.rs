@@ -122,7 +122,7 @@ fn columns_that_streams_have_no_type_for() {
     assert_eq!(desk.rows("SELECT a FROM '@/mixed.jsonl'"), [r#"{"a":1}"#, r#"{"a":{"b":2}}"#]);
     std::fs::write(
         desk.dir.path().join("ids.parquet"),
-        include_bytes!("../../files/vectors/duckdb.parquet"),
+        include_bytes!("../../../files/vectors/duckdb.parquet"),
     )
     .expect("a file");
     let id = "12345678-9abc-def0-1234-56789abcdef0";

@@ -1,8 +1,6 @@
 //! Tests authentication, TLS, ACLs and quotas with our clients over TCP. tests/interop covers other
 //! clients.
 
-#![cfg(feature = "broker")]
-
 use std::path::Path;
 use std::time::{Duration, Instant};
 use wellhead::admin::{

@@ -1,5 +1,4 @@
 //! Tests every admin call and its errors against an embedded broker.
-#![cfg(feature = "broker")]
 
 use std::time::Duration;
 use wellhead::admin::*;

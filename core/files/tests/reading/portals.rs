@@ -1,8 +1,6 @@
 //! Files from open data portals, with titles, footnotes, null markers and nested row arrays.
 
-mod common;
-
-use common::of;
+use crate::common::{self, of};
 
 #[test]
 fn tables_of_offices() {
@@ -271,7 +269,7 @@ fn the_unit_of_a_numeric_timestamp_is_shown_and_can_be_set() {
 }
 
 /// Written by openpyxl in the 1904 date system: an empty sheet, "Sales" from B2 on, and "Notes".
-const WORKBOOK: &[u8] = include_bytes!("../vectors/openpyxl.xlsx");
+const WORKBOOK: &[u8] = include_bytes!("../../vectors/openpyxl.xlsx");
 
 #[test]
 fn a_workbook_keeps_the_types_of_its_cells() {

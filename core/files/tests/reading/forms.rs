@@ -1,9 +1,7 @@
 //! One table and one list of objects in the forms in which people, spreadsheets and other systems
 //! save them: each gives the rows of the clean file, or a message that names the cause.
 
-mod common;
-
-use common::of;
+use crate::common::of;
 use std::fmt::Write as _;
 use std::io::Cursor;
 use wellhead_files::{Options, read};

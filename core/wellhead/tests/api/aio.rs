@@ -1,5 +1,4 @@
 //! Tests the async clients on a minimal single-threaded executor, without Tokio.
-#![cfg(feature = "broker")]
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;

@@ -1,16 +1,10 @@
 //! Black-box tests of one node, over the in-process transport and raw sockets.
 
-#[path = "node/answers.rs"]
 mod answers;
-#[path = "node/api_reference.rs"]
 mod api_reference;
-#[path = "node/cluster.rs"]
 mod cluster;
-#[path = "node/registry.rs"]
 mod registry;
-#[path = "node/topics.rs"]
 mod topics;
-#[path = "node/transactions.rs"]
 mod transactions;
 
 use bytes::Bytes;

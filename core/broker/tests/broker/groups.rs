@@ -1,7 +1,6 @@
 //! Consumer groups through a whole node, in process, with Kafka's messages: every version of every
 //! API, rebalances between several clients, restarts and crashes.
 
-#[path = "groups/heartbeats.rs"]
 mod heartbeats;
 
 use bytes::Bytes;

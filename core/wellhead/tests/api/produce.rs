@@ -1,5 +1,4 @@
 //! The producer against this repository's broker: embedded, over TCP, and through a restart.
-#![cfg(feature = "broker")]
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};

@@ -1,5 +1,4 @@
 //! Tests the consumer against an embedded broker: groups, positions and commits.
-#![cfg(feature = "broker")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

@@ -1,0 +1,7 @@
+//! Reads files of every format through the public API.
+
+mod common;
+mod forms;
+mod limits;
+mod portals;
+mod written_by_others;

@@ -1,0 +1,9 @@
+//! The public Rust API against embedded brokers.
+#![cfg(feature = "broker")]
+
+mod admin;
+mod aio;
+mod consume;
+mod produce;
+mod security;
+mod topics_come_and_go;
