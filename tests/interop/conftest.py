@@ -108,6 +108,16 @@ def jvm(tmp_path_factory):
     j.stop()
 
 
+@pytest.fixture(scope="module", autouse=True)
+def stop_leaked_clients():
+    """Leaked clients would keep reconnecting to the ports of the module's stopped servers."""
+    from jvm import Jvm
+
+    yield
+    while Jvm.leaking:
+        Jvm.leaking.pop().stop()
+
+
 @pytest.fixture(scope="session")
 def newest_jvm(tmp_path_factory):
     """Like `jvm`, with the clients and tools of the newest Kafka."""

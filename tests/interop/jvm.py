@@ -107,6 +107,9 @@ class Jvm:
     """One process that runs main methods; see Runner.java. It is started anew when a call did not
     end in time."""
 
+    #: The processes in which a tool has exited without closing its admin client.
+    leaking: "set[Jvm]" = set()
+
     def __init__(self, log: Path, version: str = BASELINE):
         self.log_path, self.process, self.version = log, None, version
 
@@ -131,6 +134,8 @@ class Jvm:
         assert line, f"Java ended with {self.process.wait(10)}: {self.log_path.read_text()[-2000:]}"
         answer = json.loads(line)
         outcome = Outcome(answer["code"], answer["out"], answer["err"])
+        if answer["leaks"]:
+            Jvm.leaking.add(self)
         if "hangs" in answer:
             self.stop()
             raise AssertionError(f"{main} {' '.join(map(str, args))}: {answer['hangs']}\n{outcome}")

@@ -18,7 +18,7 @@ import org.apache.kafka.common.utils.internals.*;
 /**
  * Runs the main methods of Kafka's command line tools one after the other in this process, as a start of Java for each would cost
  * more than the tool's own work. A line of standard input is a call, {main, args, stdin, seconds}; a line of standard output its
- * outcome, {code, out, err}. Owns: what a tool sees as its standard streams and as the end of its process. Invariant: one call at
+ * outcome, {code, out, err, leaks}. Owns: what a tool sees as its standard streams and as the end of its process. Invariant: one call at
  * a time; a call that does not end in time is answered with where its thread stands, and the caller must end this process then.
  */
 public class Runner {
@@ -100,6 +100,8 @@ public class Runner {
             System.setOut(log);
             System.setErr(log);
             answer.put("code", call.code).put("out", call.outText).put("err", call.errText);
+            answer.put("leaks", Thread.getAllStackTraces().keySet().stream()
+                .anyMatch(t -> t.getName().startsWith("kafka-admin-client-thread")));
             answers.println(json.writeValueAsString(answer));
             answers.flush();
         }
