@@ -49,6 +49,11 @@ ifeq ($(shell command -v pkg-config),)
 export GOFLAGS += -tags=wellhead_checkout
 endif
 
+# rustc takes about 7 % less CPU time when its allocator uses huge pages.
+ifneq ($(wildcard /sys/kernel/mm/transparent_hugepage),)
+test-build sims: export MALLOC_CONF ?= thp:always,metadata_thp:always
+endif
+
 # No target is a file.
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
 

@@ -167,7 +167,10 @@ class Rust(Remote):
     def program(self):
         target = Path(os.environ.get("CARGO_TARGET_DIR") or REPO / "build") / "interop"
         need("make")  # librdkafka is built by its own makefiles
-        return build("cargo", target / "debug" / "interop-clients", ["cargo", "build", "--locked", "--quiet", "--target-dir", str(target)], HERE / "rust")
+        command = ["cargo", "build", "--locked", "--quiet", "--target-dir", str(target)]
+        # Those makefiles ignore Cargo's profile, and optimizing is most of their time.
+        flags = {"CFLAGS": "-O0 -g0", "CXXFLAGS": "-O0 -g0"}
+        return build("cargo", target / "debug" / "interop-clients", command, HERE / "rust", flags)
 
 
 class Rdkafka(Rust):
