@@ -4,6 +4,7 @@ the end.
 With WELLHEAD_TEST_BOOTSTRAP the clients go to the cluster at that address instead; the interop
 tests run them at Apache Kafka so."""
 
+import gc
 import itertools
 import os
 import socket
@@ -26,6 +27,11 @@ _numbers = itertools.count()
 _taken = socket.socket()
 _taken.bind(("127.0.0.1", 0))
 NOWHERE = f"127.0.0.1:{_taken.getsockname()[1]}"
+
+
+def pytest_collection_finish():
+    """Garbage collections need not scan the imported modules again and again."""
+    gc.freeze()
 
 
 @pytest.fixture(scope="module")
