@@ -48,6 +48,7 @@ class Job:
     command: list[str]
     folder: Path = REPO
     env: dict[str, str] = field(default_factory=dict)
+    seconds_max: int = JOB_SECONDS_MAX
 
 
 @dataclass
@@ -124,6 +125,16 @@ def simulations() -> list[Job]:
     ]
 
 
+def seeds() -> list[Job]:
+    """All seeds, on the optimized build."""
+    # That build is mostly one chain of crates. At normal priority it overlaps the other jobs;
+    # before or after them, it would leave a core idle.
+    compilers = max(1, (os.cpu_count() or 1) // 2)
+    script = f"CARGO_BUILD_JOBS={compilers} make sims; {' '.join(NICE)} make sim"
+    # The seeds get little CPU time until the other jobs end, so their limit includes that wait.
+    return [Job("make sim", ["sh", "-ec", script], seconds_max=2 * JOB_SECONDS_MAX)]
+
+
 SUITES: dict[str, Callable[[], list[Job]]] = {
     "rust": rust,
     "python": lambda: pytest("python", 3, "tests", folder=REPO / "python"),
@@ -142,8 +153,7 @@ SUITES: dict[str, Callable[[], list[Job]]] = {
     ),
     "faults": faults,
     "sim": simulations,
-    # With its build, whose last crates would leave a core idle if they were compiled beforehand.
-    "seeds": lambda: [Job("make sim", [*NICE, "make", "sim"])],
+    "seeds": seeds,
 }
 
 
@@ -168,8 +178,8 @@ def run(job: Job) -> Outcome:
         )
         running.add(process.pid)
         while not (ended := os.wait4(process.pid, os.WNOHANG))[0]:
-            if time.monotonic() - began > JOB_SECONDS_MAX:
-                os.write(log.fileno(), f"\nKilled after {JOB_SECONDS_MAX} s\n".encode())
+            if time.monotonic() - began > job.seconds_max:
+                os.write(log.fileno(), f"\nKilled after {job.seconds_max} s\n".encode())
                 end_group(process.pid)
             time.sleep(0.05)
         _, status, usage = ended
