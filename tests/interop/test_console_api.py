@@ -41,6 +41,17 @@ def api(node):
     return api
 
 
+def with_lag(api, route, **arguments):
+    """The first complete response. A request reads time lags for 2 s, which includes connecting."""
+    partial = "The time lag of some partitions could not be read in time"
+
+    def complete():
+        response = api(route, **arguments)
+        return partial not in response.get("warnings", []) and response
+
+    return until(complete)
+
+
 def numbers(records):
     return sorted(json.loads(record["value"]["text"])["n"] for record in records)
 
@@ -112,7 +123,7 @@ def test_transaction_markers_are_neither_records_nor_lag(node, api):
     assert len(api.search("markers", uncommitted=True)) == 1020
     commit(node, "finished", "markers", [1022])
     commit(node, "behind", "markers", [23])
-    lags = {g["name"]: (g["lag"], g["lag_ms"] > 0) for g in api("groups")["groups"]}
+    lags = {g["name"]: (g["lag"], g["lag_ms"] > 0) for g in with_lag(api, "groups")["groups"]}
     assert (lags["finished"], lags["behind"]) == ((0, False), (1000, True))
 
 
@@ -257,7 +268,7 @@ def test_each_session_has_its_own_acls_over_tls(tmp_path, request):
     node.run("produce", "listed", stdin="record")
     node.run("acl", "grant", "ann", "describe", "listed", "group:audit")
     root("group/reset", name="audit", topic="listed", changes=[{"partition": 0, "to": 0}])
-    group = ann("group", name="audit")
+    group = with_lag(ann, "group", name="audit")
     assert (group["lag"], group["lag_ms"]) == (1, None)
     assert group["warnings"] == ["Time lag needs the Read permission on the topic"]
 
