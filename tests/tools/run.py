@@ -127,10 +127,9 @@ def simulations() -> list[Job]:
 
 def seeds() -> list[Job]:
     """All seeds, on the optimized build."""
-    # That build is mostly one chain of crates. At normal priority it overlaps the other jobs;
+    # The broker crate dominates that build. At normal priority it overlaps the other jobs;
     # before or after them, it would leave a core idle.
-    compilers = max(1, (os.cpu_count() or 1) // 2)
-    script = f"CARGO_BUILD_JOBS={compilers} make sims; {' '.join(NICE)} make sim"
+    script = f"make sims; {' '.join(NICE)} make sim"
     # The seeds get little CPU time until the other jobs end, so their limit includes that wait.
     return [Job("make sim", ["sh", "-ec", script], seconds_max=2 * JOB_SECONDS_MAX)]
 
