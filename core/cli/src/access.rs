@@ -4,21 +4,18 @@
 //! first one.
 
 use crate::args::{AclCommand, Grant, OwnerArgs, UserCommand};
-use crate::connect::{Cluster, DEFAULT_DATA_DIR, has_credentials};
+use crate::connect::Cluster;
 use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
 use crate::output::Out;
+use crate::owner::connect_as_owner;
 use crate::stderr::{note, print_status};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::json;
 use std::io::{self, BufRead, IsTerminal, Write};
-use std::path::PathBuf;
-use std::time::Duration;
 use wellhead::admin::{Acl, AclFilter, ScramChange};
-use wellhead::{Admin, Broker, Code};
+use wellhead::{Admin, Code};
 
-/// The time to detect that a listener uses another security protocol.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
 const RESOURCE_TYPES: [(i8, &str); 5] =
     [(2, "topic"), (3, "group"), (4, "cluster"), (5, "transactional-id"), (6, "token")];
@@ -46,59 +43,6 @@ fn name_of(all: &[(i8, &'static str)], id: i8) -> String {
     all.iter()
         .find(|(n, _)| *n == id)
         .map_or_else(|| id.to_string(), |(_, name)| (*name).to_owned())
-}
-
-/// Connects as the owner of a data directory, unless -X gives credentials.
-pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Admin)> {
-    let cluster = Cluster::of_directory(global, own.data.as_deref());
-    let default = PathBuf::from(DEFAULT_DATA_DIR);
-    let here = own.data.as_deref().or_else(|| {
-        Some(default.as_path())
-            .filter(|d| !has_credentials(&global.property) && d.join("meta.properties").exists())
-    });
-    if let Some(access) = here.map(Broker::owner_access).transpose()?.flatten() {
-        let properties: Vec<(&str, String)> =
-            access.properties.iter().map(|(k, v)| (k.as_str(), v.clone())).collect();
-        let cluster = cluster.with(properties);
-        let admin = cluster.admin()?;
-        if admin.metadata(None, PROBE_TIMEOUT.min(cluster.timeout)).is_ok() {
-            return Ok((cluster, admin));
-        }
-    }
-    let cluster = Cluster::of_directory(global, own.data.as_deref());
-    let Some(dir) = here else {
-        let admin = cluster.admin()?;
-        return Ok((cluster, admin));
-    };
-    cluster.check_reachable()?;
-    let (user, password) = Broker::owner_login(dir)?;
-    let authority = dir.join("tls-authority.pem");
-    let mut tries = vec!["sasl_plaintext", "plaintext"];
-    if authority.exists() {
-        tries.splice(0..0, ["sasl_ssl", "ssl"]);
-    }
-    let mut last = None;
-    for protocol in tries {
-        let mut with = vec![
-            ("security.protocol", protocol.to_owned()),
-            ("sasl.mechanism", "SCRAM-SHA-512".to_owned()),
-        ];
-        with.extend([("sasl.username", user.clone()), ("sasl.password", password.clone())]);
-        with.push(("ssl.ca.location", authority.display().to_string()));
-        let cluster = cluster.clone().with(
-            with.into_iter().filter(|(k, _)| *k != "ssl.ca.location" || protocol.ends_with("ssl")),
-        );
-        let admin = Admin::new(cluster.properties(&[]))?;
-        match admin.metadata(None, PROBE_TIMEOUT.min(cluster.timeout)) {
-            Ok(_) => return Ok((cluster, admin)),
-            Err(e) => last = Some(cluster.failure(&e)),
-        }
-    }
-    Err(last.unwrap_or_else(|| Failure::new("The broker does not respond")).hint(format!(
-        "{} may belong to another node; name its directory with --data DIR, or give a user's \
-         credentials with -X.",
-        dir.display()
-    )))
 }
 
 /// Prompts twice on a terminal, without echo; otherwise reads the first line of stdin.

@@ -23,6 +23,7 @@ pub mod load;
 mod logging;
 mod offsets;
 mod output;
+mod owner;
 mod produce;
 mod properties;
 mod providers;

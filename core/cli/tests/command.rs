@@ -1,6 +1,7 @@
 //! End-to-end tests of the command against a server process.
 
 mod common;
+mod owner;
 
 use common::{BIN, Server, serving};
 use std::io::{BufRead, BufReader, Write};

@@ -7,12 +7,12 @@ mod recover;
 mod status;
 mod token;
 
-use crate::access;
 use crate::args::{Cluster as Asked, OwnerArgs};
 use crate::connect::Cluster;
 use crate::fail::CommandResult;
 use crate::global::Global;
 use crate::output::Out;
+use crate::owner::connect_as_owner;
 
 /// Items that a message names where there are more.
 const NAMED_MAX: usize = 10;
@@ -30,8 +30,7 @@ pub fn run(global: &Global, command: Asked) -> CommandResult {
         }
         Asked::Recover(args) => recover::run(&mut out, args)?,
         Asked::Status { data: Some(dir) } => {
-            let (cluster, admin) =
-                access::connect_as_owner(global, &OwnerArgs { data: Some(dir) })?;
+            let (cluster, admin) = connect_as_owner(global, &OwnerArgs { data: Some(dir) })?;
             status::run(&cluster, &admin, &mut out)?;
         }
         Asked::Status { data: None } => {
