@@ -23,6 +23,9 @@ from wellhead.admin import NewTopic
 FIRST, COUNT = map(int, os.environ.get("WELLHEAD_ORACLE_SEEDS", "1:3").split(":"))
 SEEDS = range(FIRST, FIRST + COUNT)
 EVENTS = 2_500
+#: A commit or stop that takes this long hangs. One poll of all queries needs up to 5 s of CPU time
+#: on the test build, and other suites can leave it a tenth of a core.
+HANG_SECONDS = 180
 #: Where time begins for the driver; it has no opinion on what is old.
 START = 1_600_000_000_000
 
@@ -233,6 +236,7 @@ class Stage:
             assert producer.flush(30) == 0
             self.committed(len(self.events))
             assert app.metrics()["late"] == 0
+            app.stop(HANG_SECONDS)
         for query in nx.QUERIES:
             with wellhead.Consumer({**self.servers, "group.id": "check", "enable.partition.eof": True}) as c:
                 c.assign([wellhead.TopicPartition(query, p, 0) for p in range(self.partitions)])
@@ -247,7 +251,7 @@ class Stage:
     def committed(self, n):
         """Waits until the program has committed n records of its sources."""
         sources = [wellhead.TopicPartition(t, p) for t in self.inputs for p in range(self.partitions)]
-        end = time.monotonic() + 60
+        end = time.monotonic() + HANG_SECONDS
         with wellhead.Consumer({**self.servers, "group.id": self.app.application_id}) as c:
             while (so_far := sum(max(p.offset, 0) for p in c.committed(sources, timeout=10))) < n:
                 assert time.monotonic() < end, f"the program committed {so_far} of {n} records"
@@ -267,7 +271,8 @@ def test_the_same_against_a_broker(stage):
                 stage.send(producer, rest[:take])
                 del rest[:take]
                 if stage.r.random() < 0.5:
-                    app.commit()
+                    app.commit(HANG_SECONDS)
+                app.stop(HANG_SECONDS)
         stage.finish(producer, exactly_once=True)
 
 
