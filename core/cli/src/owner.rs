@@ -11,7 +11,7 @@ use wellhead::{Admin, Broker, Code};
 /// How long a rejected connection is retried before the next security protocol is tried.
 const REJECTION_RETRY_TIME: Duration = Duration::from_secs(2);
 
-/// Connects as the owner of a data directory, unless -X gives credentials.
+/// Connects as the owner of --data, or else of the default directory unless -X gives credentials.
 pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Admin)> {
     let cluster = Cluster::of_directory(global, own.data.as_deref());
     let dir = own.data.as_deref().or_else(|| {
