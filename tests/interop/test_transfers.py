@@ -15,6 +15,7 @@ from conftest import REPO, Server, need, until
 from nodes import Nodes
 
 EXAMPLE = [sys.executable, str(REPO / "examples/transfers/python/transfers.py")]
+CRASHING_WORKER = [sys.executable, str(Path(__file__).with_name("crashing_worker.py"))]
 #: Enough transfers to keep both workers busy for several transactions.
 BACKLOG = 1000
 
@@ -91,6 +92,18 @@ def test_totals_hold_through_kill_9(cluster: Nodes, tmp_path: Path) -> None:
             list(pool.map(lambda node: Server.start(cluster.all[node]), nodes))
         worker.start()
 
+    def crash_before_commit(python: Worker, go: Worker) -> int:
+        """Leaves a transaction open, and returns the number of its ledger entries."""
+        python.kill()
+        go.process.send_signal(signal.SIGSTOP)  # It must not take over the whole backlog.
+        submit()
+        command = [*CRASHING_WORKER, bootstrap, "python"]
+        crashed = subprocess.run(command, capture_output=True, text=True, timeout=120)
+        assert crashed.returncode == -signal.SIGKILL, crashed.stderr
+        go.process.send_signal(signal.SIGCONT)
+        python.start()
+        return int(crashed.stdout)
+
     with ExitStack() as stack:
         submit()
         workers = [
@@ -106,17 +119,14 @@ def test_totals_hold_through_kill_9(cluster: Nodes, tmp_path: Path) -> None:
             return sum(bool(m.assignment.topic_partitions) for m in group.members) == 2
 
         until(lambda: any(w.commits() for w in workers) and both_have_partitions(), 120)
+        # The kills below follow a commit, so all of them may fall between two transactions.
+        aborted = crash_before_commit(*workers)
+        assert aborted > 0
         victims = itertools.cycle(workers)
         for nodes in [(), (), (0,), (1,), (2,), (0, 1, 2)]:
             kill_while_busy(next(victims), *nodes)
-        # A kill can fall between two transactions, so continue until one has aborted records.
-        for _ in range(30):
-            audit = subprocess.check_output([*example, "audit"], text=True, timeout=180)
-            assert audit.startswith(f"{submitted} transfers, {2 * submitted} entries, total 0:")
-            if len(ledger(bootstrap, "read_uncommitted")) > 2 * submitted:
-                break
-            kill_while_busy(next(victims))
-        else:
-            pytest.fail("no kill interrupted a transaction")
+        audit = subprocess.check_output([*example, "audit"], text=True, timeout=180)
+        assert audit.startswith(f"{submitted} transfers, {2 * submitted} entries, total 0:")
+    assert len(ledger(bootstrap, "read_uncommitted")) >= 2 * submitted + aborted
     entries = ledger(bootstrap, "read_committed")
     assert len(entries) == len(set(entries)) == 2 * submitted
