@@ -4,6 +4,7 @@ use crate::args::OwnerArgs;
 use crate::connect::{Cluster, DEFAULT_DATA_DIR, has_credentials};
 use crate::fail::{Failure, Result};
 use crate::global::Global;
+use crate::stderr::note;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use wellhead::{Admin, Broker, Code};
@@ -22,6 +23,12 @@ pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Ad
         let admin = cluster.admin()?;
         return Ok((cluster, admin));
     };
+    if has_credentials(&global.property) {
+        note(
+            "--data authenticates as the directory's owner, which overrides the credentials of -X \
+             and -F. Omit --data to use them.",
+        );
+    }
     let recorded = Broker::owner_access(dir)?.map(|access| {
         Ok(cluster.clone().with(access.properties.iter().map(|(k, v)| (k.as_str(), v.clone()))))
     });

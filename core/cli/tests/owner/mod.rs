@@ -56,3 +56,20 @@ fn another_nodes_directory_fails_with_the_authentication_error() {
     let error = list_users(dirs[0].path(), &servers[1].address, "120").unwrap_err();
     assert!(error.contains("Authentication failed") && error.contains("another node"), "{error}");
 }
+
+#[test]
+fn overridden_credentials_get_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(&mut serving(dir.path(), &["--sasl"]));
+    let warnings = |properties: &[&str]| {
+        let args = ["user", "list", "-b", &server.address, "--data"];
+        let output =
+            Command::new(BIN).args(args).arg(dir.path()).args(properties).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    let warning = warnings(&["-X", "sasl.username=ann", "-X", "sasl.password=ann-secret"]);
+    assert!(warning.contains("overrides the credentials"), "{warning}");
+    assert!(!warning.contains("ann-secret"), "{warning}");
+    assert!(!warnings(&["-X", "client.id=tool"]).contains("overrides"));
+}
