@@ -1,6 +1,7 @@
 //! End-to-end tests of the command against a server process.
 
 mod common;
+mod doctor_cluster;
 mod owner;
 
 use common::{BIN, Server, serving};

@@ -10,6 +10,9 @@ use std::time::{Duration, Instant};
 use wellhead::admin::{ConfigResource, ResourceType};
 use wellhead::{Admin, Code, Error, Metadata};
 
+/// The longest wait for one of several nodes.
+const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+
 pub fn listeners(
     found: &mut Findings,
     listeners: &str,
@@ -95,16 +98,25 @@ pub fn cluster(found: &mut Findings, global: &Global) {
     durability(found, &cluster, &admin, metadata.originating_broker.id);
 }
 
-/// Whether all bootstrap addresses that answer belong to one cluster.
+/// Checks that all bootstrap addresses belong to one cluster.
 fn cluster_ids(found: &mut Findings, cluster: &Cluster) {
+    let addresses: Vec<_> =
+        cluster.bootstrap.split(',').map(str::trim).filter(|a| !a.is_empty()).collect();
+    if addresses.len() < 2 {
+        return;
+    }
     let mut by_id: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for address in cluster.bootstrap.split(',').map(str::trim) {
+    for address in addresses {
         let mut one = cluster.clone();
         address.clone_into(&mut one.bootstrap);
-        one.timeout = one.timeout.min(Duration::from_secs(2));
-        let described = one.admin().ok().and_then(|a| a.describe_cluster(one.timeout).ok());
-        if let Some(described) = described {
-            by_id.entry(described.cluster_id).or_default().push(address);
+        one.timeout = one.timeout.min(NODE_TIMEOUT);
+        match one.admin().and_then(|admin| Ok(admin.describe_cluster(one.timeout)?)) {
+            Ok(described) => by_id.entry(described.cluster_id).or_default().push(address),
+            Err(e) => found.warning(
+                "cluster id",
+                format!("{address} was not checked: {e}"),
+                "It may belong to another cluster. Check again when it responds.",
+            ),
         }
     }
     if by_id.len() > 1 {
@@ -126,7 +138,7 @@ fn advertised(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: 
         .bootstrap
         .split(',')
         .all(|a| is_loopback(host(a.trim())) || a.trim().starts_with("embedded:"));
-    let timeout = cluster.timeout.min(Duration::from_secs(5));
+    let timeout = cluster.timeout.min(NODE_TIMEOUT);
     for b in metadata.brokers.iter().filter(|b| b.port > 0) {
         let address = format!("{}:{}", b.host, b.port);
         if is_wildcard(&b.host) || (far && is_loopback(&b.host)) {
@@ -214,24 +226,30 @@ fn partitions(found: &mut Findings, metadata: &Metadata) {
 
 fn durability(found: &mut Findings, cluster: &Cluster, admin: &Admin, broker: i32) {
     let resource = ConfigResource { kind: ResourceType::Broker, name: broker.to_string() };
-    if let Ok(described) = admin.describe_configs(&[resource], cluster.timeout) {
-        let durability = described
-            .into_iter()
-            .filter_map(|(_, r)| r.ok())
-            .flatten()
-            .find(|e| e.name == "wellhead.durability")
-            .and_then(|e| e.value);
-        match durability.as_deref() {
-            Some("page-cache") => found.warning(
+    let described = admin.describe_configs(&[resource], cluster.timeout);
+    let entries = match described.and_then(|mut all| all.pop().map(|(_, r)| r).transpose()) {
+        Ok(entries) => entries,
+        Err(e) => {
+            return found.warning(
                 "durability",
-                "page-cache: a power loss may lose acknowledged records",
-                "That is Kafka's own default, which relies on replicas. With one node set \
-                 wellhead.durability=fsync.",
-            ),
-            Some(class) => found
-                .ok("durability", format!("{class}: acknowledged with acks=all means on the disk")),
-            None => {}
+                format!("not checked: {}", e.message()),
+                "The check needs a responsive broker and the ACL DescribeConfigs on the cluster.",
+            );
         }
+    };
+    let entry = entries.into_iter().flatten().find(|e| e.name == "wellhead.durability");
+    match entry.and_then(|e| e.value).as_deref() {
+        Some("page-cache") => found.warning(
+            "durability",
+            "page-cache: a power loss may lose acknowledged records",
+            "That is Kafka's own default, which relies on replicas. With one node set \
+             wellhead.durability=fsync.",
+        ),
+        Some(class) => {
+            found
+                .ok("durability", format!("{class}: acknowledged with acks=all means on the disk"));
+        }
+        None => {}
     }
 }
 
