@@ -2,7 +2,7 @@
 
     crashing_worker.py BOOTSTRAP NAME
 
-It prints the number of ledger entries that the brokers acknowledged in the open transaction.
+It prints the ledger entries that the brokers acknowledged in the open transaction, one per line.
 """
 
 import os
@@ -19,15 +19,21 @@ import transfers
 class CrashingProducer(Producer):
     def begin_transaction(self):
         super().begin_transaction()
-        self.errors = []
+        self.acknowledged = []
 
     def produce(self, *args, **kwargs):
-        errors = self.errors
-        super().produce(*args, **kwargs, on_delivery=lambda error, _: errors.append(error))
+        acknowledged = self.acknowledged
+
+        def on_delivery(error, message):
+            if error is None:
+                acknowledged.append(message.value())
+
+        super().produce(*args, **kwargs, on_delivery=on_delivery)
 
     def commit_transaction(self, timeout=-1):
         self.flush()
-        print(self.errors.count(None), flush=True)
+        for entry in self.acknowledged:
+            print(entry.decode(), flush=True)
         os.kill(os.getpid(), signal.SIGKILL)
 
 

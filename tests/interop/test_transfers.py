@@ -1,9 +1,11 @@
 """examples/transfers keeps its totals through repeated kill -9 of workers and brokers."""
 
 import itertools
+import json
 import signal
 import subprocess
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -62,6 +64,12 @@ def ledger(bootstrap: str, isolation: str) -> list[bytes]:
     return entries
 
 
+def entry_id(entry: str | bytes) -> tuple[str, str]:
+    """The two workers format the same entry differently."""
+    fields = json.loads(entry)
+    return fields["transfer"], fields["account"]
+
+
 def test_totals_hold_through_kill_9(cluster: Nodes, tmp_path: Path) -> None:
     binary = str(tmp_path / "worker")
     build = [need("go"), "build", "-o", binary, "./transfers/go"]
@@ -92,8 +100,8 @@ def test_totals_hold_through_kill_9(cluster: Nodes, tmp_path: Path) -> None:
             list(pool.map(lambda node: Server.start(cluster.all[node]), nodes))
         worker.start()
 
-    def crash_before_commit(python: Worker, go: Worker) -> int:
-        """Leaves a transaction open, and returns the number of its ledger entries."""
+    def crash_before_commit(python: Worker, go: Worker) -> list[str]:
+        """Leaves a transaction open, and returns its ledger entries."""
         python.kill()
         go.process.send_signal(signal.SIGSTOP)  # It must not take over the whole backlog.
         submit()
@@ -102,7 +110,7 @@ def test_totals_hold_through_kill_9(cluster: Nodes, tmp_path: Path) -> None:
         assert crashed.returncode == -signal.SIGKILL, crashed.stderr
         go.process.send_signal(signal.SIGCONT)
         python.start()
-        return int(crashed.stdout)
+        return crashed.stdout.splitlines()
 
     with ExitStack() as stack:
         submit()
@@ -121,12 +129,13 @@ def test_totals_hold_through_kill_9(cluster: Nodes, tmp_path: Path) -> None:
         until(lambda: any(w.commits() for w in workers) and both_have_partitions(), 120)
         # The kills below follow a commit, so all of them may fall between two transactions.
         aborted = crash_before_commit(*workers)
-        assert aborted > 0
+        assert aborted
         victims = itertools.cycle(workers)
         for nodes in [(), (), (0,), (1,), (2,), (0, 1, 2)]:
             kill_while_busy(next(victims), *nodes)
         audit = subprocess.check_output([*example, "audit"], text=True, timeout=180)
         assert audit.startswith(f"{submitted} transfers, {2 * submitted} entries, total 0:")
-    assert len(ledger(bootstrap, "read_uncommitted")) >= 2 * submitted + aborted
+    copies = Counter(map(entry_id, ledger(bootstrap, "read_uncommitted")))
+    assert min(copies[entry_id(entry)] for entry in aborted) >= 2, "aborted, then written again"
     entries = ledger(bootstrap, "read_committed")
     assert len(entries) == len(set(entries)) == 2 * submitted
