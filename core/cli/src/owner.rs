@@ -26,7 +26,7 @@ pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Ad
     if has_credentials(&global.property) {
         note(
             "--data authenticates as the directory's owner, which overrides the credentials of -X \
-             and -F. Omit --data to use them.",
+             and -F. To use them, pass -b HOST:PORT without --data.",
         );
     }
     let recorded = Broker::owner_access(dir)?.map(|access| {
