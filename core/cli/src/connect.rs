@@ -147,10 +147,14 @@ impl Cluster {
         all
     }
 
+    /// The bootstrap addresses, without empty entries.
+    pub fn addresses(&self) -> Vec<&str> {
+        self.bootstrap.split(',').map(str::trim).filter(|a| !a.is_empty()).collect()
+    }
+
     /// Fails at once when nothing listens at any of the addresses: a client would go on trying.
     pub fn check_reachable(&self) -> CommandResult {
-        let all: Vec<&str> =
-            self.bootstrap.split(',').map(str::trim).filter(|a| !a.is_empty()).collect();
+        let all = self.addresses();
         if all.is_empty() {
             return Err(Failure::new("No broker's address is given")
                 .hint("Name one with --bootstrap HOST:PORT."));

@@ -3,9 +3,12 @@
 use super::report::Findings;
 use crate::address::{host, is_loopback, is_wildcard, try_connect};
 use crate::connect::Cluster;
+use crate::fail::Failure;
 use crate::global::Global;
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
+use std::panic::resume_unwind;
+use std::thread;
 use std::time::{Duration, Instant};
 use wellhead::admin::{ConfigResource, ResourceType};
 use wellhead::{Admin, Code, Error, Metadata};
@@ -100,17 +103,24 @@ pub fn cluster(found: &mut Findings, global: &Global) {
 
 /// Checks that all bootstrap addresses belong to one cluster.
 fn cluster_ids(found: &mut Findings, cluster: &Cluster) {
-    let addresses: Vec<_> =
-        cluster.bootstrap.split(',').map(str::trim).filter(|a| !a.is_empty()).collect();
+    let addresses = cluster.addresses();
     if addresses.len() < 2 {
         return;
     }
-    let mut by_id: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for address in addresses {
+    let describe = |address: &str| -> Result<_, Failure> {
         let mut one = cluster.clone();
         address.clone_into(&mut one.bootstrap);
         one.timeout = one.timeout.min(NODE_TIMEOUT);
-        match one.admin().and_then(|admin| Ok(admin.describe_cluster(one.timeout)?)) {
+        Ok(one.admin()?.describe_cluster(one.timeout)?)
+    };
+    // Concurrently, so that the timeouts of unresponsive addresses do not add up.
+    let responses: Vec<_> = thread::scope(|scope| {
+        let probes: Vec<_> = addresses.iter().map(|a| scope.spawn(|| describe(a))).collect();
+        probes.into_iter().map(|probe| probe.join().unwrap_or_else(|e| resume_unwind(e))).collect()
+    });
+    let mut by_id: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (address, response) in addresses.into_iter().zip(responses) {
+        match response {
             Ok(described) => by_id.entry(described.cluster_id).or_default().push(address),
             Err(e) => found.warning(
                 "cluster id",
@@ -134,10 +144,8 @@ fn cluster_ids(found: &mut Findings, cluster: &Cluster) {
 
 /// Checks that each broker is reachable at its advertised address.
 fn advertised(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: &Metadata) {
-    let far = !cluster
-        .bootstrap
-        .split(',')
-        .all(|a| is_loopback(host(a.trim())) || a.trim().starts_with("embedded:"));
+    let far =
+        !cluster.addresses().iter().all(|a| is_loopback(host(a)) || a.starts_with("embedded:"));
     let timeout = cluster.timeout.min(NODE_TIMEOUT);
     for b in metadata.brokers.iter().filter(|b| b.port > 0) {
         let address = format!("{}:{}", b.host, b.port);

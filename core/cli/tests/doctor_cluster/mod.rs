@@ -1,4 +1,4 @@
-//! `wellhead doctor -b` reports the checks that it could not complete.
+//! The checks of `wellhead doctor -b` against a running broker.
 
 use crate::common::{BIN, Server, serving};
 use serde_json::Value;
@@ -43,4 +43,12 @@ fn an_unreadable_durability_class_is_reported() {
         matches!(&found[..], [(level, seen)] if level == "warning" && seen.contains("not checked")),
         "{found:?}"
     );
+}
+
+#[test]
+fn a_trailing_comma_is_not_a_remote_address() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(&mut serving(&dir.path().join("data"), &[]));
+    let found = findings(dir.path(), &format!("{},", server.address), "advertised address");
+    assert!(matches!(&found[..], [(level, _)] if level == "ok"), "{found:?}");
 }
