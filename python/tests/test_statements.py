@@ -6,7 +6,7 @@ statements.
 """
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 import pytest
 
@@ -15,6 +15,7 @@ import wellhead
 pytest.importorskip("duckdb")
 pytest.importorskip("pyarrow")
 
+from differential import seeds
 from differential.engines import difference, in_duckdb, in_one_off_engine, in_test_driver
 from differential.nested import FIRST_SEED, draw_case
 from differential.processes import Topics, check_in_processes
@@ -41,13 +42,6 @@ PROCESS_SEEDS = [
     31130,  # EMIT FINAL in idle partitions, without a repartition
     FIRST_SEED + 4,  # a window Top-N
 ]
-
-
-def seeds(variable: str, default: Iterable[int]) -> Iterable[int]:
-    if variable not in os.environ:
-        return default
-    first, count = map(int, os.environ[variable].split(":"))
-    return range(first, first + count)
 
 
 @pytest.fixture(scope="module")

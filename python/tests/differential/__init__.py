@@ -1,1 +1,11 @@
 """The generator and the engines of test_statements.py."""
+
+import os
+from collections.abc import Iterable
+
+
+def seeds(variable: str, default: Iterable[int]) -> Iterable[int]:
+    if variable not in os.environ:
+        return default
+    first, count = map(int, os.environ[variable].split(":"))
+    return range(first, first + count)
