@@ -181,7 +181,7 @@ test-compat: test-setup released ## data, clusters and programs of the releases;
 	@$(RUN) compat compat-cluster upgrade
 
 test-cluster: test-setup ## killed, isolated and paused nodes (as root), and hostile peers
-	@$(RUN) faults
+	@$(RUN) faults hostile
 
 test-interop: test-setup flights-go ## foreign clients, Apache Kafka, kill -9 [ONLY=test_files.py]
 	@$(RUN) interop
@@ -189,7 +189,7 @@ test-interop: test-setup flights-go ## foreign clients, Apache Kafka, kill -9 [O
 interop: test-interop
 
 test-integration: test-setup flights-go ## what CI adds: interop, faults, 500 seeds
-	@$(STEP) "integration tests" $(RUN) interop-main seeds faults compat-cluster
+	@$(STEP) "integration tests" $(RUN) interop-main seeds faults
 	@$(MAKE) skips
 
 # The commands of the releases, for the rolling upgrades.
@@ -318,7 +318,8 @@ test-packages: package wheel venv-test ## installs the packages outside the chec
 test-release: tools test-packages released ## packages, upgrades, instructions, 2,000 seeds, fuzzing
 	@$(STEP) "installs from git" $(PY) -m pytest -q tests/packages --compile -k git_address
 	@$(MAKE) lib examples data flights-go
-	@$(STEP) "suites on the release build" $(RUN_RELEASE) interop python go upgrade
+	@$(STEP) "suites on the release build" $(RUN_RELEASE) interop python go compat-cluster upgrade
+	@$(STEP) "faults and hostile peers" $(MAKE) test-cluster
 	@$(MAKE) instructions UPDATE=
 	@$(STEP) simulations $(MAKE) sim
 	@$(STEP) fuzzing $(MAKE) fuzz FUZZ_SEED=1
@@ -342,6 +343,7 @@ soak: build sim-bugs soak-border hostile ## ten times the seeds, more kills, lea
 		$(PY) -m pytest -q tests/test_oracle.py tests/test_nexmark.py
 	cd python && WELLHEAD_STATEMENT_SEEDS=1000:1000 WELLHEAD_PROCESS_SEEDS=1000:100 \
 		$(PY) -m pytest -q tests/test_statements.py
+	cd python && WELLHEAD_FRONT_END_SEEDS=1000:300 $(PY) -m pytest -q tests/test_sql_differential.py
 	WELLHEAD_SEED=$$RANDOM WELLHEAD_FAULT_ROUNDS=60 WELLHEAD_KILL_ROUNDS=300 \
 		$(PY) -m pytest -q tests/interop/test_faults.py tests/interop/test_kill.py
 

@@ -31,9 +31,11 @@ TIME_LINES = [
     re.compile(r"^(?P<seconds>[\d.]+)s call +(?P<name>.+)$", re.M),
     re.compile(r"^--- \w+: (?P<name>\S+) \((?P<seconds>[\d.]+)s\)", re.M),
 ]
-#: Rust test targets of the suite `faults`: real processes and networks, hostile peers, voters.
-FAULT_TARGETS = ("operations", "faults", "processes", "hostile", "wellhead-quorum-sim")
-#: Unit tests of the streams crate that belong to that suite too: its seeded simulations.
+#: Rust test targets of the suite `faults`: real processes and networks, and voters.
+FAULT_TARGETS = ("operations", "faults", "processes", "wellhead-quorum-sim")
+#: The targets that neither tier runs.
+SLOW_TARGETS = (*FAULT_TARGETS, "hostile")
+#: Unit tests of the streams crate that belong to `faults` too: its seeded simulations.
 STREAMS_SIMULATIONS = ("run::sim::", "spill_tests::")
 #: The Python files of the first tier. They import only the packages of `test-packages-first`.
 FIRST_PYTHON = [
@@ -95,7 +97,7 @@ def rust() -> list[Job]:
     docs = Job("doc tests", cargo("test", "--workspace", "--doc"))
     jobs = list(rust_binaries())
     dict(jobs)["wellhead_streams"].command += [f"--skip={name}" for name in STREAMS_SIMULATIONS]
-    return [*(job for target, job in jobs if target not in FAULT_TARGETS), docs]
+    return [*(job for target, job in jobs if target not in SLOW_TARGETS), docs]
 
 
 def faults() -> list[Job]:
@@ -164,7 +166,7 @@ def first_tier() -> list[Job]:
         *python(*FIRST_PYTHON),
         go(" ".join(f"./{name}" for name in FIRST_GO)),
         *compat(FIRST_COMPAT),
-        *(job for target, job in rust_binaries(first_tier=True) if target not in FAULT_TARGETS),
+        *(job for target, job in rust_binaries(first_tier=True) if target not in SLOW_TARGETS),
     ]
 
 
@@ -201,6 +203,7 @@ SUITES: dict[str, Callable[[], list[Job]]] = {
     ),
     "interop-main": lambda: pytest("interop", 3, "tests/interop", "-m", "not (upgrade or slow)"),
     "faults": faults,
+    "hostile": lambda: [dict(rust_binaries())["hostile"]],
     "seeds": seeds,
 }
 
