@@ -170,6 +170,15 @@ pub fn ratio(a: i128, up: u8, b: i128) -> Option<i128> {
         _ => wide(a, up)?.checked_div(i256::from_i128(b))?.to_i128(),
     }
 }
+/// `a * b / 10^down`, rounded half away from zero. Returns `None` on overflow.
+pub fn product(a: i128, b: i128, down: u8) -> Option<i128> {
+    if let Some(exact) = a.checked_mul(b).filter(|_| down <= DIGITS_MAX) {
+        return rescale(exact, down, 0);
+    }
+    let (exact, unit) = (i256::from_i128(a).checked_mul(i256::from_i128(b))?, wide(1, down)?);
+    let half = (unit >> 1u8).checked_mul(exact.signum())?;
+    exact.checked_add(half)?.checked_div(unit)?.to_i128()
+}
 /// `x * 10^up`, where `up` may be more than 38.
 fn wide(x: i128, up: u8) -> Option<i256> {
     let first = i256::from_i128(x).checked_mul(i256::from_i128(pow10(up)))?;

@@ -10,9 +10,13 @@ pub mod decimal;
 #[doc(hidden)]
 pub mod decode;
 pub mod expr;
+#[doc(hidden)]
+pub mod failures;
 pub mod headers;
 #[doc(hidden)]
 pub mod limits;
+#[doc(hidden)]
+pub mod logical;
 #[doc(hidden)]
 pub mod sql;
 pub mod types;

@@ -1,9 +1,10 @@
 //! Column types and schemas, and their mapping to Arrow types.
 
 pub mod nested;
-mod text;
+pub(crate) mod text;
 
 use crate::decimal::DIGITS_MAX;
+use crate::logical::SqlType;
 use arrow_schema::{DataType, TimeUnit};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -153,9 +154,14 @@ impl Type {
     }
     /// Parses a type name. SQL, Python and Arrow aliases are accepted.
     pub fn parse(text: &str) -> Result<Type> {
-        text::parse(text, 0)
+        let scalar = |name: &str, depth| match SqlType::parse(name) {
+            // SQL's spellings are accepted inside a nested type.
+            Ok(ty) if depth > 0 && ty != SqlType::Null => Ok(ty),
+            _ => Type::parse_scalar(name).map(SqlType::from),
+        };
+        Ok(text::parse(text, 0, &scalar)?.physical())
     }
-    fn parse_scalar(t: &str) -> Result<Type> {
+    pub(crate) fn parse_scalar(t: &str) -> Result<Type> {
         let lower = t.to_ascii_lowercase();
         for name in ["decimal", "numeric", "dec"] {
             if let Some(rest) = lower.strip_prefix(name)
@@ -222,7 +228,7 @@ impl fmt::Display for Type {
             Type::Json => "json",
             Type::Decimal { precision, scale } => return write!(f, "decimal({precision},{scale})"),
             Type::List(of) => return write!(f, "list<{of}>"),
-            Type::Struct(members) => return text::write_struct(members, f),
+            Type::Struct(_) => return SqlType::from(self).fmt(f),
             Type::Map(key, value) => return write!(f, "map<{key}, {value}>"),
         })
     }

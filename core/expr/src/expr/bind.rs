@@ -3,10 +3,11 @@
 //! All type errors are reported here, so evaluation cannot raise one. `typed` has the coercion
 //! rules.
 
-use super::eval::{self, BoundNode, Value, eval_case};
+use super::checked::Fallible;
+use super::eval::{self, BoundNode, Role, Value, eval_case};
 use super::functions::{self, Function};
-use super::typed::{Args, BoundCall, TypedNode, coerce, constant, convert, name, node};
-use super::{DEPTH_MAX, Expr, PROCTIME, PSEUDO, Scalar, lambda, udf};
+use super::typed::{Args, BoundCall, TypedNode, coerce, constant, convert, name, node_as};
+use super::{DEPTH_MAX, Expr, PROCTIME, PSEUDO, Scalar, json_number, lambda, udf};
 use crate::chunk::Chunk;
 use crate::headers;
 use crate::types::{Schema, Type};
@@ -56,7 +57,7 @@ impl Bound {
     }
     /// The value as a one-element array, if the expression is constant.
     pub fn constant(&self) -> Option<&ArrayRef> {
-        if let BoundNode::Const(a) = &self.node { Some(a) } else { None }
+        self.node.constant()
     }
     /// Evaluates to one value per row.
     pub fn eval(&self, chunk: &Chunk) -> Result<ArrayRef> {
@@ -178,9 +179,48 @@ fn call(f: &'static Function, source: &[Expr], schema: &Schema, depth: usize) ->
         let body = |e: &Expr, schema: &Schema| bind(e, schema, depth + DEPTH_MAX / 6);
         return lambda::bind(f.name, list, lambdas, schema, &body);
     }
+    if let Some(exact) = json_number::arithmetic(f.name, &list)? {
+        return Ok(exact);
+    }
     let mut args = Args { function: f.name, list, source };
+    if UNIFYING.contains(&f.name) && json_number::is_common_type(&args.list) {
+        json_number::widen(&mut args.list)?;
+        return json_number::round(bind_function(f, args)?);
+    }
+    bind_function(f, args)
+}
+
+/// The functions that compare or choose among arguments of a common type.
+const UNIFYING: [&str; 12] = [
+    "=",
+    "!=",
+    "<",
+    "<=",
+    ">",
+    ">=",
+    "is_distinct",
+    "in",
+    "between",
+    "coalesce",
+    "greatest",
+    "least",
+];
+
+fn bind_function(f: &'static Function, mut args: Args<'_>) -> Result<TypedNode> {
     match (f.bind)(&mut args)? {
-        BoundCall::Kernel(ty, kernel) => node(args.list, ty, kernel, f.deterministic),
+        BoundCall::Kernel(ty, mut kernel) => {
+            if let Some(fallible) = Fallible::of(f.name) {
+                let types = args.list.iter().map(|a| a.ty.clone().unwrap_or(Type::String));
+                kernel = fallible.check(kernel, types.collect());
+            }
+            let role = match f.name {
+                "and" | "or" => Role::ShortCircuit(f.name == "or"),
+                "coalesce" => Role::Coalesce,
+                functions::TRY => Role::Try,
+                _ => Role::Plain,
+            };
+            node_as(role, args.list, ty, kernel, f.deterministic)
+        }
         BoundCall::Case(conditions) => bind_case(conditions, args),
         BoundCall::Done(typed) => Ok(typed),
     }
@@ -188,6 +228,10 @@ fn call(f: &'static Function, source: &[Expr], schema: &Schema, depth: usize) ->
 
 /// `args` holds the THEN value of each condition, followed by the ELSE value.
 fn bind_case(conditions: Vec<TypedNode>, mut args: Args<'_>) -> Result<TypedNode> {
+    if json_number::is_common_type(&args.list) {
+        json_number::widen(&mut args.list)?;
+        return json_number::round(bind_case(conditions, args)?);
+    }
     let all: Vec<usize> = (0..args.list.len()).collect();
     let ty = args.unify(&all)?;
     let mut values: Vec<BoundNode> = args.list.into_iter().map(|a| a.node).collect();

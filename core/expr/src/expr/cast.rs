@@ -1,4 +1,4 @@
-//! Cast kernels. A failed cast gives null, so that one bad record cannot stop a batch.
+//! Cast kernels. A failed cast gives null and is counted.
 //!
 //! - String to number ignores surrounding whitespace.
 //! - Float to int rounds half to even. String to int and casts to decimal round half away from
@@ -12,6 +12,7 @@ mod nested;
 
 pub(crate) use nested::write_json;
 
+use super::checked::Fallible;
 use super::eval::{Kernel, NumberArg, decimal_column, int_column, strict};
 use super::{datetime, json};
 use crate::chunk::kernel as arrow_error;
@@ -60,6 +61,10 @@ fn texts(a: &StringArray, of: bool) -> impl Iterator<Item = Option<Cow<'_, str>>
 }
 
 pub(crate) fn kernel(from: &Type, to: &Type) -> Result<Kernel> {
+    Ok(Fallible::Cast(to.to_string()).check(unchecked(from, to)?, vec![from.clone()]))
+}
+
+fn unchecked(from: &Type, to: &Type) -> Result<Kernel> {
     let none = || Error::invalid_arg(format!("there is no cast from {from} to {to}"));
     if to.is_nested() {
         return nested::kernel(from, to)?.ok_or_else(none);

@@ -150,6 +150,8 @@ impl Display for Expr {
                     _ => {}
                 }
                 match (name, args.as_slice()) {
+                    // TRY_CAST has the values of CAST, and shares its state.
+                    (functions::TRY, [a]) => write!(f, "{a}"),
                     ("not", [a]) => write!(f, "(NOT {a})"),
                     ("is_null", [a]) => write!(f, "({a} IS NULL)"),
                     ("is_not_null", [a]) => write!(f, "({a} IS NOT NULL)"),

@@ -3,6 +3,7 @@
 
 use crate::chunk::{Chunk, kernel};
 use crate::decimal::fits;
+use crate::failures::{self, Failure};
 use crate::limits::{self, HeldBytes, check_size};
 use crate::types::{Type, nested};
 use arrow_array::cast::AsArray;
@@ -47,14 +48,50 @@ pub(crate) enum BoundNode {
     Headers,
     /// A one-element array.
     Const(ArrayRef),
+    /// A constant whose computation failed, which counts for each row that uses it.
+    Failed(ArrayRef, Arc<Failure>),
     Call {
         args: Vec<BoundNode>,
         kernel: Kernel,
+        role: Role,
     },
     Case {
         when: Vec<(BoundNode, BoundNode)>,
         otherwise: Box<BoundNode>,
     },
+}
+
+impl BoundNode {
+    pub fn constant(&self) -> Option<&ArrayRef> {
+        if let BoundNode::Const(a) | BoundNode::Failed(a, _) = self { Some(a) } else { None }
+    }
+}
+
+/// What a call means beyond its kernel.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    Plain,
+    /// AND or OR, with the operand value that decides the result.
+    ShortCircuit(bool),
+    Coalesce,
+    Try,
+    /// See [`super::json_number::round`].
+    Rounding,
+}
+
+impl Role {
+    /// Whether a failure of argument `i` matters in this row.
+    fn uses(self, args: &[Value], i: usize, row: usize) -> bool {
+        match self {
+            Role::Plain | Role::Rounding => true,
+            Role::ShortCircuit(decisive) => {
+                let first = args.iter().position(|a| a.is(decisive, row));
+                first.is_none_or(|first| first == i)
+            }
+            Role::Coalesce => !args[..i].iter().any(|a| a.is_valid(row)),
+            Role::Try => false,
+        }
+    }
 }
 
 impl Value {
@@ -84,6 +121,9 @@ impl Value {
     }
     pub(crate) fn is_valid(&self, row: usize) -> bool {
         self.array().is_valid(self.index(row))
+    }
+    fn is(&self, truth: bool, row: usize) -> bool {
+        self.is_valid(row) && self.array().as_boolean().value(self.index(row)) == truth
     }
     /// The positions of a row's list elements or map entries. None: the row is null.
     pub(crate) fn elements(&self, row: usize) -> Option<Range<usize>> {
@@ -117,7 +157,13 @@ impl Datum for Value {
 pub(super) fn evaluate(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
     let attempt = |rows: &Chunk| {
         limits::reset_work();
+        let since = failures::mark();
         let mut result = value(node, rows);
+        if result.is_ok() {
+            failures::commit(since);
+        } else {
+            failures::discard(since);
+        }
         if rows.len() <= 1 && limits::is_over_budget(&result) {
             // With this code, no caller tries again.
             result = result.map_err(|e| Error::invalid_arg(e.message()));
@@ -167,8 +213,9 @@ pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
     let rows = chunk.len();
     // Computed operands are in memory together, so they share one limit.
     let mut held = HeldBytes::default();
+    let mut failed = OperandFailures::default();
     let mut operand = |node: &BoundNode| -> Result<Value> {
-        let operand = value(node, chunk)?;
+        let operand = failed.evaluate(node, chunk)?;
         if matches!(node, BoundNode::Call { .. } | BoundNode::Case { .. })
             && *operand.array().data_type() != DataType::Boolean
         {
@@ -179,6 +226,15 @@ pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
     Ok(match node {
         BoundNode::Column(i) => Value::Array(chunk.columns[*i].clone()),
         BoundNode::Const(a) => Value::Scalar(a.clone()),
+        BoundNode::Failed(a, failure) => {
+            let (kind, failure) = (failure.kind, failure.clone());
+            failures::record(
+                kind,
+                &(0..rows).collect::<Vec<_>>(),
+                Box::new(move |_| failure.example.clone()),
+            );
+            Value::Scalar(a.clone())
+        }
         BoundNode::Time => Value::Array(Arc::new(
             Int64Array::new(chunk.times.clone(), None)
                 .reinterpret_cast::<TimestampMillisecondType>(),
@@ -199,8 +255,9 @@ pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
             Some(h) => Value::Array(Arc::new(h.json())),
             None => Value::Scalar(Arc::new(StringArray::from(vec![None::<&str>]))),
         },
-        BoundNode::Call { args, kernel } => {
+        BoundNode::Call { args, kernel, role } => {
             let args = args.iter().map(operand).collect::<Result<Vec<_>>>()?;
+            failed.retain(&|i, row| role.uses(&args, i, row));
             let calls = if args.iter().all(Value::is_scalar) { 1 } else { rows };
             let work = |arg: &Value| arg.bytes() * if arg.is_scalar() { calls } else { 1 };
             limits::charge_work(|| CALL_WORK + args.iter().map(work).sum::<usize>())?;
@@ -209,18 +266,55 @@ pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
         BoundNode::Case { when, otherwise } => {
             let when = when
                 .iter()
-                .map(|(c, t)| Ok((value(c, chunk)?, operand(t)?)))
+                .map(|(c, t)| Ok((operand(c)?, operand(t)?)))
                 .collect::<Result<Vec<_>>>()?;
-            eval_case(when, value(otherwise, chunk)?, rows)?
+            let otherwise = failed.evaluate(otherwise, chunk)?;
+            // Conditions and values alternate, and ELSE has the place of a further condition.
+            failed.retain(&|i, row| {
+                let taken = when.iter().take_while(|(c, _)| !c.is(true, row)).count();
+                if i % 2 == 0 { i / 2 <= taken } else { i / 2 == taken }
+            });
+            eval_case(when, otherwise, rows)?
         }
     })
+}
+
+/// The pending failures of a node's operands.
+#[derive(Default)]
+struct OperandFailures {
+    evaluated: usize,
+    marks: Vec<(usize, Range<usize>)>,
+}
+
+impl OperandFailures {
+    /// Evaluates the next operand.
+    fn evaluate(&mut self, node: &BoundNode, chunk: &Chunk) -> Result<Value> {
+        let since = failures::mark();
+        let operand = value(node, chunk)?;
+        self.marks
+            .extend(Some((self.evaluated, since..failures::mark())).filter(|m| !m.1.is_empty()));
+        self.evaluated += 1;
+        Ok(operand)
+    }
+
+    /// `is_used` takes an operand's position and a row.
+    fn retain(self, is_used: &dyn Fn(usize, usize) -> bool) {
+        for (operand, marks) in self.marks {
+            failures::remap(marks, &|row| is_used(operand, row).then_some(row));
+        }
+    }
 }
 
 /// Calls a kernel, on a single row if all arguments are scalars.
 pub(crate) fn apply(kernel: &Kernel, args: Vec<Value>, rows: usize) -> Result<Value> {
     if !args.is_empty() && args.iter().all(Value::is_scalar) {
         let args: Vec<Value> = args.into_iter().map(|a| Value::Array(a.array().clone())).collect();
-        return Ok(Value::Scalar(kernel(&args, 1)?));
+        let since = failures::mark();
+        let result = kernel(&args, 1)?;
+        if rows == 0 {
+            failures::discard(since);
+        }
+        return Ok(Value::Scalar(result));
     }
     Ok(Value::Array(kernel(&args, rows)?))
 }

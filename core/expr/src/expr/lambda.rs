@@ -9,8 +9,8 @@ use super::eval::{self, BoundNode, Kernel, Value, take};
 use super::typed::{TypedNode, coerce, convert, name, node, supertype};
 use super::{Expr, Scalar, col};
 use crate::chunk::{Chunk, kernel as arrow_error};
-use crate::limits;
 use crate::types::{Field, Schema, Type, nested};
+use crate::{failures, limits};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BooleanArray, new_empty_array};
 use arrow_buffer::{NullBuffer, OffsetBuffer};
@@ -20,7 +20,7 @@ use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
 pub const LAMBDA: &str = "_lambda";
-pub(super) const PARAMETER: &str = "_parameter";
+pub const PARAMETER: &str = "_parameter";
 /// Captured values are copied for each element, so only this many are evaluated at a time.
 const BLOCK_ELEMENTS: usize = 1024;
 /// The work of preparing a block, as a number of bytes.
@@ -262,7 +262,11 @@ impl Lambda {
             let columns = own.chain(captured).collect::<Result<_>>()?;
             limits::charge_work(|| BLOCK_WORK)?;
             let chunk = Chunk::new(self.schema.clone(), columns, vec![0; block.len()]);
-            eval::value(&self.body, &chunk)?.into_array(block.len())
+            let since = failures::mark();
+            let result = eval::value(&self.body, &chunk).and_then(|v| v.into_array(block.len()));
+            let row = |element| result.is_ok().then(|| rows[block.start + element] as usize);
+            failures::remap(since..failures::mark(), &row);
+            result
         })
     }
 }

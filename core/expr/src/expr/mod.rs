@@ -9,11 +9,13 @@
 mod bind;
 mod build;
 mod cast;
-mod datetime;
+mod checked;
+pub(crate) mod datetime;
 mod display;
 pub(crate) mod eval;
 pub mod functions;
 pub(crate) mod json;
+mod json_number;
 pub mod json_order;
 #[doc(hidden)]
 pub mod lambda;

@@ -4,7 +4,7 @@
 //!
 //! - Null takes any type.
 //! - An int combined with a float becomes a float.
-//! - JSON takes the other operand's type, or float if that is numeric.
+//! - JSON takes the other operand's type, or float if that is numeric (see `json_number`).
 //! - A string literal is parsed as the other operand's type.
 //! - An int literal combined with a timestamp is epoch milliseconds.
 //! - An int or a fractional literal combined with a decimal becomes an exact decimal.
@@ -12,9 +12,10 @@
 //! - Numbers inside lists, maps and structs are widened in the same way, and a constant list
 //!   without values, such as `[]`, takes any list type.
 
-use super::eval::{BoundNode, Kernel, Value, apply, data_bytes};
-use super::{Expr, Scalar, cast};
+use super::eval::{BoundNode, Kernel, Role, Value, apply, data_bytes};
+use super::{Expr, Scalar, cast, json_number};
 use crate::decimal::{DIGITS_MAX, Decimal};
+use crate::failures::FailureScope;
 use crate::types::{Field, Type, nearest};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type};
@@ -37,7 +38,7 @@ pub(crate) struct TypedNode {
 }
 impl TypedNode {
     pub fn constant(&self) -> Option<&ArrayRef> {
-        if let BoundNode::Const(a) = &self.node { Some(a) } else { None }
+        self.node.constant()
     }
     /// Whether this is a constant list whose element type is only the default for nulls.
     fn is_untyped_list(&self) -> bool {
@@ -84,26 +85,51 @@ pub(super) fn node(
     kernel: Kernel,
     deterministic: bool,
 ) -> Result<TypedNode> {
+    node_as(Role::Plain, list, ty, kernel, deterministic)
+}
+
+pub(super) fn node_as(
+    role: Role,
+    list: Vec<TypedNode>,
+    ty: Type,
+    kernel: Kernel,
+    deterministic: bool,
+) -> Result<TypedNode> {
     let args: Vec<BoundNode> = list.into_iter().map(|a| a.node).collect();
-    let fixed: Vec<Value> = args
-        .iter()
-        .filter_map(
-            |a| if let BoundNode::Const(c) = a { Some(Value::Scalar(c.clone())) } else { None },
-        )
-        .collect();
-    if deterministic && !args.is_empty() && fixed.len() == args.len() {
-        let given: usize = fixed.iter().map(|c| data_bytes(c.array(), 0..1)).sum();
-        crate::limits::reset_work();
-        let folded = apply(&kernel, fixed, 1)?.array().clone();
-        if data_bytes(&folded, 0..1) <= given + FOLDING_GROWTH_BYTES_MAX {
-            return Ok(TypedNode { node: BoundNode::Const(folded), ty: Some(ty) });
-        }
+    let folded = if deterministic { fold(role, &args, &kernel)? } else { None };
+    Ok(TypedNode { node: folded.unwrap_or(BoundNode::Call { args, kernel, role }), ty: Some(ty) })
+}
+
+fn fold(role: Role, args: &[BoundNode], kernel: &Kernel) -> Result<Option<BoundNode>> {
+    let fixed: Vec<_> =
+        args.iter().filter_map(|a| a.constant().cloned().map(Value::Scalar)).collect();
+    if args.is_empty() || fixed.len() < args.len() {
+        return Ok(None);
     }
-    Ok(TypedNode { node: BoundNode::Call { args, kernel }, ty: Some(ty) })
+    let given: usize = fixed.iter().map(|c| data_bytes(c.array(), 0..1)).sum();
+    crate::limits::reset_work();
+    let scope = FailureScope::enter();
+    let folded = apply(kernel, fixed, 1)?.array().clone();
+    let inherited = args.iter().find_map(|a| match a {
+        BoundNode::Failed(_, failure) => Some(failure.clone()),
+        _ => None,
+    });
+    let failure = inherited.or_else(|| scope.take().iter().next().cloned().map(Arc::new));
+    Ok(match (failure, role) {
+        _ if data_bytes(&folded, 0..1) > given + FOLDING_GROWTH_BYTES_MAX => None,
+        (None, _) | (_, Role::Try) => Some(BoundNode::Const(folded)),
+        (Some(failure), Role::Plain | Role::Coalesce) => Some(BoundNode::Failed(folded, failure)),
+        // Evaluation decides whether the failure matters.
+        (Some(_), _) => None,
+    })
 }
 
 /// An explicit cast.
 pub(crate) fn convert(from: TypedNode, to: &Type) -> Result<TypedNode> {
+    if let (Some(exact), Type::Int | Type::Decimal { .. }) = (json_number::unrounded(&from), to) {
+        let exact = TypedNode { node: exact.clone(), ty: Some(json_number::CARRIER) };
+        return node(vec![exact], to.clone(), json_number::cast_kernel(to)?, true);
+    }
     match &from.ty {
         None => Ok(TypedNode {
             node: BoundNode::Const(new_null_array(&to.arrow(), 1)),
@@ -244,7 +270,12 @@ impl Args<'_> {
             of.iter().for_each(|i| self.literal_to_decimal(*i));
         }
         let ty = self.common_type(of)?.unwrap_or(Type::String);
+        let has_int = of.iter().any(|i| self.ty(*i) == Some(&Type::Int));
         for i in of {
+            if has_int && ty == Type::Float && self.ty(*i) == Some(&Type::Json) {
+                json_number::widen(&mut self.list[*i..=*i])?;
+                self.list[*i] = json_number::round(self.list[*i].clone())?;
+            }
             self.coerce(*i, &ty)?;
         }
         Ok(ty)

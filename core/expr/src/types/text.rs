@@ -1,25 +1,30 @@
 //! The text form of nested types, including the spellings of DuckDB, Flink, Spark and ksqlDB.
 
-use super::{Field, Type};
+use crate::logical::SqlType;
 use std::fmt;
 use wellhead_base::{Error, Result};
 
-pub(super) fn parse(text: &str, depth: usize) -> Result<Type> {
+/// `scalar` parses any other type, given its text and depth.
+pub(crate) fn parse(
+    text: &str,
+    depth: usize,
+    scalar: &dyn Fn(&str, usize) -> Result<SqlType>,
+) -> Result<SqlType> {
     use super::nested::DEPTH_MAX;
     if depth > DEPTH_MAX {
         return Err(Error::invalid_arg(format!("a type is nested more than {DEPTH_MAX} deep")));
     }
     let text = text.trim();
-    let inner = |text: &str| parse(text, depth + 1);
+    let inner = |text: &str| parse(text, depth + 1, scalar);
     if let Some(element) = text.strip_suffix("[]") {
-        return Ok(Type::List(Box::new(inner(element)?)));
+        return Ok(SqlType::List(Box::new(inner(element)?)));
     }
     let (name, rest) = text.split_at(text.find(['<', '(']).unwrap_or(text.len()));
     let between = |open, close| rest.strip_prefix(open)?.strip_suffix(close);
     let arguments = between('<', '>').or_else(|| between('(', ')')).map(split).unwrap_or_default();
     match (name.trim().to_ascii_lowercase().as_str(), &arguments[..]) {
-        ("list" | "array", [element]) => Ok(Type::List(Box::new(inner(element)?))),
-        ("map", [key, value]) => Type::map(inner(key)?, inner(value)?),
+        ("list" | "array", [element]) => Ok(SqlType::List(Box::new(inner(element)?))),
+        ("map", [key, value]) => SqlType::map(&inner(key)?, inner(value)?),
         ("struct" | "row", [_, ..]) => {
             let member = |text: &&str| {
                 let (name, ty) = split_member(text.trim()).ok_or_else(|| {
@@ -27,14 +32,11 @@ pub(super) fn parse(text: &str, depth: usize) -> Result<Type> {
                         "\"{text}\" is not a struct field: write name: type"
                     ))
                 })?;
-                Ok(Field::new(name, inner(ty.trim_start().trim_start_matches(':'))?))
+                Ok((name, inner(ty.trim_start().trim_start_matches(':'))?))
             };
-            Type::structure(arguments.iter().map(member).collect::<Result<_>>()?)
+            SqlType::structure(arguments.iter().map(member).collect::<Result<_>>()?)
         }
-        // SQL's spellings, which its parser handles only for a whole column.
-        ("varchar", [_]) if depth > 0 => Ok(Type::String),
-        ("timestamp", [_]) | ("date", []) if depth > 0 => Ok(Type::Timestamp),
-        _ => Type::parse_scalar(text),
+        _ => scalar(text, depth),
     }
 }
 
@@ -65,9 +67,12 @@ fn split_member(text: &str) -> Option<(String, &str)> {
     Some((unquoted.unwrap_or(name).replace("\"\"", "\""), rest))
 }
 
-pub(super) fn write_struct(members: &[Field], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+pub(crate) fn write_struct(
+    members: &[(String, SqlType)],
+    f: &mut fmt::Formatter<'_>,
+) -> fmt::Result {
     f.write_str("struct<")?;
-    for (i, Field { name, ty }) in members.iter().enumerate() {
+    for (i, (name, ty)) in members.iter().enumerate() {
         let comma = if i == 0 { "" } else { ", " };
         let bare = name.starts_with(|c: char| !c.is_ascii_digit())
             && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
@@ -82,7 +87,7 @@ pub(super) fn write_struct(members: &[Field], f: &mut fmt::Formatter<'_>) -> fmt
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::types::Type;
 
     #[test]
     fn nested_types_round_trip_through_text_and_arrow() {

@@ -5,6 +5,7 @@ use super::write_value;
 use crate::decode;
 use crate::expr::eval::{Kernel, Value};
 use crate::expr::json;
+use crate::failures;
 use crate::types::{Field, Type, nested};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, new_null_array};
@@ -25,19 +26,19 @@ pub(super) fn kernel(from: &Type, to: &Type) -> Result<Option<Kernel>> {
             let cast = child(from, &to)?;
             Arc::new(move |args, _| {
                 let list = args[0].array().as_list::<i32>();
-                Ok(nested::list_array(
-                    &to,
-                    list.offsets().clone(),
-                    cast(list.values())?,
-                    list.nulls().cloned(),
-                ))
+                let since = failures::mark();
+                let elements = cast(list.values())?;
+                attribute_failures(since, list, list.offsets());
+                Ok(nested::list_array(&to, list.offsets().clone(), elements, list.nulls().cloned()))
             })
         }
         (Type::Map(from_key, from_value), Type::Map(key, value)) => {
             let (cast_key, cast_value) = (child(from_key, &key)?, child(from_value, &value)?);
             Arc::new(move |args, _| {
                 let map = args[0].array().as_map();
+                let since = failures::mark();
                 let (keys, values) = (cast_key(map.keys())?, cast_value(map.values())?);
+                attribute_failures(since, map, map.offsets());
                 Ok(nested::map_array((&key, &keys), (&value, &values), map.offsets(), map.nulls()))
             })
         }
@@ -59,7 +60,7 @@ pub(super) fn kernel(from: &Type, to: &Type) -> Result<Option<Kernel>> {
             Arc::new(move |args, _| {
                 let given = args[0].array().as_struct();
                 let columns = sources.iter().zip(&to).map(|(source, member)| match source {
-                    Some((i, cast)) => cast(given.column(*i)),
+                    Some((i, cast)) => cast(&nested::member(given, *i)),
                     None => Ok(new_null_array(&member.ty.arrow(), given.len())),
                 });
                 Ok(nested::struct_array(
@@ -71,6 +72,14 @@ pub(super) fn kernel(from: &Type, to: &Type) -> Result<Option<Kernel>> {
         }
         _ => return Ok(None),
     }))
+}
+
+/// Moves the failures of elements to their rows. A slice has elements that belong to none.
+fn attribute_failures(since: usize, parent: &dyn Array, offsets: &[i32]) {
+    failures::remap(since..failures::mark(), &|element| {
+        let row = offsets.partition_point(|start| *start as usize <= element).checked_sub(1)?;
+        (row < parent.len() && parent.is_valid(row)).then_some(row)
+    });
 }
 
 fn child(from: &Type, to: &Type) -> Result<impl Fn(&ArrayRef) -> Result<ArrayRef> + use<>> {

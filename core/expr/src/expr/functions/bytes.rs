@@ -138,16 +138,16 @@ const STANDARD_LENIENT: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT);
 
 /// Casts an argument to string, unless it is bytes.
-fn text_or_bytes(args: &mut Args<'_>, i: usize) -> Result<()> {
+pub(super) fn text_or_bytes(args: &mut Args<'_>, i: usize) -> Result<()> {
     match args.ty(i) {
         Some(Type::Bytes) => Ok(()),
         _ => args.cast(i, &Type::String),
     }
 }
-fn write_hex(bytes: &[u8], out: &mut String) {
+pub(super) fn write_hex(bytes: &[u8], out: &mut String) {
     HEXLOWER_PERMISSIVE.encode_append(bytes, out);
 }
-fn encode(f: fn(&[u8], &mut String)) -> BoundCall {
+pub(super) fn encode(f: fn(&[u8], &mut String)) -> BoundCall {
     BoundCall::Kernel(
         Type::String,
         strict(Type::String, move |args, rows, _| {

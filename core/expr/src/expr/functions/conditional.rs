@@ -4,6 +4,7 @@ use super::compare::{self, CompareOp};
 use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::chunk::kernel as arrow_error;
 use crate::expr::eval::{BoundNode, Value, apply};
+use crate::expr::json_number;
 use crate::expr::typed::TypedNode;
 use crate::types::Type;
 use arrow_array::cast::AsArray;
@@ -60,8 +61,8 @@ fn coalesce(args: &mut Args<'_>) -> Result<BoundCall> {
     let all: Vec<usize> = (0..args.len()).collect();
     let ty = args.unify(&all)?;
     // Drop null constants, and the unreachable arguments after any other constant.
-    args.list.retain(|a| !a.constant().is_some_and(|c| c.is_null(0)));
-    if let Some(i) = args.list.iter().position(|a| a.constant().is_some()) {
+    args.list.retain(|a| !matches!(&a.node, BoundNode::Const(c) if c.is_null(0)));
+    if let Some(i) = args.list.iter().position(|a| a.constant().is_some_and(|c| c.is_valid(0))) {
         args.list.truncate(i + 1);
     }
     match args.len() {
@@ -95,10 +96,18 @@ fn coalesce(args: &mut Args<'_>) -> Result<BoundCall> {
 
 fn nullif(args: &mut Args<'_>) -> Result<BoundCall> {
     let kept = args.list[0].clone();
+    let has_json = kept.ty.is_some() && json_number::is_common_type(&args.list);
+    if has_json {
+        json_number::widen(&mut args.list)?;
+    }
     let ty = args.unify(&[0, 1])?;
     let result = kept.ty.clone().unwrap_or_else(|| ty.clone());
     // a keeps its own type; only the comparison sees the common one.
-    let widen = (result != ty).then(|| crate::expr::cast::kernel(&result, &ty)).transpose()?;
+    let widen = if has_json {
+        Some(json_number::widening(&result))
+    } else {
+        (result != ty).then(|| crate::expr::cast::kernel(&result, &ty)).transpose()?
+    };
     if kept.ty.is_some() {
         args.list[0] = kept;
     }

@@ -5,6 +5,7 @@
 use super::{Args, BoundCall};
 use crate::decimal::{self, DIGITS_MAX, pow10};
 use crate::expr::eval::{Kernel, NumberArg, decimal_column, int_column, strict};
+use crate::expr::{Expr, Scalar};
 use crate::types::Type;
 use arrow_array::types::Decimal128Type;
 use wellhead_base::Result;
@@ -63,6 +64,44 @@ pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
             decimal::remainder(a, up1, b, up2)
         }),
     }))
+}
+
+/// Binds a product or quotient whose scale is the last argument.
+pub(super) fn at_scale(args: &mut Args<'_>) -> Result<BoundCall> {
+    let (s1, s2) = (operand_scale(args, 0)?, operand_scale(args, 1)?);
+    if args.function == "_multiply" {
+        let scale = take_scale(args, 0..=s1 + s2)?;
+        return Ok(binary_kernel(DIGITS_MAX, scale, move |a, b| {
+            decimal::product(a, b, s1 + s2 - scale)
+        }));
+    }
+    let scale = take_scale(args, s1.saturating_sub(s2)..=DIGITS_MAX)?;
+    Ok(binary_kernel(DIGITS_MAX, scale, move |a, b| decimal::ratio(a, scale + s2 - s1, b)))
+}
+
+/// Raises the scale for a comparison. A value that does not fit becomes the largest one that does.
+pub(super) fn saturate(args: &mut Args<'_>) -> Result<BoundCall> {
+    let from = operand_scale(args, 0)?;
+    let scale = take_scale(args, from..=DIGITS_MAX)?;
+    let (unit, max) = (pow10(scale - from), pow10(DIGITS_MAX) - 1);
+    Ok(unary_kernel(DIGITS_MAX, scale, move |x| Some(x.saturating_mul(unit).clamp(-max, max))))
+}
+
+/// Converts an int or a literal to a decimal, and returns the argument's scale.
+fn operand_scale(args: &mut Args<'_>, i: usize) -> Result<u8> {
+    args.literal_to_decimal(i);
+    match args.ty(i) {
+        Some(Type::Decimal { scale, .. }) => Ok(*scale),
+        _ => args.coerce(i, &Type::Decimal { precision: 20, scale: 0 }).map(|()| 0),
+    }
+}
+
+fn take_scale(args: &mut Args<'_>, valid: std::ops::RangeInclusive<u8>) -> Result<u8> {
+    args.list.pop();
+    match args.source.last() {
+        Some(Expr::Lit(Scalar::Int(n @ 0..=38))) if valid.contains(&(*n as u8)) => Ok(*n as u8),
+        _ => Err(args.error("the scale is out of range")),
+    }
 }
 
 /// Binds a function of one decimal. Returns `None` for another argument type.

@@ -11,6 +11,7 @@ mod compare;
 mod conditional;
 mod dates;
 mod decimal_arith;
+mod internal;
 mod lists;
 mod local_time;
 mod logic;
@@ -41,6 +42,10 @@ pub struct Function {
     pub deterministic: bool,
     pub(crate) bind: fn(&mut Args<'_>) -> Result<BoundCall>,
 }
+
+/// Returns its argument, whose failures are not counted.
+#[doc(hidden)]
+pub const TRY: &str = "_try";
 
 pub(crate) const VARIADIC: usize = usize::MAX;
 
@@ -77,9 +82,14 @@ pub fn all() -> impl Iterator<Item = &'static Function> {
 }
 /// Finds a function by name or alias, ignoring case.
 pub fn lookup(name: &str) -> Option<&'static Function> {
-    all().find(|f| {
+    all().chain(internal::TABLE).find(|f| {
         f.name.eq_ignore_ascii_case(name) || f.aliases.iter().any(|a| a.eq_ignore_ascii_case(name))
     })
+}
+/// Whether only SQL's typing generates this function. Release 0.3.0 has none of them.
+#[doc(hidden)]
+pub fn is_internal(name: &str) -> bool {
+    internal::TABLE.iter().any(|f| f.name == name)
 }
 /// Like [`lookup`], but an unknown name is an error that suggests the nearest one.
 pub fn find(name: &str) -> Result<&'static Function> {

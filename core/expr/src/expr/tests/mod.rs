@@ -173,6 +173,7 @@ fn columns_that_are_read() {
     assert_eq!(e.columns().into_iter().collect::<Vec<_>>(), ["_timestamp", "a", "b"]);
 }
 
+mod failures;
 mod functions;
 
 mod text;

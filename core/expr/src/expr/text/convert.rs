@@ -50,6 +50,9 @@ impl<'a> ExprConverter<'a> {
     }
 
     fn convert(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
+        if let Some(converted) = self.names.expression(e) {
+            return converted;
+        }
         if depth > DEPTH_MAX {
             return Err(
                 self.error_at(e, format!("the expression is nested more than {DEPTH_MAX} deep"))

@@ -148,6 +148,10 @@ impl std::str::FromStr for Expr {
 /// Resolves context-dependent names. In a query, `a.b` may be a qualified column and `sum` an
 /// aggregate.
 pub trait NameResolver {
+    /// Converts an expression in place of the converter. Returns `None` to leave it to that.
+    fn expression(&self, _: &ast::Expr) -> Option<Result<Expr>> {
+        None
+    }
     /// Returns how many leading parts of `a.b.c` name a column, and that column.
     fn column(&self, parts: &[&str], at: Location) -> Result<(usize, Expr)>;
     /// Converts an aggregate call. Returns `None` for a scalar function.

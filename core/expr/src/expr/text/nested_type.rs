@@ -1,6 +1,7 @@
 //! Nested types in SQL text. `sqlparser` knows each spelling in a different dialect and `list<T>`
-//! in none, so their tokens go to [`Type::parse`] instead.
+//! in none, so their tokens go to [`SqlType::parse`] instead.
 
+use crate::logical::SqlType;
 use crate::types::Type;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use wellhead_base::Result;
@@ -16,8 +17,13 @@ fn is_keyword(token: &Token, keyword: &str) -> bool {
     w.quote_style.is_none() && w.value.eq_ignore_ascii_case(keyword)
 }
 
-/// Consumes a nested type up to its closing bracket.
+/// The physical type of [`parse_logical`].
 pub fn parse(tokens: impl Iterator<Item = Token>) -> Result<Type> {
+    Ok(parse_logical(tokens)?.physical())
+}
+
+/// Consumes a nested type up to its closing bracket.
+pub fn parse_logical(tokens: impl Iterator<Item = Token>) -> Result<SqlType> {
     let (mut text, mut depth, mut after_word) = (String::new(), 0, false);
     for token in tokens.take_while(|t| !matches!(t, Token::EOF | Token::SemiColon)) {
         let is_word = matches!(token, Token::Word(_));
@@ -40,7 +46,7 @@ pub fn parse(tokens: impl Iterator<Item = Token>) -> Result<Type> {
             break;
         }
     }
-    Type::parse(&text)
+    SqlType::parse(&text)
 }
 
 /// Replaces each nested type after `AS` or `::` by one word, which parses as a custom type.
@@ -58,7 +64,8 @@ pub(super) fn fold_casts(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                     .is_some_and(|t| starts(&first.token, &t.token))
             {
                 let following = ahead.by_ref().filter(|t| significant(t)).map(|t| t.token.clone());
-                if let Ok(ty) = parse(std::iter::once(first.token.clone()).chain(following)) {
+                if let Ok(ty) = parse_logical(std::iter::once(first.token.clone()).chain(following))
+                {
                     let consumed = rest.len() - ahead.len();
                     first.span.end = rest.nth(consumed - 1).map_or(first.span.end, |t| t.span.end);
                     first.token = Token::make_word(&ty.to_string(), None);

@@ -1,0 +1,144 @@
+//! Detects the rows for which a kernel failed, and records them in [`failures`].
+
+use super::cast::write_value;
+use super::eval::{Kernel, Value, nulls};
+use crate::failures::{self, FailureKind};
+use crate::types::Type;
+use arrow_array::cast::AsArray;
+use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
+use arrow_array::{Array, ArrayRef};
+use std::sync::Arc;
+
+/// Longer values are cut in an example.
+const EXAMPLE_CHARS_MAX: usize = 48;
+
+/// An operation that gives null only for a null argument or by failing.
+pub(super) enum Fallible {
+    /// With the name of the target type.
+    Cast(String),
+    Function(&'static str, FailureKind),
+}
+
+impl Fallible {
+    /// None: the function never fails, or null is one of its ordinary results.
+    pub fn of(function: &'static str) -> Option<Fallible> {
+        let kind = match function {
+            "_time_micros" => return Some(Fallible::Cast("time".into())),
+            "_interval" | "_duration" => return Some(Fallible::Cast("interval".into())),
+            "/" | "%" | "div" | "_divide" => FailureKind::DivisionByZero,
+            "+" | "-" | "*" | "neg" | "abs" | "round" | "floor" | "ceil" | "gcd" | "lcm"
+            | "add_months" | "timestampadd" | "timestampdiff" | "repeat" | "lpad" | "rpad"
+            | "_multiply" | "_add_interval" | "_scale_interval" | "_interval_text"
+            | "_interval_part" | "_age" => FailureKind::Overflow,
+            "sqrt"
+            | "ln"
+            | "log"
+            | "log10"
+            | "log2"
+            | "pow"
+            | "sin"
+            | "cos"
+            | "tan"
+            | "cot"
+            | "asin"
+            | "acos"
+            | "factorial"
+            | "geo_distance"
+            | "chr"
+            | "make_date"
+            | "make_timestamp"
+            | "time_bucket"
+            | "date_trunc"
+            | "to_timestamp"
+            | "to_timestamp_seconds"
+            | "to_timestamp_ltz"
+            | "parse_timestamp"
+            | "format_timestamp"
+            | "strftime"
+            | "from_utc_timestamp"
+            | "to_utc_timestamp"
+            | "convert_tz"
+            | "unhex"
+            | "unbase64"
+            | "url_decode"
+            | "generate_series"
+            | "map_from_arrays" => FailureKind::InvalidArgument,
+            _ => return None,
+        };
+        Some(Fallible::Function(function, kind))
+    }
+
+    /// Wraps the operation's kernel, whose arguments have these types.
+    pub fn check(self, kernel: Kernel, types: Vec<Type>) -> Kernel {
+        let check = Arc::new(Check { operation: self, types });
+        Arc::new(move |args, rows| {
+            let result = kernel(args, rows)?;
+            if result.null_count() > 0 {
+                check.record(args, &result);
+            }
+            Ok(result)
+        })
+    }
+}
+
+struct Check {
+    operation: Fallible,
+    types: Vec<Type>,
+}
+
+impl Check {
+    fn record(self: &Arc<Self>, args: &[Value], result: &ArrayRef) {
+        let inherited = nulls(args);
+        if inherited.as_ref().is_some_and(|n| n.null_count() == result.null_count())
+            || args.iter().any(|a| a.is_scalar() && !a.is_valid(0))
+        {
+            return;
+        }
+        let is_json_null = |row| {
+            self.types[0] == Type::Json
+                && args[0].array().as_string::<i32>().value(args[0].index(row)).trim() == "null"
+        };
+        let failed = (0..result.len())
+            .filter(|row| result.is_null(*row))
+            .filter(|row| inherited.as_ref().is_none_or(|n| n.is_valid(*row)))
+            .filter(|row| !is_json_null(*row));
+        let kind = match self.operation {
+            Fallible::Cast(_) => FailureKind::Conversion,
+            Fallible::Function(_, kind) => kind,
+        };
+        let (overflows, others): (Vec<_>, Vec<_>) =
+            failed.partition(|row| kind == FailureKind::DivisionByZero && !is_zero(&args[1], *row));
+        for (kind, rows) in [(FailureKind::Overflow, overflows), (kind, others)] {
+            let (check, args) = (self.clone(), args.to_vec());
+            failures::record(kind, &rows, Box::new(move |row| check.example(&args, row)));
+        }
+    }
+
+    fn example(&self, args: &[Value], row: usize) -> String {
+        let values: Vec<_> = args.iter().zip(&self.types).map(|(a, t)| shown(a, t, row)).collect();
+        match (&self.operation, &values[..]) {
+            (Fallible::Cast(to), _) => format!("CAST({} AS {to})", values[0]),
+            (Fallible::Function("_multiply", _), [a, b, ..]) => format!("{a} * {b}"),
+            (Fallible::Function("_divide", _), [a, b, ..]) => format!("{a} / {b}"),
+            (Fallible::Function(name, _), [a, b]) if name.len() == 1 => format!("{a} {name} {b}"),
+            (Fallible::Function(name, _), _) => format!("{name}({})", values.join(", ")),
+        }
+    }
+}
+
+fn is_zero(value: &Value, row: usize) -> bool {
+    let (array, i) = (value.array(), value.index(row));
+    array.as_primitive_opt::<Int64Type>().is_some_and(|a| a.value(i) == 0)
+        || array.as_primitive_opt::<Float64Type>().is_some_and(|a| a.value(i) == 0.0)
+        || array.as_primitive_opt::<Decimal128Type>().is_some_and(|a| a.value(i) == 0)
+}
+
+fn shown(value: &Value, ty: &Type, row: usize) -> String {
+    let mut text = String::new();
+    let written = write_value(value.array(), ty, value.index(row), false, &mut text);
+    let mut rest = text.chars().map(|c| if c.is_control() { ' ' } else { c });
+    let head: String = rest.by_ref().take(EXAMPLE_CHARS_MAX).collect();
+    let quote = if ty.numeric() { "" } else { "'" };
+    let cut = if written && rest.next().is_none() { "" } else { "..." };
+    format!("{quote}{head}{cut}{quote}")
+}

@@ -1,0 +1,207 @@
+//! The logical types of SQL, each of which is stored and computed as a physical [`Type`].
+//!
+//! Formats, state and operators know only physical types. `arrow` converts at the edges, and
+//! `interval` and `time` have the text forms.
+
+mod arrow;
+mod interval;
+pub mod time;
+
+pub use arrow::import;
+pub use interval::Interval;
+
+use crate::types::{Field, Type, text};
+use arrow_schema::DataType;
+use serde::{Deserialize, Serialize};
+use sqlparser::ast;
+use std::fmt;
+use wellhead_base::{Error, Result};
+
+/// The type of a SQL expression or column.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum SqlType {
+    /// An untyped null.
+    Null,
+    Bool,
+    Int,
+    Float,
+    Decimal {
+        precision: u8,
+        scale: u8,
+    },
+    String,
+    Bytes,
+    Timestamp,
+    Json,
+    /// A timestamp at midnight.
+    Date,
+    /// A string in the form of [`time::format`], which sorts by time.
+    Time,
+    /// An interval without months, as an int of milliseconds.
+    Duration,
+    /// The mean or a quantile of durations, as a float of milliseconds.
+    FractionalDuration,
+    /// A string in the form of [`Interval`].
+    Interval,
+    List(Box<SqlType>),
+    Struct(Vec<(String, SqlType)>),
+    Map(Box<SqlType>, Box<SqlType>),
+    /// A type that only DataFusion's functions accept.
+    Opaque(DataType),
+}
+
+impl SqlType {
+    /// See [`Type::structure`].
+    pub(crate) fn structure(members: Vec<(String, SqlType)>) -> Result<SqlType> {
+        Type::structure(members.iter().map(|(n, ty)| Field::new(n, ty.physical())).collect())?;
+        Ok(SqlType::Struct(members))
+    }
+
+    /// See [`Type::map`].
+    pub(crate) fn map(key: &SqlType, value: SqlType) -> Result<SqlType> {
+        Type::map(key.physical(), value.physical())?;
+        Ok(SqlType::Map(Box::new(key.clone()), Box::new(value)))
+    }
+
+    pub fn physical(&self) -> Type {
+        self.lower(&|_| None)
+    }
+
+    /// The physical type, except where `replace` has another one.
+    pub fn lower(&self, replace: &dyn Fn(&SqlType) -> Option<Type>) -> Type {
+        let child = |ty: &SqlType| Box::new(ty.lower(replace));
+        replace(self).unwrap_or_else(|| match self {
+            SqlType::Bool => Type::Bool,
+            SqlType::Int | SqlType::Duration => Type::Int,
+            SqlType::Float | SqlType::FractionalDuration => Type::Float,
+            &SqlType::Decimal { precision, scale } => Type::Decimal { precision, scale },
+            SqlType::String | SqlType::Time | SqlType::Interval => Type::String,
+            SqlType::Null | SqlType::Opaque(_) => Type::String,
+            SqlType::Bytes => Type::Bytes,
+            SqlType::Timestamp | SqlType::Date => Type::Timestamp,
+            SqlType::Json => Type::Json,
+            SqlType::List(of) => Type::List(child(of)),
+            SqlType::Struct(members) => {
+                Type::Struct(members.iter().map(|(n, ty)| Field::new(n, *child(ty))).collect())
+            }
+            SqlType::Map(key, value) => Type::Map(child(key), child(value)),
+        })
+    }
+
+    /// The inverse of [`Self::lower`].
+    pub fn lift(ty: &Type, replace: &dyn Fn(&Type) -> Option<SqlType>) -> SqlType {
+        let child = |ty: &Type| Box::new(SqlType::lift(ty, replace));
+        replace(ty).unwrap_or_else(|| match ty {
+            Type::Bool => SqlType::Bool,
+            Type::Int => SqlType::Int,
+            Type::Float => SqlType::Float,
+            &Type::Decimal { precision, scale } => SqlType::Decimal { precision, scale },
+            Type::String => SqlType::String,
+            Type::Bytes => SqlType::Bytes,
+            Type::Timestamp => SqlType::Timestamp,
+            Type::Json => SqlType::Json,
+            Type::List(of) => SqlType::List(child(of)),
+            Type::Struct(members) => {
+                SqlType::Struct(members.iter().map(|m| (m.name.clone(), *child(&m.ty))).collect())
+            }
+            Type::Map(key, value) => SqlType::Map(child(key), child(value)),
+        })
+    }
+
+    /// Whether the type has no date, time or interval at any depth.
+    pub fn is_physical(&self) -> bool {
+        match self {
+            SqlType::Date | SqlType::Time | SqlType::Interval => false,
+            SqlType::Duration | SqlType::FractionalDuration => false,
+            SqlType::List(of) => of.is_physical(),
+            SqlType::Map(key, value) => key.is_physical() && value.is_physical(),
+            SqlType::Struct(members) => members.iter().all(|(_, ty)| ty.is_physical()),
+            _ => true,
+        }
+    }
+
+    pub fn is_numeric(&self) -> bool {
+        matches!(self, SqlType::Int | SqlType::Float | SqlType::Decimal { .. })
+    }
+
+    /// Parses the names of [`Type::parse`] and those of SQL.
+    pub fn parse(text: &str) -> Result<SqlType> {
+        text::parse(text, 0, &|name, _| SqlType::parse_scalar(name))
+    }
+
+    pub fn from_ast(ty: &ast::DataType) -> Result<SqlType> {
+        SqlType::parse(&ty.to_string())
+    }
+
+    fn parse_scalar(text: &str) -> Result<SqlType> {
+        // A length or a precision has no effect, except on a decimal.
+        let lower = text.to_ascii_lowercase();
+        let words = lower.split(|c: char| c.is_whitespace() || "()".contains(c));
+        let words: Vec<_> = words.filter(|w| !w.bytes().all(|b| b.is_ascii_digit())).collect();
+        Ok(match words[..] {
+            ["null"] => SqlType::Null,
+            ["date"] => SqlType::Date,
+            ["time"] | ["time", "without", "time", "zone"] => SqlType::Time,
+            ["timestamptz" | "timestamp_ntz"]
+            | ["timestamp", "with" | "without", .., "time", "zone"] => SqlType::Timestamp,
+            ["interval"] | ["interval", "year" | "month", ..] => SqlType::Interval,
+            ["interval", "day", "to", "microsecond"] => SqlType::FractionalDuration,
+            ["interval", "day" | "hour" | "minute" | "second", ..] => SqlType::Duration,
+            ["char" | "character" | "nvarchar"] | ["char" | "character", "varying"] => {
+                SqlType::String
+            }
+            ["tinyint" | "int2" | "int4"] => SqlType::Int,
+            ["float4" | "float8"] => SqlType::Float,
+            ["jsonb"] => SqlType::Json,
+            ["decimal" | "numeric" | "dec", ..] => Type::parse_scalar(text)?.into(),
+            _ => Type::parse_scalar(text.split('(').next().unwrap_or_default().trim())
+                .map_err(|e| {
+                    let names = "timestamp, date, time, interval, json";
+                    Error::invalid_arg(e.message().replace("timestamp, json", names))
+                })?
+                .into(),
+        })
+    }
+}
+
+impl From<&Type> for SqlType {
+    fn from(ty: &Type) -> SqlType {
+        SqlType::lift(ty, &|_| None)
+    }
+}
+
+impl From<Type> for SqlType {
+    fn from(ty: Type) -> SqlType {
+        SqlType::from(&ty)
+    }
+}
+
+impl fmt::Display for SqlType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            SqlType::Null => f.write_str("null"),
+            SqlType::Date => f.write_str("date"),
+            SqlType::Time => f.write_str("time"),
+            SqlType::Duration => f.write_str("interval day to second"),
+            SqlType::FractionalDuration => f.write_str("interval day to microsecond"),
+            SqlType::Interval => f.write_str("interval"),
+            SqlType::List(of) => write!(f, "list<{of}>"),
+            SqlType::Struct(members) => text::write_struct(members, f),
+            SqlType::Map(key, value) => write!(f, "map<{key}, {value}>"),
+            SqlType::Opaque(ty) => ty.fmt(f),
+            other => other.physical().fmt(f),
+        }
+    }
+}
+
+impl Serialize for SqlType {
+    fn serialize<S: serde::Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
+        s.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for SqlType {
+    fn deserialize<D: serde::Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
+        SqlType::parse(&String::deserialize(d)?).map_err(|e| serde::de::Error::custom(e.message()))
+    }
+}
