@@ -33,6 +33,7 @@
 
 mod binary;
 mod blocks;
+mod dates;
 mod read;
 mod resolve;
 mod schema;

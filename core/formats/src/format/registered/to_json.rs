@@ -1,12 +1,13 @@
 //! Renders framed records of any registered schema as JSON, for display.
 
-use super::descriptors;
+use super::{Registered, descriptors};
 use crate::format::{Decoded, Decoder, Format, frame, protobuf, to_base64};
 use crate::registry::{RegisteredSchema, Registry, SchemaKind};
 use arrow_array::{Array, cast::AsArray};
 use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::logical::SqlType;
 use wellhead_expr::types::{Field, Type};
 
 /// Converts records in Confluent's wire format to JSON, with a cached decoder per schema id.
@@ -31,6 +32,15 @@ enum Rendering {
 impl JsonRenderer {
     pub fn new(registry: &str) -> Result<JsonRenderer> {
         Ok(JsonRenderer { registry: Registry::at(registry)?, ids: HashMap::new() })
+    }
+    /// The columns of a schema, with dots in the names of nested fields. Empty if it has none.
+    #[doc(hidden)]
+    pub fn columns(&self, subject: &str, id: u32) -> Result<Vec<(String, SqlType)>> {
+        let mut registered = Registered::value("", "");
+        registered.set_schemas(self.registry.by_id(subject, id)?.as_slice());
+        let fields = registered.fields("value").ok().flatten().unwrap_or_default();
+        let types = Format::Registered(registered).sql_types(&fields);
+        Ok(fields.into_iter().map(|field| field.name).zip(types).collect())
     }
     /// Returns `None` if the payload is not in Confluent's wire format. The inner error is an
     /// unreadable record, and the outer one a registry failure.
