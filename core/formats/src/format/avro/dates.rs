@@ -35,14 +35,19 @@ impl Schema {
         let id = self.nullable(id).0;
         match (self.node(id), ty) {
             (Node::Date, Type::Timestamp) => SqlType::Date,
-            (_, Type::Timestamp) if self.logical.get(&id) == Some(&LogicalType::Date) => SqlType::Date,
+            (_, Type::Timestamp) if self.logical.get(&id) == Some(&LogicalType::Date) => {
+                SqlType::Date
+            }
             (Node::Array(of), Type::List(ty)) => SqlType::List(Box::new(self.sql_type(*of, ty))),
             (Node::Map(of), Type::Map(key, ty)) => {
                 SqlType::Map(Box::new((&**key).into()), Box::new(self.sql_type(*of, ty)))
             }
             (Node::Record(_), Type::Struct(members)) => {
                 let member = |Field { name, ty }: &Field| {
-                    (name.clone(), self.member(id, name).map_or(ty.into(), |id| self.sql_type(id, ty)))
+                    (
+                        name.clone(),
+                        self.member(id, name).map_or(ty.into(), |id| self.sql_type(id, ty)),
+                    )
                 };
                 SqlType::Struct(members.iter().map(member).collect())
             }
