@@ -22,6 +22,7 @@ mod redrive;
 mod scaling;
 mod security;
 mod share_offsets;
+mod topic_schemas;
 mod topics;
 mod transactions;
 

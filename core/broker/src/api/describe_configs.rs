@@ -2,6 +2,7 @@
 
 use super::codes::default_message;
 use super::request::{RequestBody, RequestContext};
+use super::topic_schemas;
 use crate::config::{Source, Synonym, broker_synonyms, group_synonyms, topic_synonyms, type_id};
 use crate::node::Node;
 use std::sync::Arc;
@@ -35,6 +36,8 @@ pub(super) fn handle(
         documentation: request.include_documentation,
     };
     let authorizer = context.authorizer(node);
+    let is_schema =
+        matches!(&request.resources[..], [r] if r.resource_type == topic_schemas::RESOURCE_TYPE);
     let results = request
         .resources
         .into_iter()
@@ -46,11 +49,13 @@ pub(super) fn handle(
                     .is_none_or(|keys| keys.is_empty() || keys.iter().any(|k| k == name))
             };
             let allowed = match r.resource_type {
+                _ if is_schema => Ok(()),
                 TOPIC => authorizer.topic(Operation::DescribeConfigs, &r.resource_name),
                 GROUP => authorizer.group(Operation::DescribeConfigs, &r.resource_name),
                 _ => authorizer.cluster(Operation::DescribeConfigs),
             };
             let configs = match r.resource_type {
+                _ if is_schema => topic_schemas::describe(node, &context, &r.resource_name),
                 _ if allowed.is_err() => allowed
                     .map(|()| Vec::new())
                     .map_err(|code| Error::new(code, default_message(code))),

@@ -4,6 +4,7 @@ use super::alter_configs::{apply_changes, authorize_alter};
 use super::codes::code_and_message;
 use super::describe_configs::check_broker;
 use super::request::{RequestBody, RequestContext};
+use super::topic_schemas;
 use crate::node::Node;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -22,7 +23,12 @@ pub(super) fn handle(
     context: RequestContext,
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
-    let request: IncrementalAlterConfigsRequest = body.decode(&context)?;
+    let mut request: IncrementalAlterConfigsRequest = body.decode(&context)?;
+    if matches!(&request.resources[..], [r] if r.resource_type == topic_schemas::RESOURCE_TYPE)
+        && !request.validate_only
+    {
+        return Ok(topic_schemas::alter(node.clone(), context, request.resources.remove(0)));
+    }
     let authorizer = context.authorizer(node);
     let (allowed, forbidden): (Vec<_>, Vec<_>) = request
         .resources

@@ -77,6 +77,7 @@ mod share_group_heartbeat;
 mod streams_groups;
 mod sync_group;
 mod throttling;
+mod topic_schemas;
 mod transactions;
 mod txn_offset_commit;
 mod txn_verification;
@@ -232,7 +233,13 @@ pub const TABLE: &[ApiHandler] = &[
     controller(ApiKey::DeleteAcls, ALTER_CLUSTER, acls::delete),
     any(
         ApiKey::DescribeConfigs,
-        &[(DescribeConfigs, Topic), (DescribeConfigs, Cluster), (DescribeConfigs, Group)],
+        &[
+            (DescribeConfigs, Topic),
+            (DescribeConfigs, Cluster),
+            (DescribeConfigs, Group),
+            (Read, Topic),
+            (Write, Topic),
+        ],
         describe_configs::handle,
     ),
     controller(ApiKey::AlterConfigs, ALTER_CONFIGS, alter_configs::handle),
@@ -250,7 +257,11 @@ pub const TABLE: &[ApiHandler] = &[
     ),
     any(ApiKey::DeleteGroups, &[(Delete, Group)], delete_groups::handle),
     controller(ApiKey::ElectLeaders, ALTER_CLUSTER, elect_leaders::handle),
-    controller(ApiKey::IncrementalAlterConfigs, ALTER_CONFIGS, incremental_alter_configs::handle),
+    controller(
+        ApiKey::IncrementalAlterConfigs,
+        &[(AlterConfigs, Topic), (AlterConfigs, Cluster), (AlterConfigs, Group), (Write, Topic)],
+        incremental_alter_configs::handle,
+    ),
     controller(
         ApiKey::AlterPartitionReassignments,
         ALTER_CLUSTER,

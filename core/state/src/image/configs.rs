@@ -89,7 +89,7 @@ pub struct ResourceResult {
 }
 
 /// A value must fit a string of the metadata log with room to spare.
-const VALUE_LEN_MAX: usize = 32_000;
+pub(super) const VALUE_LEN_MAX: usize = 32_000;
 
 fn invalid_config(message: impl Into<String>) -> Error {
     api_error(Code::INVALID_CONFIG, message)
@@ -362,7 +362,7 @@ impl MetadataImage {
         static NONE: BTreeMap<String, String> = BTreeMap::new();
         match resource {
             Resource::Topic(name) => self.topic(name).map_or(&NONE, |t| &t.configs),
-            Resource::Broker(name) => self.brokers.get(name).unwrap_or(&NONE),
+            Resource::Broker(name) => self.brokers.get(name).map_or(&NONE, |configs| configs),
             Resource::Group(id) => self.group_configs(id),
         }
     }

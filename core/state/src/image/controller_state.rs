@@ -4,6 +4,7 @@
 //! brokers and older nodes keep such records without acting on them, and clients reach only
 //! what `desired` exposes. Keys that begin with `topic/ID/` are removed with that topic.
 use super::{MetadataImage, Record, Resource};
+use std::sync::Arc;
 use wellhead_base::TopicId;
 
 const RESOURCE: &str = "wellhead";
@@ -49,7 +50,8 @@ impl MetadataImage {
         while let Some((key, _)) = state.range(prefix.clone()..).next()
             && key.starts_with(&prefix)
         {
-            state.remove(&key.clone());
+            let key = key.clone();
+            Arc::make_mut(state).remove(&key);
         }
         if state.is_empty() {
             self.brokers.remove(RESOURCE);

@@ -83,7 +83,8 @@ impl MetadataImage {
         changes: &[AlterConfig],
     ) -> Result<BTreeMap<String, String>, Error> {
         self.check_upgraded()?;
-        let mut state = self.brokers.get(Self::CONTROLLER_STATE).cloned().unwrap_or_default();
+        let mut state =
+            self.brokers.get(Self::CONTROLLER_STATE).map(|s| (**s).clone()).unwrap_or_default();
         let invalid = || {
             api_error(Code::INVALID_CONFIG, "Only node/ID/decommissioning=true|false can be set.")
         };

@@ -27,6 +27,7 @@ mod quotas;
 mod replay;
 mod standalone;
 mod tokens;
+mod topic_schemas;
 mod topics;
 mod upgrade;
 
@@ -346,7 +347,8 @@ pub struct MetadataImage {
     /// Names with `.` read as `_`, for those that have either.
     collisions: HashMap<String, Arc<str>>,
     /// Dynamic broker configs; key "" is the cluster-wide default, else a broker id in decimal.
-    brokers: BTreeMap<String, BTreeMap<String, String>>,
+    /// Shared between clones, since the controller's state includes the topic schemas.
+    brokers: BTreeMap<String, Arc<BTreeMap<String, String>>>,
     /// Those of `settings`, with the dynamic broker configs applied.
     group_defaults: Arc<GroupDefaults>,
     /// Dynamic group configs, shared between clones.
@@ -417,7 +419,7 @@ impl MetadataImage {
     }
     /// The dynamic configs of a broker (`Some(id)`) or the cluster-wide ones (`None`).
     pub fn broker_configs(&self, broker: Option<i32>) -> Option<&BTreeMap<String, String>> {
-        self.brokers.get(&broker.map_or_else(String::new, |id| id.to_string()))
+        self.brokers.get(&broker.map_or_else(String::new, |id| id.to_string())).map(Arc::as_ref)
     }
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
@@ -546,7 +548,7 @@ impl MetadataImage {
                 set_or_remove(&mut self.topic_mut(id)?.configs, name, value.as_deref());
             }
             Record::Config { resource: Resource::Broker(broker), name, value } => {
-                let configs = self.brokers.entry(broker.clone()).or_default();
+                let configs = Arc::make_mut(self.brokers.entry(broker.clone()).or_default());
                 set_or_remove(configs, name, value.as_deref());
                 if configs.is_empty() {
                     self.brokers.remove(broker);
@@ -600,7 +602,7 @@ impl MetadataImage {
                 value: Some(value.clone()),
             }));
         }
-        let brokers = self.brokers.iter().map(|(id, c)| (Resource::Broker(id.clone()), c));
+        let brokers = self.brokers.iter().map(|(id, c)| (Resource::Broker(id.clone()), &**c));
         let groups = self.configured_groups().map(|(id, c)| (Resource::Group(id.into()), c));
         for (resource, configs) in brokers.chain(groups) {
             out.extend(configs.iter().map(|(name, value)| Record::Config {

@@ -1,0 +1,72 @@
+//! Stored topic schemas, as a private resource type of DescribeConfigs and IncrementalAlterConfigs.
+//! Nodes of earlier releases thus forward a change to the controller.
+//!
+//! A schema describes records, so it has their ACLs: Write changes it, and Read or Write reads it.
+//! docs/internals/format.md has the wire format.
+
+use super::codes::{code_and_message, default_message};
+use super::request::RequestContext;
+use crate::node::Node;
+use std::sync::Arc;
+use wellhead_auth::acl::{Kind, Operation};
+use wellhead_base::{Code, Error, Result};
+use wellhead_net::ServiceReply;
+use wellhead_wire::messages::IncrementalAlterConfigsResponse;
+use wellhead_wire::messages::describe_configs_response::DescribeConfigsResourceResult;
+use wellhead_wire::messages::incremental_alter_configs_request::AlterConfigsResource;
+use wellhead_wire::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
+
+/// Valid only as a request's single resource, which bounds the response.
+pub(super) const RESOURCE_TYPE: i8 = 0x57;
+
+/// The version, then the chunks.
+pub(super) fn describe(
+    node: &Node,
+    context: &RequestContext,
+    topic: &str,
+) -> Result<Vec<DescribeConfigsResourceResult>> {
+    let authorizer = context.authorizer(node);
+    if !authorizer.permits(Operation::Write, Kind::Topic, topic) {
+        authorizer.topic(Operation::Read, topic).map_err(denied)?;
+    }
+    let image = node.metadata.image();
+    let (version, chunks) = image.topic_schema(topic)?;
+    let entry = |name: &str, value: &str| DescribeConfigsResourceResult {
+        name: name.to_owned(),
+        value: Some(value.to_owned()),
+        ..DescribeConfigsResourceResult::default()
+    };
+    let mut entries = vec![entry("version", &version)];
+    entries.extend(chunks.into_iter().map(|chunk| entry("chunk", chunk)));
+    Ok(entries)
+}
+
+pub(super) fn alter(
+    node: Arc<Node>,
+    context: RequestContext,
+    resource: AlterConfigsResource,
+) -> ServiceReply {
+    let AlterConfigsResource { resource_type, resource_name, configs } = resource;
+    let allowed = context.authorizer(&node).topic(Operation::Write, &resource_name);
+    let mut values = configs.into_iter().filter_map(|config| config.value);
+    let (topic, version) = (resource_name.clone(), values.next().unwrap_or_default());
+    let chunks: Vec<String> = values.collect();
+    context.respond_exclusive(async move {
+        let stored = async {
+            allowed.map_err(denied)?;
+            node.command(move |image, _| image.set_topic_schema(&topic, &version, &chunks)).await?
+        };
+        let (error_code, error_message) = code_and_message(&stored.await);
+        let response = AlterConfigsResourceResponse {
+            error_code,
+            error_message,
+            resource_type,
+            resource_name,
+        };
+        IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses: vec![response] }
+    })
+}
+
+fn denied(code: Code) -> Error {
+    Error::new(code, default_message(code))
+}
