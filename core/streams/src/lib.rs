@@ -67,6 +67,8 @@ use wellhead_expr::decimal;
 pub use wellhead_expr::limits::LimitScope;
 #[doc(inline)]
 pub use wellhead_expr::{calendar, chunk, expr, headers, types};
+#[doc(hidden)]
+pub use wellhead_formats::topic_schema;
 #[doc(inline)]
 pub use wellhead_formats::{format, registry};
 

@@ -47,6 +47,8 @@ enum CheckKind {
     Missing,
     Unit,
     Placeholder,
+    /// A field that an inferred schema lacks. Nothing refutes it.
+    Unknown,
 }
 
 enum Evidence {
@@ -96,6 +98,14 @@ impl InputCheck {
         let findings = self.0.lock();
         let all = findings.warnings.iter();
         all.map(|((_, column, kind), text)| (column.clone(), *kind as u8, text.clone())).collect()
+    }
+
+    pub(super) fn report_unknown_field(&self, topic: &str, name: &str) {
+        let name = name.escape_debug().take(100).collect();
+        let check = PendingCheck { kind: CheckKind::Unknown, name, indices: Vec::new() };
+        let text =
+            "is not in the inferred schema, so it is left out; declare the schema to read it";
+        self.record(topic, &check, Evidence::Strong(text.to_owned()));
     }
 
     /// Returns whether the check is still pending.
@@ -166,8 +176,8 @@ impl Probe {
             let is_text = matches!(ty, Type::String | Type::Json);
             for (kind, applies) in [
                 // Formats with a schema refuse an unknown column.
-                (CheckKind::Missing, format.is_json()),
-                (CheckKind::Unit, is_time),
+                (CheckKind::Missing, format.is_json() && !source.format.is_inferred()),
+                (CheckKind::Unit, is_time && !source.format.is_inferred()),
                 (CheckKind::Placeholder, is_text && matches!(format, Format::Debezium(_))),
             ] {
                 open.extend(applies.then(|| PendingCheck {
@@ -204,6 +214,7 @@ impl Probe {
                 }
                 CheckKind::Unit => self.unit(watch, values),
                 CheckKind::Placeholder => placeholder(values),
+                CheckKind::Unknown => Evidence::None,
             };
             self.check.record(&self.topic, watch, evidence)
         });
@@ -213,9 +224,9 @@ impl Probe {
     pub fn replay(&self, findings: &[(String, u8, Option<String>)]) {
         let warnings = &mut self.check.0.lock().warnings;
         for (name, kind, warning) in findings {
-            if let Some(watch) = self.open.iter().find(|w| w.name == *name && w.kind as u8 == *kind)
-            {
-                let key = (self.topic.clone(), name.clone(), watch.kind);
+            let open = self.open.iter().filter(|w| w.name == *name).map(|w| w.kind);
+            if let Some(kind) = open.chain([CheckKind::Unknown]).find(|k| *k as u8 == *kind) {
+                let key = (self.topic.clone(), name.clone(), kind);
                 let known = warnings.entry(key).or_insert_with(|| warning.clone());
                 if warning.is_none() {
                     *known = None;

@@ -13,6 +13,7 @@ mod connect;
 mod csv;
 mod debezium;
 mod frame;
+mod inferred;
 mod input_check;
 mod json;
 mod logical;
@@ -258,14 +259,14 @@ impl Format {
     pub fn is_debezium(&self) -> bool {
         matches!(self.without_time_units(), Format::Debezium(_))
     }
-    fn without_time_units(&self) -> &Format {
+    pub(crate) fn without_time_units(&self) -> &Format {
         match self {
             Format::TimeUnits { of, .. } => of.without_time_units(),
             other => other,
         }
     }
     /// Whether the payloads are JSON, possibly behind a schema id.
-    fn is_json(&self) -> bool {
+    pub(crate) fn is_json(&self) -> bool {
         match self {
             Format::Json | Format::ConnectJson | Format::FramedJson { .. } => true,
             Format::Registered(r) => r.kind == Some(SchemaKind::Json),
@@ -436,7 +437,7 @@ pub fn check_json(text: &str) -> Result<(), String> {
 pub use json::{write_text as write_json_text, write_value as write_json};
 
 /// Removes the UTF-8 byte-order mark that Windows programs write.
-fn strip_bom(text: &[u8]) -> &[u8] {
+pub(crate) fn strip_bom(text: &[u8]) -> &[u8] {
     text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
 }
 

@@ -2,6 +2,7 @@
 
 use super::connect::{self, Accept};
 use super::debezium::{self, Mode, OP_COLUMN};
+use super::inferred::{self, MisfitGuard};
 use super::input_check::{InputCheck, Probe};
 use super::{Decoded, Decoder, Format, Registered, time_unit};
 use wellhead_base::Result;
@@ -27,6 +28,7 @@ pub struct SourceSchema {
 pub struct SourceDecoder {
     inner: Box<dyn Decoder>,
     probe: Probe,
+    guard: Option<MisfitGuard>,
 }
 
 impl SourceDecoder {
@@ -37,8 +39,14 @@ impl SourceDecoder {
         check: &InputCheck,
     ) -> Result<SourceDecoder> {
         let source = &source.into();
-        let inner = value_decoder(source, &source.format, fields)?;
-        Ok(SourceDecoder { inner, probe: Probe::new(check, source, &source.format, fields) })
+        let guard = MisfitGuard::new(source, &source.format, fields);
+        let inner = match source.format.declared() {
+            Format::Json if guard.is_some() && source.is_stream => {
+                Box::new(inferred::json_decoder(source, fields, check))
+            }
+            format => value_decoder(source, format, fields)?,
+        };
+        Ok(SourceDecoder { inner, guard, probe: Probe::new(check, source, &source.format, fields) })
     }
 
     /// Decodes `fields`, which are some of the source's key columns. With a default key format, a
@@ -70,7 +78,8 @@ impl SourceDecoder {
             }
             None => (source.key_format.decoder(fields)?, &source.key_format),
         };
-        Ok(SourceDecoder { inner, probe: Probe::new(check, source, format, fields) })
+        let guard = MisfitGuard::new(source, format, fields);
+        Ok(SourceDecoder { inner, guard, probe: Probe::new(check, source, format, fields) })
     }
 
     /// Adopts what an earlier decoder of this source found out about this decoder's columns.
@@ -82,7 +91,10 @@ impl SourceDecoder {
 
 impl Decoder for SourceDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
-        let decoded = self.inner.decode(payloads);
+        let mut decoded = self.inner.decode(payloads);
+        if let Some(guard) = &self.guard {
+            guard.check(payloads, &mut decoded);
+        }
         if decoded.stop.is_none() {
             self.probe.observe(payloads, &decoded);
         }

@@ -33,6 +33,7 @@ mod shutdown_tests;
 mod sim;
 mod sink_audit;
 mod sink_ownership;
+mod sink_schemas;
 pub(crate) mod snapshot;
 mod source_table;
 mod standby;

@@ -9,6 +9,7 @@ use super::dead_members;
 use super::shutdown::{BackgroundCall, COMMIT_GRACE, REQUEST_GRACE, ShutdownSignal, stopped};
 use super::transactional_id::{self, IdFile};
 use super::transactions::{KafkaTransactions, Transactions};
+use crate::topic_schema::{self, TopicSchema, Types};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,6 +90,10 @@ pub trait Cluster {
     /// Commits for a group that has no members.
     fn commit_idle(&self, group: &str, offsets: &[TopicPartitionOffset]) -> Result<()>;
     fn topic_configs(&self, topic: &str) -> Result<Vec<(String, String)>>;
+    /// Stores a sink's schema, and returns notices about its changes.
+    fn store_schema(&self, _topic: &str, _schema: TopicSchema) -> Result<Vec<String>> {
+        Err(Error::code(Code::UNSUPPORTED_FEATURE))
+    }
     /// The high watermarks, with a short timeout. A partition with an open transaction is neither
     /// caught up nor idle: its rows would be late once they are committed.
     fn probe(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>>;
@@ -433,6 +438,12 @@ impl Cluster for KafkaCluster {
             .pop();
         let entries = found.map(|(_, entries)| entries).transpose()?.into_iter().flatten();
         Ok(entries.filter_map(|e| Some((e.name, e.value?))).collect())
+    }
+    fn store_schema(&self, topic: &str, schema: TopicSchema) -> Result<Vec<String>> {
+        let topic = topic.to_owned();
+        self.admin_request(move |admin, timeout| {
+            topic_schema::store(admin, &topic, &schema, Types::Physical, timeout)
+        })
     }
     fn probe(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>> {
         let specs: Vec<_> = partitions.iter().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();

@@ -326,7 +326,9 @@ pub fn create_missing(
             None => new.push(t),
         }
     }
-    create(cluster, &new)
+    create(cluster, &new)?;
+    super::sink_schemas::store(cluster, engine.effective_plan());
+    Ok(())
 }
 
 #[cfg(test)]

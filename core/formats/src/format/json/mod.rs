@@ -81,6 +81,11 @@ struct FieldNames {
     dotted: bool,
 }
 
+/// Begins the reason for a record that no schema could read.
+pub(super) const MALFORMED: &str = "not a JSON object";
+
+type ShapeObserver = Box<dyn FnMut(&[u8]) + Send>;
+
 pub(crate) struct JsonDecoder {
     fields: Vec<Field>,
     names: FieldNames,
@@ -88,6 +93,7 @@ pub(crate) struct JsonDecoder {
     /// The fields of the record that is being scanned.
     scanned: Vec<Span>,
     work: ScanState,
+    on_new_shape: Option<ShapeObserver>,
 }
 
 /// Scratch state for scanning a record, reused between records.
@@ -116,7 +122,12 @@ impl JsonDecoder {
             shapes: ShapeCache::default(),
             scanned: vec![Span::NONE; fields.len()],
             work,
+            on_new_shape: None,
         }
+    }
+    /// Passes each well-formed record that matches no cached shape to `observer`.
+    pub fn on_new_shape(self, observer: ShapeObserver) -> JsonDecoder {
+        JsonDecoder { on_new_shape: Some(observer), ..self }
     }
     /// A decoder without shape prediction, for differential tests.
     #[cfg(test)]
@@ -142,8 +153,11 @@ impl JsonDecoder {
             let Some(bytes) = payloads[row] else { continue };
             self.scanned.fill(Span::NONE);
             if let Err(e) = scan_record(bytes, &self.names, &mut self.work, &mut self.scanned) {
-                bad.push((row, format!("not a JSON object: {e}")));
+                bad.push((row, format!("{MALFORMED}: {e}")));
                 continue;
+            }
+            if let Some(observer) = &mut self.on_new_shape {
+                observer(bytes);
             }
             spans.iter_mut().zip(&self.scanned).for_each(|(field, span)| field[row] = *span);
             if !block.oversized && self.shapes.learn(bytes, &self.work, &self.scanned) {

@@ -1,0 +1,135 @@
+//! Decoding by a schema that nobody declared. A well-formed record that does not fit proves the
+//! schema wrong, so it fails the query instead of being skipped.
+
+use super::json::{self, JsonDecoder};
+use super::{Decoded, Format, InputCheck, SourceSchema, strip_bom};
+use crate::topic_schema::EXACT_INT_MAX;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Float64Type;
+use std::collections::{BTreeMap, HashSet};
+use wellhead_base::{Code, Error};
+use wellhead_expr::Field;
+
+const UNKNOWN_FIELDS_REPORTED_MAX: usize = 10;
+const EXCERPT_CHARS: usize = 100;
+
+impl Format {
+    /// Marks a source's value format as inferred or stored. Formats with a schema of their own
+    /// stay as they are. The mark is two layers without time units, which earlier releases ignore.
+    #[doc(hidden)]
+    pub fn inferred(self) -> Format {
+        let wrap = |of| Format::TimeUnits { of: Box::new(of), units: BTreeMap::new() };
+        match self {
+            Format::Json | Format::Text | Format::Raw => wrap(wrap(self)),
+            other => other,
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn is_inferred(&self) -> bool {
+        self.declared() != self
+    }
+
+    /// The format without that mark.
+    #[doc(hidden)]
+    pub fn declared(&self) -> &Format {
+        self.inside_empty_units().and_then(Format::inside_empty_units).unwrap_or(self)
+    }
+
+    fn inside_empty_units(&self) -> Option<&Format> {
+        match self {
+            Format::TimeUnits { of, units } if units.is_empty() => Some(of),
+            _ => None,
+        }
+    }
+}
+
+/// A decoder that warns of fields that the source's schema lacks.
+pub(super) fn json_decoder(
+    source: &SourceSchema,
+    fields: &[Field],
+    check: &InputCheck,
+) -> JsonDecoder {
+    let names = source.key.iter().chain(&source.fields).map(|f| f.name.as_str());
+    let names = names.flat_map(|name| name.split('.').take(1).chain([name]));
+    let mut known: HashSet<String> = names.map(str::to_owned).collect();
+    let known_max = known.len() + UNKNOWN_FIELDS_REPORTED_MAX;
+    let (topic, check) = (source.topic.clone(), check.clone());
+    JsonDecoder::new(fields).on_new_shape(Box::new(move |object| {
+        visit_members(object, &mut |name, _| {
+            if known.len() < known_max && !known.contains(name) {
+                known.insert(name.to_owned());
+                check.report_unknown_field(&topic, name);
+            }
+        });
+    }))
+}
+
+/// Turns the first misfit of a batch into `Decoded::stop`.
+pub(super) struct MisfitGuard {
+    topic: String,
+    is_json: bool,
+    fields: Vec<Field>,
+}
+
+impl MisfitGuard {
+    /// For the keys or values in `format`. None if the source's schema is declared.
+    pub fn new(source: &SourceSchema, format: &Format, fields: &[Field]) -> Option<MisfitGuard> {
+        source.format.is_inferred().then(|| MisfitGuard {
+            topic: source.topic.clone(),
+            is_json: *format.declared() == Format::Json,
+            fields: fields.to_vec(),
+        })
+    }
+
+    /// After a misfit, `bad` has only its row, for callers that know the offsets.
+    pub fn check(&self, payloads: &[Option<&[u8]>], decoded: &mut Decoded) {
+        let misfit = decoded.bad.iter().find(|(_, why)| !why.starts_with(json::MALFORMED)).cloned();
+        let Some((row, why)) = misfit.or_else(|| self.rounded_int(payloads, decoded)) else {
+            return;
+        };
+        let record = String::from_utf8_lossy(payloads[row].unwrap_or_default());
+        let excerpt: String =
+            record.chars().filter(|c| !c.is_control()).take(EXCERPT_CHARS).collect();
+        let text = format!(
+            "the record {excerpt} does not fit the inferred schema of topic {}: {}. Declare the \
+             schema",
+            self.topic,
+            why.replace("was declared", "was expected")
+        );
+        let stop = Some(Error::new(Code::BAD_MSG, text));
+        *decoded = Decoded { columns: Vec::new(), bad: vec![(row, why)], stop };
+    }
+
+    /// Finds a 64-bit integer that was read as a float.
+    fn rounded_int(
+        &self,
+        payloads: &[Option<&[u8]>],
+        decoded: &Decoded,
+    ) -> Option<(usize, String)> {
+        for (field, column) in self.fields.iter().zip(&decoded.columns).filter(|_| self.is_json) {
+            let Some(floats) = column.as_primitive_opt::<Float64Type>() else { continue };
+            let is_wide = |x: &f64| x.abs() >= EXACT_INT_MAX as f64;
+            for (row, _) in floats.values().iter().enumerate().filter(|(_, x)| is_wide(x)) {
+                let mut int = None;
+                visit_members(payloads[row].unwrap_or_default(), &mut |name, value| {
+                    if name == field.name {
+                        int = str::from_utf8(value).ok().and_then(|v| v.parse::<i64>().ok());
+                    }
+                });
+                if let Some(n) = int.filter(|n| i128::from(*n) != *n as f64 as i128) {
+                    return Some((row, format!("field {:?}: a float would round {n}", field.name)));
+                }
+            }
+        }
+        None
+    }
+}
+
+/// Visits the members of a well-formed object, up to a name that is not valid Unicode.
+fn visit_members(object: &[u8], visit: &mut dyn FnMut(&str, &[u8])) {
+    let _ = json::children(strip_bom(object).trim_ascii_start(), |name, value| {
+        visit(name, value);
+        Ok(())
+    });
+}

@@ -1,0 +1,16 @@
+//! A topic's schema, as its writers store it (`store`) or as its records suggest (`inference`).
+//! `json_fields` infers the fields of JSON objects, also for files, and `widen` combines schemas.
+
+mod inference;
+mod json_fields;
+mod schema;
+mod store;
+#[cfg(test)]
+mod tests;
+mod widen;
+
+pub use inference::Inference;
+pub use json_fields::{EXACT_INT_MAX, JsonField, JsonFields};
+pub use schema::{Column, TopicSchema};
+pub use store::{Types, fetch, replace, store};
+pub use wellhead_expr::logical::SqlType;
