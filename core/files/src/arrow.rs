@@ -17,6 +17,7 @@ use std::io::Write;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_expr::{Field, Type, calendar};
+use wellhead_formats::topic_schema::TopicSchema;
 
 /// Arrow's extension type for UUIDs.
 const EXTENSION: (&str, &str) = ("ARROW:extension:name", "arrow.uuid");
@@ -44,7 +45,7 @@ pub fn uuids(array: &ArrayRef) -> ArrayRef {
 }
 
 /// The type that holds a column.
-fn type_of(f: &ArrowField) -> Type {
+pub fn type_of(f: &ArrowField) -> Type {
     if is_uuid(f) { Type::String } else { type_of_data(f.data_type()) }
 }
 fn type_of_data(t: &DataType) -> Type {
@@ -299,6 +300,7 @@ pub type Table = Box<dyn Iterator<Item = Result<RecordBatch, ArrowError>> + Send
 
 struct BatchSource {
     from: Table,
+    schema: Schema,
     columns: Vec<Column>,
     wanted: Vec<usize>,
     /// The remainder of a batch that exceeded the requested size.
@@ -309,6 +311,7 @@ pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<OpenedSou
     let columns = declared_columns(schema, options)?;
     let rows = BatchSource {
         from,
+        schema: schema.clone(),
         wanted: (0..columns.len()).collect(),
         columns: columns.clone(),
         rest: None,
@@ -317,6 +320,9 @@ pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<OpenedSou
 }
 
 impl RowSource for BatchSource {
+    fn refine(&self, schema: &mut TopicSchema) {
+        crate::logical::restore(schema, &self.schema, &self.columns);
+    }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
         Ok(())

@@ -6,14 +6,18 @@ use crate::findings::Finding;
 use crate::options::{DeclaredType, Format, Options, ReadOptions};
 use crate::partitioning::HivePartitioning;
 use crate::reader::Reader;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int64Type;
 use arrow_array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, StringArray, new_null_array};
 use arrow_cast::{CastOptions, cast_with_options};
 use arrow_schema::{Field as ArrowField, Schema, SchemaRef};
+use std::collections::HashSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use wellhead_base::paths::WorkingDir;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::{Field, Type};
+use wellhead_formats::topic_schema::{EXACT_INT_MAX, SqlType};
 
 /// Files and their combined schema. No file is held open.
 #[derive(Clone, Debug)]
@@ -22,6 +26,7 @@ pub struct FileSet {
     files: Vec<(PathBuf, ReadOptions)>,
     working_dir: WorkingDir,
     fields: Vec<Field>,
+    logical_types: Vec<SqlType>,
     folders: HivePartitioning,
     found: Vec<(PathBuf, Finding)>,
     row_bytes: usize,
@@ -45,25 +50,29 @@ impl FileSet {
     pub fn open_with(paths: Vec<PathBuf>, given: &ReadOptions) -> Result<FileSet> {
         let (mut fields, mut files, mut found): (Vec<Field>, Vec<_>, Vec<_>) = Default::default();
         let mut row_bytes = 0;
+        let mut not_dates: HashSet<_> =
+            given.base.types.iter().map(|(name, _)| name.clone()).collect();
         let working_dir = WorkingDir::current();
         for path in paths {
-            let reader = Reader::open_in(&working_dir, &path, given)?;
+            let mut options = given.clone();
+            options.sampling.memo = Some(Arc::default());
+            let reader = Reader::open_in(&working_dir, &path, &options)?;
             found.extend(reader.findings().iter().map(|f| (path.clone(), f.clone())));
             for c in reader.columns() {
+                not_dates.extend((!c.date).then(|| c.field.name.clone()));
                 match fields.iter_mut().find(|f| f.name == c.field.name) {
                     Some(f) => f.ty = common(&f.ty, &c.field.ty),
                     None => fields.push(c.field.clone()),
                 }
             }
-            files.push((path, reader.format(), reader.columns().to_vec()));
+            files.push((path, options, reader.format(), reader.columns().to_vec()));
             row_bytes = row_bytes.max(reader.sample_row_bytes());
         }
-        let files = files.into_iter().map(|(path, format, own)| {
-            let mut options = given.clone();
+        let files = files.into_iter().map(|(path, mut options, format, own)| {
             // A table of text has the values as they are written, whatever they look like there.
             if format == Some(Format::Csv) {
                 let meant = |c: &crate::Column| {
-                    fields.iter().find(|f| f.name == c.field.name && f.ty != c.field.ty)
+                    fields.iter().find(|f| f.name == c.field.name && f.ty == Type::String)
                 };
                 options.base.types.extend(
                     own.iter()
@@ -77,7 +86,13 @@ impl FileSet {
         let folders = HivePartitioning::of(files.iter().map(|(path, _)| path.as_path()));
         fields.retain(|f| folders.columns.iter().all(|(name, _)| *name != f.name));
         fields.extend(folders.columns.iter().map(|(name, ty)| Field::new(name, ty.clone())));
-        Ok(FileSet { files, working_dir, fields, folders, found, row_bytes })
+        not_dates.extend(folders.columns.iter().map(|(name, _)| name.clone()));
+        let logical = |f: &Field| match &f.ty {
+            Type::Timestamp if !not_dates.contains(&f.name) => SqlType::Date,
+            ty => ty.into(),
+        };
+        let logical_types = fields.iter().map(logical).collect();
+        Ok(FileSet { files, working_dir, fields, logical_types, folders, found, row_bytes })
     }
     /// The estimated size of a decoded row, in the file with the widest rows.
     pub fn row_bytes(&self) -> usize {
@@ -85,6 +100,11 @@ impl FileSet {
     }
     pub fn fields(&self) -> &[Field] {
         &self.fields
+    }
+    /// The SQL type of each field.
+    #[doc(hidden)]
+    pub fn logical_types(&self) -> &[SqlType] {
+        &self.logical_types
     }
     /// What was detected about each file.
     pub fn findings(&self) -> &[(PathBuf, Finding)] {
@@ -160,6 +180,14 @@ impl Part {
             if column.data_type() == f.data_type() {
                 return Ok(column);
             }
+            if let Some(n) = first_wide_int(&column).filter(|_| f.data_type().is_floating()) {
+                let (file, name) = (self.reader.name(), f.name());
+                let text = format!(
+                    "{file}: column \"{name}\" is a float in another file, which would round {n}: \
+                     set its type with the option type"
+                );
+                return Err(Error::new(Code::FS, text));
+            }
             cast_with_options(
                 &column,
                 f.data_type(),
@@ -174,6 +202,11 @@ impl Part {
             .map(Some)
             .map_err(wrong)
     }
+}
+
+fn first_wide_int(column: &ArrayRef) -> Option<i64> {
+    let mut ints = column.as_primitive_opt::<Int64Type>()?.iter().flatten();
+    ints.find(|n| n.unsigned_abs() > EXACT_INT_MAX)
 }
 
 #[cfg(test)]

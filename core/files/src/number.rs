@@ -27,6 +27,8 @@ impl Decimal {
     }
 }
 
+/// A double holds this many significant digits of any number.
+pub const FLOAT_DIGITS: usize = 15;
 /// Currencies whose sign may stand before or behind a number.
 pub const CURRENCIES: &[char] = &['$', '€', '£', '¥', '₹', '₽', '₩', '₺', '₪'];
 /// Thousands separators other than the point and the comma.
@@ -155,7 +157,7 @@ pub fn classify(plain: &str) -> Option<NumberFit> {
     // More than 15 digits are what a program writes of a double, or an amount that a double cannot
     // hold.
     let back = || plain.parse::<f64>().is_ok_and(|x| x.to_string() == plain);
-    Some(NumberFit { int, float: significant <= 15 || back() })
+    Some(NumberFit { int, float: significant <= FLOAT_DIGITS || back() })
 }
 
 #[cfg(test)]

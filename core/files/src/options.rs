@@ -5,6 +5,7 @@
 
 use crate::event_time::TimeUnit;
 use crate::number::Decimal;
+use crate::sample::Sampling;
 use crate::time::Order;
 use encoding_rs::Encoding;
 use wellhead_base::{Error, Result};
@@ -99,6 +100,7 @@ pub struct ReadOptions {
     pub time_unit: Option<TimeUnit>,
     /// A workbook's sheet, by name or by position from 1.
     pub sheet: Option<String>,
+    pub(crate) sampling: Sampling,
 }
 
 impl From<&Options> for ReadOptions {
@@ -120,6 +122,12 @@ impl ReadOptions {
             _ => self.base.set(&name, value)?,
         }
         Ok(())
+    }
+
+    /// Infers the types from all rows of a file, however long it is.
+    #[doc(hidden)]
+    pub fn sample_all_rows(&mut self) {
+        self.sampling.is_unbounded = true;
     }
 
     /// Identifies the options that affect the rows. `load` stores its hash, so the text must not

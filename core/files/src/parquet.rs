@@ -23,6 +23,7 @@ use parquet::basic::LogicalType;
 use parquet::schema::types::Type;
 use std::fs::File;
 use wellhead_base::{Code, Error, Result};
+use wellhead_formats::topic_schema::TopicSchema;
 
 /// The batch size in a row group that exceeds [`BATCH_BYTES`]. Only the mean size of its rows is
 /// known, and the large ones may be adjacent.
@@ -185,6 +186,9 @@ impl ParquetSource {
 }
 
 impl RowSource for ParquetSource {
+    fn refine(&self, schema: &mut TopicSchema) {
+        crate::logical::restore(schema, &self.schema, &self.columns);
+    }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
         Ok(())

@@ -20,6 +20,7 @@ use std::time::SystemTime;
 use wellhead_base::paths::WorkingDir;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::Type;
+use wellhead_formats::topic_schema::{self, SqlType, TopicSchema};
 
 /// The default number of rows per batch.
 const ROWS: usize = 8_192;
@@ -227,6 +228,18 @@ impl Reader {
     pub fn columns(&self) -> &[Column] {
         &self.columns
     }
+    /// The schema of a topic that has these rows in `format`. Call it before `project`.
+    #[doc(hidden)]
+    pub fn topic_schema(&self, format: wellhead_formats::Format) -> TopicSchema {
+        let column = |c: &Column| {
+            let is_date = c.date && c.field.ty == Type::Timestamp;
+            let ty = if is_date { SqlType::Date } else { (&c.field.ty).into() };
+            topic_schema::Column::new(&c.field.name, ty)
+        };
+        let mut schema = TopicSchema::new(format, self.columns.iter().map(column).collect());
+        self.rows.refine(&mut schema);
+        schema
+    }
     /// Arrow's schema of the batches.
     pub fn schema(&self) -> SchemaRef {
         self.schema.clone()
@@ -421,14 +434,20 @@ fn open_format(
         found.push(Finding::open("format", format!("{}{why}", format.name()), "file_format"));
         format
     });
-    let mut decode = Utf8Reader::new(source.content(), encoded, late.clone());
-    decode.carriage_returns = head.contains('\r') && !head.contains('\n');
-    let head = if decode.carriage_returns { head.replace('\r', "\n") } else { head };
-    let from: Text = Box::new(BufReader::with_capacity(64 * 1024, decode));
+    let carriage_returns = head.contains('\r') && !head.contains('\n');
+    let head = if carriage_returns { head.replace('\r', "\n") } else { head };
+    let decode = |source: Source, late| -> Text {
+        let mut decode = Utf8Reader::new(source.content(), encoded, late);
+        decode.carriage_returns = carriage_returns;
+        Box::new(BufReader::with_capacity(64 * 1024, decode))
+    };
+    let path = source.path.clone().filter(|path| !whole && path.is_file());
+    let reopen = || Some(decode(Source::file(String::new(), path.as_ref()?).ok()?, Arc::default()));
+    let from = decode(source, late.clone());
     let opened = match format {
-        Format::Json => json::open(&head, whole, from, options)?,
+        Format::Json => json::open(&head, whole, from, &reopen, all)?,
         Format::Text => lines::open(from, options),
-        _ => csv::open(&head, whole, from, all, &[])?,
+        _ => csv::open(&head, whole, from, &reopen, all, &[])?,
     };
     Ok((format, opened))
 }

@@ -6,6 +6,7 @@ use std::io::BufRead;
 use wellhead_base::{Error, Result};
 use wellhead_expr::types::nearest;
 use wellhead_expr::{Field, Type};
+use wellhead_formats::topic_schema::TopicSchema;
 
 /// A text in UTF-8, from its first byte on.
 pub type Text = Box<dyn BufRead + Send>;
@@ -52,6 +53,8 @@ pub trait RowSource: Send {
     fn finding(&self) -> Option<Finding> {
         None
     }
+    /// Adds what the source knows beyond the physical types of all its columns.
+    fn refine(&self, _schema: &mut TopicSchema) {}
     /// The texts of the last batch's rows, where the file has them as JSON.
     fn texts(&self) -> Option<&Texts> {
         None

@@ -11,8 +11,8 @@ use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};
 
-/// Content that the guesses are made from.
-pub const HEAD_BYTES: usize = 8 << 20;
+/// Content that the guesses are made from. Unit tests reach beyond it with small files.
+pub const HEAD_BYTES: usize = if cfg!(test) { 64 << 10 } else { 8 << 20 };
 
 /// The compression of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

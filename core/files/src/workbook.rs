@@ -6,11 +6,13 @@
 
 use crate::findings::{Finding, short};
 use crate::options::ReadOptions;
-use crate::rows::OpenedSource;
+use crate::rows::{OpenedSource, Text};
 use crate::source::{HEAD_BYTES, Source};
 use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx};
 use std::fs::File;
 use std::io::{BufReader, Read, Seek};
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::Type;
 
@@ -40,17 +42,26 @@ pub fn open(source: Source, options: &ReadOptions) -> Result<OpenedSource> {
     let (mut file, types) = sheet.into_csv().map_err(unreadable)?;
     let mut head = Vec::new();
     file.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head).map_err(unreadable)?;
-    file.rewind().map_err(unreadable)?;
 
     let mut options = options.clone();
     options.base.separator = Some(b',');
     options.base.quote = Some(Some(b'"'));
-    let text = Box::new(BufReader::new(file));
+    let file = Arc::new(file);
+    let text = || -> Text { Box::new(BufReader::new(FileCursor(file.clone(), 0))) };
     let (head, whole) = (String::from_utf8_lossy(&head), head.len() < HEAD_BYTES);
-    let mut opened = crate::csv::open(&head, whole, text, &options, &types)?;
+    let mut opened = crate::csv::open(&head, whole, text(), &|| Some(text()), &options, &types)?;
     found.extend(opened.found.into_iter().filter(|f| f.option != "separator"));
     opened.found = found;
     Ok(opened)
+}
+
+/// Reads a file from a position of its own.
+struct FileCursor(Arc<File>, u64);
+
+impl Read for FileCursor {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        self.0.read_at(buffer, self.1).inspect(|n| self.1 += *n as u64)
+    }
 }
 
 fn unreadable(e: impl std::fmt::Display) -> Error {

@@ -20,7 +20,8 @@ pub enum CellParser {
     /// The flag is true for a declared type. An inferred integer rejects leading zeros, which would
     /// be lost.
     Int(Decimal, bool),
-    Float(Decimal),
+    /// Likewise. An inferred float rejects an integer that it would round.
+    Float(Decimal, bool),
     /// An exact decimal with the column's declared digits.
     Exact(Decimal),
     /// With the unit of numbers, unless it is guessed.
@@ -40,7 +41,7 @@ impl CellParser {
         Ok(match &m.ty {
             Type::Bool => CellParser::Bool,
             Type::Int => CellParser::Int(m.decimal, declared),
-            Type::Float => CellParser::Float(m.decimal),
+            Type::Float => CellParser::Float(m.decimal, declared),
             Type::Decimal { .. } => CellParser::Exact(m.decimal),
             Type::Timestamp => CellParser::Time(m.order, unit),
             Type::String => CellParser::Text,
@@ -99,8 +100,12 @@ impl CellParser {
                     .map_or(&*plain, |(w, _)| w);
                 column.int(whole.parse().map_err(|_| not("a whole number of 64 bits"))?);
             }
-            CellParser::Float(decimal) => {
+            CellParser::Float(decimal, declared) => {
                 let plain = number::normalize(value, decimal).ok_or_else(|| not("a number"))?;
+                let is_long_int = plain.len() > number::FLOAT_DIGITS && !plain.contains('.');
+                if is_long_int && !declared && !number::classify(&plain).is_some_and(|n| n.float) {
+                    return Err(format!("\"{}\" would lose digits as a float", short(value)));
+                }
                 column.float(plain.parse().map_err(|_| not("a number"))?);
             }
             CellParser::Exact(decimal) => {

@@ -1,24 +1,19 @@
 //! Infers the type of a CSV column: number, date, boolean or text.
 //!
 //! A type is a candidate if all values parse as it. Ambiguous spellings (1,234 and 01/02/2024) are
-//! resolved by the other columns; otherwise the column stays text, with a warning. A few outliers
-//! among thousands of values are reported and skipped. More of them make the column text, so that
-//! no data is lost.
+//! resolved by the other columns; otherwise the column stays text, with a warning.
 
 use crate::event_time::GuessedUnits;
 use crate::number::{self, Decimal};
 use crate::options::Options;
 use crate::time::{self, Order};
-use wellhead_expr::Type;
+use wellhead_expr::{Type, calendar};
 
 /// Texts that stand for a value that is not there, in columns of anything but text.
 const NULLS: &[&str] = &[
     "na", "n/a", "null", "none", "nan", "nil", "-", "--", "?", "(null)", ".", "#n/a", "#div/0!",
     "#value!", "#ref!", "#name?", "#num!", "#null!", "..", "...", "…", ":", "n.a.", "<na>",
 ];
-/// Values that may be mistakes at most, and one of how many: few enough to be named one by one.
-const OUTLIERS_MAX: u64 = 10;
-const VALUES_PER_OUTLIER: u64 = 1_000;
 /// After so many values without any reading a column is text.
 const TEXT_THRESHOLD: u64 = 200;
 
@@ -122,8 +117,6 @@ pub enum Ambiguity {
     /// Digits that may be a phone's.
     Identifier(String),
     Unparsed(u64, String),
-    /// It is no text: this value is a mistake.
-    Outlier(u64, String),
     /// Amounts in two currencies, which numbers could not tell apart.
     Currencies(char, char),
     /// Numbers in a workbook's text cells.
@@ -162,6 +155,30 @@ impl ColumnStats {
         }
     }
 
+    /// The fast path of long files. Returns true if the cell cannot change the column's type, and
+    /// so need not be observed.
+    pub fn covers(&self, cell: &[u8]) -> bool {
+        if self.values <= TEXT_THRESHOLD || self.time_units.is_some() {
+            return false;
+        }
+        if self.unparsed_count > TEXT_THRESHOLD {
+            return true;
+        }
+        if self.all(self.day_first) && self.all(self.month_first) {
+            let is_iso = str::from_utf8(cell).ok().and_then(calendar::parse).is_some();
+            return is_iso && (self.clock || cell.len() == "2024-01-31".len());
+        }
+        let is_digits = |part: &[u8]| !part.is_empty() && part.iter().all(u8::is_ascii_digit);
+        let mut parts = cell.strip_prefix(b"-").unwrap_or(cell).splitn(2, |b| *b == b'.');
+        let has_fractions = self.point.fraction && !self.all(self.comma.fit);
+        self.all(self.point.fit)
+            && self.point.not_days
+            && self.spaced.is_none()
+            && cell.len() <= number::FLOAT_DIGITS
+            && parts.next().is_some_and(|whole| is_digits(whole) && !matches!(whole, [b'0', _, ..]))
+            && parts.next().is_none_or(|fraction| has_fractions && is_digits(fraction))
+    }
+
     fn read(&mut self, text: &str) -> Interpretations {
         let mut r = Interpretations {
             bool: text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false"),
@@ -197,17 +214,15 @@ impl ColumnStats {
         r
     }
 
-    /// All values have a reading, but for a few mistakes.
+    /// Whether `n` counts all values.
     fn all(&self, n: u64) -> bool {
-        let mistakes = if self.unparsed_count <= OUTLIERS_MAX
-            && self.unparsed_count * VALUES_PER_OUTLIER <= self.values
-            && !self.code
-        {
-            self.unparsed_count
-        } else {
-            0
-        };
-        n > 0 && n == self.values - mistakes
+        n > 0 && n == self.values
+    }
+    pub fn is_empty(&self) -> bool {
+        self.values == 0 && self.null.is_none()
+    }
+    pub fn fits_decimal_point(&self) -> bool {
+        self.all(self.point.fit)
     }
     /// It is something else than text, without any mistake.
     pub fn typed(&self) -> bool {
@@ -291,11 +306,6 @@ impl ColumnStats {
             && !self.code
         {
             m.ambiguity = Some(Ambiguity::Unparsed(*line, text.clone()));
-        }
-        if m.ty != Type::String
-            && let Some((line, text)) = &self.first_unparsed
-        {
-            m.ambiguity = Some(Ambiguity::Outlier(*line, text.clone()));
         }
         m
     }
@@ -383,12 +393,12 @@ mod tests {
     }
 
     #[test]
-    fn one_invalid_value_does_not_make_a_column_text() {
+    fn one_other_value_makes_a_column_text() {
         let mut values = vec!["12"; 2_000];
         values[41] = "about 12";
         assert_eq!(
             one(&values, b','),
-            (Type::Int, Some(Ambiguity::Outlier(42, "about 12".into())))
+            (Type::String, Some(Ambiguity::Unparsed(42, "about 12".into())))
         );
         values[41] = "0012";
         assert_eq!(one(&values, b',').0, Type::String, "a code would lose its zeros");

@@ -12,10 +12,12 @@ use crate::findings::{Finding, short};
 use crate::number::Decimal;
 use crate::options::{DeclaredType, Options, ReadOptions};
 use crate::rows::{Column, OpenedSource, Text, column};
+use crate::sample::Reopen;
 use cell::CellParser;
 use csv::ByteRecord;
 use dialect::Dialect;
-use inference::{Ambiguity, ColumnStats, InferredType};
+pub use inference::ColumnStats;
+use inference::{Ambiguity, InferredType};
 use std::io::{self, BufRead};
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::{Field, Type};
@@ -33,6 +35,7 @@ pub fn open(
     head: &str,
     whole: bool,
     mut text: Text,
+    reopen: Reopen<'_>,
     all: &ReadOptions,
     cell_types: &[Option<Type>],
 ) -> Result<OpenedSource> {
@@ -40,6 +43,11 @@ pub fn open(
     let skipped = skip(&mut text, options.skip.unwrap_or(0))
         .map_err(|e| Error::new(Code::FS, e.to_string()))?;
     let head = &head[head.split_inclusive('\n').take(skipped).map(str::len).sum::<usize>()..];
+    let reopen = || {
+        let mut text = reopen()?;
+        skip(&mut text, skipped).ok()?;
+        Some(prepare::prepare(head, whole, text, all).1)
+    };
     let (head, text) = prepare::prepare(head, whole, text, all);
     let Some(dialect) = dialect::find(&head, whole, all) else {
         return Ok(OpenedSource::empty(
@@ -50,11 +58,22 @@ pub fn open(
         let why = format!("the table exceeds the limit of {} columns", dialect::COLUMNS_MAX);
         return Err(Error::new(Code::FS, why));
     }
-    let guesses = sample(&head, whole, skipped as u64, &dialect, all);
-    let locale = inference::file_locale(&guesses, dialect.separator, options);
+    let memo = all.sampling.memo.clone().unwrap_or_default();
+    let guesses = memo.csv.get_or_init(|| {
+        let of_head = || (Box::new(io::Cursor::new(head.to_string())) as Text, whole);
+        let (text, whole) = reopen().map_or_else(of_head, |text| (text, true));
+        sample(text, whole, skipped as u64, &dialect, all)
+    });
+    if guesses.len() != dialect.names.len() {
+        return Err(Error::new(Code::FS, "its columns changed while it was being read"));
+    }
+    let locale = inference::file_locale(guesses, dialect.separator, options);
     let mut inferred: Vec<InferredType> = guesses.iter().map(|g| g.infer(locale)).collect();
-    for (m, cells) in inferred.iter_mut().zip(cell_types) {
+    for ((m, cells), guess) in inferred.iter_mut().zip(cell_types).zip(guesses) {
         match (cells, &m.ty) {
+            (Some(Type::Float), Type::Int | Type::Float) if !guess.fits_decimal_point() => {
+                (m.ty, m.ambiguity) = (Type::String, Some(Ambiguity::TextCells));
+            }
             (Some(Type::String), Type::Int | Type::Float) => {
                 (m.ty, m.ambiguity) = (Type::String, Some(Ambiguity::TextCells));
             }
@@ -102,8 +121,9 @@ pub fn open(
         .map(|(f, m)| Column { field: f.clone(), date: m.ty == Type::Timestamp && m.date })
         .collect();
     let mut found = layout_guesses(&head, &dialect, all);
-    found.extend(table_findings(&dialect, &guesses, &inferred, options));
-    let rows = read::CsvSource::new(text, skipped as u64, dialect, fields, cells, options)?;
+    found.extend(table_findings(&dialect, guesses, &inferred, options));
+    let mut rows = read::CsvSource::new(text, skipped as u64, dialect, fields, cells, options)?;
+    rows.is_empty = guesses.iter().map(ColumnStats::is_empty).collect();
     Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }
 
@@ -122,9 +142,9 @@ fn skip(text: &mut Text, lines: usize) -> io::Result<usize> {
     Ok(lines)
 }
 
-/// Looks at every value of the head.
+/// Observes the values of a text. Errors are left to the reader, which meets them again.
 fn sample(
-    head: &str,
+    text: Text,
     whole: bool,
     before: u64,
     dialect: &Dialect,
@@ -136,45 +156,43 @@ fn sample(
         let declared = options.types.contains(&(name.clone(), DeclaredType::Type(Type::Timestamp)));
         guess.time_units = (declared && all.time_unit.is_none()).then(GuessedUnits::default);
     }
-    let mut look = |line: u64, record: &ByteRecord| {
+    let source =
+        read::CsvSource::new(text, before, dialect.clone(), Vec::new(), Vec::new(), options);
+    let Ok(mut source) = source else { return guesses };
+    let mut observe = |line: u64, record: &ByteRecord| {
         // Such a row is reported and skipped, so it must not affect type inference.
         if record.len() < dialect.min_fields
             || record.iter().skip(dialect.names.len()).any(|c| !c.trim_ascii().is_empty())
+            || repeats_header(record, dialect)
         {
             return;
         }
         for (cell, guess) in record.iter().zip(&mut guesses) {
-            guess.observe(trimmed(&String::from_utf8_lossy(cell)), line, options);
+            if !guess.covers(cell) {
+                guess.observe(trimmed(&String::from_utf8_lossy(cell)), line, options);
+            }
         }
     };
-    let mut reader = dialect::reader(head.as_bytes(), dialect.separator, dialect.quote);
-    let (mut record, mut last, mut last_line, mut rows) =
-        (ByteRecord::new(), ByteRecord::new(), 0, 0usize);
+    let (mut last, mut last_line, mut rows, mut bytes) = (ByteRecord::new(), 0, 0, 0);
     // The last row waits: it may be cut off, or sum up the others.
-    while reader.read_byte_record(&mut record).unwrap_or(false) {
-        rows += 1;
-        if rows <= dialect.leading_rows()
-            || (dialect.fenced && record.get(0).is_some_and(|c| c.starts_with(b"```")))
-        {
-            continue;
-        }
-        if record.iter().all(|c| c.iter().all(u8::is_ascii_whitespace)) {
-            continue;
-        }
-        look(last_line, &last);
-        let end = reader.position();
-        last_line = before
-            + read::line(
-                end,
-                end.byte().checked_sub(1).and_then(|i| head.as_bytes().get(i as usize)).copied(),
-                &record,
-            );
-        std::mem::swap(&mut last, &mut record);
+    while bytes < all.sampling.bytes_max()
+        && let Ok(Some(line)) = source.row()
+    {
+        observe(last_line, &last);
+        std::mem::swap(&mut last, &mut source.record);
+        (last_line, rows) = (line, rows + 1_u64);
+        bytes += (last.as_slice().len() + last.len()) as u64;
     }
-    if whole && !(rows > dialect.leading_rows() + 2 && is_total(&last)) {
-        look(last_line, &last);
+    if whole && !(rows > 2 && is_total(&last)) {
+        observe(last_line, &last);
     }
     guesses
+}
+
+/// The header of another file, where several were concatenated.
+fn repeats_header(record: &ByteRecord, dialect: &Dialect) -> bool {
+    dialect.header
+        && record.iter().map(<[u8]>::trim_ascii).eq(dialect.names.iter().map(String::as_bytes))
 }
 
 /// "Total" below a table.
@@ -315,10 +333,6 @@ fn table_findings(
             )),
             Some(Ambiguity::Unparsed(line, value)) => {
                 out.push(text(format!("line {line} has \"{}\"", short(value)), "type"));
-            }
-            Some(Ambiguity::Outlier(line, value)) => {
-                let what = format!("{}, but line {line} has \"{}\"", m.ty, short(value));
-                out.push(Finding::open(name.clone(), what, "type"));
             }
             Some(Ambiguity::Currencies(a, b)) => {
                 out.push(text(format!("it has amounts in {a} and in {b}"), "type"));

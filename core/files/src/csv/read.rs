@@ -5,10 +5,12 @@
 
 use super::cell::CellParser;
 use super::dialect::{self, Dialect};
+use super::{is_total, repeats_header};
 use crate::batch::BATCH_BYTES;
 use crate::findings::{UnreadableRows, short};
 use crate::options::Options;
 use crate::rows::{RowSource, Text};
+use crate::sample;
 use crate::source::describe_io_error;
 use arrow_array::ArrayRef;
 use csv::ByteRecord;
@@ -18,6 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::Field;
 use wellhead_formats::format::Column;
+use wellhead_formats::topic_schema::{SqlType, TopicSchema};
 
 /// The most bytes of one row.
 pub const ROW_BYTES_MAX: u64 = 64 << 20;
@@ -54,9 +57,21 @@ impl RowLimitReader {
 
 /// The line in which a record begins. The reader counts line feeds, and may have one of an earlier
 /// line before it.
-pub fn line(end: &csv::Position, last: Option<u8>, record: &ByteRecord) -> u64 {
+fn line(end: &csv::Position, last: Option<u8>, record: &ByteRecord) -> u64 {
     let within = record.as_slice().split(|b| *b == b'\n').count() as u64 - 1;
     end.line().saturating_sub(within + u64::from(last == Some(b'\n'))).max(1)
+}
+
+enum RowError {
+    Invalid(String),
+    /// A value does not fit an inferred type.
+    Misfit(String),
+}
+
+impl From<String> for RowError {
+    fn from(why: String) -> RowError {
+        RowError::Invalid(why)
+    }
 }
 
 pub struct CsvSource {
@@ -70,7 +85,9 @@ pub struct CsvSource {
     /// The columns that are wanted.
     wanted: Vec<usize>,
     options: Options,
-    record: ByteRecord,
+    pub record: ByteRecord,
+    /// For each column, whether the sample had no value.
+    pub is_empty: Vec<bool>,
     ended: bool,
     failed: Option<Error>,
 }
@@ -100,6 +117,7 @@ impl CsvSource {
             wanted,
             options,
             record,
+            is_empty: Vec::new(),
             ended: false,
             failed: None,
         };
@@ -149,7 +167,7 @@ impl CsvSource {
     }
 
     /// The next row that has a value.
-    fn row(&mut self) -> Result<Option<u64>> {
+    pub fn row(&mut self) -> Result<Option<u64>> {
         while let Some(line) = self.read()? {
             let blank = self.record.iter().all(|c| c.iter().all(u8::is_ascii_whitespace));
             let fence =
@@ -162,26 +180,29 @@ impl CsvSource {
     }
 
     /// Appends the row's values; the reason why it cannot be read.
-    fn values(&self, columns: &mut [Column]) -> Result<(), String> {
+    fn values(&self, columns: &mut [Column]) -> Result<(), RowError> {
         let (have, want) = (self.record.len(), self.cells.len());
         if have < self.dialect.min_fields {
             return Err(format!(
                 "{have} field{} where there are {want} columns",
                 if have == 1 { "" } else { "s" }
-            ));
+            )
+            .into());
         }
         if self.record.iter().skip(want).any(|c| !c.iter().all(u8::is_ascii_whitespace)) {
             if have > dialect::COLUMNS_MAX {
                 return Err(format!(
                     "{have} fields exceed the limit of {} columns",
                     dialect::COLUMNS_MAX
-                ));
+                )
+                .into());
             }
             let separator = char::from(self.dialect.separator);
             return Err(format!(
                 "{have} fields where there are {want} columns: a value with {separator:?} in it \
                  must be in quotes"
-            ));
+            )
+            .into());
         }
         for (i, column) in self.wanted.iter().zip(columns) {
             let name = || short(&self.fields[*i].name);
@@ -198,13 +219,35 @@ impl CsvSource {
             })?;
             self.cells[*i]
                 .read(text, column, &self.options)
-                .map_err(|why| format!("column \"{}\": {why}", name()))?;
+                .map_err(|why| self.cell_error(*i, format!("column \"{}\": {why}", name())))?;
         }
         Ok(())
+    }
+
+    fn cell_error(&self, column: usize, why: String) -> RowError {
+        let is_data = !is_total(&self.record) && !repeats_header(&self.record, &self.dialect);
+        if is_data && self.is_inferred(&self.fields[column].name) {
+            RowError::Misfit(why)
+        } else {
+            RowError::Invalid(why)
+        }
+    }
+
+    fn is_inferred(&self, column: &str) -> bool {
+        self.options.types.iter().all(|(name, _)| name != column)
     }
 }
 
 impl RowSource for CsvSource {
+    fn refine(&self, schema: &mut TopicSchema) {
+        for (column, is_empty) in schema.value.iter_mut().zip(&self.is_empty) {
+            if !self.is_inferred(&column.name) {
+                column.ty = column.ty.physical().into();
+            } else if *is_empty {
+                column.ty = SqlType::Null;
+            }
+        }
+    }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
         Ok(())
@@ -230,7 +273,11 @@ impl RowSource for CsvSource {
             bytes += self.record.as_slice().len();
             match self.values(&mut columns) {
                 Ok(()) => n += 1,
-                Err(mut why) => {
+                Err(RowError::Misfit(why)) => {
+                    columns.iter_mut().for_each(|c| c.truncate(n));
+                    (self.failed, self.ended) = (Some(sample::misfit(line, &why)), true);
+                }
+                Err(RowError::Invalid(mut why)) => {
                     if self.record.as_slice().starts_with(b"#") {
                         why.push_str("; the option comment skips lines that begin with #");
                     }

@@ -1,27 +1,30 @@
-//! Reads JSON objects as rows. `values` splits the input and `inference` finds the column types.
-//! The values are parsed by the same decoder as topics. Each row also keeps its original text.
+//! Reads JSON objects as rows. `values` splits the input. The types are inferred and the values
+//! parsed as for topics. Each row also keeps its original text.
 
 mod envelope;
-mod inference;
 mod non_finite;
 mod row_array;
 mod values;
 
 use crate::batch::BATCH_BYTES;
 use crate::findings::{Finding, UnreadableRows, short};
-use crate::options::{DeclaredType, Options};
+use crate::options::{DeclaredType, Options, ReadOptions};
 use crate::rows::{Column, OpenedSource, RowSource, Text, Texts, column};
+use crate::sample::{self, Reopen};
 use crate::source::describe_io_error;
+use crate::time::{self, Order};
 use arrow_array::{ArrayRef, StringArray};
 use envelope::Envelope;
-use inference::{InferredColumns, JsonKind};
+use std::collections::HashMap;
 use std::io::{self, Read};
 use std::sync::Arc;
 use values::{Layout, ValueSplitter};
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::decode::json;
 use wellhead_expr::{Field, Type};
 use wellhead_formats::Format;
 use wellhead_formats::format::{Decoded, Decoder};
+use wellhead_formats::topic_schema::{JsonFields, SqlType, TopicSchema};
 
 const MIXED_REPORTED_MAX: usize = 10;
 
@@ -34,7 +37,8 @@ pub fn starts_with_value(head: &str) -> bool {
     let mut first = Vec::new();
     head.trim_start().starts_with(['{', '['])
         && values.next(&mut first).is_ok()
-        && inference::read::<JsonKind>(&first).is_some()
+        && json::check(&non_finite::replace_with_null(&first).map_or(first, |(text, _)| text))
+            .is_ok()
 }
 
 /// Whether a text that is named so may be JSON, perhaps with mistakes in it.
@@ -50,8 +54,10 @@ pub fn open(
     mut head: &str,
     whole: bool,
     mut text: Text,
-    options: &Options,
+    reopen: Reopen<'_>,
+    all: &ReadOptions,
 ) -> Result<OpenedSource> {
+    let options = &all.base;
     let mut layout = values::layout(head);
     let reported = options.member.as_deref();
     let within = if layout == Layout::Array || reported == Some("") {
@@ -80,7 +86,14 @@ pub fn open(
         }
     };
     let mut sampled = values(Box::new(io::Cursor::new(head.as_bytes().to_vec())));
-    let (columns, objects, others) = sample(&mut sampled);
+    let (of_head, objects, others) = sample(&mut sampled, u64::MAX);
+    let of_file = || {
+        let (mut text, start) = (reopen()?, within.as_ref().map_or(0, |w| w.at as u64));
+        io::copy(&mut text.by_ref().take(start), &mut io::sink()).ok()?;
+        Some(sample(&mut values(text), all.sampling.bytes_max()).0)
+    };
+    let memo = all.sampling.memo.clone().unwrap_or_default();
+    let columns = memo.json.get_or_init(|| of_file().unwrap_or(of_head));
     let layout_name = match layout {
         _ if within.is_some() => "an array in an object",
         Layout::Lines => "one value per line",
@@ -97,40 +110,31 @@ pub fn open(
         scan_rest(&mut sampled, &mut envelope)?;
         found.extend(envelope.finding());
     }
-    if columns.more {
+    if columns.is_truncated {
         found.push(Finding::open(
             "columns",
             format!(
                 "the first {} fields; the others are kept only in the record's text",
-                columns.columns.len()
+                columns.fields.len()
             ),
             "type",
         ));
     }
-    if others > objects {
-        // No table, but rows all the same.
-        let fields = vec![Field::new("value", Type::Json)];
-        let rows = JsonSource {
-            values: values(text),
-            fields: fields.clone(),
-            decoder: None,
-            envelope,
-            texts: Texts::default(),
-            failed: None,
-        };
-        return Ok(OpenedSource {
-            columns: vec![Column::new("value", Type::Json)],
-            found,
-            rows: Box::new(rows),
-        });
-    }
-    let out = typed(&columns, options, &mut found)?;
+    // Values other than objects are rows all the same.
+    let is_table = others <= objects;
+    let out = if is_table {
+        typed(columns, options, &mut found)?
+    } else {
+        vec![Column::new("value", Type::Json)]
+    };
     let fields: Vec<Field> = out.iter().map(|c| c.field.clone()).collect();
-    let decoder = Some(Format::Json.decoder(&fields)?);
+    let is_inferred = |name: &str| is_table && options.types.iter().all(|(n, _)| n != name);
+    let inferred = columns.fields.iter().filter(|f| is_inferred(&f.name));
     let rows = JsonSource {
         values: values(text),
+        decoder: is_table.then(|| Format::Json.decoder(&fields)).transpose()?,
         fields,
-        decoder,
+        inferred: inferred.map(|f| (f.name.clone(), f.has_only_nulls())).collect(),
         envelope,
         texts: Texts::default(),
         failed: None,
@@ -143,15 +147,21 @@ fn scan_rest(values: &mut ValueSplitter, envelope: &mut Envelope) -> Result<()> 
     read.map_err(|e| Error::new(Code::FS, describe_io_error(&e)))
 }
 
-/// Looks at the values of the head: the members of its objects, how many objects there are, and how
-/// many other values.
-fn sample(values: &mut ValueSplitter) -> (InferredColumns, u64, u64) {
+/// Returns the fields of the objects, and the numbers of objects and of other values.
+fn sample(values: &mut ValueSplitter, mut bytes_left: u64) -> (JsonFields, u64, u64) {
     let (mut columns, mut value, mut objects, mut others) =
-        (InferredColumns::default(), Vec::new(), 0u64, 0u64);
-    while let Ok(Some(line)) = values.next(&mut value) {
+        (JsonFields::default(), Vec::new(), 0u64, 0u64);
+    while bytes_left > 0
+        && let Ok(Some(line)) = values.next(&mut value)
+    {
+        bytes_left = bytes_left.saturating_sub(value.len() as u64);
         // The last one may be cut off; it is passed over like any that is broken.
         if value.trim_ascii_start().starts_with(b"{") {
-            columns.observe(&value, line);
+            if !columns.observe(value.trim_ascii(), line)
+                && let Some((finite, _)) = non_finite::replace_with_null(&value)
+            {
+                columns.observe(finite.trim_ascii(), line);
+            }
             objects += 1;
         } else {
             others += 1;
@@ -162,33 +172,30 @@ fn sample(values: &mut ValueSplitter) -> (InferredColumns, u64, u64) {
 }
 
 /// The columns with their inferred or configured types. Adds notes about them to `found`.
-fn typed(
-    columns: &InferredColumns,
-    options: &Options,
-    found: &mut Vec<Finding>,
-) -> Result<Vec<Column>> {
+fn typed(columns: &JsonFields, options: &Options, found: &mut Vec<Finding>) -> Result<Vec<Column>> {
     let mut out: Vec<Column> = Vec::new();
-    for (i, (name, kind)) in columns.columns.iter().enumerate() {
-        out.push(Column {
-            field: Field::new(name, kind.ty()),
-            date: matches!(kind, JsonKind::Time(true)),
-        });
-        match kind {
-            JsonKind::Date => found.push(Finding::sure(
-                short(name),
-                "text, since its dates are not written as 2024-01-31",
-                "type",
-            )),
-            JsonKind::Whole => found.push(Finding::sure(
+    let is_date = |text: &str| {
+        [Order::DayFirst, Order::MonthFirst].iter().any(|order| time::parse(text, *order).is_some())
+    };
+    for field in &columns.fields {
+        let (name, ty) = (&field.name, field.ty());
+        out.push(Column { field: Field::new(name, ty.physical()), date: ty == SqlType::Date });
+        match ty {
+            SqlType::String if field.first_text.as_deref().is_some_and(is_date) => {
+                found.push(Finding::sure(
+                    short(name),
+                    "text, since its dates are not written as 2024-01-31",
+                    "type",
+                ));
+            }
+            SqlType::Float if !field.has_fraction => found.push(Finding::sure(
                 short(name),
                 "float, since the values have a decimal point; all are whole",
                 "type",
             )),
             _ => {}
         }
-        if let Some((line, what)) =
-            columns.mixed.get(&i).filter(|_| found.len() < MIXED_REPORTED_MAX)
-        {
+        if let Some((line, what)) = field.first_mixed.filter(|_| found.len() < MIXED_REPORTED_MAX) {
             found.push(Finding::open(
                 short(name),
                 format!("json, since line {line} has {what}"),
@@ -213,6 +220,8 @@ fn typed(
 struct JsonSource {
     values: ValueSplitter,
     fields: Vec<Field>,
+    /// The columns whose type no option sets, and whether the sample had only nulls.
+    inferred: HashMap<String, bool>,
     /// None where values are no objects: the text is the only column.
     decoder: Option<Box<dyn Decoder>>,
     /// Set if the array of rows was guessed.
@@ -222,6 +231,18 @@ struct JsonSource {
 }
 
 impl RowSource for JsonSource {
+    fn refine(&self, schema: &mut TopicSchema) {
+        if self.decoder.is_none() && schema.format == Format::Json {
+            schema.format = Format::Text;
+        }
+        for column in &mut schema.value {
+            match self.inferred.get(&column.name) {
+                Some(true) => column.ty = SqlType::Null,
+                Some(false) => {}
+                None => column.ty = column.ty.physical().into(),
+            }
+        }
+    }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.fields = columns.iter().map(|i| self.fields[*i].clone()).collect();
         if self.decoder.is_some() {
@@ -282,6 +303,10 @@ impl RowSource for JsonSource {
         }
         if !decoded.bad.is_empty() {
             for (row, why) in &decoded.bad {
+                let names = |name: &String| why.starts_with(&format!("field \"{name}\": "));
+                if why.starts_with("field") && self.inferred.keys().any(names) {
+                    return Err(sample::misfit(lines[*row], why));
+                }
                 let text = self.texts.get(*row);
                 let why = if text.is_empty() {
                     "the array does not end here: the file was cut off".to_owned()

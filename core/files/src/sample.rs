@@ -1,0 +1,105 @@
+//! The part of a text from which column types are inferred.
+//!
+//! A file that is longer than its buffered head is read twice. A pipe cannot be, so its head is the
+//! sample. A later value that does not fit an inferred type is an error: its row is not at fault.
+
+use crate::csv::ColumnStats;
+use crate::rows::Text;
+use std::sync::{Arc, OnceLock};
+use wellhead_base::{Code, Error};
+use wellhead_formats::topic_schema::JsonFields;
+
+/// Bounds the delay before a query's first row.
+const SAMPLE_BYTES_MAX: u64 = 256 << 20;
+
+/// Opens the text again at its beginning. Returns None if that is impossible or not needed.
+pub type Reopen<'a> = &'a dyn Fn() -> Option<Text>;
+
+/// How much is sampled, and where the result is kept.
+#[derive(Clone, Debug, Default)]
+pub struct Sampling {
+    pub is_unbounded: bool,
+    /// Set in options that belong to one file, so that opening it again gives the same columns.
+    pub memo: Option<Arc<SampleMemo>>,
+}
+
+#[derive(Debug, Default)]
+pub struct SampleMemo {
+    pub csv: OnceLock<Vec<ColumnStats>>,
+    pub json: OnceLock<JsonFields>,
+}
+
+impl Sampling {
+    pub fn bytes_max(&self) -> u64 {
+        if self.is_unbounded { u64::MAX } else { SAMPLE_BYTES_MAX }
+    }
+}
+
+pub fn misfit(line: u64, why: &str) -> Error {
+    let text = format!(
+        "line {line}: {}. The type was inferred from earlier rows: set it with the option type",
+        why.replace("was declared", "was expected")
+    );
+    Error::new(Code::FS, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::source::HEAD_BYTES;
+    use crate::{FileSet, Options, Reader};
+
+    fn types_and_rows(mut reader: Reader) -> wellhead_base::Result<(String, usize)> {
+        let columns = reader.topic_schema(wellhead_formats::Format::Json).value;
+        let types: Vec<_> = columns.iter().map(|c| c.ty.to_string()).collect();
+        while reader.next_batch()?.is_some() {}
+        Ok((types.join(" "), reader.rows() as usize))
+    }
+
+    #[test]
+    fn a_late_value_widens_a_file_and_fails_a_pipe() {
+        let directory = tempfile::tempdir().unwrap();
+        for (name, header, early, late, want) in [
+            ("a.csv", "a,b\n", "10,2024-01-31\n", "9.5,2024-01-31T10:00:00Z\n", "float timestamp"),
+            ("a.csv", "a,b\n", "100000,100000\n", "007,tbd\n", "string string"),
+            ("a.csv", "a,b\n", "100000.5,\n", "1712238412889623559,1\n", "string int"),
+            (
+                "a.json",
+                "",
+                "{\"a\":10,\"b\":null}\n",
+                r#"{"a":9.5,"b":"x","c":1}"#,
+                "float string int",
+            ),
+            ("a.json", "{\"rows\":[\n", "{\"a\":100000},\n", r#"{"a":"x"}]}"#, "json"),
+        ] {
+            let (rows, path) = (HEAD_BYTES / early.len() + 10, directory.path().join(name));
+            let text = format!("{header}{}{late}", early.repeat(rows));
+            std::fs::write(&path, &text).unwrap();
+            let file = crate::open(&path, &Options::default()).unwrap();
+            assert_eq!(types_and_rows(file).unwrap(), (want.to_owned(), rows + 1), "{late}");
+
+            let line = format!("line {}: ", text.lines().count());
+            let pipe = crate::read(name, std::io::Cursor::new(text), &Options::default()).unwrap();
+            let error = types_and_rows(pipe).unwrap_err().to_string();
+            assert!(error.contains(&line) && error.contains("option type"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_float_in_another_file_rounds_no_id() {
+        let directory = tempfile::tempdir().unwrap();
+        let paths = ["a.csv", "b.csv"].map(|name| directory.path().join(name));
+        std::fs::write(&paths[0], "id\n1712238412889623559\n").unwrap();
+        std::fs::write(&paths[1], "id\n1.5\n").unwrap();
+        let files = FileSet::open(paths.to_vec(), &Options::default()).unwrap();
+        let error = files.read(0, &[0]).unwrap().next_batch().unwrap_err();
+        assert!(error.message().contains("would round 1712238412889623559"), "{error}");
+    }
+
+    #[test]
+    fn a_text_cell_among_a_workbooks_fractions_makes_the_column_text() {
+        let (text, cells) = ("x\n1.125\n\"2,5\"\n3.375\n", [Some(wellhead_expr::Type::Float)]);
+        let (from, options) = (Box::new(text.as_bytes()), crate::ReadOptions::default());
+        let opened = crate::csv::open(text, true, from, &|| None, &options, &cells).unwrap();
+        assert_eq!(opened.columns[0].field.ty, wellhead_expr::Type::String);
+    }
+}
