@@ -8,7 +8,9 @@ use arrow_array::ArrayRef;
 use std::io::{self, BufRead, BufReader, Read};
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::{Field, Type};
+use wellhead_formats::Format;
 use wellhead_formats::format::AvroBlocks;
+use wellhead_formats::topic_schema::TopicSchema;
 
 /// The size limit of a block, compressed or not, and of a header value.
 const BLOCK_BYTES_MAX: u64 = 256 << 20;
@@ -174,6 +176,10 @@ fn decompress(codec: &str, compressed: Vec<u8>) -> io::Result<Vec<u8>> {
 }
 
 impl RowSource for AvroSource {
+    fn refine(&self, schema: &mut TopicSchema) {
+        let format = Format::Avro { schema: self.schema.clone(), framed: false, schema_id: None };
+        schema.value.iter_mut().zip(format.sql_types(&self.fields)).for_each(|(c, ty)| c.ty = ty);
+    }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.fields = columns.iter().map(|i| self.fields[*i].clone()).collect();
         self.decoder = AvroBlocks::new(&self.schema, &self.fields)?;
@@ -199,11 +205,13 @@ impl RowSource for AvroSource {
             )));
         }
         let block = decompress(&self.codec, compressed).map_err(read_error)?;
-        let count =
-            usize::try_from(count).map_err(|_| corrupt("a block has a negative record count"))?;
+        let count = u32::try_from(count)
+            .map_err(|_| corrupt("a block has an invalid record count"))?
+            as usize;
         let decoded = self.decoder.decode(&block, count);
         if let Some((row, why)) = decoded.bad {
-            let left = count - row;
+            // Bytes after the last record count as one more.
+            let left = (count - row).max(1);
             reported.record_bad_row(
                 self.records + row as u64 + 1,
                 "",

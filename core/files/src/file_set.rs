@@ -58,8 +58,9 @@ impl FileSet {
             options.sampling.memo = Some(Arc::default());
             let reader = Reader::open_in(&working_dir, &path, &options)?;
             found.extend(reader.findings().iter().map(|f| (path.clone(), f.clone())));
+            let logical = reader.topic_schema(wellhead_formats::Format::Json).value.into_iter();
+            not_dates.extend(logical.filter(|c| c.ty != SqlType::Date).map(|c| c.name));
             for c in reader.columns() {
-                not_dates.extend((!c.date).then(|| c.field.name.clone()));
                 match fields.iter_mut().find(|f| f.name == c.field.name) {
                     Some(f) => f.ty = common(&f.ty, &c.field.ty),
                     None => fields.push(c.field.clone()),

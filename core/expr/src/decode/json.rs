@@ -173,11 +173,8 @@ fn slow_int(negative: bool, text: &[u8]) -> Option<i64> {
     let mut counting = digits().enumerate().filter(|(_, d)| **d != b'0').map(|(i, _)| i);
     let Some(first) = counting.next() else { return Some(0) };
     let last = counting.last().unwrap_or(first);
-    // The mantissa is not zero, so an exponent that overflows can be treated as infinite.
-    let exponent: i64 = std::str::from_utf8(exponent)
-        .ok()?
-        .parse()
-        .unwrap_or(if exponent[0] == b'-' { i64::MIN / 2 } else { i64::MAX / 2 });
+    // The mantissa is not zero, so an exponent that overflows gives no 64-bit integer.
+    let exponent = i64::from(std::str::from_utf8(exponent).ok()?.parse::<i32>().ok()?);
     // The value is digits[first..=last] with the last one worth 10^scale.
     let scale = exponent + point as i64 - (last as i64 + 1);
     if scale < 0 || last - first > 19 {

@@ -80,3 +80,18 @@ fn a_long_row_names_the_size_limit() {
         wellhead_files::read("a.json", endless, &Options::default()).unwrap().check().unwrap_err();
     assert!(refusal.message().ends_with("line 2 exceeds the limit of 64 MiB per row"), "{refusal}");
 }
+
+#[test]
+fn an_avro_block_with_a_wrong_record_count_is_reported() {
+    for (schema, count, rows, why) in [
+        (r#""long""#, &b"\x02"[..], 1, "1 bytes follow"),
+        (r#""null""#, b"\xfe\xff\xff\xff\x0f", 0, "empty records"),
+    ] {
+        let header = [b"Obj\x01\x02\x16avro.schema\x0c", schema.as_bytes(), &[0; 17]].concat();
+        let mut reader =
+            read("a.avro", [&header, count, b"\x04\x02\x02", &[0; 16]].concat()).unwrap();
+        while reader.next_batch().unwrap().is_some() {}
+        assert_eq!(reader.rows(), rows);
+        assert!(reader.unreadable().first[0].why.contains(why), "{:?}", reader.unreadable());
+    }
+}

@@ -158,11 +158,14 @@ impl JsonField {
 
     /// Whether the stored type reads a value of another inferred type without loss.
     fn fits(&self, value: &[u8], ty: &SqlType) -> bool {
+        let is_midnight = |ms| ms % calendar::DAY_MS == 0;
         match (&self.stored, ty) {
             (SqlType::Json, _) | (_, SqlType::Null) | (SqlType::Timestamp, SqlType::Int) => true,
             (SqlType::Float, SqlType::Int) => !self.has_wide_int,
+            (SqlType::Date, SqlType::Int) => json::int(value).is_some_and(is_midnight),
             (SqlType::Date, _) => {
-                *ty == SqlType::Int && json::int(value).is_some_and(|ms| ms % calendar::DAY_MS == 0)
+                let text = str::from_utf8(value).unwrap_or_default();
+                calendar::parse(text.trim_matches('"')).is_some_and(is_midnight)
             }
             (SqlType::Decimal { precision, scale }, SqlType::Int | SqlType::Float)
                 if fits_decimal(value, *precision, *scale) =>

@@ -60,6 +60,7 @@ impl Blocks {
                 break Some("the block ends before this record".to_owned());
             }
             match self.reader.read_first(block, &mut rows) {
+                Ok(0) => break Some("a block of empty records has data".to_owned()),
                 Ok(used) => block = &block[used..],
                 Err(why) => break Some(why),
             }

@@ -348,6 +348,9 @@ fn numbers_as_std_reads_them() {
     ] {
         assert_eq!(read::int_of(x), x.parse().ok(), "{x}");
     }
+    for x in ["1e9223372036854775807", "1.5e-9223372036854775808"] {
+        assert_eq!(read::int_of(x), None);
+    }
 }
 
 // ---- against serde_json
