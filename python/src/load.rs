@@ -21,6 +21,9 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// The size of one `read()` call on a Python file.
 const READ_BYTES: usize = 1 << 20;
 
+/// The arguments `key`, `time`, `format`, `partitions`, `again` and `replace`.
+type Target = (Option<String>, Option<String>, Option<String>, Option<i32>, bool, bool);
+
 /// Adapts a Python file object to `io::Read`. It is read on the caller's thread.
 struct PyFileReader {
     file: Py<PyAny>,
@@ -140,13 +143,14 @@ pub fn _load<'py>(
     py: Python<'py>,
     sources: Vec<(String, Bound<'py, PyAny>)>,
     topic: Option<String>,
-    shape: (Option<String>, Option<String>, Option<String>, Option<i32>, bool),
+    shape: Target,
     properties: Vec<(String, String)>,
     options: Vec<(String, String)>,
     progress: Option<Py<PyAny>>,
 ) -> PyResult<Bound<'py, PyDict>> {
     crate::log::install_subscriber();
     let mut settings = ReadOptions::default();
+    settings.sample_all_rows();
     settings.time.clone_from(&shape.1);
     for (name, value) in options {
         settings.set(&name, &value).map_err(|e| raise(&e))?;
@@ -167,7 +171,7 @@ pub fn _load<'py>(
         out.set_item("understood", listener.inferred)?;
         return Ok(out);
     };
-    let (key, time, format, partitions, again) = shape;
+    let (key, time, format, partitions, again, replace) = shape;
     let format = match format.as_deref() {
         None => None,
         Some("json") => Some(Format::Json),
@@ -186,6 +190,7 @@ pub fn _load<'py>(
         partitions,
         replicas: None,
         again,
+        replace,
         properties: wellhead::resolve_paths(properties),
         producer: Vec::new(),
         timeout: TIMEOUT,
@@ -204,6 +209,8 @@ pub fn _load<'py>(
     }
     out.set_item("files", files)?;
     out.set_item("understood", listener.inferred)?;
+    outcome.notices.iter().for_each(|notice| tracing::warn!("{notice}"));
+    out.set_item("notices", &outcome.notices)?;
     out.set_item("created", outcome.topic_created)?;
     out.set_item("sql", outcome.statement(&job).map(|s| format!("{s};")))?;
     match outcome.files.iter().find_map(|f| f.why.as_ref()) {

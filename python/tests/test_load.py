@@ -162,3 +162,37 @@ def test_lossy_guesses_warn_and_strict_refuses_them(broker, tmp_path):
     path.write_text("id,ts\n1,1700000000\n2,1700000001\n")
     with pytest.warns(UserWarning, match="has changed"):
         assert wellhead.load(path, "times", broker, strict=True, **options).rows == 2
+
+
+def test_replace_deletes_earlier_records_only_after_a_complete_load(broker, tmp_path):
+    path = tmp_path / "t.csv"
+    path.write_text("n\n1\n")
+    assert wellhead.load(path, "t", broker).notices == []
+    assert "from int to float" in wellhead.load([{"n": 2.5}], "t", broker).notices[0]
+    (tmp_path / "cut.parquet").write_bytes(b"PAR1")
+    with pytest.raises(ValueError, match="cut.parquet"):
+        wellhead.load([path, tmp_path / "cut.parquet"], "t", broker, replace=True)
+
+    def rows():
+        return wellhead.sql("SELECT * FROM t", bootstrap=broker).to_pylist()
+
+    assert len(rows()) == 3
+    for _ in range(2):
+        assert wellhead.load([{"s": "x"}], "t", broker, replace=True).notices == []
+    assert rows() == [{"s": "x"}]
+    assert wellhead.load(path, "t", broker).rows == 1
+
+
+def test_a_named_range_index_is_data(broker):
+    pandas = pytest.importorskip("pandas")
+    index = pandas.RangeIndex(101, 103, name="id")
+    levels = pandas.MultiIndex.from_arrays([index, ["a", "b"]], names=["id", "k"])
+    for topic, source in {
+        "frame": pandas.DataFrame({"v": [1, 2]}, index=index),
+        "series": pandas.Series([1, 2], index=index, name="v"),
+        "kept": pandas.DataFrame({"id": [101, 102]}, index=index),
+        "mixed": pandas.DataFrame({"v": [1, "x"]}, index=levels),
+    }.items():
+        with warnings.catch_warnings(record=True):
+            wellhead.load(source, topic, broker)
+        assert [row["id"] for _, row, _ in values(broker, topic, 2)] == [101, 102], topic

@@ -12,6 +12,7 @@ from typing import IO, Any, Callable, Dict, Iterable, List, Mapping, NamedTuple,
 from ._broker import Bootstrap, borrow, give_back, nearest_cluster
 from ._conf import _text
 from ._deprecated import RenamedAttribute
+from ._frames import with_index_columns
 from ._progress import Counter
 from ._wellhead import _load
 
@@ -35,6 +36,7 @@ class Loaded:
     `dropped`: the number of unreadable or rejected rows. `errors` lists the first few.
     `inferred`: a (file, setting, value, overriding argument) tuple for each detected setting.
     `columns`: the column types, after a dry run.
+    `notices`: how the topic's stored schema changed, or why it is not stored.
     `sql`: the SQL statement that declares the topic.
     """
 
@@ -63,6 +65,7 @@ class Loaded:
         self.columns: Dict[str, str] = {name: type_ for f in files for name, type_ in f.get("columns", [])}
         #: The statement that declares the topic in SQL.
         self.sql: Optional[str] = found.get("sql")
+        self.notices: List[str] = found.get("notices", [])
         self._known = [f["name"] for f in files if f.get("known")]
 
     def __repr__(self) -> str:
@@ -74,7 +77,7 @@ class Loaded:
             rows = "1 row" if self.rows == 1 else f"{self.rows:,} rows"
             lines.append(f"{rows} loaded into {self.topic}{there}, {self.dropped:,} dropped")
         lines += [f"{e.file}, line {e.line}: {e.reason}: {e.text}" for e in self.errors]
-        return "\n".join(lines)
+        return "\n".join(lines + self.notices)
 
 
 def load(
@@ -88,6 +91,7 @@ def load(
     format: Optional[str] = None,
     partitions: Optional[int] = None,
     again: bool = False,
+    replace: bool = False,
     strict: bool = False,
     dry_run: bool = False,
     progress: Optional[Callable[[str, int, int, Optional[int]], Any]] = None,
@@ -112,6 +116,8 @@ def load(
 ) -> Loaded:
     """Loads files or a table into a topic, creating the topic if necessary.
 
+    The column types and a data frame's index are stored with the topic.
+
     `source`: one or more paths or glob patterns, an open file, dicts, or a pandas, Polars, pyarrow
         or DuckDB table. Compression and the format (CSV, TSV, XLSX, JSON, Parquet, Avro or log
         lines) are detected from the content.
@@ -123,6 +129,7 @@ def load(
         move values. By default these are counted and cause a warning.
     `again`: reload a file that is already loaded. By default it is skipped, and an interrupted load
         resumes.
+    `replace`: delete the topic's earlier records once the source is loaded.
     `dry_run`: only report the inferred settings and columns.
     `progress`: called during the load with (name, rows, bytes, total).
 
@@ -149,7 +156,7 @@ def load(
         topic = _topic(sources[0][0]) if sources else None
         if topic is None:
             raise TypeError("load() needs a topic: the source has no name")
-    shape = (key, time, format, partitions, again)
+    shape = (key, time, format, partitions, again, replace)
     counter, lent = Counter(), None
     try:
         if not dry_run:
@@ -202,9 +209,10 @@ def _of_pandas(frame: Any) -> Any:
     from ._large import pyarrow
 
     try:
-        return pyarrow.Table.from_pandas(frame)
+        return pyarrow.Table.from_pandas(with_index_columns(frame))
     except (pyarrow.ArrowInvalid, pyarrow.ArrowTypeError):
-        named = frame if frame.index.name is None else frame.reset_index()
+        levels = [n for n in frame.index.names if n is not None and n not in frame.columns]
+        named = frame.reset_index(levels) if levels else frame
         rows = named.itertuples(index=False, name=None)
         return _Rows([], (dict(zip(named.columns, row)) for row in rows))
 

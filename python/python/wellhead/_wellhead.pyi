@@ -730,7 +730,7 @@ def _panes(lengths: Tuple[int, int, int], times: _Frame) -> _Frame: ...
 def _load(
     sources: List[Tuple[str, Any]],
     topic: Optional[str],
-    shape: Tuple[Optional[str], Optional[str], Optional[str], Optional[int], bool],
+    shape: Tuple[Optional[str], Optional[str], Optional[str], Optional[int], bool, bool],
     properties: _Pairs,
     options: _Pairs,
     progress: Optional[Callable[[str, int, int, Optional[int]], Any]] = None,

@@ -34,6 +34,9 @@ pub struct Load {
     /// Load a file even if it was loaded before
     #[arg(long)]
     pub again: bool,
+    /// Delete the topic's earlier records once the files are loaded
+    #[arg(long, conflicts_with = "enabled")]
+    pub replace: bool,
     /// Partitions of a new topic [default: the broker's num.partitions]
     #[arg(long, short = 'p', value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub partitions: Option<i32>,

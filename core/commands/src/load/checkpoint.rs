@@ -119,16 +119,18 @@ impl<'a> CheckpointStore<'a> {
             (0..partitions).map(|p| TopicPartition::new(topic, p as i32)).collect();
         store.ends = store.offsets(&all, OffsetSpec::Latest)?;
         // A topic that was emptied takes the file again.
-        if store.offsets(&all, OffsetSpec::Earliest)? == store.ends {
+        let starts = store.offsets(&all, OffsetSpec::Earliest)?;
+        if starts == store.ends {
             return Ok((store, History::default()));
         }
+        // So does one whose records were replaced by those of another file.
+        let has_records = |c: &Checkpoint| {
+            c.rows == 0 || c.end_offsets.iter().zip(&starts).any(|(end, start)| end > start)
+        };
         let read = |hash| -> Result<Option<Checkpoint>> {
-            Ok(store.parse(&admin.list_group_offsets(
-                &store.group(hash),
-                Some(&all),
-                false,
-                timeout,
-            )?))
+            Ok(store
+                .parse(&admin.list_group_offsets(&store.group(hash), Some(&all), false, timeout)?)
+                .filter(has_records))
         };
         let history = History {
             same_content: read(file.content)?,

@@ -5,6 +5,7 @@
 
 use super::checkpoint::{Checkpoint, CheckpointStore, DeliveredRecords, FileId, History, checksum};
 use super::records::{RecordEncoder, Shape};
+use super::schema::{self, Replacement};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -33,6 +34,8 @@ pub struct Job {
     pub replicas: Option<i32>,
     /// Files that are in the topic already are loaded once more.
     pub again: bool,
+    /// Deletes the topic's earlier records after the load. Implies `again`.
+    pub replace: bool,
     /// Properties for all clients, then the producer's overrides.
     pub properties: Vec<(String, String)>,
     pub producer: Vec<(String, String)>,
@@ -134,6 +137,8 @@ pub struct FileOutcome {
 pub struct Outcome {
     pub topic_created: bool,
     pub files: Vec<FileOutcome>,
+    /// How the topic's schema changed, or why it is not stored.
+    pub notices: Vec<String>,
     columns: Vec<Column>,
     /// Of a numeric time column, over all files.
     time_units: BTreeSet<TimeUnit>,
@@ -272,7 +277,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
     let admin = Admin::new(job.properties.iter().map(|(k, v)| (k, v)))?;
     let producer = producer(job)?;
     let mut outcome = Outcome::default();
-    let mut about = None;
+    let (mut about, mut replacement, mut schemas) = (None, None, Vec::new());
     for input in inputs {
         let (mut reader, path) = match input {
             Input::Reader(r) => (r, None),
@@ -294,6 +299,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         };
         observer.opened(&reader);
         outcome.columns(reader.columns());
+        let schema = schema::of_file(&reader, job);
         let mut encoder = RecordEncoder::new(&mut reader, &job.shape, job.options.time_unit)?;
         outcome.format.get_or_insert_with(|| encoder.format.clone());
         // Made only now: a file that cannot be read leaves no topic behind.
@@ -302,6 +308,13 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         }
         let (id, partitions, made) = about.as_ref().expect("it was asked for just now");
         outcome.topic_created = *made;
+        if job.replace && !made && replacement.is_none() {
+            replacement = Some(Replacement::begin(&admin, job, *partitions)?);
+        }
+        if !schema.value.is_empty() && !schemas.contains(&schema) {
+            outcome.notices.extend(schema::store(&admin, job, &schema));
+            schemas.push(schema);
+        }
         let shape = job.fingerprint();
         // Without checkpoints the load still works but cannot be resumed.
         let (checkpoints, history) = path
@@ -351,6 +364,10 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         }
     }
     producer.close(job.timeout);
+    if let Some(replacement) = replacement.filter(|_| outcome.files.iter().all(|f| !f.stopped)) {
+        outcome.notices = replacement.finish(&admin, job, &schemas)?;
+    }
+    outcome.notices.dedup();
     Ok(outcome)
 }
 
@@ -414,7 +431,11 @@ impl FileSender<'_> {
 
     /// Continues an earlier load, if any. Returns the number of rows to skip.
     fn resume(&mut self, path: &Path, history: History) -> Result<u64> {
-        let start = if self.job.again { None } else { self.starting_point(path, history)? };
+        let start = if self.job.again || self.job.replace {
+            None
+        } else {
+            self.starting_point(path, history)?
+        };
         let rows = start.as_ref().map_or(0, |c| c.rows);
         match (&mut self.checkpoints, start) {
             _ if self.done.already_loaded => {}

@@ -1,11 +1,12 @@
 //! `wellhead load` and its output. `job`, which Python uses too, does the work; `records` encodes
-//! rows, and `checkpoint` makes a load resumable. `follow` tails log files.
+//! rows, `schema` stores their types, and `checkpoint` makes a load resumable. `follow` tails logs.
 
 mod args;
 mod checkpoint;
 mod follow;
 mod job;
 mod records;
+mod schema;
 
 pub use args::{File, Load};
 pub(crate) use job::ensure_topic;
@@ -148,6 +149,7 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
     let mut options = args.file.options()?;
     options.base.strict = args.strict;
     options.time.clone_from(&args.time);
+    options.sample_all_rows();
     let inputs = inputs(args, &options)?;
     if args.dry_run {
         return dry_run(global, &options, inputs);
@@ -180,6 +182,7 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
         partitions: args.partitions,
         replicas: args.replication_factor,
         again: args.again,
+        replace: args.replace,
         properties: cluster.properties(&[]),
         producer,
         timeout: cluster.timeout,
@@ -279,6 +282,7 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
             ));
         }
     }
+    outcome.notices.iter().for_each(|notice| note(format_args!("{notice}.")));
     let statement = outcome.statement(job).map(|s| format!("{s};"));
     let mut out = Out::stdout(global.json);
     if global.json {

@@ -25,6 +25,13 @@ pub struct Shape {
     pub format: Option<Format>,
 }
 
+impl Shape {
+    pub(super) fn format_of(&self, reader: &Reader) -> Format {
+        let is_log = reader.format() == Some(wellhead_files::Format::Text);
+        self.format.clone().unwrap_or(if is_log { Format::Text } else { Format::Json })
+    }
+}
+
 /// Records of one batch, one behind the other.
 #[derive(Default)]
 pub struct Records {
@@ -104,8 +111,7 @@ impl RecordEncoder {
                 c.field.name, c.field.ty, c.field.name
             )));
         }
-        let log = reader.format() == Some(wellhead_files::Format::Text);
-        let format = shape.format.clone().unwrap_or(if log { Format::Text } else { Format::Json });
+        let format = shape.format_of(reader);
         let value =
             if format == Format::Json && reader.format() == Some(wellhead_files::Format::Json) {
                 // Parse only the columns that are needed.

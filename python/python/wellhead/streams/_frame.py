@@ -6,6 +6,7 @@ import json as _json
 from typing import Any, Dict, Iterator, List, Optional, Tuple
 
 from .. import _large
+from .._frames import with_index_columns
 from .._text import printable, table_lines
 from .._wellhead import _Frame
 from ._polars import typed
@@ -236,7 +237,7 @@ def native(given: Any, types: Columns) -> _Frame:
     if isinstance(given, dict):
         by = dict(types)
         given = {name: [_engine(v, by[name]) for v in values] if _converts(by.get(name)) else values for name, values in given.items()}
-    return _Frame.of(typed(given), types)
+    return _Frame.of(typed(with_index_columns(given)), types)
 
 
 def _converts(type: Optional[str]) -> bool:
