@@ -19,7 +19,7 @@ if [ -n "${FUZZ_ASAN:-}" ]; then flags+=" -Zsanitizer=address"; export RUSTC_BOO
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/wellhead/target}/fuzz"
 RUSTFLAGS="$flags" cargo build --locked --quiet --release --target "$host" || exit 1
 bin="$CARGO_TARGET_DIR/$host/release"
-all=(${*:-request_decode response_decode record_batch segment_recover directory_load connection_state group_protocol internal_records c_abi_sequence})
+all=(${*:-$(basename -s .rs fuzz_targets/*.rs)})
 WELLHEAD_SEEDS="$work/seeds" "$bin/seeds" -runs=0 >"$work/log/seeds" 2>&1 || { cat "$work/log/seeds"; exit 1; }
 
 run() {

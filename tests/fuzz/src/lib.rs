@@ -9,6 +9,7 @@ mod convert;
 #[path = "../../../core/wire/tests/messages/json.rs"]
 #[rustfmt::skip]
 mod json;
+pub mod parsers;
 
 use bytes::Bytes;
 use convert::{FromJson, Run};

@@ -48,6 +48,9 @@ fn seeds() {
         to: env::var_os("WELLHEAD_SEEDS").expect("the folder of the corpora").into(),
         count: 0,
     };
+    for target in wellhead_fuzz::parsers::TARGETS {
+        (target.seeds)().iter().for_each(|seed| c.add(target.name, seed));
+    }
     let vectors = Path::new(env!("CARGO_MANIFEST_DIR")).join("../vectors");
     for v in lines(&vectors.join("clients.jsonl")) {
         let number = |key: &str| v[key].as_i64().expect("a number") as i16;

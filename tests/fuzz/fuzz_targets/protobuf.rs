@@ -1,0 +1,4 @@
+//! See `parsers::formats::protobuf`.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| wellhead_fuzz::parsers::formats::protobuf(data));

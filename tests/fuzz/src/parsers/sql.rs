@@ -1,0 +1,39 @@
+//! SQL scripts: parsed, bound and planned.
+
+use wellhead::streams::Plan;
+use wellhead::streams::sql::{Catalog, Statement, parse_script};
+
+const DECLARATIONS: &str = "
+    CREATE STREAM o (id int KEY, c int, s string, x float, p decimal(9,2), at timestamp, d date,
+                     j json, l list<int>, r struct<a int>) WITH (timestamp = 'at');
+    CREATE TABLE t (id int PRIMARY KEY, c int, s string, x float)";
+
+/// Other options may name a schema file or a registry.
+const OFFLINE_OPTIONS: [&str; 5] = ["topic", "format", "key_format", "timestamp", "partitions"];
+
+/// An accepted statement leaves a valid plan that can be stored. A refused one changes nothing.
+pub fn sql(data: &[u8]) {
+    let Ok(script) = parse_script(&String::from_utf8_lossy(data)) else { return };
+    let (mut catalog, mut plan) = (Catalog::new(), Plan::default());
+    for (declaration, _) in parse_script(DECLARATIONS).unwrap() {
+        catalog.execute(&mut plan, &declaration).unwrap();
+    }
+    for (statement, _) in script.iter().filter(|(statement, _)| is_offline(statement)) {
+        let before = (plan.nodes.len(), catalog.entries().count());
+        if catalog.execute(&mut plan, statement).is_err() {
+            assert_eq!((plan.nodes.len(), catalog.entries().count()), before);
+        } else if plan.nodes.len() > before.0 {
+            Plan::from_json(&plan.to_json()).unwrap().check().unwrap();
+        }
+    }
+}
+
+fn is_offline(statement: &Statement) -> bool {
+    match statement {
+        Statement::Replace(inner) => is_offline(inner),
+        Statement::Create { with, .. } | Statement::CreateAs { with, .. } => {
+            with.iter().all(|(name, _)| OFFLINE_OPTIONS.contains(&name.as_str()))
+        }
+        _ => true,
+    }
+}
