@@ -1,3 +1,5 @@
+//! Inference, widening and the stored text, without a broker.
+
 use super::store::{parse, update};
 use super::*;
 use crate::format::{Decoder, Format, InputCheck, Registered, SourceDecoder, SourceSchema};
