@@ -28,6 +28,11 @@ thread_local! {
 pub struct LimitScope(Option<usize>, Option<Arc<AtomicBool>>);
 
 impl LimitScope {
+    /// The arguments of `enter` that give another thread the limits of this one.
+    pub fn current() -> (Option<usize>, Option<Arc<AtomicBool>>) {
+        (RESULT_BYTES.get(), CANCELLED.with_borrow(Option::clone))
+    }
+
     /// `result_bytes` is the share of a memory budget for one result. Evaluation fails once
     /// `cancelled` is set.
     pub fn enter(result_bytes: Option<usize>, cancelled: Option<Arc<AtomicBool>>) -> LimitScope {

@@ -3,18 +3,23 @@
 //! The caller owns the plan, which may come from a builder in any language. A topic becomes a
 //! source node when a query first reads it, and an identical existing source is reused.
 
+mod columns;
 mod functions;
 mod insert;
 mod saved;
 mod views;
 
 pub use views::Definition;
+pub(super) use {
+    columns::type_of,
+    saved::SavedColumns,
+    views::{names_in, view_text},
+};
 
-use super::extensions::option;
+use super::facade::{LogicalTypes, declared_types};
 use super::lower::{self, Context, Relation};
 use super::names;
 use super::options::OptionReader;
-use super::parse::quoted;
 use super::{Column, Kind, Options, Position, Query, Show, Statement};
 use crate::expr::Expr;
 use crate::format::Format;
@@ -24,6 +29,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+use wellhead_sql::parse::quoted;
+use wellhead_sql::syntax::option;
 
 /// A serializable catalog entry for a stream or table: a plan node, a topic, or both.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -84,6 +91,9 @@ struct CatalogObject {
     inherits_grace: bool,
     /// The query of a view, or the one that adds computed columns.
     definition: Option<String>,
+    types: LogicalTypes,
+    /// The columns that `*` lists, unless it lists all in their order.
+    listed: Option<Vec<String>>,
 }
 impl CatalogObject {
     fn new(entry: Entry, kind: Kind, schema: Arc<Schema>) -> CatalogObject {
@@ -95,6 +105,8 @@ impl CatalogObject {
             time: None,
             inherits_grace: false,
             definition: None,
+            types: LogicalTypes::new(),
+            listed: None,
         }
     }
     fn topic(&self) -> Option<&str> {
@@ -115,6 +127,7 @@ pub struct Catalog {
     indexes: HashMap<String, usize>,
     /// The objects that got a source node from the current statement, for rollback.
     newly_read: Vec<usize>,
+    last_select: (NodeId, LogicalTypes),
     /// The user-defined scalar functions.
     pub(super) functions: Vec<crate::expr::Signature>,
     /// The default schema registry URL, for formats without an inline schema.
@@ -127,16 +140,19 @@ impl Catalog {
     }
     /// Restores a catalog from its entries. Fails if an entry has neither a valid node nor a topic.
     pub fn load(plan: &Plan, entries: Vec<Entry>) -> Result<Catalog> {
-        Catalog::restore(plan, entries.into_iter().map(|entry| (entry, None)).collect())
+        Catalog::restore(
+            plan,
+            entries.into_iter().map(|entry| (entry, SavedColumns::default())).collect(),
+        )
     }
-    /// Like [`Self::load`], with each entry's definition.
-    pub(super) fn restore(plan: &Plan, entries: Vec<(Entry, Option<String>)>) -> Result<Catalog> {
+    /// Like [`Self::load`], with each entry's definition and types.
+    pub(super) fn restore(plan: &Plan, entries: Vec<(Entry, SavedColumns)>) -> Result<Catalog> {
         let checked =
             if entries.iter().any(|(e, _)| e.node.is_some()) { Some(plan.check()?) } else { None };
         let mut c = Catalog::new();
-        for (e, definition) in entries {
+        for (e, columns) in entries {
             c.check_name(&e.name, false)?;
-            c.add(defined(plan, checked.as_ref(), e, definition)?);
+            c.add(defined(plan, checked.as_ref(), e, columns)?);
         }
         Ok(c)
     }
@@ -199,7 +215,7 @@ impl Catalog {
         self.register_sources(plan)?;
         if self.definition_of(name).is_some()
             && let QueryResult::Query(node) =
-                self.execute(plan, &Statement::Select(views::all_of(name)))?
+                self.execute(plan, &Statement::Select(Query::select_all(name)))?
         {
             return Ok((
                 node,
@@ -311,7 +327,7 @@ impl Catalog {
                 if self.check_name(name, *if_not_exists)? {
                     return Ok(QueryResult::Done(format!("{name} already exists")));
                 }
-                if let Some(text) = views::view_text(with) {
+                if let Some(text) = view_text(with) {
                     self.add_checked(plan, CatalogObject::view(name, text)?)?;
                     return Ok(QueryResult::Done(format!("{name} is a view")));
                 }
@@ -335,14 +351,15 @@ impl Catalog {
             Statement::Insert { into, query } => self.insert(plan, into, query),
             Statement::Select(q) => {
                 reject_limit(q)?;
-                let node = self.query(plan, q)?.node;
+                let (rows, types) = self.plan_query(plan, q, Context::default())?;
                 plan.check()?;
-                Ok(QueryResult::Query(node))
+                self.last_select = (rows.node, types);
+                Ok(QueryResult::Query(rows.node))
             }
             Statement::Explain(q) => {
                 // Work on copies, so that the plan is unchanged.
                 let (mut alone, mut me) = (plan.clone(), self.clone());
-                me.query(&mut alone, q)?;
+                me.plan_query(&mut alone, q, Context::default())?;
                 Ok(QueryResult::Text(alone.check()?.explain()))
             }
             Statement::Show(what) => self.show(*what),
@@ -387,12 +404,13 @@ impl Catalog {
             Some(_) => self.unread_columns(plan, name)?,
             None => Relation::stream(0, o.schema.clone()),
         };
-        let one = |(name, field): (String, String)| {
-            let at = rows.schema.find(&field)?;
-            let key = if at < rows.schema.key_len() { " KEY" } else { "" };
-            Ok((name, format!("{}{key}", rows.schema.fields()[at].ty)))
+        let fields = rows.columns();
+        let is_key = |field: &String| rows.schema.key_fields().iter().any(|f| f.name == *field);
+        let one = |(name, ty)| {
+            let key = if fields.iter().any(|(n, f)| *n == name && is_key(f)) { " KEY" } else { "" };
+            (name, format!("{ty}{key}"))
         };
-        rows.columns().into_iter().map(one).collect()
+        Ok(self.columns(name)?.into_iter().map(one).collect())
     }
     fn drop_object(&mut self, kind: Kind, name: &str) -> Result<QueryResult> {
         let at = self.object(name)?;
@@ -482,9 +500,11 @@ impl Catalog {
         let key_format = o.key_format(&topic)?.map(Format::for_sink).transpose()?;
         let partitions = o.int("partitions")?.map(|n| i32::try_from(n).unwrap_or(i32::MAX));
         let grace_ms = o.duration("grace")?;
+        let is_view = o.bool(option::MATERIALIZED)?.unwrap_or(false);
         o.finish()?;
         let cx = Context { grace_ms, creates_table: kind == Kind::Table, ..Context::default() };
-        let mut r = lower::query(plan, self, q, cx)?;
+        let (mut r, types) = self.plan_query(plan, q, cx)?;
+        let kind = if is_view && !r.table { Kind::Stream } else { kind };
         match (kind, r.table) {
             (Kind::Stream, true) => r.node = plan.push(NodeOp::ToStream, vec![r.node]),
             (Kind::Table, false) => {
@@ -505,11 +525,31 @@ impl Catalog {
             grace_ms: grace_ms.unwrap_or(r.grace_ms),
         };
         let (time, inherits_grace) = (self.time_of(plan, r.node).or(r.time), grace_ms.is_none());
-        Ok(CatalogObject { time, inherits_grace, ..CatalogObject::new(entry, kind, r.schema) })
+        Ok(CatalogObject {
+            time,
+            inherits_grace,
+            types,
+            ..CatalogObject::new(entry, kind, r.schema)
+        })
     }
 
-    fn query(&mut self, plan: &mut Plan, q: &Query) -> Result<Relation> {
-        lower::query(plan, self, q, Context::default())
+    /// Adds a query to the plan. Returns its rows, and the logical types of their fields.
+    fn plan_query(
+        &mut self,
+        plan: &mut Plan,
+        q: &Query,
+        cx: Context,
+    ) -> Result<(Relation, LogicalTypes)> {
+        let bound = self.bind(q)?;
+        let output: Vec<_> =
+            bound.query.output.iter().map(|id| bound.columns[*id].ty.clone()).collect();
+        let _declared = crate::expr::udf::declare(&self.functions);
+        let rows = lower::query(plan, self, &super::parse::for_lowering(q)?, cx)
+            .map_err(|e| q.locate(e))?;
+        let fields = rows.columns().into_iter().map(|(_, field)| field);
+        let mut types = LogicalTypes::new();
+        types.extend(fields.zip(output).filter(|(_, ty)| !ty.is_physical()));
+        Ok((rows, types))
     }
     /// A stream or table as a node of the plan.
     fn relation(&mut self, plan: &mut Plan, name: &str) -> Result<Relation> {
@@ -603,11 +643,13 @@ fn defined(
     plan: &Plan,
     checked: Option<&Checked>,
     entry: Entry,
-    definition: Option<String>,
+    SavedColumns { definition, types, listed }: SavedColumns,
 ) -> Result<CatalogObject> {
     match definition {
         Some(text) if entry.source.is_none() => CatalogObject::view(&entry.name, &text),
-        definition => Ok(CatalogObject { definition, ..object(plan, checked, entry)? }),
+        definition => {
+            Ok(CatalogObject { definition, types, listed, ..object(plan, checked, entry)? })
+        }
     }
 }
 
@@ -669,6 +711,7 @@ fn source(
     let format = o.value_format(&topic)?.unwrap_or(Format::Json).for_source(declared(false))?;
     let key_format = o.key_format(&topic)?.map(|f| f.for_source(declared(true))).transpose()?;
     let (definition, _) = (o.text(option::QUERY)?, o.text(option::COLUMNS)?);
+    let (mut types, _) = (declared_types(with), o.text(option::TYPES)?);
     let (time, delay_ms) = (o.text("timestamp")?, o.int(option::WATERMARK_DELAY_MS)?);
     let grace_ms = o.duration("grace")?;
     if delay_ms.is_some() && (time.is_some() || grace_ms.is_some()) {
@@ -700,10 +743,12 @@ fn source(
     let (mut key, mut fields) = (part(true), part(false));
     if let (true, Some(of @ Format::Registered(_))) = (key.is_empty(), &key_format) {
         key = of.fields("key")?.unwrap_or_default();
+        types.extend(key.iter().map(|f| f.name.clone()).zip(of.sql_types(&key)));
     }
     if fields.is_empty() {
         let known = format.fields("value")?.unwrap_or_default();
         fields = known.into_iter().filter(|f| !key.iter().any(|k| k.name == f.name)).collect();
+        types.extend(fields.iter().map(|f| f.name.clone()).zip(format.sql_types(&fields)));
         if fields.is_empty() && key.is_empty() {
             return Err(Error::invalid_arg(format!(
                 "{name} needs its columns, in parentheses after the name"
@@ -749,7 +794,8 @@ fn source(
         sink: Some(sink),
         grace_ms,
     };
-    defined(&alone, None, entry, definition)
+    types.retain(|_, ty| !ty.is_physical());
+    defined(&alone, None, entry, SavedColumns { definition, types, listed: None })
 }
 
 #[cfg(test)]

@@ -1,27 +1,19 @@
-//! Formats statements as SQL that parses back to the same statements.
+//! Formats statements as SQL that parses back to the same statements. The alternate form has the
+//! physical types of columns: release 0.3.0 recorded hashes of that text.
 
-use super::extensions::option;
-use super::parse::is_clause_keyword;
-use super::{Column, From, Item, Join, Kind, Options, Query, Show, Statement, Windowed};
+use super::facade::declared_types;
+use super::{Column, From, Item, Join, Options, Query, Show, Statement, Windowed};
 use crate::expr::{Scalar, ident};
 use crate::plan::{Emit, How, Window};
 use std::fmt::{self, Display, Formatter};
+use wellhead_sql::parse::is_clause_keyword;
+use wellhead_sql::syntax::{Part, option};
 
 /// A name as an identifier.
 struct Name<'a>(&'a str);
 impl Display for Name<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         if is_clause_keyword(self.0) { write!(f, "\"{}\"", self.0) } else { ident(self.0, f) }
-    }
-}
-
-impl Display for Kind {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Kind::Stream => "STREAM",
-            Kind::Table => "TABLE",
-            Kind::GlobalTable => "GLOBAL TABLE",
-        })
     }
 }
 
@@ -40,6 +32,15 @@ fn list<T: Display>(items: &[T], f: &mut Formatter<'_>) -> fmt::Result {
     Ok(())
 }
 
+fn logical_columns(columns: &[Column], with: &Options) -> Vec<String> {
+    let types = declared_types(with);
+    let column = |c: &Column| {
+        let ty = super::catalog::type_of(&types, &crate::Field::new(&c.name, c.ty.clone()));
+        format!("{} {ty}{}", Name(&c.name), if c.key { " KEY" } else { "" })
+    };
+    columns.iter().map(column).collect()
+}
+
 impl Display for Statement {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let not = |b: &bool| if *b { "IF NOT EXISTS " } else { "" };
@@ -56,18 +57,21 @@ impl Display for Statement {
                 write!(f, "CREATE {kind} {not}{name} (")?;
                 match text(option::COLUMNS) {
                     Some(written) => f.write_str(written)?,
-                    None => list(columns, f)?,
+                    None if f.alternate() => list(columns, f)?,
+                    None => list(&logical_columns(columns, options), f)?,
                 }
                 f.write_str(")")?;
                 with(options, f)
             }
             Statement::CreateAs { kind, name, if_not_exists, with: options, query } => {
+                let is_view = options.iter().any(|(name, _)| name == option::MATERIALIZED);
+                let kind: &dyn Display = if is_view { &"MATERIALIZED VIEW" } else { kind };
                 write!(f, "CREATE {kind} {}{}", not(if_not_exists), Name(name))?;
                 with(options, f)?;
                 write!(f, " AS {query}")
             }
             Statement::Replace(s) => {
-                let text = s.to_string();
+                let text = if f.alternate() { format!("{s:#}") } else { s.to_string() };
                 write!(f, "CREATE OR REPLACE{}", text.strip_prefix("CREATE").unwrap_or(&text))
             }
             Statement::Insert { into, query } => write!(f, "INSERT INTO {} {query}", Name(into)),
@@ -130,30 +134,36 @@ impl Display for From {
         self.alias.as_ref().map_or(Ok(()), |a| write!(f, " AS {}", Name(a)))
     }
 }
+impl Query {
+    /// The text of the clauses that the public fields describe. A missing one is empty.
+    pub(super) fn clauses(&self) -> [(Part, String); 5] {
+        let clause = |keyword: &str, parts: Vec<String>| {
+            if parts.is_empty() { String::new() } else { format!("{keyword} {}", parts.join(", ")) }
+        };
+        let joins: String = self.joins.iter().map(Join::to_string).collect();
+        let groups = self
+            .group_by
+            .iter()
+            .map(ToString::to_string)
+            .chain(self.window.iter().map(ToString::to_string));
+        [
+            (Part::Select, clause("SELECT", self.items.iter().map(Item::to_string).collect())),
+            (Part::From, format!(" FROM {}{joins}", self.from)),
+            (Part::Where, clause(" WHERE", self.filter.iter().map(ToString::to_string).collect())),
+            (Part::GroupBy, clause(" GROUP BY", groups.collect())),
+            (
+                Part::Having,
+                clause(" HAVING", self.having.iter().map(ToString::to_string).collect()),
+            ),
+        ]
+    }
+}
 impl Display for Query {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        if let Some(text) = &self.extensions().text {
+        if let Some(text) = self.places.text() {
             return f.write_str(text);
         }
-        f.write_str("SELECT ")?;
-        list(&self.items, f)?;
-        write!(f, " FROM {}", self.from)?;
-        for j in &self.joins {
-            write!(f, "{j}")?;
-        }
-        if let Some(e) = &self.filter {
-            write!(f, " WHERE {e}")?;
-        }
-        if self.window.is_some() || !self.group_by.is_empty() {
-            f.write_str(" GROUP BY ")?;
-            list(&self.group_by, f)?;
-        }
-        if let Some(w) = &self.window {
-            write!(f, "{}{w}", if self.group_by.is_empty() { "" } else { ", " })?;
-        }
-        if let Some(e) = &self.having {
-            write!(f, " HAVING {e}")?;
-        }
+        self.clauses().iter().try_for_each(|(_, text)| f.write_str(text))?;
         f.write_str(match self.emit {
             None => "",
             Some(Emit::Final) => " EMIT FINAL",

@@ -5,7 +5,7 @@
 
 use super::{From, Item, Position, Query};
 use crate::expr::Expr;
-use std::collections::BTreeSet;
+
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
@@ -18,17 +18,6 @@ pub(super) const UNNEST: &str = "unnest";
 pub(super) const PROCTIME: &str = "proctime";
 /// The time column of `TUMBLE(PROCTIME(), ...)`.
 pub(super) const PROCTIME_COLUMN: &str = "proctime()";
-
-/// Options in which CREATE carries its further clauses. Written options are in lowercase.
-pub(super) mod option {
-    /// The query of a view, or the one that adds a declaration's computed columns.
-    pub const QUERY: &str = "QUERY";
-    /// The column list as it was written.
-    pub const COLUMNS: &str = "COLUMNS";
-    pub const EVENT_TIME: &str = "EVENT_TIME";
-    pub const WATERMARK_DELAY_MS: &str = "WATERMARK_DELAY_MS";
-    pub const ALL: [&str; 4] = [QUERY, COLUMNS, EVENT_TIME, WATERMARK_DELAY_MS];
-}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Extensions {
@@ -112,7 +101,7 @@ impl Query {
     /// DISTINCT, OVER or another clause without a field.
     #[doc(hidden)]
     pub fn is_basic(&self) -> bool {
-        self.extensions().text.is_none()
+        self.extensions().text.is_none() && self.places.text().is_none()
     }
 
     /// `SELECT * FROM from`.
@@ -162,15 +151,6 @@ impl Query {
                 Input::Named | Input::Unnest { .. } => {}
             }
         }
-    }
-
-    /// The catalog objects that it names, as they are written.
-    pub(super) fn names(&self) -> BTreeSet<&str> {
-        let mut names = BTreeSet::new();
-        self.walk_tables(&mut |from, table| {
-            names.extend(matches!(table.input, Input::Named).then_some(from.name.as_str()));
-        });
-        names
     }
 
     /// The expressions of the select list, HAVING and QUALIFY.

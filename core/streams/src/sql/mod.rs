@@ -12,6 +12,7 @@ mod debezium_tests;
 mod deprecated;
 mod display;
 mod extensions;
+mod facade;
 #[cfg(test)]
 mod function_tests;
 mod lower;
@@ -41,21 +42,21 @@ pub use crate::expr::text::Sql as Dialect;
 pub use catalog::{Catalog, Entry, QueryResult};
 #[doc(hidden)]
 pub use extensions::{WindowFunction, WindowTable};
-pub use one_off::{OneOffQuery, WINDOWS, aggregates, like_pattern, type_of};
 #[doc(hidden)]
-pub use parse::stored;
-pub use parse::{is_complete, parse, parse_one, parse_script, parse_with_positions};
+pub use facade::stored;
+pub use facade::{parse, parse_one, parse_script, parse_with_positions};
+pub use one_off::{OneOffQuery, WINDOWS, aggregates, like_pattern, type_of};
 pub(crate) use session::run;
 pub use session::{Session, run_json};
 pub use values::{EncodedRecord, encode_rows};
 pub use wellhead_expr::sql::Position;
 #[doc(hidden)]
 pub use wellhead_expr::sql::{clauses, names};
+pub use wellhead_sql::parse::is_complete;
+pub use wellhead_sql::syntax::{Kind, Options, Show};
 #[doc(hidden)]
 pub use {
-    catalog::Definition,
-    lower::SYNONYMS,
-    parse::{offset, table_position},
+    catalog::Definition, lower::SYNONYMS, parse::table_position, wellhead_sql::parse::offset,
 };
 
 /// Deprecated: use [`QueryResult`].
@@ -63,7 +64,7 @@ pub use catalog::QueryResult as Answer;
 #[allow(deprecated)]
 pub use deprecated::{Place, Places, Question, Written, ended, parse_placed, rows_of};
 
-use crate::expr::{Expr, Scalar};
+use crate::expr::Expr;
 use crate::plan::{Emit, How, Window};
 use crate::types::Type;
 
@@ -118,27 +119,6 @@ pub enum Statement {
     },
 }
 
-/// The object type that SHOW lists.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Show {
-    Streams,
-    Tables,
-    Topics,
-    Queries,
-}
-
-/// The kind of a catalog object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    Stream,
-    Table,
-    /// A table that is fully replicated to every instance, like Kafka Streams' `GlobalKTable`.
-    GlobalTable,
-}
-
-/// The options of `WITH (name = value, ...)` in source order, with lowercase names.
-pub type Options = Vec<(String, Scalar)>;
-
 /// A column definition in CREATE.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Column {
@@ -177,13 +157,18 @@ pub struct QueryPositions {
     having: Position,
     window: Position,
     extensions: extensions::Extensions,
+    /// None in a query that a program constructed.
+    parsed: Option<std::sync::Arc<facade::ParsedQuery>>,
 }
 impl PartialEq for QueryPositions {
     fn eq(&self, other: &QueryPositions) -> bool {
-        self.extensions.text == other.extensions.text
+        self.text() == other.text()
     }
 }
 impl QueryPositions {
+    fn text(&self) -> Option<&str> {
+        self.parsed.as_ref()?.extended_text()
+    }
     fn name(&self, name: &str) -> Position {
         self.names.iter().find(|(n, _)| n == name).map(|(_, at)| *at).unwrap_or_default()
     }

@@ -2,24 +2,22 @@
 //!
 //! GRACE has no effect here, because a one-off query sees every row and none is late.
 
-use super::clauses::{Keywords, Refusal};
-use super::parse::{TokenCursor, is_word};
-use super::{Catalog, Entry, Position};
+use super::clauses::Refusal;
+use super::{Catalog, Position};
 use crate::agg::aggregate_in;
 use crate::expr::{Expr, text};
 use crate::types::Type;
 use sqlparser::ast;
-use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Error, Result};
+use wellhead_sql::plan::BoundQuery;
+use wellhead_sql::syntax::{self, Annotations, RelationName};
 
 /// The window functions in a one-off query's AST. Their arguments are an optional time column (by
 /// default the record timestamp) and lengths in milliseconds.
 pub const WINDOWS: [&str; 4] = ["TUMBLE", "HOP", "SESSION", "SLIDE"];
-
-/// The maximum nesting depth. The planners recurse, on a stack that is sized for this.
-const DEPTH_MAX: usize = 200;
 
 /// A parsed one-off query (a pull query in ksqlDB), with its source text.
 #[derive(Clone, Debug, PartialEq)]
@@ -34,30 +32,60 @@ pub struct OneOffQuery {
     pub describes: bool,
     /// COPY writes text so that a spreadsheet does not evaluate it.
     pub escape_formulas: bool,
-    /// All identifiers and keywords in the query.
-    words: Vec<String>,
-    keywords: Keywords,
+    annotations: Arc<Annotations>,
+    relations: Vec<RelationName>,
 }
 impl OneOffQuery {
+    pub(super) fn of(query: syntax::Query, describes: bool) -> OneOffQuery {
+        let syntax::Query { tree, annotations, text, position, relations } = query;
+        OneOffQuery {
+            text,
+            tree: Box::new(Arc::unwrap_or_clone(tree)),
+            within: annotations
+                .joins
+                .iter()
+                .filter_map(|j| Some((j.position, j.within?)))
+                .collect(),
+            place: position,
+            describes,
+            escape_formulas: annotations.escape_formulas,
+            annotations: Arc::new(annotations),
+            relations,
+        }
+    }
+    /// Binds the query, or that of its COPY or EXPLAIN. Call it within `with_large_stack`.
+    #[doc(hidden)]
+    pub fn bind(&self, catalog: &dyn wellhead_sql::Catalog) -> Result<BoundQuery> {
+        let (tree, mut annotations) = (self.tree.clone().into(), (*self.annotations).clone());
+        for join in &mut annotations.joins {
+            join.within = self.within.iter().find(|(at, _)| *at == join.position).map(|w| w.1);
+        }
+        let (text, relations) = (self.text.clone(), self.relations());
+        let query = syntax::Query { tree, annotations, text, position: self.place, relations };
+        wellhead_sql::bind(&query, catalog, wellhead_sql::Mode::OneOff)
+    }
+    /// The streams, tables, views and files that its text names.
+    #[doc(hidden)]
+    pub fn relations(&self) -> Vec<RelationName> {
+        self.relations.clone()
+    }
     /// The error for a refused clause, with its position.
     #[doc(hidden)]
     pub fn refuse(&self, refusal: &Refusal) -> Error {
-        self.place.annotate(&self.keywords.locate(refusal))
+        let why = refusal.to_string();
+        let keyword = why.split(' ').next().unwrap_or_default();
+        self.annotations.keyword(&[keyword], self.place).annotate(&Error::invalid_arg(why))
     }
     /// The topics that the query may read: those of the streams and tables that it mentions.
     pub fn topics(&self, catalog: &Catalog) -> BTreeSet<String> {
-        let names = self.names(catalog);
+        let names = catalog.with_view_inputs(self.relations.iter().map(|r| &r.name));
         let named = catalog.entries().filter(|e| names.contains(&e.name));
         named.filter_map(|e| e.source.as_ref().map(|s| s.topic.clone())).collect_btree()
-    }
-    pub(super) fn names(&self, catalog: &Catalog) -> BTreeSet<String> {
-        let named = |e: &&Entry| self.mentions(&e.name) > 0;
-        catalog.with_view_inputs(catalog.entries().filter(named).map(|e| &e.name))
     }
     /// How often the query has this word, ignoring case.
     #[doc(hidden)]
     pub fn mentions(&self, word: &str) -> usize {
-        self.words.iter().filter(|w| w.eq_ignore_ascii_case(word)).count()
+        self.annotations.mentions(word)
     }
     /// Whether the statement is an EXPLAIN.
     pub fn explains(&self) -> bool {
@@ -78,71 +106,6 @@ pub fn type_of(t: &ast::DataType) -> Result<Type> {
 /// Rewrites the pattern of `LIKE pattern ESCAPE by` to use the default escape, a backslash.
 pub fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String> {
     text::like_pattern(pattern, by)
-}
-
-/// Whether a one-off query can start with this token.
-pub(super) fn may_start_query(first: &TokenWithSpan) -> bool {
-    const WORDS: [&str; 8] =
-        ["SELECT", "WITH", "VALUES", "FROM", "COPY", "EXPLAIN", "DESCRIBE", "DESC"];
-    first.token == Token::LParen || WORDS.iter().any(|w| is_word(&first.token, w))
-}
-
-/// Whether a statement's tokens, without whitespace, are a query without EMIT.
-pub(super) fn is_one_off(tokens: &[TokenWithSpan]) -> bool {
-    let word = |i: usize| {
-        tokens.get(i).and_then(|t| {
-            if let Token::Word(w) = &t.token { Some(w.value.to_ascii_uppercase()) } else { None }
-        })
-    };
-    let first = (0..tokens.len())
-        .find(|i| tokens[*i].token != Token::LParen)
-        .and_then(word)
-        .unwrap_or_default();
-    let begins = match first.as_str() {
-        "SELECT" | "WITH" | "VALUES" | "FROM" | "COPY" => true,
-        "EXPLAIN" => matches!(word(1).as_deref(), Some("SELECT" | "WITH" | "VALUES" | "FROM")),
-        "DESCRIBE" | "DESC" => {
-            matches!(word(1).as_deref(), Some("SELECT" | "WITH" | "VALUES" | "FROM"))
-                || matches!(tokens.get(1).map(|t| &t.token), Some(Token::SingleQuotedString(_)))
-        }
-        _ => false,
-    };
-    let emit = |i: usize| {
-        matches!(&tokens[i].token, Token::Word(w)
-            if w.quote_style.is_none() && w.value.eq_ignore_ascii_case("EMIT"))
-            && matches!(word(i + 1).as_deref(), Some("CHANGES" | "FINAL" | "EVERY"))
-    };
-    begins && !(0..tokens.len()).any(emit)
-}
-
-/// Parses the next statement, which consists of `tokens`, as a one-off query.
-pub(super) fn parse_query(
-    t: &mut TokenCursor<'_>,
-    tokens: &[TokenWithSpan],
-) -> Result<OneOffQuery> {
-    let (place, span) = (t.position(), t.p.peek_token_ref().span);
-    let end = tokens.last().map_or(span.end, |t| t.span.end);
-    let text = t.text(span.start, end);
-    let word = |t: &TokenWithSpan| match &t.token {
-        Token::Word(w) => Some(w.value.clone()),
-        _ => None,
-    };
-    let describes = t.accept("DESCRIBE") || t.accept("DESC");
-    let mut prefix = Vec::new();
-    if describes && matches!(t.peek(), Token::SingleQuotedString(_)) {
-        prefix.push(TokenWithSpan { token: Token::make_keyword("FROM"), span });
-    }
-    let (tree, streaming) = t.query_tree(prefix, DEPTH_MAX)?;
-    Ok(OneOffQuery {
-        text: text.trim().to_owned(),
-        tree: Box::new(tree),
-        within: streaming.joins.iter().filter_map(|j| Some((j.position, j.within?))).collect(),
-        place,
-        describes,
-        escape_formulas: streaming.escape_formulas,
-        words: tokens.iter().filter_map(word).collect(),
-        keywords: streaming.keywords,
-    })
 }
 
 #[cfg(test)]

@@ -334,7 +334,7 @@ impl<'a> OptionReader<'a> {
                     .known
                     .iter()
                     .copied()
-                    .filter(|k| !super::extensions::option::ALL.contains(k))
+                    .filter(|k| !wellhead_sql::syntax::option::ALL.contains(k))
                     .filter(|k| KSQLDB_ALIASES.iter().all(|(there, _)| there != k))
                     .collect();
                 let near =

@@ -73,8 +73,8 @@ struct SavedEntry {
     entry: Entry,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     queried: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    definition: Option<String>,
+    #[serde(flatten)]
+    columns: super::catalog::SavedColumns,
 }
 
 #[derive(Deserialize)]
@@ -119,7 +119,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     };
     let mut c = Catalog::restore(
         &plan,
-        entries.iter().map(|e| (e.entry.clone(), e.definition.clone())).collect(),
+        entries.iter().map(|e| (e.entry.clone(), e.columns.clone())).collect(),
     )?;
     entries.iter().filter(|e| e.queried).for_each(|e| c.mark_queried(&e.entry.name));
     c.registry = registry;
@@ -144,7 +144,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     let saved = |e: &Entry| SavedEntry {
         entry: e.clone(),
         queried: c.is_queried(&e.name),
-        definition: c.definition_of(&e.name).map(|d| d.text.to_owned()),
+        columns: c.saved_columns(e),
     };
     let output = RunOutput {
         plan: &plan,

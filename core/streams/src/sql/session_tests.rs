@@ -331,7 +331,7 @@ fn planning_errors_have_positions() {
             "(line 1, column 61)",
         ),
         (
-            "SELECT n FROM clicks c\nJOIN users u WITHIN '1s' ON c.user = u.id",
+            "SELECT c.n FROM clicks c\nJOIN users u WITHIN '1s' ON c.user = u.id",
             "with u is a table (line 2, column 6)",
         ),
         ("SHOW STREAMS;\nDESCRIBE clics", "did you mean clicks? (line 2, column 1)"),

@@ -109,13 +109,13 @@ fn mutated_statements_do_not_panic() {
 fn expansion_and_nesting_are_bounded() {
     let doubling = |i| format!("v{} AS (SELECT n FROM v{i} UNION ALL SELECT n FROM v{i})", i + 1);
     let chain = |i| format!("v{} AS (SELECT n FROM v{i})", i + 1);
-    let steps: [(&dyn Fn(usize) -> String, _); 2] =
-        [(&doubling, "at most 200"), (&chain, "more than 32 deep")];
-    for (step, limit) in steps {
+    let steps: [(&dyn Fn(usize) -> String, _, _); 2] =
+        [(&doubling, 12, "at most 200"), (&chain, 60, "more than 32 deep")];
+    for (step, last, limit) in steps {
         let all: Vec<_> =
-            ["v0 AS (SELECT n FROM s)".to_owned()].into_iter().chain((0..60).map(step)).collect();
+            ["v0 AS (SELECT n FROM s)".to_owned()].into_iter().chain((0..last).map(step)).collect();
         for script in [
-            format!("WITH {} SELECT * FROM v60", all.join(", ")),
+            format!("WITH {} SELECT * FROM v{last}", all.join(", ")),
             format!("CREATE VIEW {}", all.join("; CREATE VIEW ")),
         ] {
             let e = session().run(&script).unwrap_err();

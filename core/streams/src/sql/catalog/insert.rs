@@ -33,7 +33,7 @@ impl Catalog {
             )));
         }
         self.refuse_earlier_readers(&sink.topic, query)?;
-        let mut r = self.query(plan, query)?;
+        let (mut r, _) = self.plan_query(plan, query, lower::Context::default())?;
         if r.table {
             r.node = plan.push(NodeOp::ToStream, vec![r.node]);
         }
@@ -57,7 +57,9 @@ impl Catalog {
     fn refuse_earlier_readers(&self, topic: &str, insert: &Query) -> Result<()> {
         for o in self.objects.iter().filter(|o| o.is_computed() && o.topic() == Some(topic)) {
             let name = o.entry.name.as_str();
-            if o.queried || self.with_view_inputs(insert.names()).contains(name) {
+            if o.queried
+                || self.with_view_inputs(insert.relations().iter().map(|r| &r.name)).contains(name)
+            {
                 return Err(Error::invalid_arg(format!(
                     "a query of this program already reads {name} and would miss the inserted \
                      rows: put INSERT INTO before every query that reads {name}, or declare \

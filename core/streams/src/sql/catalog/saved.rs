@@ -2,20 +2,41 @@
 
 use super::{Catalog, CatalogObject, Entry, defined};
 use crate::plan::Plan;
+use crate::sql::facade::LogicalTypes;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wellhead_base::{Error, Result};
+
+/// What an object has beside its [`Entry`], which cannot gain fields.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(in crate::sql) struct SavedColumns {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) definition: Option<String>,
+    #[serde(default, skip_serializing_if = "LogicalTypes::is_empty")]
+    pub(super) types: LogicalTypes,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) listed: Option<Vec<String>>,
+}
 
 #[derive(Serialize, Deserialize)]
 struct SavedObject {
     entry: Entry,
     #[serde(default)]
     time: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    definition: Option<String>,
+    #[serde(flatten)]
+    columns: SavedColumns,
 }
 
 impl Catalog {
+    pub(in crate::sql) fn saved_columns(&self, entry: &Entry) -> SavedColumns {
+        let o = &self.objects[self.indexes[&entry.name]];
+        SavedColumns {
+            definition: o.definition.clone(),
+            types: o.types.clone(),
+            listed: o.listed.clone(),
+        }
+    }
+
     /// Serializes an object of a detached catalog.
     #[doc(hidden)]
     pub fn export(&self, name: &str) -> Result<Value> {
@@ -23,7 +44,7 @@ impl Catalog {
         serde_json::to_value(SavedObject {
             entry: o.entry.clone(),
             time: o.time.clone(),
-            definition: o.definition.clone(),
+            columns: self.saved_columns(&o.entry),
         })
         .map_err(|e| Error::invalid_arg(format!("{name} cannot be stored: {e}")))
     }
@@ -31,10 +52,10 @@ impl Catalog {
     /// Adds an exported object. It does no I/O.
     #[doc(hidden)]
     pub fn import(&mut self, exported: Value) -> Result<()> {
-        let SavedObject { entry, time, definition } = serde_json::from_value(exported)
+        let SavedObject { entry, time, columns } = serde_json::from_value(exported)
             .map_err(|e| Error::invalid_arg(format!("the definition cannot be read: {e}")))?;
         self.check_name(&entry.name, false)?;
-        self.add(CatalogObject { time, ..defined(&Plan::default(), None, entry, definition)? });
+        self.add(CatalogObject { time, ..defined(&Plan::default(), None, entry, columns)? });
         Ok(())
     }
 }

@@ -3,12 +3,13 @@
 use super::{Catalog, CatalogObject, Entry};
 use crate::expr::Scalar;
 use crate::plan::Plan;
-use crate::sql::extensions::{TableRef, option};
-use crate::sql::lower::{self, Context, Names, Relation};
-use crate::sql::{From, Kind, Options, Query, Statement, parse_one};
+use crate::sql::lower::{Context, Names, Relation};
+use crate::sql::{Kind, Options, Query, Statement};
 use crate::types::Schema;
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
+use wellhead_sql::parse_query;
+use wellhead_sql::syntax::option;
 
 /// The query that a name stands for.
 pub struct Definition<'a> {
@@ -39,18 +40,7 @@ impl Catalog {
     /// The declared names that a statement reads, including views and what those read.
     #[doc(hidden)]
     pub fn reads(&self, statement: &Statement) -> BTreeSet<String> {
-        match statement {
-            Statement::Replace(inner) => self.reads(inner),
-            Statement::CreateAs { query, .. }
-            | Statement::Insert { query, .. }
-            | Statement::Select(query)
-            | Statement::Explain(query) => self.with_view_inputs(query.names()),
-            Statement::Create { with, .. } => {
-                self.with_view_inputs(view_text(with).map(names_in).unwrap_or_default())
-            }
-            Statement::Ask(query) => query.names(self),
-            _ => BTreeSet::new(),
-        }
+        self.with_view_inputs(statement.inputs().iter().map(|(name, _)| name))
     }
 
     pub(in crate::sql) fn with_view_inputs(
@@ -71,7 +61,7 @@ impl Catalog {
     /// Adds a declaration once its definition is known to be valid.
     pub(super) fn add_checked(&mut self, plan: &Plan, o: CatalogObject) -> Result<()> {
         if let Some(text) = &o.definition {
-            let (q, name) = (parse(text)?, &o.entry.name);
+            let (q, name) = (Query::of(parse_query(text)?), &o.entry.name);
             super::reject_limit(&q)?;
             if !o.is_view() && o.kind == Kind::GlobalTable {
                 return Err(Error::invalid_arg(
@@ -92,7 +82,7 @@ impl Catalog {
     /// What a query would see of a view, or of a declaration with computed columns.
     pub(super) fn unread_columns(&self, plan: &Plan, name: &str) -> Result<Relation> {
         let cx = Context { depth: 1, validates: true, ..Context::default() };
-        lower::query(&mut plan.clone(), &mut self.clone(), &all_of(name), cx)
+        Ok(self.clone().plan_query(&mut plan.clone(), &Query::select_all(name), cx)?.0)
     }
 
     pub(super) fn check_no_view_reads(&self, name: &str) -> Result<()> {
@@ -110,7 +100,9 @@ impl Catalog {
 impl Names for Catalog {
     fn definition(&self, name: &str) -> Result<Option<Query>> {
         let _declared = crate::expr::udf::declare(&self.functions);
-        self.definition_of(name).map(|d| parse(d.text)).transpose()
+        self.definition_of(name)
+            .map(|d| crate::sql::parse::for_lowering(&Query::of(parse_query(d.text)?)))
+            .transpose()
     }
 
     fn stored(&mut self, plan: &mut Plan, name: &str) -> Result<Option<Relation>> {
@@ -137,24 +129,13 @@ impl CatalogObject {
 }
 
 /// The query of a CREATE VIEW.
-pub(super) fn view_text(with: &Options) -> Option<&str> {
+pub(in crate::sql) fn view_text(with: &Options) -> Option<&str> {
     match &with[..] {
         [(name, Scalar::String(text))] if name == option::QUERY => Some(text),
         _ => None,
     }
 }
 
-pub(super) fn all_of(name: &str) -> Query {
-    Query::all_of(From { name: name.to_owned(), alias: None }, TableRef::default())
-}
-
-fn names_in(text: &str) -> Vec<String> {
-    parse(text).iter().flat_map(Query::names).map(str::to_owned).collect()
-}
-
-fn parse(text: &str) -> Result<Query> {
-    match parse_one(text)? {
-        Statement::Select(q) => Ok(q),
-        other => Err(Error::invalid_arg(format!("a definition must be a query, not {other}"))),
-    }
+pub(in crate::sql) fn names_in(text: &str) -> Vec<String> {
+    parse_query(text).into_iter().flat_map(|query| query.relations).map(|r| r.name).collect()
 }

@@ -7,17 +7,8 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token};
 use wellhead_base::{Error, Result};
 
-/// Keywords that start a clause and therefore cannot be unquoted names.
-const CLAUSES: [&str; 21] = [
-    "FROM", "WHERE", "GROUP", "HAVING", "EMIT", "WITHIN", "GRACE", "ON", "JOIN", "LEFT", "RIGHT",
-    "FULL", "INNER", "OUTER", "CROSS", "WINDOW", "ORDER", "LIMIT", "UNION", "AS", "VALUES",
-];
-
 const BEFORE_DURATION: [&str; 4] = ["SIZE", "ADVANCE", "BY", "INTERVAL"];
 
-pub fn is_clause_keyword(word: &str) -> bool {
-    CLAUSES.iter().any(|c| c.eq_ignore_ascii_case(word))
-}
 pub fn to_position(at: Location) -> Position {
     Position { line: at.line, column: at.column }
 }
@@ -110,15 +101,6 @@ impl<'a> TokenCursor<'a> {
         if self.accept_token(t) { Ok(()) } else { Err(self.unexpected(format!("expected {t}"))) }
     }
 
-    /// Parses an identifier where a clause could also start, so clause keywords need quotes.
-    pub fn name(&mut self, of: &str) -> Result<String> {
-        match self.peek() {
-            Token::Word(w) if w.quote_style.is_none() && is_clause_keyword(&w.value) => {
-                Err(self.unexpected(format!("expected the name of {of}")))
-            }
-            _ => self.word(of),
-        }
-    }
     /// Parses an identifier, which may be any keyword.
     pub fn word(&mut self, of: &str) -> Result<String> {
         let Token::Word(w) = self.peek() else {
@@ -179,10 +161,6 @@ pub fn not_a_file(file: &str, wanted: &str) -> String {
         "a file is read by a SELECT without EMIT, and the name of {wanted} is required here: \
          `wellhead load {file}` loads it into a topic, and with --dry-run shows its columns"
     )
-}
-
-pub fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// Converts a line and column to a byte offset.

@@ -1,18 +1,19 @@
 //! Parses CREATE STREAM, TABLE and VIEW, with their columns and options.
 
-use super::super::extensions::{PROCTIME, arguments, calls, option};
-use super::super::{Column, Kind, Options, Statement, names};
 use super::cursor::{TokenCursor, quoted};
-use crate::expr::text::{DefaultResolver, ExprConverter, nested_type, type_of};
-use crate::expr::{Expr, Scalar, col};
-use crate::types::Type;
+use super::statement::STORED_ONLY;
+use crate::SqlType;
+use crate::plan::arguments;
+use crate::syntax::{Column, Kind, Options, Statement, option};
 use sqlparser::tokenizer::{Location, Token};
 use wellhead_base::Result;
+use wellhead_expr::expr::text::{DefaultResolver, ExprConverter, nested_type};
+use wellhead_expr::expr::{Expr, PROCTIME, PSEUDO, Scalar, col};
+use wellhead_expr::sql::names;
 
 /// Object types of other databases, each with a hint.
-const UNSUPPORTED_OBJECTS: [(&str, &str); 8] = [
-    ("SINK", super::STORED_ONLY),
-    ("MATERIALIZED", "CREATE TABLE name AS SELECT ... is kept up to date like a materialized view"),
+const UNSUPPORTED_OBJECTS: [(&str, &str); 7] = [
+    ("SINK", STORED_ONLY),
     ("DATABASE", "the cluster is the only database: select it with --bootstrap"),
     ("SCHEMA", "there are no schemas, but topic names may contain dots"),
     ("INDEX", "a table is indexed by its KEY, and there are no other indexes"),
@@ -40,13 +41,16 @@ const CONSTRAINTS: [&str; 9] = [
     "CONSTRAINT",
 ];
 
+/// The text of a computed column, after its expression as a source would evaluate it.
+type Computed = (Result<Expr>, String);
+
 /// The list in parentheses after the name of a stream or table.
 #[derive(Default)]
 struct ColumnList {
     /// The columns of its records.
     stored: Vec<Column>,
     /// All names in order, with the expression and text of each computed column.
-    all: Vec<(String, Option<(Expr, String)>)>,
+    all: Vec<(String, Option<Computed>)>,
     /// The column, delay and position of WATERMARK FOR.
     watermark: Option<(String, i64, Location)>,
     text: String,
@@ -85,7 +89,14 @@ impl TokenCursor<'_> {
     }
     fn create_body(&mut self) -> Result<Statement> {
         let view = self.accept_view();
-        let mut kind = if view { Kind::Stream } else { self.kind("CREATE")? };
+        let materialized = !view && self.accept_all(&["MATERIALIZED", "VIEW"]);
+        let mut kind = if view {
+            Kind::Stream
+        } else if materialized {
+            Kind::Table
+        } else {
+            self.kind("CREATE")?
+        };
         let if_not_exists = self.accept("IF");
         if if_not_exists {
             self.expect("NOT")?;
@@ -93,12 +104,20 @@ impl TokenCursor<'_> {
         }
         let name = self.name(if kind == Kind::Stream { "a stream" } else { "a table" })?;
         if view {
-            self.expect("AS")?;
-            let start = self.location();
-            self.query()?;
-            let with =
-                vec![(option::QUERY.to_owned(), Scalar::String(self.text_since(start).to_owned()))];
+            let with = vec![(option::QUERY.to_owned(), Scalar::String(self.view_query(&name)?))];
             return Ok(Statement::Create { kind, name, if_not_exists, columns: Vec::new(), with });
+        }
+        if materialized {
+            let mut with = self.options()?;
+            with.push((option::MATERIALIZED.to_owned(), true.into()));
+            self.expect("AS")?;
+            return Ok(Statement::CreateAs {
+                kind,
+                name,
+                if_not_exists,
+                with,
+                query: self.query()?,
+            });
         }
         let columns = if self.accept_token(&Token::LParen) { Some(self.columns()?) } else { None };
         let (at, mut with) = (self.location(), self.options()?);
@@ -156,6 +175,23 @@ impl TokenCursor<'_> {
         Ok(Statement::Create { kind, name, if_not_exists, columns, with })
     }
 
+    /// Parses `[(columns)] AS query`, and returns the text of a query with these columns.
+    fn view_query(&mut self, name: &str) -> Result<String> {
+        let mut columns = Vec::new();
+        if self.accept_token(&Token::LParen) {
+            while columns.is_empty() || self.accept_token(&Token::Comma) {
+                columns.push(quoted(&self.word("a column")?));
+            }
+            self.expect_token(&Token::RParen)?;
+        }
+        self.expect("AS")?;
+        let text = self.query()?.text;
+        if columns.is_empty() {
+            return Ok(text);
+        }
+        Ok(format!("SELECT * FROM ({text}) AS {} ({})", quoted(name), columns.join(", ")))
+    }
+
     /// The options that carry computed columns and the watermark.
     fn column_options(&self, name: &str, list: &ColumnList) -> Result<Options> {
         let mut options = Vec::new();
@@ -171,11 +207,11 @@ impl TokenCursor<'_> {
             let found = names::find(column, list.all.iter().map(|(name, _)| name.as_str()));
             let time = match found.map(|i| &list.all[i]) {
                 None => return Err(self.source.error(*at, format!("there is no column {column}"))),
-                Some((name, None) | (_, Some((Expr::Col(name), _)))) => name.clone(),
-                Some((_, Some((e, _)))) if calls(e, PROCTIME) => {
+                Some((name, None) | (_, Some((Ok(Expr::Col(name)), _)))) => name.clone(),
+                Some((_, Some((Ok(e), _)))) if reads_clock(e) => {
                     return Err(self.source.error(*at, "processing time needs no WATERMARK"));
                 }
-                Some((_, Some((e, _)))) => e.to_string(),
+                Some((_, Some((e, _)))) => e.clone()?.to_string(),
             };
             options.push((option::EVENT_TIME, time.into()));
             options.push((option::WATERMARK_DELAY_MS, Scalar::Int(*delay_ms)));
@@ -208,22 +244,23 @@ impl TokenCursor<'_> {
     }
 
     /// Parses what follows a column's name. Returns its expression if records do not store it.
-    fn column(&mut self, name: &str, stored: &mut Vec<Column>) -> Result<Option<(Expr, String)>> {
+    fn column(&mut self, name: &str, stored: &mut Vec<Column>) -> Result<Option<Computed>> {
         if self.accept("AS") {
             let start = self.location();
-            return Ok(Some((self.expression()?, self.text_since(start).to_owned())));
+            let e = ExprConverter::new(self.source, &DefaultResolver).expr(&self.parse_expr()?);
+            return Ok(Some((e, self.text_since(start).to_owned())));
         }
         let (ty, at) = (self.data_type()?, self.location());
         if self.accept("METADATA") {
             let key = if self.accept("FROM") { self.option_name()? } else { name.to_lowercase() };
             self.accept("VIRTUAL");
-            let Some((column, own)) = crate::expr::PSEUDO.into_iter().find(|(n, _)| n[1..] == key)
-            else {
+            let Some((column, own)) = PSEUDO.into_iter().find(|(n, _)| n[1..] == key) else {
                 let why = "METADATA can be FROM 'timestamp', 'topic', 'partition' or 'offset'";
                 return Err(self.source.error(at, why));
             };
+            let ty = ty.physical();
             let e = if own == ty { col(column) } else { col(column).cast(ty) };
-            return Ok(Some((e.clone(), e.to_string())));
+            return Ok(Some((Ok(e.clone()), e.to_string())));
         }
         let primary = self.accept("PRIMARY");
         let key = self.accept("KEY");
@@ -292,19 +329,20 @@ impl TokenCursor<'_> {
             }
         }
     }
-    fn data_type(&mut self) -> Result<Type> {
+    fn data_type(&mut self) -> Result<SqlType> {
         let at = self.location();
         if nested_type::starts(self.peek(), self.peek_second()) {
-            let parsed = nested_type::parse(std::iter::repeat_with(|| self.p.next_token().token));
+            let parsed =
+                nested_type::parse_logical(std::iter::repeat_with(|| self.p.next_token().token));
             let mut ty = parsed.map_err(|e| self.source.error(at, e.message()))?;
             while self.accept_token(&Token::LBracket) {
                 self.expect_token(&Token::RBracket)?;
-                ty = Type::parse(&format!("{ty}[]"))?;
+                ty = SqlType::parse(&format!("{ty}[]"))?;
             }
             return Ok(ty);
         }
         let t = self.p.parse_data_type();
-        type_of(&self.parsed(t)?).map_err(|e| self.source.error(at, e.message()))
+        SqlType::from_ast(&self.parsed(t)?).map_err(|e| self.source.error(at, e.message()))
     }
 
     /// A word, or a string as in Flink.
@@ -350,4 +388,10 @@ impl TokenCursor<'_> {
         }
         Ok(found)
     }
+}
+
+fn reads_clock(e: &Expr) -> bool {
+    let mut found = false;
+    e.walk(&mut |part| found |= arguments(part, PROCTIME).is_some());
+    found
 }

@@ -1,7 +1,16 @@
 //! Table-driven tests of the canonical text of statements and of syntax errors.
 
 use super::super::*;
-use super::*;
+
+/// The error of a script, over streams that have every column that these tests name.
+fn refusal(text: &str) -> String {
+    let mut session = Session::new();
+    for name in ["a", "b", "orders"] {
+        let columns = "x int, y int, at timestamp, who string, a string, b string";
+        session.run(&format!("CREATE STREAM {name} ({columns})")).unwrap();
+    }
+    session.run(text).map_or_else(|e| e.message().to_owned(), |_| "accepted".to_owned())
+}
 
 #[test]
 fn statements() {
@@ -210,15 +219,14 @@ fn syntax_errors_have_causes_and_positions() {
         ("INSERT INTO s VALUES (1,\n a)", &["a value must be a constant", "line 2, column 2"]),
         ("CREATE TABLE t (id int NOT NULL)", &["the constraint NOT is not supported", "column 24"]),
         ("CREATE TABLE t (id int, PRIMARY KEY (ident))", &["no column ident", "column 38"]),
-        ("CREATE MATERIALIZED VIEW v AS SELECT x FROM a", &["CREATE TABLE name AS SELECT"]),
+        ("CREATE MATERIALIZED VIEW v (x int)", &["expected AS", "column 28"]),
         ("UPDATE t SET x = 1", &["UPDATE is not supported", "INSERT a row with the same key"]),
         ("DELETE FROM t", &["DELETE is not supported"]),
         ("BEGIN", &["no transactions"]),
     ];
     let mut wrong = Vec::new();
     for (text, parts) in rows {
-        let message =
-            parse(text).map_or_else(|e| e.message().to_owned(), |s| format!("read as {s:?}"));
+        let message = refusal(text);
         if parts.iter().any(|p| !message.contains(p)) {
             wrong.push(format!("{text}: \"{message}\" does not say {parts:?}"));
         }
@@ -272,10 +280,9 @@ fn every_expression_has_a_position() {
         "99999999999999999999e999",
         "X'abc'",
     ] {
-        let text = format!("SELECT y,\n  {e} AS x FROM orders EMIT CHANGES");
-        let message =
-            parse(&text).map_or_else(|e| e.message().to_owned(), |s| format!("read as {s:?}"));
-        if !message.contains("(line 2, column 3,") {
+        let text = format!("SELECT 1,\n  {e} AS x FROM orders EMIT CHANGES");
+        let message = refusal(&text);
+        if !message.replace(')', ",").contains("(line 2, column 3,") {
             wrong.push(format!("{e}: {message}"));
         }
     }

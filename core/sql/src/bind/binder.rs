@@ -1,0 +1,194 @@
+//! The binder's entry points, its state and its limits.
+
+use super::clauses::Checked;
+use super::query::Cte;
+use super::scope::Block;
+use crate::plan::{BoundQuery, ColumnId, Columns, Query, TableOptions};
+use crate::syntax::{self, Annotations, error, to_position};
+use crate::typing::Typed;
+use crate::{Catalog, Position, Relation, RelationKind};
+use sqlparser::ast;
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::text::SourceText;
+use wellhead_expr::expr::{DEPTH_MAX, Expr};
+
+/// The maximum number of uses of views in a statement, including those in views.
+const VIEWS_MAX: usize = 200;
+/// Views, WITH queries and some operators copy expressions, which can be exponential in the text.
+const NODES_MAX: usize = 2_000_000;
+
+/// Selects the limits, and the column names that released queries of that kind have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    Continuous,
+    OneOff,
+}
+
+/// Binds a query. It is recursive, so call it within [`crate::with_large_stack`].
+pub fn bind(query: &syntax::Query, catalog: &dyn Catalog, mode: Mode) -> Result<BoundQuery> {
+    let (tree, position) = (query.rows()?, query.position);
+    let mut binder = Binder::new(&query.annotations, catalog, mode);
+    match binder.statement(&tree) {
+        Ok(query) => Ok(BoundQuery { query, columns: binder.columns, is_basic: false, position }),
+        Err(e) => Err(position.annotate(&binder.columns.name_in_error(&e))),
+    }
+}
+
+/// Binds a value of INSERT.
+pub(crate) fn constant(e: &ast::Expr, text: &Annotations) -> Result<Expr> {
+    struct NoRelations;
+    impl Catalog for NoRelations {
+        fn relation(&self, name: &str, _: &TableOptions) -> Result<Relation> {
+            Err(Error::invalid_arg(format!("a value must be a constant, and cannot read {name}")))
+        }
+    }
+    let mut binder = Binder::new(text, &NoRelations, Mode::Continuous);
+    binder.blocks.push(Block::default());
+    Ok(binder.expr(e)?.expr)
+}
+
+/// Rewords an error in the query of a view, whose positions are not those of the statement.
+pub fn in_definition(name: &str, is_view: bool, e: &Error) -> Error {
+    let (why, at) = e.message().split_once(" (line ").unwrap_or((e.message(), ""));
+    let at = at.strip_suffix(')').filter(|_| is_view);
+    let at = at.map(|at| format!("; at line {at} of the query of {name}")).unwrap_or_default();
+    Error::new(e.code, format!("in {name}: {why}{at}"))
+}
+
+/// Binds one text: a statement, or a definition that it reads.
+pub(super) struct Binder<'a> {
+    pub text: &'a Annotations,
+    pub catalog: &'a dyn Catalog,
+    pub mode: Mode,
+    /// The relation whose definition the text is.
+    pub defines: Option<&'a Relation>,
+    pub columns: Columns,
+    /// The SELECT blocks and the WITH queries in scope, innermost last.
+    pub blocks: Vec<Block>,
+    pub ctes: Vec<Cte>,
+    pub usage: Usage,
+}
+
+/// What counts against the limits of a statement.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Usage {
+    /// The number of queries around the current one.
+    pub depth: usize,
+    pub expression_depth: usize,
+    relations: usize,
+    views: usize,
+    nodes: usize,
+}
+
+impl<'a> Binder<'a> {
+    fn new(text: &'a Annotations, catalog: &'a dyn Catalog, mode: Mode) -> Binder<'a> {
+        let (columns, blocks, ctes, usage) = Default::default();
+        Binder { text, catalog, mode, defines: None, columns, blocks, ctes, usage }
+    }
+
+    fn statement(&mut self, tree: &ast::Query) -> Result<Query> {
+        let (emit, state_ttl_ms) = (self.text.emit, self.text.state_ttl_ms);
+        Ok(Query { emit, state_ttl_ms, ..self.query(tree)? })
+    }
+
+    /// Binds one use of a view, or of a declaration with computed columns.
+    pub fn definition(&mut self, relation: &Relation, text: &str) -> Result<Query> {
+        self.usage.views += 1;
+        if self.usage.views > VIEWS_MAX {
+            let why = format!("a query can use views at most {VIEWS_MAX} times");
+            return Err(Error::invalid_arg(why));
+        }
+        let is_view = relation.kind == RelationKind::View;
+        let reword = |e| in_definition(&relation.name, is_view, &e);
+        let parsed = crate::parse_query(text).map_err(reword)?;
+        let tree = parsed.rows().map_err(reword)?;
+        let mut inner = Binder::new(&parsed.annotations, self.catalog, self.mode);
+        (inner.columns, inner.usage) = (std::mem::take(&mut self.columns), self.usage);
+        inner.defines = Some(relation);
+        let query = inner.nested(&mut |inner| inner.statement(&tree));
+        (self.columns, self.usage) = (inner.columns, inner.usage);
+        query.map_err(reword)
+    }
+
+    /// Binds a query one level deeper.
+    pub fn nested(&mut self, bind: &mut dyn FnMut(&mut Self) -> Result<Query>) -> Result<Query> {
+        self.check_depth(1)?;
+        self.usage.depth += 1;
+        let query = bind(self);
+        self.usage.depth -= 1;
+        query
+    }
+
+    pub fn check_depth(&self, more: usize) -> Result<()> {
+        let max = self.limit(33, 256);
+        if self.usage.depth + more < max {
+            return Ok(());
+        }
+        Err(Error::invalid_arg(format!(
+            "subqueries, views and WITH queries are nested more than {} deep: compute a part with \
+             CREATE ... AS SELECT",
+            max - 1
+        )))
+    }
+
+    pub fn expression_depth_max(&self) -> usize {
+        self.limit(DEPTH_MAX, 2_100)
+    }
+
+    pub fn count_relation(&mut self) -> Result<()> {
+        let max = self.limit(200, 10_000);
+        self.usage.relations += 1;
+        if self.usage.relations <= max {
+            return Ok(());
+        }
+        Err(Error::invalid_arg(format!(
+            "a statement can read at most {max} streams, tables and subqueries, counting each use \
+             of a view or WITH query: compute a part with CREATE ... AS SELECT"
+        )))
+    }
+
+    pub fn count_nodes(&mut self, nodes: usize) -> Result<()> {
+        self.usage.nodes += nodes;
+        if self.usage.nodes + self.columns.next_id().0 <= NODES_MAX {
+            return Ok(());
+        }
+        Err(Error::invalid_arg(format!(
+            "the statement expands to more than {NODES_MAX} columns and operators: compute a part \
+             with CREATE ... AS SELECT"
+        )))
+    }
+
+    pub fn limit(&self, continuous: usize, one_off: usize) -> usize {
+        if self.mode == Mode::Continuous { continuous } else { one_off }
+    }
+
+    pub fn block(&mut self) -> &mut Block {
+        self.blocks.last_mut().expect("expressions are bound inside a block")
+    }
+
+    pub fn typed(&self, id: ColumnId) -> Typed {
+        Typed::new(id.expr(), self.columns[id].ty.clone())
+    }
+
+    /// A new column with the name and type of another.
+    pub fn copy_column(&mut self, id: ColumnId) -> ColumnId {
+        let column = self.columns[id].clone();
+        self.columns.add(&column.name, column.ty)
+    }
+
+    pub fn source(&self) -> SourceText<'a> {
+        SourceText(&self.text.script)
+    }
+
+    pub fn position(&self, e: &ast::Expr) -> Position {
+        self.source().start(e).map(to_position).unwrap_or_default()
+    }
+
+    /// Reports a refused clause at the first use of its keyword from `start` on.
+    pub fn check(&self, checked: Checked, start: Position) -> Result<()> {
+        checked.map_err(|refusal| {
+            let keyword = refusal.split(' ').next().unwrap_or_default();
+            error(self.text.keyword(&[keyword], start), &refusal)
+        })
+    }
+}

@@ -1,0 +1,275 @@
+//! Binds calls of scalar functions, their lambdas, and aggregates.
+
+use super::expression::size;
+use super::naming::function_name;
+use super::scope::{Binding, Clause};
+use super::{Binder, clauses};
+use crate::plan::{Aggregate, AggregateCall, ColumnId, ForeignCall};
+use crate::syntax::{arguments_of, name_position};
+use crate::typing::{self, AggregateTyping, Typed};
+use crate::{FunctionKind, Position, SqlType, aggregate};
+use sqlparser::ast;
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::lambda::LAMBDA;
+use wellhead_expr::expr::{Expr, call, col, functions, lit};
+
+const PARAMETER: &str = "_parameter";
+
+/// How to read the column of an aggregate or window function.
+pub(super) struct CallResult {
+    pub ty: SqlType,
+    /// Converts a physical result to the logical type.
+    pub typing: Option<AggregateTyping>,
+}
+
+impl Binder<'_> {
+    pub fn function(&mut self, e: &ast::Expr, f: &ast::Function) -> Result<Typed> {
+        let (name, position) = (function_name(f), name_position(&f.name));
+        self.check(clauses::function(f), position)?;
+        if let Some(signature) = self.catalog.user_function(&name) {
+            self.check(clauses::scalar_function(f), position)?;
+            let args = self.exprs(&arguments_of(f)?)?.into_iter().map(|arg| arg.expr);
+            return Ok(Typed::new(signature.call(args)?, signature.returns.into()));
+        }
+        if name == "user_function" {
+            // The canonical text of a call has its signature.
+            let e = call(name, self.exprs(&arguments_of(f)?)?.into_iter().map(|arg| arg.expr));
+            if ForeignCall::of(&e).is_some() {
+                return Err(Error::invalid_arg("there is no such user-defined function"));
+            }
+            return self.columns.type_of(&e).map(|ty| Typed::new(e, ty.into()));
+        }
+        let is_scalar = ["unnest", "grouping"].contains(&name.as_str())
+            || typing::is_function(&name)
+            || (!aggregate::is_known(&name) && self.is_foreign(&name));
+        if !is_scalar {
+            return match &f.over {
+                Some(over) if self.is_aggregate(&name) || super::over::is_window(&name) => {
+                    self.window_call(&name, f, over, position)
+                }
+                None if self.is_aggregate(&name) => self.aggregate(&name, f, position),
+                _ => Err(self.syntax_error(e, &no_function(&name))),
+            };
+        }
+        self.check(clauses::scalar_function(f), position)?;
+        let written = arguments_of(f)?;
+        match name.as_str() {
+            "unnest" => self.unnest_call(&written, position),
+            "grouping" => self.grouping(&written),
+            _ => self.scalar_function(&name, &written),
+        }
+    }
+
+    fn is_aggregate(&self, name: &str) -> bool {
+        aggregate::is_known(name)
+            || self.catalog.foreign_kind(name) == Some(FunctionKind::Aggregate)
+    }
+
+    fn scalar_function(&mut self, name: &str, written: &[&ast::Expr]) -> Result<Typed> {
+        let (mut args, mut values) = (Vec::new(), 0);
+        for e in written {
+            args.push(match e {
+                ast::Expr::Function(f) if function_name(f) == LAMBDA => {
+                    self.lambda(f, typing::lambda_parameters(name, &args[..values]))?
+                }
+                _ => {
+                    values += 1;
+                    self.expr(e)?
+                }
+            });
+        }
+        self.call(name, args)
+    }
+
+    /// Types a call. The engine's own function applies if there is no built-in one for it.
+    pub fn call(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+        let is_list = |arg: &Typed| matches!(arg.ty, SqlType::List(_));
+        let name = if name == "||" && args.iter().all(is_list) { "array_concat" } else { name };
+        let is_known = typing::is_function(name);
+        let may_be_foreign = !is_known
+            || super::NATIVE.contains(&name)
+            || functions::lookup(name).is_none()
+            || name == "date_bin";
+        let spare = (may_be_foreign && self.is_foreign(name)).then(|| args.clone());
+        let before: usize = args.iter().map(size).sum();
+        let value = match (typing::call(name, args), spare) {
+            (Err(ours), Some(args)) => {
+                let call = self.foreign(FunctionKind::Scalar, name, args);
+                let call = call.map_err(|theirs| if is_known { ours } else { theirs })?;
+                let ty = call.returns.clone();
+                Typed::new(call.into_expr(), ty)
+            }
+            (value, _) => value?,
+        };
+        self.count_nodes(size(&value).saturating_sub(before)).map(|()| value)
+    }
+
+    pub fn foreign(&self, kind: FunctionKind, name: &str, args: Vec<Typed>) -> Result<ForeignCall> {
+        let literal = |e: &Expr| if let Expr::Lit(value) = e { Some(value.clone()) } else { None };
+        let types: Vec<_> = args.iter().map(|arg| (arg.ty.clone(), literal(&arg.expr))).collect();
+        let returns = self.catalog.foreign_type(kind, name, &types)?;
+        let args = args.into_iter().map(|arg| (arg.expr, arg.ty)).collect();
+        Ok(ForeignCall { name: name.to_owned(), args, returns })
+    }
+
+    /// Binds `_lambda('x', body)`.
+    fn lambda(&mut self, f: &ast::Function, types: Vec<SqlType>) -> Result<Typed> {
+        let invalid = || Error::invalid_arg("write a lambda as x -> expression");
+        let args = arguments_of(f)?;
+        let (body, head) = args.split_last().ok_or_else(invalid)?;
+        let name = |e: &&ast::Expr| {
+            if let ast::Expr::Value(v) = e { v.value.clone().into_string() } else { None }
+        };
+        let names: Vec<String> =
+            head.iter().map(name).collect::<Option<_>>().ok_or_else(invalid)?;
+        // The call reports a wrong number of parameters.
+        let types = types.into_iter().chain(std::iter::repeat(SqlType::Null));
+        let parameters = names.iter().zip(types).map(|(name, ty)| parameter(name, ty)).collect();
+        Ok(lambda(&names, self.with_parameters(parameters, body)?))
+    }
+
+    fn with_parameters(&mut self, parameters: Vec<Binding>, e: &ast::Expr) -> Result<Typed> {
+        let outer = self.block().parameters.len();
+        self.block().parameters.extend(parameters);
+        let value = self.expr(e);
+        self.block().parameters.truncate(outer);
+        value
+    }
+
+    fn grouping(&mut self, written: &[&ast::Expr]) -> Result<Typed> {
+        self.check_aggregate_allowed("grouping()")?;
+        if !(1..64).contains(&written.len()) {
+            return Err(Error::invalid_arg("grouping takes 1 to 63 arguments"));
+        }
+        let args: Vec<_> = self.exprs(written)?.into_iter().map(|arg| arg.expr).collect();
+        let known = self.block().groupings.iter().find(|(_, other)| *other == args).map(|g| g.0);
+        let id = known.unwrap_or_else(|| {
+            let id = self.columns.add("grouping()", SqlType::Int);
+            self.block().groupings.push((id, args));
+            id
+        });
+        Ok(self.typed(id))
+    }
+
+    fn aggregate(&mut self, name: &str, f: &ast::Function, position: Position) -> Result<Typed> {
+        let clause = std::mem::replace(&mut self.block().clause, Clause::Aggregate);
+        let parameters = std::mem::take(&mut self.block().parameters);
+        let bound = self.aggregate_call(name, f);
+        (self.block().clause, self.block().parameters) = (clause, parameters);
+        let (mut bound, result) = bound?;
+        let text = self.columns.named(&call(&bound.function, bound.args.clone())).to_string();
+
+        let read = bound.expressions_mut().into_iter().flat_map(|e| ColumnId::all_in(e)).max();
+        if read.is_some_and(|id| id.0 < self.block().first_id) {
+            return Err(Error::invalid_arg(format!(
+                "{text} of an outer query is not supported in a subquery: compute it in FROM"
+            )));
+        }
+        self.check_aggregate_allowed(&text)?;
+        let known = self.block().group_by.aggregates.iter().find(|a| a.call == bound).map(|a| a.id);
+        let id = known.unwrap_or_else(|| {
+            let id = self.columns.add(&text, result.ty.clone());
+            self.block().group_by.aggregates.push(Aggregate { id, call: bound, position });
+            id
+        });
+        self.read_result(id, result)
+    }
+
+    fn check_aggregate_allowed(&mut self, call: &str) -> Result<()> {
+        let why = match self.block().clause {
+            Clause::Where => ": use HAVING, not WHERE",
+            Clause::GroupBy => " and cannot be grouped by",
+            Clause::Aggregate => " inside an aggregate",
+            Clause::Constant | Clause::From => ", which is not allowed here: use a subquery",
+            _ => return Ok(()),
+        };
+        Err(Error::invalid_arg(format!("{call} is an aggregate{why}")))
+    }
+
+    pub fn read_result(&mut self, id: ColumnId, result: CallResult) -> Result<Typed> {
+        let Some(typing) = result.typing else { return Ok(self.typed(id)) };
+        let value = typing.finish(id.expr(), &result.ty.physical())?;
+        if value.expr == id.expr() {
+            self.columns[id].ty = value.ty.clone();
+        }
+        Ok(value)
+    }
+
+    /// Binds the arguments and clauses of an aggregate, with or without OVER.
+    pub fn aggregate_call(
+        &mut self,
+        name: &str,
+        f: &ast::Function,
+    ) -> Result<(AggregateCall, CallResult)> {
+        let mut operands: Vec<Typed> = Vec::new();
+        let mut bound = AggregateCall::from_ast(name, f, &mut |e| {
+            let parameters = match (name, &operands[..]) {
+                ("reduce", [value]) => ["acc", "value"]
+                    .map(|name| Binding::new("", name, Typed::new(col(name), value.ty.clone())))
+                    .to_vec(),
+                _ => Vec::new(),
+            };
+            operands.push(self.with_parameters(parameters, e)?);
+            Ok(operands[operands.len() - 1].expr.clone())
+        })?;
+        // The only other expression is the value of arg_max, which has the type of the first.
+        let typed = |e: &Expr| {
+            let found = operands.iter().find(|operand| operand.expr == *e).or(operands.first());
+            Typed::new(e.clone(), found.map_or(SqlType::Null, |operand| operand.ty.clone()))
+        };
+        if let Some(filter) = &mut bound.filter {
+            *filter = typing::condition(typed(filter))?.expr;
+        }
+        bound
+            .order_by
+            .iter_mut()
+            .for_each(|key| key.expr = typing::sort_key(typed(&key.expr)).expr);
+        let args: Vec<Typed> = bound.args.iter().map(typed).collect();
+        let ours = match (!bound.foreign).then(|| built_in(bound.clone(), args.first().cloned())) {
+            Some(Err(e)) if self.catalog.foreign_kind(name).is_some() => Some(e),
+            Some(typed) => return typed,
+            None => None,
+        };
+        let call =
+            self.foreign(FunctionKind::Aggregate, name, args).map_err(|e| ours.unwrap_or(e))?;
+        bound.distinct |= bound.function.ends_with("_distinct") && !name.ends_with("_distinct");
+        let bound = AggregateCall { function: call.name, foreign: true, ..bound };
+        Ok((bound, CallResult { ty: call.returns, typing: None }))
+    }
+}
+
+fn built_in(mut call: AggregateCall, value: Option<Typed>) -> Result<(AggregateCall, CallResult)> {
+    call.check_arguments()?;
+    let Some(value) = value else {
+        return Ok((call, CallResult { ty: SqlType::Int, typing: None }));
+    };
+    let typing = typing::aggregate(&call.function, value)?;
+    (call.args[0], call.scale) = (typing.argument.expr.clone(), typing.scale);
+    let ty = aggregate::result_type(&call.function, &typing.argument.ty.physical(), call.scale)?;
+    Ok((call, CallResult { ty: ty.into(), typing: Some(typing) }))
+}
+
+pub(super) fn parameter(name: &str, ty: SqlType) -> Binding {
+    Binding::new("", name, Typed::new(call(PARAMETER, [lit(name)]), ty))
+}
+
+pub(super) fn lambda(parameters: &[String], body: Typed) -> Typed {
+    let head = parameters.iter().map(|name| lit(name.as_str()));
+    Typed::new(call(LAMBDA, head.chain([body.expr])), body.ty)
+}
+
+fn no_function(name: &str) -> String {
+    if let Some(instead) = functions::deterministic_alternative(name) {
+        return format!(
+            "{name} is only supported in one-off queries, because reprocessing a row would give a \
+             different result; {instead}"
+        );
+    }
+    if super::over::is_window(name) {
+        return format!("{name} is a window function: add OVER (...)");
+    }
+    let scalars = functions::all().flat_map(|f| f.aliases.iter().chain([&f.name]));
+    let known: Vec<&str> = scalars.chain(aggregate::FUNCTIONS).copied().collect();
+    let near = wellhead_expr::types::nearest(name, &known).map(|n| format!("; did you mean {n}?"));
+    format!("there is no function {name}{}", near.unwrap_or_default())
+}

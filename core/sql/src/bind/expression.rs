@@ -1,0 +1,261 @@
+//! Binds scalar expressions: literals, casts, operators and row values.
+
+use super::Binder;
+use crate::syntax::{name_parts, unnested};
+use crate::typing::{self, Typed};
+use crate::{FunctionKind, SqlType};
+use sqlparser::ast::{self, BinaryOperator as B, Expr as E};
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::Expr;
+
+impl Binder<'_> {
+    pub fn expr(&mut self, e: &E) -> Result<Typed> {
+        let max = self.expression_depth_max();
+        self.usage.expression_depth += 1;
+        let bound = if self.usage.expression_depth > max + 1 {
+            Err(Error::invalid_arg(format!("the expression is nested more than {max} deep")))
+        } else {
+            self.count_nodes(1).and_then(|()| self.node(e))
+        };
+        self.usage.expression_depth -= 1;
+        bound.map_err(|x| {
+            if x.message().contains("(line ") { x } else { self.position(e).annotate(&x) }
+        })
+    }
+
+    pub fn exprs(&mut self, list: &[&E]) -> Result<Vec<Typed>> {
+        list.iter().map(|e| self.expr(e)).collect()
+    }
+
+    pub fn condition(&mut self, e: &E) -> Result<Expr> {
+        let value = self.expr(e)?;
+        typing::condition(value.clone()).map(|condition| condition.expr).map_err(|_| {
+            let Typed { expr, ty } = value;
+            Error::invalid_arg(format!(
+                "a filter needs a condition, but \"{expr}\" is of type {ty}"
+            ))
+        })
+    }
+
+    /// Copies a value, within the limit of the statement's size.
+    pub fn copy(&mut self, value: &Typed) -> Result<Typed> {
+        self.count_nodes(size(value)).map(|()| value.clone())
+    }
+
+    /// Adds the position of `e` and an excerpt to an error in its syntax.
+    pub fn syntax_error(&self, e: &E, why: &str) -> Error {
+        self.source().start(e).map_or(Error::invalid_arg(why), |at| self.source().error(at, why))
+    }
+
+    fn node(&mut self, e: &E) -> Result<Typed> {
+        if let Some(parts) = name_parts(e)
+            && let (used, column) = self.column(&parts)?
+            && used == parts.len()
+        {
+            return self.copy(&column.value);
+        }
+        if let Some(literal) = literal(e) {
+            return literal.map_err(|x| self.syntax_error(e, x.message()));
+        }
+        match e {
+            E::Nested(inner) => self.expr(inner),
+            E::BinaryOp { left, op, right } => self.binary(e, left, op, right),
+            E::Function(f) => self.function(e, f),
+            E::Subquery(_)
+            | E::Exists { .. }
+            | E::InSubquery { .. }
+            | E::AnyOp { .. }
+            | E::AllOp { .. } => self.subquery_expression(e),
+            _ => self.special_form(e),
+        }
+    }
+
+    fn special_form(&mut self, e: &E) -> Result<Typed> {
+        match e {
+            E::Interval(interval) => {
+                let [unit, last] = [&interval.leading_field, &interval.last_field]
+                    .map(|field| field.as_ref().map(ToString::to_string));
+                typing::interval(self.expr(&interval.value)?, unit.as_deref(), last.as_deref())
+                    .map_err(|x| self.syntax_error(e, x.message()))
+            }
+            E::Cast { kind, expr, data_type, format: None } => {
+                let value = self.expr(expr)?;
+                let to =
+                    SqlType::from_ast(data_type).map_err(|x| self.syntax_error(e, x.message()))?;
+                let is_try = matches!(kind, ast::CastKind::TryCast | ast::CastKind::SafeCast);
+                let before = size(&value);
+                let cast =
+                    if is_try { typing::try_cast(value, &to) } else { typing::cast(value, &to) }?;
+                self.count_nodes(size(&cast).saturating_sub(before)).map(|()| cast)
+            }
+            E::Tuple(values) => {
+                let mut args = Vec::new();
+                for (nth, value) in values.iter().enumerate() {
+                    args.extend([typing::literal(format!("c{nth}").into()), self.expr(value)?]);
+                }
+                self.call("named_struct", args)
+            }
+            E::InList { expr, list, negated } if matches!(unnested(expr), E::Tuple(_)) => {
+                let rows = list.iter().map(|row| self.compare_rows(expr, "=", row));
+                let rows = rows.collect::<Result<_>>()?;
+                let any = self.connect("or", rows)?;
+                self.negate_if(*negated, any)
+            }
+            E::AtTimeZone { timestamp, time_zone } if self.is_foreign("at time zone") => {
+                self.call_with("at time zone", &[timestamp, time_zone])
+            }
+            E::CompoundFieldAccess { root, access_chain } => {
+                self.field_access(e, root, access_chain)
+            }
+            _ => self.desugared(e),
+        }
+    }
+
+    /// A slice `list[from:to]` counts from 1, as `array_slice` does.
+    fn field_access(&mut self, e: &E, root: &E, chain: &[ast::AccessExpr]) -> Result<Typed> {
+        let [
+            path @ ..,
+            ast::AccessExpr::Subscript(ast::Subscript::Slice { lower_bound, upper_bound, stride }),
+        ] = chain
+        else {
+            return self.desugared(e);
+        };
+        let list =
+            E::CompoundFieldAccess { root: Box::new(root.clone()), access_chain: path.to_vec() };
+        let mut args = vec![self.expr(&list)?];
+        for (bound, default) in [(lower_bound, 1), (upper_bound, i64::from(i32::MAX))] {
+            args.push(
+                bound.as_ref().map_or(Ok(typing::literal(default.into())), |e| self.expr(e))?,
+            );
+        }
+        args.extend(stride.as_ref().map(|e| self.expr(e)).transpose()?);
+        self.call("array_slice", args)
+    }
+
+    fn binary(&mut self, e: &E, left: &E, op: &B, right: &E) -> Result<Typed> {
+        if let (Some(name), E::Tuple(_), E::Tuple(_)) =
+            (comparison(op), unnested(left), unnested(right))
+        {
+            return self.compare_rows(left, name, right);
+        }
+        let symbol = op.to_string();
+        let (name, negated) = match op {
+            B::Plus | B::Minus | B::Multiply | B::Divide | B::Modulo => (symbol.as_str(), false),
+            B::Spaceship => ("is_distinct", true),
+            B::PGLikeMatch | B::PGNotLikeMatch => ("like", *op == B::PGNotLikeMatch),
+            B::PGILikeMatch | B::PGNotILikeMatch => ("ilike", *op == B::PGNotILikeMatch),
+            B::BitwiseXor => {
+                let why = "a ^ b is a power in some databases and XOR in others: write pow(a, b)";
+                return Err(self.syntax_error(e, why));
+            }
+            B::And | B::Or | B::StringConcat | B::PGRegexMatch | B::PGRegexNotMatch => {
+                return self.desugared(e);
+            }
+            _ => match comparison(op) {
+                Some(name) => (name, false),
+                None if self.is_foreign(&symbol) => (symbol.as_str(), false),
+                None => return self.desugared(e),
+            },
+        };
+        let value = self.call_with(name, &[left, right])?;
+        self.negate_if(negated, value)
+    }
+
+    /// Compares two row values field by field.
+    fn compare_rows(&mut self, left: &E, operator: &str, right: &E) -> Result<Typed> {
+        let (left, right) = (row(left), row(right));
+        if left.len() != right.len() {
+            return Err(super::from::wrong_width(left.len(), right.len()));
+        }
+        let (mut equal, mut decisive) = (Vec::new(), Vec::new());
+        for (nth, (a, b)) in left.iter().zip(&right).enumerate() {
+            let operands = self.exprs(&[a, b])?;
+            if operator.starts_with(['<', '>']) {
+                let name = if nth + 1 == left.len() { operator } else { &operator[..1] };
+                let mut parts = equal.iter().map(|e| self.copy(e)).collect::<Result<Vec<_>>>()?;
+                let copies = vec![self.copy(&operands[0])?, self.copy(&operands[1])?];
+                parts.push(self.call(name, copies)?);
+                decisive.push(self.connect("and", parts)?);
+            }
+            equal.push(self.call("=", operands)?);
+        }
+        let value = if decisive.is_empty() {
+            self.connect("and", equal)
+        } else {
+            self.connect("or", decisive)
+        }?;
+        self.negate_if(operator == "!=", value)
+    }
+
+    /// AND or OR of any number of conditions.
+    fn connect(&mut self, operator: &str, mut parts: Vec<Typed>) -> Result<Typed> {
+        if parts.len() > 1 {
+            return self.call(operator, parts);
+        }
+        Ok(parts.pop().unwrap_or_else(|| typing::literal((operator == "and").into())))
+    }
+
+    pub fn negate_if(&mut self, negated: bool, value: Typed) -> Result<Typed> {
+        if negated { self.call("not", vec![value]) } else { Ok(value) }
+    }
+
+    fn call_with(&mut self, name: &str, args: &[&E]) -> Result<Typed> {
+        let args = self.exprs(args)?;
+        self.call(name, args)
+    }
+
+    pub fn is_foreign(&self, name: &str) -> bool {
+        self.catalog.foreign_kind(name) == Some(FunctionKind::Scalar)
+    }
+}
+
+/// The number of nodes.
+pub(super) fn size(value: &Typed) -> usize {
+    let mut nodes = 0;
+    value.expr.walk(&mut |_| nodes += 1);
+    nodes
+}
+
+pub(super) fn comparison(op: &B) -> Option<&'static str> {
+    Some(match op {
+        B::Eq => "=",
+        B::NotEq => "!=",
+        B::Lt => "<",
+        B::LtEq => "<=",
+        B::Gt => ">",
+        B::GtEq => ">=",
+        _ => return None,
+    })
+}
+
+/// The fields of `(a, b)`, or else the value itself.
+pub(super) fn row(e: &E) -> Vec<&E> {
+    if let E::Tuple(values) = unnested(e) { values.iter().collect() } else { vec![e] }
+}
+
+fn literal(e: &E) -> Option<Result<Typed>> {
+    use ast::Value as V;
+    Some(match e {
+        E::Value(v) => match &v.value {
+            V::Number(digits, _) => typing::number(digits),
+            V::SingleQuotedString(text) | V::EscapedStringLiteral(text) => {
+                Ok(typing::literal(text.as_str().into()))
+            }
+            V::Placeholder(name) => {
+                Err(Error::invalid_arg(format!("the parameter {name} has no value")))
+            }
+            _ => return None,
+        },
+        E::UnaryOp { op: ast::UnaryOperator::Minus, expr } => match &**expr {
+            E::Value(ast::ValueWithSpan { value: V::Number(digits, _), .. }) => {
+                typing::number(&format!("-{digits}"))
+            }
+            _ => return None,
+        },
+        E::TypedString(typed) => {
+            let text = typed.value.value.clone().into_string()?;
+            SqlType::from_ast(&typed.data_type).and_then(|ty| typing::typed_literal(&ty, &text))
+        }
+        _ => return None,
+    })
+}

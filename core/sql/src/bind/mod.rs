@@ -1,0 +1,30 @@
+//! The binder: resolves the names and types of a query, and builds its plan.
+//!
+//! It has the meaning of both continuous and one-off queries. What an engine cannot run is refused
+//! later, by its back end.
+
+mod binder;
+mod calls;
+mod clauses;
+mod expression;
+mod from;
+mod group_by;
+mod join;
+mod naming;
+mod order_by;
+mod over;
+mod query;
+mod scope;
+mod select;
+mod sets;
+mod subquery;
+mod sugar;
+#[cfg(test)]
+mod tests;
+mod unnest;
+
+pub(crate) use binder::constant;
+pub use binder::{Mode, bind, in_definition};
+pub use naming::NATIVE;
+
+use binder::Binder;

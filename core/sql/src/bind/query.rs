@@ -1,0 +1,183 @@
+//! Binds a query with its WITH clause, and VALUES.
+
+use super::sets::{common_type, convert};
+use super::{Binder, clauses};
+use crate::Position;
+use crate::plan::{Body, ColumnId, Query, SetOperation, SetOperator, Source};
+use crate::syntax::{self, error, query_position, to_position};
+use crate::typing::Typed;
+use sqlparser::ast::{self, SetExpr};
+use std::rc::Rc;
+use wellhead_base::{Error, Result};
+use wellhead_expr::sql::names;
+
+/// A WITH query. It is bound at each use.
+#[derive(Clone)]
+pub(super) struct Cte {
+    tree: Rc<ast::Cte>,
+    recursive: bool,
+    /// The number of blocks around its definition.
+    blocks: usize,
+    /// Inside its own query: its columns, once they are known.
+    work_table: Option<Vec<ColumnId>>,
+}
+
+impl Binder<'_> {
+    pub fn query(&mut self, query: &ast::Query) -> Result<Query> {
+        let (position, visible) = (query_position(query), self.ctes.len());
+        self.check(clauses::query(query), position)?;
+        let bound = self.declare(query.with.as_ref()).and_then(|()| self.ordered(query, position));
+        self.ctes.truncate(visible);
+        bound
+    }
+
+    pub fn subquery(&mut self, query: &ast::Query) -> Result<Query> {
+        self.nested(&mut |binder| binder.query(query))
+    }
+
+    fn ordered(&mut self, query: &ast::Query, position: Position) -> Result<Query> {
+        let order_by = query.order_by.as_ref();
+        let is_plain = order_by.is_none() && query.limit_clause.is_none() && query.fetch.is_none();
+        let mut bound = match &*query.body {
+            SetExpr::Select(select) => self.select(select, order_by)?,
+            body if is_plain => return self.body(body),
+            body => {
+                let rows = self.body(body)?;
+                self.select_all(rows, order_by)?
+            }
+        };
+        self.limit_rows(query, &mut bound).map_err(|e| position.annotate(&e))?;
+        Ok(bound)
+    }
+
+    pub fn body(&mut self, body: &SetExpr) -> Result<Query> {
+        match body {
+            SetExpr::Select(select) => self.select(select, None),
+            SetExpr::Query(query) => self.query(query),
+            SetExpr::SetOperation { .. } => self.set_operations(body),
+            SetExpr::Values(values) => self.values(values, syntax::body_position(body)),
+            SetExpr::Table(_) => {
+                Err(Error::invalid_arg("TABLE is not supported: write SELECT * FROM name"))
+            }
+            SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_) => {
+                Err(Error::invalid_arg(
+                    "INSERT, UPDATE, DELETE or MERGE inside a query is not supported: a query \
+                     only reads",
+                ))
+            }
+        }
+    }
+
+    fn declare(&mut self, with: Option<&ast::With>) -> Result<()> {
+        let Some(with) = with else { return Ok(()) };
+        for (nth, cte) in with.cte_tables.iter().enumerate() {
+            let name = &cte.alias.name;
+            if with.cte_tables[..nth].iter().any(|other| other.alias.name.value == name.value) {
+                let why = format!("two WITH queries are called {name}");
+                return Err(error(to_position(name.span.start), &why));
+            }
+            let is_own =
+                |r: &syntax::RelationName| r.name.to_lowercase() == name.value.to_lowercase();
+            let recursive = with.recursive && syntax::relations(&cte.query, &[]).iter().any(is_own);
+            let (tree, blocks) = (Rc::new(cte.clone()), self.blocks.len());
+            self.ctes.push(Cte { tree, recursive, blocks, work_table: None });
+        }
+        Ok(())
+    }
+
+    /// Binds a use of the WITH query with this name, in the scope of its definition.
+    pub fn cte(&mut self, name: &str) -> Result<Option<(Source, Vec<ColumnId>)>> {
+        let all = self.ctes.iter().map(|cte| cte.tree.alias.name.value.as_str());
+        let Some(at) = names::matching(name, all).pop() else { return Ok(None) };
+        let cte = self.ctes[at].clone();
+        if let Some(columns) = &cte.work_table {
+            if columns.is_empty() {
+                return Err(Error::invalid_arg(format!(
+                    "{name} can read itself only after its UNION"
+                )));
+            }
+            let copies = columns.iter().map(|id| self.copy_column(*id)).collect();
+            return Ok(Some((Source::WorkTable(columns[0].0), copies)));
+        }
+        let (ctes, blocks) = (self.ctes.split_off(at), self.blocks.split_off(cte.blocks));
+        let query = if cte.recursive {
+            self.nested(&mut |binder| binder.recursive_union(&cte))
+        } else {
+            self.subquery(&cte.tree.query)
+        };
+        self.ctes.splice(at.., ctes);
+        self.blocks.extend(blocks);
+        let (source, columns) = self.derived(query?);
+        self.rename(&columns, &cte.tree.alias)?;
+        Ok(Some((source, columns)))
+    }
+
+    fn recursive_union(&mut self, cte: &Cte) -> Result<Query> {
+        use ast::SetQuantifier::{All, Distinct, None as Plain};
+        let (query, position) = (&cte.tree.query, query_position(&cte.tree.query));
+        self.check(clauses::query(query), position)?;
+        let (
+            SetExpr::SetOperation {
+                op: ast::SetOperator::Union,
+                set_quantifier: quantifier @ (All | Distinct | Plain),
+                left,
+                right,
+            },
+            (None, None, None),
+        ) = (&*query.body, (&query.order_by, &query.limit_clause, &query.fetch))
+        else {
+            let why = "a recursive query must be a UNION of its first rows and a step, without \
+                       ORDER BY and LIMIT";
+            return Err(error(position, why));
+        };
+        let own = self.ctes.len();
+        self.ctes.push(Cte { work_table: Some(Vec::new()), ..cte.clone() });
+        self.declare(query.with.as_ref())?;
+        let first = self.body(left)?;
+        let output: Vec<_> = first.output.iter().map(|id| self.copy_column(*id)).collect();
+        self.rename(&output, &cte.tree.alias)?;
+        self.ctes[own].work_table = Some(output.clone());
+        let mut inputs = Vec::new();
+        for input in [first, self.body(right)?] {
+            super::sets::check_width("UNION", output.len(), &input)?;
+            let cast = |(from, to): (&ColumnId, &ColumnId)| {
+                convert(self.typed(*from), &self.columns[*to].ty)
+            };
+            let row = input.output.iter().zip(&output).map(cast).collect::<Result<_>>()?;
+            inputs.push((input, row));
+        }
+        let (operator, all) = (SetOperator::RecursiveUnion(output[0].0), *quantifier == All);
+        let position = self.text.keyword(&["RECURSIVE"], Position::default());
+        Ok(Query::new(Body::SetOperation(SetOperation { operator, all, inputs }), output, position))
+    }
+
+    fn values(&mut self, values: &ast::Values, position: Position) -> Result<Query> {
+        let width = values.rows.first().map_or(0, |row| row.content.len()).max(1);
+        let mut columns: Vec<Vec<Typed>> = vec![Vec::new(); width];
+        let block = self.in_block(&mut |binder| {
+            for row in &values.rows {
+                if row.content.len() != width {
+                    let why = format!("expected {width} value(s) in each row of VALUES");
+                    return Err(error(to_position(row.opening_token.0.span.start), &why));
+                }
+                for (column, e) in columns.iter_mut().zip(&row.content) {
+                    column.push(binder.expr(e)?);
+                }
+            }
+            Ok(())
+        })?;
+        if let Some(subquery) = block.select.subqueries.first() {
+            let why = "a subquery in VALUES is not supported: use SELECT and UNION ALL";
+            return Err(error(subquery.position, why));
+        }
+        let (mut rows, mut output) = (vec![Vec::new(); values.rows.len()], Vec::new());
+        for column in columns {
+            let ty = common_type(&column).map_err(|e| position.annotate(&e))?;
+            for (row, value) in rows.iter_mut().zip(column) {
+                row.push(convert(value, &ty)?);
+            }
+            output.push(self.columns.add(&format!("column{}", output.len() + 1), ty));
+        }
+        Ok(Query::new(Body::Values(rows), output, position))
+    }
+}

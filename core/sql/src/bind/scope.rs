@@ -1,0 +1,268 @@
+//! Name resolution: the columns that a SELECT block can see, and which one a name means.
+//!
+//! A name is looked up in its own block, and then in the blocks around it. It matches exactly or,
+//! without an exact match, ignoring case.
+
+use super::Binder;
+use crate::SqlType;
+use crate::plan::{ColumnId, GroupBy, Select};
+use crate::typing::Typed;
+use sqlparser::ast;
+use std::ops::Range;
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::{Expr, col};
+use wellhead_expr::sql::names;
+use wellhead_expr::types::nearest;
+
+pub(super) const WINDOW_BOUNDS: [&str; 3] = ["window_start", "window_end", "window_time"];
+/// The metadata of a joined row, which no single item of FROM has.
+pub(super) const ROW_METADATA: [(&str, SqlType); 2] =
+    [("_timestamp", SqlType::Timestamp), ("_headers", SqlType::Json)];
+
+/// ksqlDB's pseudo-columns, and ours.
+const SYNONYMS: [(&str, &str); 5] = [
+    ("ROWTIME", "_timestamp"),
+    ("ROWPARTITION", "_partition"),
+    ("ROWOFFSET", "_offset"),
+    ("WINDOWSTART", WINDOW_BOUNDS[0]),
+    ("WINDOWEND", WINDOW_BOUNDS[1]),
+];
+
+/// A name for a value.
+#[derive(Clone)]
+pub(super) struct Binding {
+    /// Empty unless it is a column of one item of FROM.
+    pub qualifier: String,
+    pub name: String,
+    pub value: Typed,
+    pub visibility: Visibility,
+    /// An unqualified name means it only if no other column has that name.
+    pub secondary: bool,
+    /// The first column of the inner join equalities that include it.
+    pub equal_to: Option<Expr>,
+}
+
+/// Which wildcards list a column.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Visibility {
+    Listed,
+    /// Only `qualifier.*`.
+    Qualified,
+    Unlisted,
+}
+
+impl Binding {
+    pub fn new(qualifier: &str, name: &str, value: Typed) -> Binding {
+        Binding {
+            qualifier: qualifier.to_owned(),
+            name: name.to_owned(),
+            value,
+            visibility: Visibility::Listed,
+            secondary: false,
+            equal_to: None,
+        }
+    }
+}
+
+/// The clause that is being bound.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Clause {
+    /// A value of INSERT, LIMIT or the like.
+    #[default]
+    Constant,
+    From,
+    Where,
+    /// An argument of an aggregate.
+    Aggregate,
+    Select,
+    GroupBy,
+    Having,
+    PartitionBy,
+    Qualify,
+    OrderBy,
+    /// ORDER BY, with aliases that hide input columns.
+    OrderByOutput,
+}
+
+/// A SELECT that is being bound.
+#[derive(Default)]
+pub(super) struct Block {
+    pub select: Select,
+    pub group_by: GroupBy,
+    /// The calls of `grouping()`, until the keys are known.
+    pub groupings: Vec<(ColumnId, Vec<Expr>)>,
+    pub named_windows: Vec<ast::NamedWindowDefinition>,
+    pub clause: Clause,
+    /// Smaller ids are outer references.
+    pub first_id: usize,
+    pub inputs: Vec<Binding>,
+    /// Restricts the lookup to some of the inputs.
+    pub visible: Option<Range<usize>>,
+    pub aliases: Vec<Binding>,
+    /// The parameters of the enclosing lambdas, innermost last.
+    pub parameters: Vec<Binding>,
+}
+
+impl Binder<'_> {
+    /// Binds a new block, and returns it.
+    pub fn in_block(&mut self, bind: &mut dyn FnMut(&mut Self) -> Result<()>) -> Result<Block> {
+        let first_id = self.columns.next_id().0;
+        self.blocks.push(Block { first_id, clause: Clause::From, ..Block::default() });
+        let bound = bind(self);
+        let block = self.blocks.pop().expect("it was pushed above");
+        bound.map(|()| block)
+    }
+
+    /// Returns how many leading parts of `a.b.c` name a column, and that column.
+    pub fn column(&self, parts: &[&str]) -> Result<(usize, Binding)> {
+        for (level, block) in self.blocks.iter().rev().enumerate() {
+            if let Some(found) = block.resolve(parts, level == 0)? {
+                return Ok(found);
+            }
+        }
+        let block = self.blocks.last().expect("expressions are bound inside a block");
+        if block.clause == Clause::Constant {
+            return Err(Error::invalid_arg(format!(
+                "a value must be a constant, but {} is a column: put strings in single quotes",
+                parts[0]
+            )));
+        }
+        Err(no_column(block.visible(), None, parts[0]))
+    }
+}
+
+impl Block {
+    fn visible(&self) -> &[Binding] {
+        self.visible.clone().map_or(&self.inputs, |range| &self.inputs[range])
+    }
+
+    fn resolve(&self, parts: &[&str], is_own: bool) -> Result<Option<(usize, Binding)>> {
+        let (first, inputs) = (parts[0], self.visible());
+        if let Some(at) = matching(&self.parameters, first).pop().filter(|_| is_own) {
+            return Ok(Some((1, self.parameters[at].clone())));
+        }
+        let qualifier = self.qualifier(first).filter(|_| parts.len() > 1);
+        if let Some(of) = qualifier.filter(|of| *of == first || matching(inputs, first).is_empty())
+            && let Some(found) = self.lookup(Some(of), parts[1], is_own)?
+        {
+            return Ok(Some((2, found)));
+        }
+        if let Some(found) = self.lookup(None, first, is_own)? {
+            return Ok(Some((1, found)));
+        }
+        // The canonical text of a statement has `"o.id"`, and a data frame may have `user.age`.
+        for used in 1..=parts.len().min(8) {
+            let whole = parts[..used].join(".");
+            let splits = whole.match_indices('.').filter_map(|(dot, _)| {
+                Some((Some(self.qualifier(&whole[..dot])?), &whole[dot + 1..]))
+            });
+            for (of, name) in splits.chain([(None, whole.as_str())]) {
+                if let Some(found) = self.lookup(of, name, is_own)? {
+                    return Ok(Some((used, found)));
+                }
+            }
+        }
+        qualifier.map_or(Ok(None), |of| Err(no_column(inputs, Some(of), parts[1])))
+    }
+
+    /// The declared spelling of a qualifier.
+    pub fn qualifier(&self, written: &str) -> Option<&str> {
+        let mut all: Vec<&str> = self.visible().iter().map(|b| b.qualifier.as_str()).collect();
+        all.retain(|qualifier| !qualifier.is_empty());
+        all.dedup();
+        names::find(written, all.iter().copied()).map(|at| all[at])
+    }
+
+    fn lookup(&self, of: Option<&str>, name: &str, is_own: bool) -> Result<Option<Binding>> {
+        if let Some(bound) = self.window_bound(name) {
+            return Ok(Some(bound));
+        }
+        let inputs = self.visible();
+        let input = find(inputs, of, name).map(|at| at.map(|at| &inputs[at]));
+        if of.is_none()
+            && is_own
+            && self.clause > Clause::Select
+            && let [at] = matching(&self.aliases, name)[..]
+        {
+            let alias = &self.aliases[at];
+            let is_hidden = matches!(input, Ok(Some(b)) if b.name == name || alias.name != name);
+            if !is_hidden || self.clause == Clause::OrderByOutput {
+                return Ok(Some(alias.clone()));
+            }
+        }
+        let Some(input) = input? else {
+            let found = synonym(name).map(|ours| self.lookup(of, ours, is_own)).transpose()?;
+            return Ok(found.flatten().map(|found| Binding { name: name.to_owned(), ..found }));
+        };
+        let of_row = ROW_METADATA.into_iter().find(|(n, _)| *n == input.name);
+        Ok(Some(match of_row {
+            Some((name, ty))
+                if of.is_none() && is_own && input.visibility == Visibility::Unlisted =>
+            {
+                Binding::new("", name, Typed::new(col(name), ty))
+            }
+            _ => input.clone(),
+        }))
+    }
+
+    /// A bound of the window in GROUP BY.
+    fn window_bound(&self, name: &str) -> Option<Binding> {
+        let window = self.group_by.window.as_ref().filter(|_| self.clause >= Clause::Select)?;
+        let mut bounds = WINDOW_BOUNDS.into_iter().zip([window.start, window.end]);
+        let (name, id) = bounds.find(|(bound, _)| bound.eq_ignore_ascii_case(name))?;
+        Some(Binding::new("", name, Typed::new(id.expr(), SqlType::Timestamp)))
+    }
+}
+
+pub(super) fn synonym(name: &str) -> Option<&'static str> {
+    SYNONYMS.iter().find(|(theirs, _)| theirs.eq_ignore_ascii_case(name)).map(|(_, ours)| *ours)
+}
+
+pub(super) fn matching(bindings: &[Binding], name: &str) -> Vec<usize> {
+    names::matching(name, bindings.iter().map(|b| b.name.as_str()))
+}
+
+/// The index of the column with this name. Fails if it is ambiguous.
+pub(super) fn find(bindings: &[Binding], of: Option<&str>, name: &str) -> Result<Option<usize>> {
+    let candidates =
+        || bindings.iter().enumerate().filter(|(_, b)| of.is_none_or(|of| b.qualifier == of));
+    let mut found: Vec<_> = candidates().filter(|(_, b)| b.name == name).collect();
+    if found.is_empty() {
+        let lower = name.to_lowercase();
+        found.extend(candidates().filter(|(_, b)| b.name.to_lowercase() == lower));
+    }
+    let rank = |b: &Binding| (b.visibility == Visibility::Unlisted, b.secondary);
+    let best = found.iter().map(|(_, b)| rank(b)).min();
+    found.retain(|(_, b)| Some(rank(b)) == best);
+    found.dedup_by(|(_, a), (_, b)| a.equal_to.is_some() && a.equal_to == b.equal_to);
+    Err(Error::invalid_arg(match found[..] {
+        [] => return Ok(None),
+        [(at, _)] => return Ok(Some(at)),
+        [(_, a), (_, b), ..] if a.qualifier == b.qualifier => format!(
+            "more than one column is called \"{name}\", ignoring case: {}, {}",
+            a.name, b.name
+        ),
+        [.., (_, last)] => format!(
+            "more than one stream has a column \"{name}\": qualify it, as in {}.{name}",
+            last.qualifier
+        ),
+    }))
+}
+
+/// Like [`find`], but a missing column is an error.
+pub(super) fn require(bindings: &[Binding], of: Option<&str>, name: &str) -> Result<usize> {
+    find(bindings, of, name)?.ok_or_else(|| no_column(bindings, of, name))
+}
+
+fn no_column(bindings: &[Binding], of: Option<&str>, name: &str) -> Error {
+    let declared = bindings.iter().filter(|b| {
+        b.visibility != Visibility::Unlisted
+            && of.map_or(!b.qualifier.is_empty(), |of| b.qualifier == of)
+    });
+    let all: Vec<&str> = declared.map(|b| b.name.as_str()).collect();
+    let near = nearest(name, &all).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+    let among = if all.is_empty() { "" } else { " among " };
+    let subject = of.map_or("there is".to_owned(), |of| format!("{of} has"));
+    let all = names::listed(all.into_iter());
+    Error::invalid_arg(format!("{subject} no column \"{name}\"{among}{all}{near}"))
+}

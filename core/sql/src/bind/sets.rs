@@ -1,0 +1,146 @@
+//! Binds UNION, INTERSECT and EXCEPT.
+
+use super::Binder;
+use crate::plan::{Body, ColumnId, Query, SetOperation, SetOperator};
+use crate::syntax::{body_position, error};
+use crate::typing::{self, Typed};
+use crate::{Position, SqlType};
+use sqlparser::ast::{self, SetExpr, SetQuantifier as Q};
+use wellhead_base::Result;
+use wellhead_expr::expr::{Expr, Scalar};
+use wellhead_expr::sql::names;
+
+#[derive(Clone, Copy, PartialEq)]
+struct Step {
+    operator: SetOperator,
+    all: bool,
+    by_name: bool,
+}
+
+impl Binder<'_> {
+    /// Flattens a chain of UNION. The last one without ALL deduplicates everything before it.
+    pub fn set_operations(&mut self, mut body: &SetExpr) -> Result<Query> {
+        let position = body_position(body);
+        let mut rest: Vec<(Step, &SetExpr)> = Vec::new();
+        while let SetExpr::SetOperation { left, op, set_quantifier, right } = body {
+            let operator = match op {
+                ast::SetOperator::Union => SetOperator::Union,
+                ast::SetOperator::Intersect => SetOperator::Intersect,
+                ast::SetOperator::Except | ast::SetOperator::Minus => SetOperator::Except,
+            };
+            let by_name = matches!(set_quantifier, Q::ByName | Q::AllByName | Q::DistinctByName);
+            let distinct = Step { operator, all: false, by_name };
+            let absorbed = operator == SetOperator::Union
+                && rest.last().is_some_and(|(next, _)| *next == distinct);
+            let all = matches!(set_quantifier, Q::All | Q::AllByName) && !absorbed;
+            rest.push((Step { all, ..distinct }, right));
+            body = left;
+        }
+        let (mut inputs, mut levels) = (vec![self.nested(&mut |b| b.body(body))?], 0);
+        while let Some((step, right)) = rest.pop() {
+            inputs.push(self.nested(&mut |binder| binder.body(right))?);
+            if step.operator != SetOperator::Union || rest.last().is_none_or(|r| r.0 != step) {
+                levels += 1;
+                self.check_depth(levels).and_then(|()| self.count_relation())?;
+                inputs = vec![self.combine(step, inputs, position)?];
+            }
+        }
+        Ok(inputs.remove(0))
+    }
+
+    fn combine(&mut self, step: Step, queries: Vec<Query>, position: Position) -> Result<Query> {
+        let keyword = format!("{:?}", step.operator).to_uppercase();
+        let mut rows = vec![Vec::new(); queries.len()];
+        let mut output = Vec::new();
+        for (name, ids) in self.aligned(step, &keyword, &queries)? {
+            let null = || typing::literal(Scalar::Null);
+            let values: Vec<_> =
+                ids.iter().map(|id| id.map_or_else(null, |c| self.typed(c))).collect();
+            // As in PostgreSQL, a literal can take the type of the other inputs.
+            let ty = common_type(&values).or_else(|_| {
+                common_type(&queries.iter().zip(&values).map(literal_of).collect::<Vec<_>>())
+            });
+            let ty = ty.map_err(|_| {
+                let typed = || values.iter().zip(&queries).filter(|(v, _)| v.ty != SqlType::Null);
+                let first = typed().next().map_or(&values[0], |(value, _)| value);
+                let differs = |v: &Typed| common_type(&[first.clone(), v.clone()]).is_err();
+                let (other, at) = typed().find(|(v, _)| differs(v)).unwrap_or((first, &queries[0]));
+                let why = format!(
+                    "the column {name} of a {keyword} is both {} and {}: add a CAST",
+                    first.ty, other.ty
+                );
+                error(first_item(at), &why)
+            })?;
+            for (row, value) in rows.iter_mut().zip(values) {
+                row.push(convert(if value.ty == SqlType::Null { null() } else { value }, &ty)?);
+            }
+            output.push(self.columns.add(&name, ty));
+        }
+        let inputs = queries.into_iter().zip(rows).collect();
+        let set = SetOperation { operator: step.operator, all: step.all, inputs };
+        Ok(Query::new(Body::SetOperation(set), output, position))
+    }
+
+    /// Each column of the result, with the column of each input that has it.
+    fn aligned(
+        &mut self,
+        step: Step,
+        keyword: &str,
+        queries: &[Query],
+    ) -> Result<Vec<(String, Vec<Option<ColumnId>>)>> {
+        let mut columns: Vec<(String, Vec<Option<ColumnId>>)> = Vec::new();
+        for (input, query) in queries.iter().enumerate() {
+            if !step.by_name {
+                check_width(keyword, queries[0].output.len(), query)?;
+            }
+            for (nth, id) in query.output.iter().enumerate() {
+                let name = self.columns[*id].name.clone();
+                let at = if step.by_name {
+                    let found = names::find(&name, columns.iter().map(|(n, _)| n.as_str()));
+                    found.filter(|at| columns[*at].1[input].is_none()).unwrap_or(columns.len())
+                } else {
+                    nth
+                };
+                if at == columns.len() {
+                    self.count_nodes(queries.len())?;
+                    columns.push((name, vec![None; queries.len()]));
+                }
+                columns[at].1[input] = Some(*id);
+            }
+        }
+        Ok(columns)
+    }
+}
+
+pub(super) fn common_type(values: &[Typed]) -> Result<SqlType> {
+    match values {
+        [first, rest @ ..] if rest.iter().all(|value| value.ty == first.ty) => Ok(first.ty.clone()),
+        _ => typing::common_type(values),
+    }
+}
+
+pub(super) fn convert(value: Typed, to: &SqlType) -> Result<Expr> {
+    Ok(if value.ty == *to { value.expr } else { typing::cast(value, to)?.expr })
+}
+
+pub(super) fn check_width(keyword: &str, width: usize, query: &Query) -> Result<()> {
+    let own = query.output.len();
+    if own == width {
+        return Ok(());
+    }
+    let why = format!("the queries of a {keyword} have {width} and {own} columns");
+    Err(error(first_item(query), &why))
+}
+
+fn first_item(query: &Query) -> Position {
+    if let Body::Select(select) = &query.body { select.items[0].position } else { query.position }
+}
+
+/// The literal that a query selects as this column, or else the column.
+fn literal_of((query, column): (&Query, &Typed)) -> Typed {
+    let Body::Select(select) = &query.body else { return column.clone() };
+    match select.items.iter().find(|item| item.id.expr() == column.expr).map(|item| &item.expr) {
+        Some(literal @ Expr::Lit(_)) => Typed::new(literal.clone(), column.ty.clone()),
+        _ => column.clone(),
+    }
+}

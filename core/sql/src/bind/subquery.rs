@@ -1,0 +1,100 @@
+//! Binds subqueries in expressions, and comparisons with ANY and ALL.
+
+use super::Binder;
+use super::calls::{lambda, parameter};
+use super::expression::{comparison, row};
+use super::from::wrong_width;
+use super::scope::Clause;
+use super::unnest::list_of;
+use crate::SqlType;
+use crate::plan::{Query, Subquery, SubqueryKind};
+use crate::syntax::unnested;
+use crate::typing::Typed;
+use sqlparser::ast::{self, Expr as E};
+use wellhead_base::{Error, Result};
+
+impl Binder<'_> {
+    pub fn subquery_expression(&mut self, e: &E) -> Result<Typed> {
+        let (value, negated) = match e {
+            E::Subquery(query) => {
+                let query = self.rows(query, Some(1))?;
+                let ty = self.columns[query.output[0]].ty.clone();
+                (self.add_subquery(e, SubqueryKind::Scalar, query, ty), false)
+            }
+            E::Exists { subquery, negated } => {
+                let query = self.rows(subquery, None)?;
+                (self.add_subquery(e, SubqueryKind::Exists, query, SqlType::Bool), *negated)
+            }
+            E::InSubquery { expr, subquery, negated } => {
+                (self.any_row(e, expr, "=", subquery)?, *negated)
+            }
+            E::AnyOp { left, compare_op, right, .. } | E::AllOp { left, compare_op, right } => {
+                let is_all = matches!(e, E::AllOp { .. });
+                let operator = comparison(compare_op).ok_or_else(|| {
+                    Error::invalid_arg(format!("{compare_op} is not supported with ANY and ALL"))
+                })?;
+                let operator = if is_all { opposite(operator) } else { operator };
+                match unnested(right) {
+                    E::Subquery(query) => (self.any_row(e, left, operator, query)?, is_all),
+                    list => (self.any_element(left, operator, list)?, is_all),
+                }
+            }
+            _ => return self.desugared(e),
+        };
+        self.negate_if(negated, value)
+    }
+
+    fn rows(&mut self, query: &ast::Query, width: Option<usize>) -> Result<Query> {
+        if self.block().clause == Clause::Constant {
+            return Err(Error::invalid_arg("a value must be a constant, and not a subquery"));
+        }
+        self.count_relation()?;
+        let query = self.subquery(query)?;
+        match width {
+            Some(width) if width != query.output.len() => {
+                Err(wrong_width(width, query.output.len()))
+            }
+            _ => Ok(query),
+        }
+    }
+
+    fn any_row(&mut self, e: &E, left: &E, operator: &str, query: &ast::Query) -> Result<Typed> {
+        let operands = self.exprs(&row(left))?;
+        if operands.len() > 1 && operator != "=" {
+            let why = "several columns can only be compared with a subquery by IN or NOT IN";
+            return Err(Error::invalid_arg(why));
+        }
+        let (query, mut comparisons) = (self.rows(query, Some(operands.len()))?, Vec::new());
+        for (operand, id) in operands.into_iter().zip(&query.output) {
+            comparisons.push(self.call(operator, vec![operand, self.typed(*id)])?.expr);
+        }
+        Ok(self.add_subquery(e, SubqueryKind::Any(comparisons), query, SqlType::Bool))
+    }
+
+    fn any_element(&mut self, left: &E, operator: &str, list: &E) -> Result<Typed> {
+        const ELEMENT: &str = "_element";
+        let (operand, list) = (self.expr(left)?, self.expr(list)?);
+        let (list, ty) = list_of(list)
+            .map_err(|_| Error::invalid_arg("ANY and ALL take a subquery or a list"))?;
+        let body = self.call(operator, vec![operand, parameter(ELEMENT, ty.clone()).value])?;
+        let list = Typed::new(list, SqlType::List(Box::new(ty)));
+        self.call("any_match", vec![list, lambda(&[ELEMENT.to_owned()], body)])
+    }
+
+    fn add_subquery(&mut self, e: &E, kind: SubqueryKind, query: Query, ty: SqlType) -> Typed {
+        let (id, position) = (self.columns.add("subquery", ty), self.position(e));
+        self.block().select.subqueries.push(Subquery { id, kind, query, position });
+        self.typed(id)
+    }
+}
+
+fn opposite(operator: &str) -> &'static str {
+    match operator {
+        "=" => "!=",
+        "!=" => "=",
+        "<" => ">=",
+        "<=" => ">",
+        ">" => "<=",
+        _ => "<",
+    }
+}

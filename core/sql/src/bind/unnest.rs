@@ -1,0 +1,85 @@
+//! Binds UNNEST in FROM, and `unnest()` in a select list.
+
+use super::from::Input;
+use super::scope::{Binding, Clause, Visibility};
+use super::{Binder, Mode};
+use crate::plan::{Source, UnnestCall};
+use crate::typing::{self, Typed};
+use crate::{Position, SqlType};
+use sqlparser::ast;
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::Expr;
+
+impl Binder<'_> {
+    pub fn unnest(
+        &mut self,
+        lists: &[&ast::Expr],
+        ordinality: bool,
+        alias: Option<&ast::TableAlias>,
+        position: Position,
+    ) -> Result<Input> {
+        let lists = self.exprs(lists)?.into_iter().map(list_of).collect::<Result<Vec<_>>>()?;
+        let (lists, elements): (Vec<Expr>, Vec<SqlType>) = lists.into_iter().unzip();
+        let name = alias.map_or("unnest", |alias| &alias.name.value);
+        let named = alias.map_or(0, |alias| alias.columns.len());
+        let fields = match &elements[..] {
+            [] => return Err(Error::invalid_arg("UNNEST needs a list or a map")),
+            [SqlType::Struct(fields)] if named != 1 + usize::from(ordinality) => fields.clone(),
+            _ => Vec::new(),
+        };
+        // In a one-off query `*` has the whole struct.
+        let expands = !fields.is_empty() && (named > 0 || self.mode == Mode::Continuous);
+        let whole = elements.into_iter().map(|ty| (name.to_owned(), ty));
+        let mut columns = if expands { fields.clone() } else { whole.collect() };
+        columns.extend(ordinality.then(|| ("ordinality".to_owned(), SqlType::Int)));
+        if named != columns.len() && named > 0 {
+            return Err(Error::invalid_arg(format!(
+                "this UNNEST has {} column(s): name each, as in AS {name} (a, b)",
+                columns.len()
+            )));
+        }
+        let columns = columns.into_iter().map(|(name, ty)| self.columns.add(&name, ty)).collect();
+        let members = fields.iter().filter(|_| expands).map(|(name, _)| name.clone()).collect();
+        let source = Source::Unnest { lists, ordinality, members };
+        let mut input = self.input(name, (source, columns), false, position);
+        for (member, _) in fields.iter().filter(|_| !expands) {
+            let path = typing::literal(format!("$[\"{}\"]", member.replace('"', "\"\"")).into());
+            let value = typing::call("json_get", vec![input.bindings[0].value.clone(), path])?;
+            let binding = Binding::new(name, member, value);
+            input.bindings.push(Binding { visibility: Visibility::Unlisted, ..binding });
+        }
+        Ok(input)
+    }
+
+    pub fn unnest_call(&mut self, args: &[&ast::Expr], position: Position) -> Result<Typed> {
+        if !matches!(self.block().clause, Clause::Select | Clause::GroupBy | Clause::OrderBy) {
+            let why = "unnest() is only allowed in the select list and in FROM";
+            return Err(Error::invalid_arg(why));
+        }
+        let [list] = args else { return Err(Error::invalid_arg("unnest takes one list")) };
+        let (list, element) = list_of(self.expr(list)?)?;
+        let known = self.block().select.unnests.iter().find(|u| u.list == list).map(|u| u.id);
+        let id = known.unwrap_or_else(|| {
+            let id = self.columns.add("unnest", element);
+            self.block().select.unnests.push(UnnestCall { id, list, position });
+            id
+        });
+        Ok(self.typed(id))
+    }
+}
+
+/// A list, a JSON array or the entries of a map as a list, with the type of its elements.
+pub(super) fn list_of(value: Typed) -> Result<(Expr, SqlType)> {
+    let list = match value.ty {
+        SqlType::Json => typing::cast(value, &SqlType::List(Box::new(SqlType::Json)))?,
+        SqlType::Map(..) => typing::call("map_entries", vec![value])?,
+        _ => value,
+    };
+    match list.ty {
+        SqlType::List(element) => Ok((list.expr, *element)),
+        other => Err(Error::invalid_arg(format!(
+            "UNNEST needs a list or a map, but {} is {other}",
+            list.expr
+        ))),
+    }
+}

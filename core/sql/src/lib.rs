@@ -1,0 +1,19 @@
+//! The SQL front end of continuous and one-off queries: parser, binder and relational plan.
+//!
+//! This crate does no I/O, and is not a stable API. docs/internals/sql.md has its design.
+
+pub mod aggregate;
+mod bind;
+mod catalog;
+pub mod parse;
+pub mod plan;
+mod stack;
+pub mod syntax;
+pub mod typing;
+
+pub use bind::{Mode, NATIVE, bind, in_definition};
+pub use catalog::{Catalog, FunctionKind, Relation, RelationKind};
+pub use parse::parse_query;
+pub use stack::with_large_stack;
+pub use wellhead_expr::logical::SqlType;
+pub use wellhead_expr::sql::Position;

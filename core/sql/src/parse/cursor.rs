@@ -1,0 +1,205 @@
+//! A cursor over SQL tokens, with syntax errors that include the position.
+
+use crate::Position;
+use crate::syntax::{not_a_file, to_position};
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Location, Token};
+use std::sync::Arc;
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::parse_duration;
+use wellhead_expr::expr::text::{ParsedExpr, SourceText, Sql, parser};
+
+/// Keywords that start a clause and therefore cannot be unquoted names.
+const CLAUSES: [&str; 21] = [
+    "FROM", "WHERE", "GROUP", "HAVING", "EMIT", "WITHIN", "GRACE", "ON", "JOIN", "LEFT", "RIGHT",
+    "FULL", "INNER", "OUTER", "CROSS", "WINDOW", "ORDER", "LIMIT", "UNION", "AS", "VALUES",
+];
+
+const BEFORE_DURATION: [&str; 4] = ["SIZE", "ADVANCE", "BY", "INTERVAL"];
+
+pub fn is_clause_keyword(word: &str) -> bool {
+    CLAUSES.iter().any(|c| c.eq_ignore_ascii_case(word))
+}
+
+pub struct TokenCursor<'a> {
+    pub source: SourceText<'a>,
+    pub p: Parser<'a>,
+    /// The source, for the queries that outlive it.
+    pub script: Arc<str>,
+}
+
+impl<'a> TokenCursor<'a> {
+    pub fn new(text: &'a str) -> Result<TokenCursor<'a>> {
+        Ok(TokenCursor { source: SourceText(text), p: parser(text, &Sql)?, script: text.into() })
+    }
+    pub fn location(&self) -> Location {
+        self.p.peek_token_ref().span.start
+    }
+    /// The text between two locations.
+    pub fn text(&self, start: Location, end: Location) -> &'a str {
+        let text = self.source.0;
+        text.get(offset(text, start)..offset(text, end)).unwrap_or(text)
+    }
+    /// The text from `start` to the end of the last token that was consumed.
+    pub fn text_since(&mut self, start: Location) -> &'a str {
+        self.p.prev_token();
+        let end = self.p.next_token().span.end;
+        self.text(start, end)
+    }
+    /// Whether these words are next, followed by a duration. Otherwise they may be names.
+    pub fn at_duration_after(&self, words: &[&str]) -> bool {
+        let next = &self.p.peek_nth_token_ref(words.len()).token;
+        self.at_words(words)
+            && (matches!(next, Token::SingleQuotedString(_) | Token::Number(..))
+                || is_word(next, "INTERVAL")
+                || self.at_parameter(words.len()))
+    }
+    pub fn position(&self) -> Position {
+        to_position(self.location())
+    }
+    pub fn peek(&self) -> &Token {
+        &self.p.peek_token_ref().token
+    }
+    /// The token after the next one.
+    pub fn peek_second(&self) -> &Token {
+        &self.p.peek_nth_token_ref(1).token
+    }
+    pub fn unexpected(&self, what: impl std::fmt::Display) -> Error {
+        if *self.peek() == Token::EOF {
+            return Error::invalid_arg(format!("{what} (at the end)"));
+        }
+        self.source.error(self.location(), what)
+    }
+    pub fn parsed<T>(&self, r: Result<T, ParserError>) -> Result<T> {
+        r.map_err(|e| self.source.parser(e, self.location()))
+    }
+
+    /// Whether the next token is this unquoted word.
+    pub fn at_word(&self, word: &str) -> bool {
+        is_word(self.peek(), word)
+    }
+    pub fn at_word_then(&self, word: &str, next: &Token) -> bool {
+        self.at_word(word) && self.peek_second() == next
+    }
+    pub fn accept(&mut self, word: &str) -> bool {
+        let found = self.at_word(word);
+        if found {
+            self.p.advance_token();
+        }
+        found
+    }
+    pub fn at_words(&self, words: &[&str]) -> bool {
+        words.iter().enumerate().all(|(i, w)| is_word(&self.p.peek_nth_token_ref(i).token, w))
+    }
+    pub fn at_end(&self) -> bool {
+        matches!(self.peek(), Token::SemiColon | Token::EOF)
+    }
+    /// Consumes all of these words in sequence, or none.
+    pub fn accept_all(&mut self, words: &[&str]) -> bool {
+        let found = self.at_words(words);
+        if found {
+            words.iter().for_each(|_| self.p.advance_token());
+        }
+        found
+    }
+    pub fn expect(&mut self, word: &str) -> Result<()> {
+        if self.accept(word) { Ok(()) } else { Err(self.unexpected(format!("expected {word}"))) }
+    }
+    pub fn accept_token(&mut self, t: &Token) -> bool {
+        self.p.consume_token(t)
+    }
+    pub fn expect_token(&mut self, t: &Token) -> Result<()> {
+        if self.accept_token(t) { Ok(()) } else { Err(self.unexpected(format!("expected {t}"))) }
+    }
+
+    /// Parses an identifier where a clause could also start, so clause keywords need quotes.
+    pub fn name(&mut self, of: &str) -> Result<String> {
+        match self.peek() {
+            Token::Word(w) if w.quote_style.is_none() && is_clause_keyword(&w.value) => {
+                Err(self.unexpected(format!("expected the name of {of}")))
+            }
+            _ => self.word(of),
+        }
+    }
+    /// Parses an identifier, which may be any keyword.
+    pub fn word(&mut self, of: &str) -> Result<String> {
+        let Token::Word(w) = self.peek() else {
+            let why = match self.peek() {
+                Token::SingleQuotedString(file) if file.contains(['.', '/']) => {
+                    not_a_file(file, of)
+                }
+                _ => format!("expected the name of {of}"),
+            };
+            return Err(self.unexpected(why));
+        };
+        let name = w.value.clone();
+        self.p.advance_token();
+        Ok(name)
+    }
+    pub fn parse_expr(&mut self) -> Result<ParsedExpr> {
+        let at = self.location();
+        let e = self.p.parse_expr();
+        Ok(ParsedExpr { e: self.parsed(e)?, at })
+    }
+    /// Whether a literal in parentheses, as a parameter becomes, starts `ahead` tokens from here.
+    pub fn at_parameter(&self, ahead: usize) -> bool {
+        let tokens = [0, 1, 2].map(|i| &self.p.peek_nth_token_ref(ahead + i).token);
+        matches!(
+            tokens,
+            [Token::LParen, Token::SingleQuotedString(_) | Token::Number(..), Token::RParen]
+        )
+    }
+    pub fn at_duration(&self) -> bool {
+        self.at_parameter(0)
+            || matches!(self.peek(), Token::SingleQuotedString(_) | Token::Number(..))
+            || (BEFORE_DURATION.iter().any(|w| self.at_word(w))
+                && *self.peek_second() != Token::Comma)
+    }
+    /// `'10 seconds'`, `INTERVAL '10' SECOND`, `10 SECONDS`, `SIZE 10 SECONDS`.
+    pub fn duration(&mut self, of: &str) -> Result<i64> {
+        let at = self.location();
+        let _ = BEFORE_DURATION.map(|w| self.accept(w));
+        let wrong =
+            |t: &Self| t.source.error(at, format!("{of} takes a duration such as '10 seconds'"));
+        let is_parameter = self.at_parameter(0) && self.accept_token(&Token::LParen);
+        let mut text = match self.peek() {
+            Token::SingleQuotedString(s) => s.clone(),
+            Token::Number(n, _) => n.clone(),
+            _ => return Err(wrong(self)),
+        };
+        (0..=usize::from(is_parameter)).for_each(|_| self.p.advance_token());
+        if text.trim().parse::<f64>().is_ok() {
+            let Token::Word(unit) = self.peek() else { return Err(wrong(self)) };
+            text = format!("{text} {}", unit.value);
+            self.p.advance_token();
+        }
+        let ms = parse_duration(&text).map_err(|e| self.source.error(at, e.message()))?;
+        if ms < 0 {
+            Err(self.source.error(at, format!("{of} takes a duration that is not negative")))
+        } else {
+            Ok(ms)
+        }
+    }
+}
+
+pub fn is_word(t: &Token, word: &str) -> bool {
+    matches!(t, Token::Word(w) if w.quote_style.is_none() && w.value.eq_ignore_ascii_case(word))
+}
+
+pub fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Converts a line and column to a byte offset.
+pub fn offset(text: &str, at: Location) -> usize {
+    let line = text
+        .split_inclusive('\n')
+        .take(at.line.saturating_sub(1) as usize)
+        .map(str::len)
+        .sum::<usize>();
+    let rest = &text[line.min(text.len())..];
+    line + rest
+        .char_indices()
+        .nth(at.column.saturating_sub(1) as usize)
+        .map_or(rest.len(), |(i, _)| i)
+}

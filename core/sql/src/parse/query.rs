@@ -1,0 +1,82 @@
+//! Tells continuous queries from one-off queries, and parses each within its limits.
+
+use super::cursor::{TokenCursor, is_word};
+use crate::syntax::{Query, Statement, error};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+use wellhead_base::Result;
+use wellhead_expr::expr::DEPTH_MAX;
+
+/// The nesting levels that the parser counts for the statement around an expression.
+const STATEMENT_DEPTH: usize = 2;
+/// The maximum number of brackets around a subquery of a continuous query.
+const SUBQUERY_DEPTH_MAX: usize = 12;
+/// The maximum nesting depth of a one-off query. Its planners have a stack that is sized for this.
+const ONE_OFF_DEPTH_MAX: usize = 200;
+
+const QUERY_WORDS: [&str; 4] = ["SELECT", "WITH", "VALUES", "FROM"];
+
+/// Parses a text that is one query.
+pub fn parse_query(text: &str) -> Result<Query> {
+    let mut t = TokenCursor::new(text)?;
+    let query = t.query_tree(t.location(), Vec::new(), ONE_OFF_DEPTH_MAX)?;
+    t.accept_token(&Token::SemiColon);
+    if *t.peek() == Token::EOF { Ok(query) } else { Err(t.unexpected("expected one query")) }
+}
+
+impl TokenCursor<'_> {
+    pub fn at_query(&self) -> bool {
+        QUERY_WORDS.iter().any(|w| self.at_word(w)) || *self.peek() == Token::LParen
+    }
+
+    /// Parses a continuous query.
+    pub fn query(&mut self) -> Result<Query> {
+        if !self.at_query() {
+            return Err(self.unexpected("expected SELECT"));
+        }
+        let query = self.query_tree(self.location(), Vec::new(), DEPTH_MAX + STATEMENT_DEPTH)?;
+        let (depth, at) = query.annotations.deepest_query;
+        if depth > SUBQUERY_DEPTH_MAX {
+            let why =
+                format!("subqueries are nested more than {SUBQUERY_DEPTH_MAX} deep: use WITH");
+            return Err(error(at, &why));
+        }
+        Ok(query)
+    }
+
+    /// Parses the next statement if it is a one-off query.
+    pub fn one_off_query(&mut self) -> Result<Option<Statement>> {
+        let (span, second) = (self.p.peek_token_ref().span, self.peek_second());
+        let describes = self.at_word("DESCRIBE") || self.at_word("DESC");
+        let of_file = describes && matches!(second, Token::SingleQuotedString(_));
+        let of_query = (describes || self.at_word("EXPLAIN"))
+            && QUERY_WORDS.iter().any(|w| is_word(second, w));
+        if !(self.at_query() || self.at_word("COPY") || of_file || of_query) || self.has_emit() {
+            return Ok(None);
+        }
+        if describes {
+            self.p.advance_token();
+        }
+        let prefix = of_file.then(|| TokenWithSpan { token: Token::make_keyword("FROM"), span });
+        let query = self.query_tree(span.start, prefix.into_iter().collect(), ONE_OFF_DEPTH_MAX)?;
+        Ok(Some(Statement::OneOff { query, describes }))
+    }
+
+    fn has_emit(&mut self) -> bool {
+        let mut found = false;
+        self.look_ahead(&mut |t| {
+            found |= ["CHANGES", "FINAL", "EVERY"].iter().any(|mode| t.at_words(&["EMIT", mode]));
+        });
+        found
+    }
+
+    /// Visits each remaining token of the statement, without consuming it.
+    pub fn look_ahead(&mut self, visit: &mut dyn FnMut(&Self)) {
+        let mut tokens = 0;
+        while !self.at_end() {
+            visit(self);
+            self.p.advance_token();
+            tokens += 1;
+        }
+        (0..tokens).for_each(|_| self.p.prev_token());
+    }
+}

@@ -1,0 +1,229 @@
+//! Splits a script into statements, and parses those without a file of their own.
+
+use super::cursor::{TokenCursor, is_word, offset};
+use crate::syntax::{Annotations, Kind, Parsed, Show, Statement, to_position};
+use sqlparser::tokenizer::{Token, Tokenizer};
+use wellhead_base::Result;
+use wellhead_expr::expr::text::Sql;
+use wellhead_expr::types::nearest;
+
+/// Which statements a script can have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Grammar {
+    /// Every query is continuous.
+    Application,
+    /// A query without EMIT is a one-off query.
+    Prompt,
+    /// As at the prompt, with sinks, PAUSE and RESUME.
+    Cluster,
+}
+
+/// Parses statements that are separated by semicolons.
+pub fn parse_script(script: &str, grammar: Grammar) -> Result<Vec<Parsed>> {
+    let mut t = TokenCursor::new(script)?;
+    let mut found = Vec::new();
+    loop {
+        while t.accept_token(&Token::SemiColon) {}
+        if *t.peek() == Token::EOF {
+            return Ok(found);
+        }
+        let (position, start) = (t.position(), t.location());
+        let statement = match grammar {
+            Grammar::Application => t.statement(),
+            Grammar::Prompt => t.prompt_statement(),
+            Grammar::Cluster => t.cluster_statement(),
+        };
+        let statement = statement.map_err(|e| position.annotate(&e))?;
+        let text = match t.peek() {
+            _ if !t.at_end() => return Err(t.unexpected("expected the end of the statement")),
+            _ if grammar != Grammar::Cluster => "",
+            Token::EOF => script.get(offset(script, start)..).unwrap_or_default(),
+            _ => t.text(start, t.location()),
+        };
+        found.push(Parsed { statement, text: text.trim_end().to_owned(), position });
+    }
+}
+
+/// Whether the text ends with a semicolon outside quotes and comments. If not, a prompt should read
+/// more input.
+pub fn is_complete(text: &str) -> bool {
+    match Tokenizer::new(&Sql, text).tokenize() {
+        Ok(words) => {
+            words.iter().rfind(|t| !matches!(t, Token::Whitespace(_))) == Some(&Token::SemiColon)
+        }
+        // An unterminated token needs more input. Any other error should be reported now.
+        Err(e) => !e.message.contains("Unterminated") && !e.message.contains("EOF"),
+    }
+}
+
+const STATEMENTS: [&str; 8] =
+    ["CREATE", "SELECT", "INSERT", "SHOW", "DESCRIBE", "DROP", "EXPLAIN", "TERMINATE"];
+
+pub(super) const STORED_ONLY: &str = "it needs the cluster's catalog; use `wellhead sql --server`";
+
+/// Statements of other databases, each with a hint.
+const UNSUPPORTED_STATEMENTS: [(&str, &str); 19] = [
+    ("PAUSE", STORED_ONLY),
+    ("RESUME", STORED_ONLY),
+    ("UPDATE", "records are immutable; INSERT a row with the same key into the table"),
+    ("DELETE", "records are immutable; write a tombstone with INSERT INTO name (key) VALUES (...)"),
+    ("MERGE", "INSERT into a table replaces the row with the same key"),
+    (
+        "TRUNCATE",
+        "CREATE OR REPLACE ... AS SELECT starts over, and `wellhead topic delete` removes a topic",
+    ),
+    (
+        "ALTER",
+        "CREATE OR REPLACE redefines a stream or table, and `wellhead topic alter` changes \
+         the topic",
+    ),
+    ("BEGIN", "there are no transactions; each statement completes before the next"),
+    ("START", "there are no transactions; each statement completes before the next"),
+    ("COMMIT", "there are no transactions; each statement completes before the next"),
+    ("ROLLBACK", "there are no transactions; each statement completes before the next"),
+    ("USE", "select the cluster with --bootstrap"),
+    ("ATTACH", "select the cluster with --bootstrap"),
+    ("SET", "pass client properties as -X name=value, and stream or table options in WITH"),
+    ("PRAGMA", "pass client properties as -X name=value, and stream or table options in WITH"),
+    (
+        "PRINT",
+        "SELECT * FROM name shows a topic's rows, and EMIT CHANGES follows new ones; \
+         `wellhead consume` prints any topic",
+    ),
+    ("PIVOT", "select count(*) FILTER (WHERE column = 'value') for each value"),
+    ("SUMMARIZE", "use SELECT min(column), max(column), count(column) FROM name"),
+    ("LOAD", "`wellhead load FILE` loads files into topics"),
+];
+
+impl TokenCursor<'_> {
+    pub fn prompt_statement(&mut self) -> Result<Statement> {
+        self.one_off_query()?.map_or_else(|| self.statement(), Ok)
+    }
+
+    fn statement(&mut self) -> Result<Statement> {
+        if self.at_query() {
+            return Ok(Statement::Select(self.query()?));
+        }
+        if self.accept("CREATE") {
+            return self.create();
+        }
+        if self.accept("INSERT") {
+            self.expect("INTO")?;
+            let into = self.name("a stream")?;
+            let in_parentheses = is_word(self.peek_second(), "SELECT")
+                && !matches!(self.p.peek_nth_token_ref(2).token, Token::Comma | Token::RParen);
+            if (*self.peek() == Token::LParen && !in_parentheses) || self.at_word("VALUES") {
+                return self.values(into);
+            }
+            return Ok(Statement::Insert { into, query: self.query()? });
+        }
+        if self.accept("SHOW") || self.accept("LIST") {
+            let all = [
+                ("STREAMS", Show::Streams),
+                ("TABLES", Show::Tables),
+                ("TOPICS", Show::Topics),
+                ("QUERIES", Show::Queries),
+            ];
+            return match all.into_iter().find(|(w, _)| self.accept(w)) {
+                Some((_, what)) => Ok(Statement::Show(what)),
+                None => {
+                    Err(self.unexpected("expected STREAMS, TABLES, TOPICS or QUERIES after SHOW"))
+                }
+            };
+        }
+        if self.accept("DESCRIBE") || self.accept("DESC") {
+            self.accept_before_name(&["STREAM", "TABLE"]);
+            return Ok(Statement::Describe(self.name("a stream or table")?));
+        }
+        if self.accept("EXPLAIN") {
+            return Ok(Statement::Explain(self.query()?));
+        }
+        if self.accept("TERMINATE") {
+            self.accept_before_name(&["QUERY"]);
+            return Ok(Statement::Terminate(self.name("a query")?));
+        }
+        if self.accept("DROP") {
+            let kind = if self.accept_view() {
+                Kind::Stream
+            } else if self.accept_all(&["MATERIALIZED", "VIEW"]) {
+                Kind::Table
+            } else {
+                self.kind("DROP")?
+            };
+            let if_exists = self.accept("IF");
+            if if_exists {
+                self.expect("EXISTS")?;
+            }
+            let name = self.name("a stream or table")?;
+            let delete_topic = self.accept("DELETE");
+            if delete_topic {
+                self.expect("TOPIC")?;
+            }
+            return Ok(Statement::Drop { kind, name, if_exists, delete_topic });
+        }
+        if let Some((word, hint)) = UNSUPPORTED_STATEMENTS.iter().find(|(w, _)| self.at_word(w)) {
+            return Err(self.unexpected(format!("{word} is not supported: {hint}")));
+        }
+        let word = self.peek().to_string();
+        let near =
+            nearest(&word, &STATEMENTS).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+        Err(self.unexpected(format!(
+            "a statement begins with CREATE, SELECT, INSERT, SHOW, DESCRIBE, EXPLAIN, TERMINATE or \
+             DROP{near}"
+        )))
+    }
+    /// Skips one of these optional keywords, unless it is the name itself.
+    pub fn accept_before_name(&mut self, words: &[&str]) {
+        if matches!(self.peek_second(), Token::Word(_)) {
+            let _ = words.iter().any(|w| self.accept(w));
+        }
+    }
+
+    fn values(&mut self, into: String) -> Result<Statement> {
+        let mut columns = None;
+        if self.accept_token(&Token::LParen) {
+            let mut names = Vec::new();
+            loop {
+                names.push(self.word("a column")?);
+                if !self.accept_token(&Token::Comma) {
+                    break;
+                }
+            }
+            self.expect_token(&Token::RParen)?;
+            columns = Some(names);
+            if self.at_word("SELECT") {
+                return Err(self.unexpected(
+                    "INSERT INTO ... SELECT takes its columns from the query: name them there \
+                     with AS",
+                ));
+            }
+        }
+        self.expect("VALUES")?;
+        let text = Annotations { script: self.script.clone(), ..Annotations::default() };
+        let mut rows = Vec::new();
+        loop {
+            let at = self.location();
+            self.expect_token(&Token::LParen)?;
+            let mut row = Vec::new();
+            loop {
+                let tree = self.parse_expr()?;
+                let value = crate::bind::constant(&tree.e, &text);
+                row.push(value.map_err(|e| to_position(tree.at).annotate(&e))?);
+                if !self.accept_token(&Token::Comma) {
+                    break;
+                }
+            }
+            self.expect_token(&Token::RParen)?;
+            if let Some(n) = columns.as_ref().map(Vec::len).filter(|n| *n != row.len()) {
+                return Err(self.source.error(
+                    at,
+                    format!("{n} columns are named, and this row has {} values", row.len()),
+                ));
+            }
+            rows.push(row);
+            if !self.accept_token(&Token::Comma) {
+                return Ok(Statement::Values { into, columns, rows });
+            }
+        }
+    }
+}

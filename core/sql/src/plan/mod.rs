@@ -1,0 +1,40 @@
+//! The typed relational plan: a tree of query blocks, as in Starburst's query graph model and
+//! PostgreSQL's query tree.
+//!
+//! Names are resolved, and every column has a [`ColumnId`] that is unique in its statement. A
+//! scalar is an `Expr` over physical types that reads columns by id. Aggregates, window
+//! functions, subqueries and `unnest()` are listed in their block, and scalars read their results
+//! as columns. An outer reference is a column that an enclosing block defines.
+
+mod calls;
+mod columns;
+mod display;
+mod from;
+mod query;
+mod visit;
+
+pub use calls::{
+    Aggregate, AggregateCall, ForeignCall, Frame, FrameBound, FrameUnits, SortKey, Subquery,
+    SubqueryKind, UnnestCall, WindowCall, WindowFunction,
+};
+pub use columns::{Column, ColumnId, Columns};
+pub use from::{
+    FromItem, Join, JoinKind, METADATA, Scan, Source, TableOptions, WindowTable, WindowTableKind,
+};
+pub use query::{
+    Body, Distinct, Emit, GroupBy, GroupKey, GroupWindow, Item, Located, Naming, Query, Select,
+    SetOperation, SetOperator, TimeWindow, WINDOW_MS_MAX, WINDOWS_PER_ROW_MAX,
+};
+pub use visit::{arguments, conjunction, conjuncts, rewrite};
+
+use crate::Position;
+
+/// A bound statement.
+#[derive(Clone, Debug)]
+pub struct BoundQuery {
+    pub query: Query,
+    pub columns: Columns,
+    /// It has only the clauses of releases 0.1.0 and 0.2.0, whose column names then apply.
+    pub is_basic: bool,
+    pub position: Position,
+}

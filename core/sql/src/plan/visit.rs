@@ -1,0 +1,137 @@
+//! Traversals of plans and expressions.
+
+use super::{
+    AggregateCall, Body, FromItem, Query, Select, Source, SubqueryKind, WindowCall, WindowFunction,
+};
+use wellhead_expr::expr::{Expr, call};
+
+impl Query {
+    /// The queries directly inside it.
+    pub fn children_mut(&mut self) -> Vec<&mut Query> {
+        match &mut self.body {
+            Body::Select(select) => {
+                let items = select.from.iter_mut();
+                let items = items.chain(select.joins.iter_mut().map(|join| &mut join.right));
+                let inputs = items.filter_map(|item| match &mut item.source {
+                    Source::Query(query) | Source::Definition { query, .. } => Some(&mut **query),
+                    _ => None,
+                });
+                inputs.chain(select.subqueries.iter_mut().map(|s| &mut s.query)).collect()
+            }
+            Body::SetOperation(set) => set.inputs.iter_mut().map(|(query, _)| query).collect(),
+            Body::Values(_) => Vec::new(),
+        }
+    }
+
+    /// Visits its expressions, and those of all queries inside it.
+    pub fn visit_expressions(&mut self, visit: &mut dyn FnMut(&mut Expr)) {
+        let mut own = match &mut self.body {
+            Body::Select(select) => select.expressions_mut(),
+            Body::SetOperation(set) => set.inputs.iter_mut().flat_map(|(_, row)| row).collect(),
+            Body::Values(rows) => rows.iter_mut().flatten().collect(),
+        };
+        own.extend(self.order_by.iter_mut().map(|key| &mut key.expr));
+        own.into_iter().for_each(&mut *visit);
+        self.children_mut().into_iter().for_each(|child| child.visit_expressions(visit));
+    }
+}
+
+impl Select {
+    /// The items of FROM, in order.
+    pub fn inputs(&self) -> impl Iterator<Item = &FromItem> {
+        self.from.iter().chain(self.joins.iter().map(|join| &join.right))
+    }
+
+    /// Its own expressions, without those of the queries inside it.
+    pub fn expressions_mut(&mut self) -> Vec<&mut Expr> {
+        let mut all: Vec<_> = self.from.iter_mut().flat_map(FromItem::expressions_mut).collect();
+        for join in &mut self.joins {
+            all.extend(join.right.expressions_mut());
+            all.extend(join.on.iter_mut().chain(&mut join.nearest).chain(&mut join.as_of));
+        }
+        let conditions = [&mut self.filter, &mut self.having, &mut self.qualify];
+        all.extend(conditions.into_iter().flatten().map(|condition| &mut condition.expr));
+        if let Some(group_by) = &mut self.group_by {
+            all.extend(group_by.keys.iter_mut().map(|key| &mut key.expr));
+            all.extend(group_by.window.iter_mut().flat_map(|window| &mut window.time));
+            all.extend(group_by.aggregates.iter_mut().flat_map(|a| a.call.expressions_mut()));
+        }
+        all.extend(self.windows.iter_mut().flat_map(WindowCall::expressions_mut));
+        all.extend(self.unnests.iter_mut().map(|unnest| &mut unnest.list));
+        all.extend(self.items.iter_mut().map(|item| &mut item.expr));
+        all.extend(self.partition_by.iter_mut().flat_map(|(keys, _)| keys));
+        for subquery in &mut self.subqueries {
+            if let SubqueryKind::Any(comparisons) = &mut subquery.kind {
+                all.extend(comparisons);
+            }
+        }
+        all
+    }
+}
+
+impl FromItem {
+    fn expressions_mut(&mut self) -> Vec<&mut Expr> {
+        match &mut self.source {
+            Source::Unnest { lists, .. } => lists.iter_mut().collect(),
+            Source::Function(call) => call.args.iter_mut().map(|(e, _)| e).collect(),
+            _ => Vec::new(),
+        }
+    }
+}
+
+impl AggregateCall {
+    pub fn expressions_mut(&mut self) -> Vec<&mut Expr> {
+        let keys = self.order_by.iter_mut().map(|key| &mut key.expr);
+        self.args.iter_mut().chain(keys).chain(&mut self.filter).collect()
+    }
+}
+
+impl WindowCall {
+    pub fn expressions_mut(&mut self) -> Vec<&mut Expr> {
+        let mut all = match &mut self.function {
+            WindowFunction::Lag { value, default, .. } => {
+                std::iter::once(value).chain(default).collect()
+            }
+            WindowFunction::NthValue { value, .. } => vec![value],
+            WindowFunction::Aggregate(call) => call.expressions_mut(),
+            _ => Vec::new(),
+        };
+        all.extend(&mut self.partition_by);
+        all.extend(self.order_by.iter_mut().map(|key| &mut key.expr));
+        all
+    }
+}
+
+/// The arguments, if `e` is a call of `function`.
+pub fn arguments<'a>(e: &'a Expr, function: &str) -> Option<&'a [Expr]> {
+    match e {
+        Expr::Call { name, args } if name == function => Some(args),
+        _ => None,
+    }
+}
+
+/// The operands of a condition's top-level ANDs.
+pub fn conjuncts(e: &Expr) -> Vec<&Expr> {
+    arguments(e, "and").map_or_else(|| vec![e], |args| args.iter().flat_map(conjuncts).collect())
+}
+
+pub fn conjunction(mut parts: Vec<Expr>) -> Option<Expr> {
+    if parts.len() > 1 { Some(call("and", parts)) } else { parts.pop() }
+}
+
+/// Applies the replacements that `replace` returns, from the top. They are not visited again.
+pub fn rewrite(e: &mut Expr, replace: &mut dyn FnMut(&Expr) -> Option<Expr>) {
+    if let Some(new) = replace(e) {
+        *e = new;
+        return;
+    }
+    match e {
+        Expr::Col(_) | Expr::Lit(_) => {}
+        Expr::Call { args, .. } => args.iter_mut().for_each(|arg| rewrite(arg, replace)),
+        Expr::Cast { expr, .. } => rewrite(expr, replace),
+        Expr::Case { when, otherwise } => {
+            let parts = when.iter_mut().flat_map(|(condition, then)| [condition, then]);
+            parts.chain(otherwise.as_deref_mut()).for_each(|part| rewrite(part, replace));
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! The syntax tree: our statements, around sqlparser's tree of a query.
+
+mod nodes;
+mod query;
+mod relations;
+mod statement;
+mod unbound;
+
+pub use crate::parse::window_table::WindowTableCall;
+pub use nodes::{arguments_of, conjuncts, dotted, integer, name_parts, table_position, unnested};
+pub(crate) use nodes::{
+    body_position, error, name_position, not_a_file, plain_arguments, query_position, sort_key,
+    to_position,
+};
+pub use query::{Annotations, JoinClauses, Part, Query, WindowClause};
+pub use relations::RelationName;
+pub(crate) use relations::relations;
+pub use statement::{Column, CreateSink, Kind, Options, Parsed, Show, Statement, option};
+pub use unbound::{UnboundNames, is_reversed};

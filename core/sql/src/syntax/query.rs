@@ -1,0 +1,157 @@
+//! A parsed query: sqlparser's tree, and what that tree cannot hold.
+
+use super::{RelationName, name_position};
+use crate::Position;
+use crate::parse::{offset, parse_query};
+use crate::plan::{Emit, TimeWindow};
+use sqlparser::ast;
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::sync::Arc;
+use wellhead_base::{Error, Result};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Query {
+    /// A query, or COPY or EXPLAIN of one.
+    pub tree: Arc<ast::Statement>,
+    pub annotations: Annotations,
+    pub text: String,
+    pub position: Position,
+    /// The names in FROM, other than those of WITH queries.
+    pub relations: Vec<RelationName>,
+}
+
+impl Query {
+    /// The query whose rows the statement reads.
+    pub fn rows(&self) -> Result<Cow<'_, ast::Query>> {
+        let mut tree = &*self.tree;
+        while let ast::Statement::Explain { statement, .. } = tree {
+            tree = statement;
+        }
+        match tree {
+            ast::Statement::Query(query)
+            | ast::Statement::Copy { source: ast::CopySource::Query(query), .. } => {
+                Ok(Cow::Borrowed(query))
+            }
+            ast::Statement::Copy {
+                source: ast::CopySource::Table { table_name, columns }, ..
+            } => {
+                let names: Vec<_> = columns.iter().map(ToString::to_string).collect();
+                let items = if names.is_empty() { "*".to_owned() } else { names.join(", ") };
+                let all = parse_query(&format!("SELECT {items} FROM {table_name}"))?;
+                Ok(Cow::Owned(all.rows()?.into_owned()))
+            }
+            _ => Err(self.position.annotate(&Error::invalid_arg("expected SELECT"))),
+        }
+    }
+
+    /// Its text, split before each clause that is not in parentheses.
+    pub fn clauses(&self) -> Vec<(Part, &str)> {
+        let bytes = |at: Position| offset(&self.annotations.script, (at.line, at.column).into());
+        let (mut rest, mut clauses) = (self.text.as_str(), Vec::new());
+        for (part, at) in self.annotations.outline.iter().rev() {
+            let (before, clause) = rest.split_at(bytes(*at) - bytes(self.position));
+            clauses.push((*part, clause));
+            rest = before;
+        }
+        clauses.push((Part::Other, rest));
+        clauses.reverse();
+        clauses
+    }
+}
+
+/// The streaming clauses of a query, and the positions that sqlparser does not keep.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Annotations {
+    /// The text to which positions refer.
+    pub script: Arc<str>,
+    pub emit: Option<Emit>,
+    pub state_ttl_ms: Option<(i64, Position)>,
+    /// The option `ESCAPE_FORMULAS` of COPY.
+    pub escape_formulas: bool,
+    /// The integers in GROUP BY are constants, as in release 0.2.0.
+    pub constant_groups: bool,
+    /// Every JOIN, in the order of the text.
+    pub joins: Vec<JoinClauses>,
+    pub(crate) windows: Vec<WindowClause>,
+    /// The names in FROM that were written in apostrophes.
+    pub(crate) files: Vec<Position>,
+    /// The number of brackets around the innermost query, and its position.
+    pub(crate) deepest_query: (usize, Position),
+    /// Where each expression starts, by the line and column of its SELECT.
+    pub(crate) starts: HashMap<(u64, u64, Part), Vec<Position>>,
+    pub(crate) outline: Vec<(Part, Position)>,
+    /// All keywords and identifiers, in uppercase.
+    pub(crate) words: HashMap<String, Vec<Position>>,
+}
+
+impl Annotations {
+    /// The clauses of the JOIN whose right side is at this position.
+    pub fn join_at(&self, right: Position) -> Option<&JoinClauses> {
+        self.joins.iter().rfind(|join| ordered(join.position) <= ordered(right))
+    }
+
+    /// The window that an element of GROUP BY stands for. Its time is in the call.
+    pub fn window_of<'e>(&self, e: &'e ast::Expr) -> Option<(&'e ast::Function, &WindowClause)> {
+        let ast::Expr::Function(call) = e else { return None };
+        Some((call, self.windows.iter().find(|w| w.position == name_position(&call.name))?))
+    }
+
+    /// How often the query has this word, ignoring case.
+    pub fn mentions(&self, word: &str) -> usize {
+        self.words.get(&word.to_ascii_uppercase()).map_or(0, Vec::len)
+    }
+
+    /// The first of these keywords from `start` on, or else `start`.
+    pub fn keyword(&self, any_of: &[&str], start: Position) -> Position {
+        let all = any_of.iter().filter_map(|word| self.words.get(*word)).flatten().copied();
+        all.filter(|at| ordered(*at) >= ordered(start))
+            .min_by_key(|at| ordered(*at))
+            .unwrap_or(start)
+    }
+
+    pub(crate) fn start_of(&self, select: Position, part: Part, nth: usize) -> Option<Position> {
+        self.starts.get(&(select.line, select.column, part))?.get(nth).copied()
+    }
+}
+
+fn ordered(at: Position) -> (u64, u64) {
+    (at.line, at.column)
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct JoinClauses {
+    /// The position of the first word of the right side.
+    pub position: Position,
+    pub within: Option<(i64, i64)>,
+    pub grace_ms: Option<i64>,
+    pub ttl_ms: Option<i64>,
+    /// The time of FOR SYSTEM_TIME AS OF.
+    pub as_of: Option<Arc<ast::Expr>>,
+    /// ASOF JOIN, whose inequality is in ON or in MATCH_CONDITION.
+    pub is_asof: bool,
+    pub match_condition: Option<Arc<ast::Expr>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct WindowClause {
+    pub window: TimeWindow,
+    pub grace_ms: Option<i64>,
+    pub position: Position,
+}
+
+/// A clause of a SELECT, in the order of the text.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Part {
+    Select,
+    From,
+    /// Between JOIN and ON; an index into `Annotations::joins`.
+    Join(usize),
+    On,
+    Where,
+    GroupBy,
+    Having,
+    Limit,
+    #[default]
+    Other,
+}

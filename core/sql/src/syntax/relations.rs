@@ -1,0 +1,125 @@
+//! The names of the streams, tables, views and files that a query reads.
+
+use super::{JoinClauses, dotted, plain_arguments, table_position, unnested};
+use crate::Position;
+use crate::plan::TableOptions;
+use sqlparser::ast::{self, TableFactor, Visit, Visitor};
+use std::ops::ControlFlow;
+use wellhead_base::{Error, Result};
+
+/// The file-reading functions of other dialects.
+#[rustfmt::skip]
+const READERS: [&str; 8] = [
+    "read_csv", "read_csv_auto", "read_parquet", "parquet_scan", "read_json", "read_json_auto",
+    "read_ndjson", "read_ndjson_auto",
+];
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RelationName {
+    pub name: String,
+    /// Qualifies its columns unless it has an alias: the last part of a dotted name.
+    pub qualifier: String,
+    pub options: TableOptions,
+    pub position: Position,
+}
+
+impl RelationName {
+    /// None for a subquery or a table function.
+    pub fn of(table: &TableFactor) -> Result<Option<RelationName>> {
+        let TableFactor::Table { name: written, args, with_hints, .. } = table else {
+            return Ok(None);
+        };
+        let mut name = dotted(written);
+        let last = written.0.last().and_then(|part| part.as_ident()).map(|part| &part.value);
+        let mut qualifier = last.filter(|last| !is_extension(last)).unwrap_or(&name).clone();
+        if let Some(args) = args {
+            let reader = name.to_ascii_lowercase();
+            if !READERS.contains(&reader.as_str()) {
+                return Ok(None);
+            }
+            let args = plain_arguments(written, &args.args).ok().filter(|args| args.len() == 1);
+            name = args.and_then(|args| string(args[0])).ok_or_else(|| {
+                Error::invalid_arg(format!(
+                    "{reader} takes only the file name, and detects the format: SELECT ... FROM \
+                     'name.csv'"
+                ))
+            })?;
+            qualifier.clone_from(&name);
+        }
+        let options = with_hints.iter().map(option).collect::<Result<_>>()?;
+        Ok(Some(RelationName { name, qualifier, options, position: table_position(table) }))
+    }
+}
+
+fn is_extension(word: &str) -> bool {
+    let all = ["csv", "tsv", "json", "jsonl", "ndjson", "parquet", "avro", "gz"];
+    all.iter().any(|extension| word.eq_ignore_ascii_case(extension))
+}
+
+fn string(e: &ast::Expr) -> Option<String> {
+    if let ast::Expr::Value(v) = unnested(e) { v.value.clone().into_string() } else { None }
+}
+
+fn option(hint: &ast::Expr) -> Result<(String, String)> {
+    let ast::Expr::BinaryOp { left, op: ast::BinaryOperator::Eq, right } = hint else {
+        return Err(Error::invalid_arg(format!(
+            "WITH after a file name takes name = 'value', such as dates = 'dmy', and not {hint}"
+        )));
+    };
+    let value = string(right).unwrap_or_else(|| unnested(right).to_string());
+    Ok((left.to_string().trim_matches('"').to_owned(), value))
+}
+
+/// Every name for which the binder may ask the catalog, each once with its options.
+/// `joins` has expressions that are not in the tree.
+pub(crate) fn relations(query: &ast::Query, joins: &[JoinClauses]) -> Vec<RelationName> {
+    let mut collector = Collector::default();
+    let _ = query.visit(&mut collector);
+    for e in joins.iter().flat_map(|join| join.as_of.iter().chain(&join.match_condition)) {
+        let _ = (**e).visit(&mut collector);
+    }
+    collector.found
+}
+
+#[derive(Default)]
+struct Collector {
+    /// The WITH clause of each enclosing query.
+    scopes: Vec<WithScope>,
+    found: Vec<RelationName>,
+}
+
+struct WithScope {
+    names: Vec<String>,
+    /// The queries of a WITH clause are visited first, and each then comes into scope.
+    visible: usize,
+}
+
+impl Visitor for Collector {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<()> {
+        let ctes = query.with.iter().flat_map(|with| &with.cte_tables);
+        let names = ctes.map(|cte| cte.alias.name.value.to_lowercase()).collect();
+        let visible = usize::from(query.with.as_ref().is_some_and(|with| with.recursive));
+        self.scopes.push(WithScope { names, visible });
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, _: &ast::Query) -> ControlFlow<()> {
+        self.scopes.pop();
+        self.scopes.last_mut().into_iter().for_each(|scope| scope.visible += 1);
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<()> {
+        if let Ok(Some(new)) = RelationName::of(table) {
+            let mut ctes = self.scopes.iter().flat_map(|s| s.names.iter().take(s.visible));
+            let is_same = |old: &RelationName| old.name == new.name && old.options == new.options;
+            let lower = new.name.to_lowercase();
+            if !ctes.any(|name| *name == lower) && !self.found.iter().any(is_same) {
+                self.found.push(new);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}

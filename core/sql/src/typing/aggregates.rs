@@ -1,0 +1,85 @@
+//! The logical types of aggregates and window functions.
+
+use super::arithmetic::duration;
+use super::decimals::{QUOTIENT_EXTRA_SCALE, QUOTIENT_SCALE_MIN};
+use super::typed::PACKED;
+use super::{Typed, cast, sort_key};
+use wellhead_base::Result;
+use wellhead_expr::Type;
+use wellhead_expr::decimal::DIGITS_MAX;
+use wellhead_expr::expr::Expr;
+use wellhead_expr::logical::SqlType;
+
+/// How an engine's aggregate computes that of SQL.
+#[derive(Clone, Debug)]
+pub struct AggregateTyping {
+    pub argument: Typed,
+    /// The scale of a mean of decimals, if the engine's default is too small.
+    pub scale: Option<u8>,
+    result: Outcome,
+}
+
+/// What the engine's result stands for.
+#[derive(Clone, Debug)]
+enum Outcome {
+    Physical,
+    /// One of the values, or a list of them.
+    Values,
+    Duration,
+    PackedInterval,
+    EpochMillis(SqlType),
+}
+
+/// `function` is a canonical name.
+pub fn aggregate(function: &str, argument: Typed) -> Result<AggregateTyping> {
+    let family = function.trim_start_matches("approx_").trim_end_matches("_distinct");
+    let is_average = matches!(family, "mean" | "median" | "quantile" | "percentile_cont");
+    let scale = match argument.ty {
+        SqlType::Decimal { precision, scale } if family == "mean" => {
+            let default = scale + QUOTIENT_EXTRA_SCALE.min(DIGITS_MAX - precision);
+            (default < QUOTIENT_SCALE_MIN).then_some(QUOTIENT_SCALE_MIN)
+        }
+        _ => None,
+    };
+    let (argument, result) = match (family, argument.ty.clone()) {
+        ("sum" | "min" | "max" | "quantile_disc", SqlType::Interval) => {
+            let packed = argument.packed().cast(PACKED.physical());
+            (Typed::new(packed, PACKED), Outcome::PackedInterval)
+        }
+        _ if is_average && argument.is_interval() => (sort_key(argument), Outcome::Duration),
+        (_, ty @ (SqlType::Date | SqlType::Timestamp))
+            if is_average || family == "quantile_disc" =>
+        {
+            let ty = if is_average { SqlType::Timestamp } else { ty };
+            (cast(argument, &SqlType::Int)?, Outcome::EpochMillis(ty))
+        }
+        ("string_agg", ty) if !ty.is_physical() => {
+            (cast(argument, &SqlType::String)?, Outcome::Physical)
+        }
+        (
+            "sum" | "min" | "max" | "first" | "last" | "any_value" | "earliest_by_offset"
+            | "latest_by_offset" | "quantile_disc" | "mode" | "collect" | "collect_set" | "reduce"
+            | "lag" | "lead" | "first_value" | "last_value" | "nth_value",
+            ty,
+        ) if !ty.is_physical() => (argument, Outcome::Values),
+        _ => (argument, Outcome::Physical),
+    };
+    Ok(AggregateTyping { argument, scale, result })
+}
+
+impl AggregateTyping {
+    /// The value of the aggregate, given the engine's result and its type.
+    pub fn finish(&self, result: Expr, physical: &Type) -> Result<Typed> {
+        let (result, of) = (Typed::new(result, physical.into()), self.argument.ty.clone());
+        Ok(match &self.result {
+            Outcome::Values if *physical == of.physical() => result.with_type(of),
+            Outcome::Values if matches!(physical, Type::List(_)) => {
+                result.with_type(SqlType::List(Box::new(of)))
+            }
+            Outcome::Physical | Outcome::Values => result,
+            Outcome::Duration => duration(result),
+            Outcome::PackedInterval => Typed::of_packed(result.expr),
+            Outcome::EpochMillis(ty) => cast(result, ty)?,
+        })
+    }
+}

@@ -1,0 +1,24 @@
+//! Types SQL's calls, casts and literals, and lowers them to expressions over physical types.
+//!
+//! The engine's binder decides whatever SQL has no rule of its own for. Store names and lineage
+//! derive from the lowered expression, so a rule rewrites one only if it would otherwise be refused
+//! or give a wrong result.
+
+mod aggregates;
+mod arithmetic;
+mod casts;
+mod coercion;
+mod dates;
+mod decimals;
+mod functions;
+mod literals;
+mod physical;
+mod template;
+mod typed;
+
+pub use aggregates::{AggregateTyping, aggregate};
+pub use casts::{cast, scanned, try_cast};
+pub use coercion::{case, common_type, condition, join_keys, sort_key};
+pub use functions::{call, is_function, lambda_parameters};
+pub use literals::{interval, literal, number, typed_literal};
+pub use typed::Typed;

@@ -1,0 +1,13 @@
+//! Converts between the syntax tree of `wellhead_sql` and the public one, which programs can
+//! construct, edit and execute.
+
+mod edits;
+mod query;
+mod statement;
+pub mod stored;
+#[cfg(test)]
+mod tests;
+
+pub(super) use query::ParsedQuery;
+pub(super) use statement::{LogicalTypes, declared_types};
+pub use statement::{parse, parse_one, parse_script, parse_with_positions};
