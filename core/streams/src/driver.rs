@@ -166,6 +166,13 @@ impl TestDriver {
         self.collect();
         Ok(())
     }
+    /// Lets a test read the row of an aggregate that has had no input.
+    fn emit_empty_rows(&mut self) -> Result<()> {
+        self.engine.emit_empty_rows()?;
+        self.collect();
+        Ok(())
+    }
+
     fn collect(&mut self) {
         for b in self.engine.take_outputs() {
             let to = self.written.entry(b.topic.to_string()).or_default();
@@ -219,6 +226,7 @@ impl TestDriver {
     }
     /// Like `take`, with headers.
     pub fn take_with_headers(&mut self, topic: &str, max: usize) -> Result<Vec<RecordWithHeaders>> {
+        self.emit_empty_rows()?;
         if let Some(q) = self.written.get_mut(topic) {
             return Ok(q.drain(..q.len().min(max)).collect());
         }
@@ -245,10 +253,11 @@ impl TestDriver {
     }
     /// The current rows of a table.
     pub fn table(&mut self, node: usize) -> Result<Chunk> {
-        self.engine.view(node)
+        self.find(node, &Keys::all())
     }
     /// The selected rows of a table, sorted by key.
     pub fn find(&mut self, node: usize, keys: &Keys) -> Result<Chunk> {
+        self.emit_empty_rows()?;
         self.engine.find(node, keys)
     }
     pub fn counters(&self) -> Counters {

@@ -241,6 +241,18 @@ impl KeyRange {
         })?;
         Ok(smallest.sorted())
     }
+    /// The selection that has the first `columns` columns of every selected key, without a limit.
+    pub(crate) fn truncated(&self, columns: usize) -> KeyRange {
+        let shared = if self.after.is_some() { 0 } else { columns };
+        KeyRange {
+            lo: Some(self.start(columns).to_vec()),
+            hi: self.hi.clone(),
+            after: None,
+            limit: usize::MAX,
+            ends: self.ends.iter().copied().take(shared + 1).collect(),
+            starts: self.starts.iter().take(columns + 1).cloned().collect(),
+        }
+    }
     pub fn without_limit(&self) -> KeyRange {
         KeyRange { limit: usize::MAX, ..self.clone() }
     }

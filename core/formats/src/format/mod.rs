@@ -17,6 +17,7 @@ mod inferred;
 mod input_check;
 mod json;
 mod logical;
+mod null_key;
 mod number;
 mod protobuf;
 mod raw;
@@ -36,6 +37,8 @@ mod tests;
 
 pub use avro::{AvroHeader, AvroOptions, Block as AvroBlock, Blocks as AvroBlocks, WriterSchema};
 pub use input_check::InputCheck;
+#[doc(hidden)]
+pub use null_key::{NULL_KEY, encode_null_key};
 pub use registered::{JsonRenderer, Registered, read_json};
 pub use source::{SourceDecoder, SourceSchema};
 pub use time_unit::TimeUnit;

@@ -4,7 +4,7 @@ use super::connect::{self, Accept};
 use super::debezium::{self, Mode, OP_COLUMN};
 use super::inferred::{self, MisfitGuard};
 use super::input_check::{InputCheck, Probe};
-use super::{Decoded, Decoder, Format, Registered, time_unit};
+use super::{Decoded, Decoder, Format, NULL_KEY, Registered, time_unit};
 use wellhead_base::Result;
 use wellhead_expr::types::Field;
 
@@ -29,6 +29,7 @@ pub struct SourceDecoder {
     inner: Box<dyn Decoder>,
     probe: Probe,
     guard: Option<MisfitGuard>,
+    is_key: bool,
 }
 
 impl SourceDecoder {
@@ -46,7 +47,12 @@ impl SourceDecoder {
             }
             format => value_decoder(source, format, fields)?,
         };
-        Ok(SourceDecoder { inner, guard, probe: Probe::new(check, source, &source.format, fields) })
+        Ok(SourceDecoder {
+            inner,
+            guard,
+            probe: Probe::new(check, source, &source.format, fields),
+            is_key: false,
+        })
     }
 
     /// Decodes `fields`, which are some of the source's key columns. With a default key format, a
@@ -79,7 +85,12 @@ impl SourceDecoder {
             None => (source.key_format.decoder(fields)?, &source.key_format),
         };
         let guard = MisfitGuard::new(source, format, fields);
-        Ok(SourceDecoder { inner, guard, probe: Probe::new(check, source, format, fields) })
+        Ok(SourceDecoder {
+            inner,
+            guard,
+            probe: Probe::new(check, source, format, fields),
+            is_key: true,
+        })
     }
 
     /// Adopts what an earlier decoder of this source found out about this decoder's columns.
@@ -91,6 +102,11 @@ impl SourceDecoder {
 
 impl Decoder for SourceDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
+        if self.is_key && payloads.contains(&Some(NULL_KEY)) {
+            let keys: Vec<_> =
+                payloads.iter().map(|key| key.filter(|key| *key != NULL_KEY)).collect();
+            return self.decode(&keys);
+        }
         let mut decoded = self.inner.decode(payloads);
         if let Some(guard) = &self.guard {
             guard.check(payloads, &mut decoded);

@@ -69,5 +69,5 @@ fn sql_aggregate_names() {
     ] {
         assert_eq!(super::resolve_name(sql), Some(ours));
     }
-    assert_eq!(super::resolve_name("mode"), None);
+    assert_eq!(super::resolve_name("kurtosis"), None);
 }

@@ -4,6 +4,7 @@
 
 mod argument;
 mod basic;
+mod bits;
 mod column;
 mod distinct;
 #[cfg(test)]
@@ -180,7 +181,11 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
                 )));
             }
         },
-        "first" | "last" => need("a column")?,
+        "first" | "last" | "mode" | "single_value" => need("a column")?,
+        "bit_and" | "bit_or" | "bit_xor" => match need("an int")? {
+            Type::Int => Type::Int,
+            t => return Err(Error::invalid_arg(format!("{}() needs an int, not {t}", a.function))),
+        },
         "histogram" => Type::map(need("a column")?, Type::Int)?,
         "sum_distinct" | "mean_distinct" => result_type(&without_distinct(a), schema, table)?,
         "collect" | "collect_set" => Type::List(Box::new(need("a column")?)),
@@ -287,6 +292,13 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
         ("collect_set", Some(t)) => {
             column(SetAggregate { ty: [t], output: SetOutput::List, ignore_nulls })
         }
+        ("bit_and", _) => column(bits::BitAggregate::And),
+        ("bit_or", _) => column(bits::BitAggregate::Or),
+        ("bit_xor", _) => column(bits::BitAggregate::Xor),
+        ("mode", Some(t)) => multiset(t, MultisetOutput::MostFrequent),
+        ("single_value", Some(t)) => {
+            column(SetAggregate { ty: [t], output: SetOutput::Single, ignore_nulls: false })
+        }
         ("histogram", Some(t)) => {
             column(SetAggregate { ty: [t], output: SetOutput::Histogram, ignore_nulls: true })
         }
@@ -335,10 +347,19 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
     })
 }
 
+/// Corrects an accumulator's output for no rows: in SQL, a list or map of them is null.
+pub(crate) fn of_no_rows(output: ArrayRef) -> ArrayRef {
+    if output.data_type().is_nested() {
+        arrow_array::new_null_array(output.data_type(), output.len())
+    } else {
+        output
+    }
+}
+
 /// Whether a group's state grows with its rows, and so may have a journal.
 pub(crate) fn has_unbounded_state(function: &str, table: bool) -> bool {
     match family(function) {
-        "collect" | "string_agg" | "median" | "quantile_disc" => true,
+        "collect" | "string_agg" | "median" | "quantile_disc" | "mode" | "single_value" => true,
         "collect_set" | "histogram" | "sum_distinct" | "mean_distinct" => true,
         "count_distinct" | "quantile" => table || !function.starts_with("approx_"),
         "min" | "max" | "first" | "last" => table,

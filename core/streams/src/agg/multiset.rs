@@ -1,5 +1,5 @@
 //! An ordered multiset of encoded values, and the aggregates that keep one: min, max and distinct
-//! counts over tables, and aggregates with ORDER BY.
+//! counts over tables, `mode`, and aggregates with ORDER BY.
 
 use super::argument::entry_value;
 use super::column::AggregateFunction;
@@ -20,6 +20,8 @@ type Multiset = BTreeMap<Box<[u8]>, i64>;
 pub enum MultisetOutput {
     Least,
     Greatest,
+    /// The least of the most frequent values.
+    MostFrequent,
     DistinctCount,
     /// The least `limit` values: a list, or with a separator one string.
     List {
@@ -39,8 +41,11 @@ pub struct MultisetAggregate {
 
 impl MultisetAggregate {
     fn layout(&self) -> Layout {
-        let by_value =
-            !self.sorted && matches!(self.report, MultisetOutput::Least | MultisetOutput::Greatest);
+        let by_value = !self.sorted
+            && matches!(
+                self.report,
+                MultisetOutput::Least | MultisetOutput::Greatest | MultisetOutput::MostFrequent
+            );
         if by_value { Layout::Ordered } else { Layout::Plain }
     }
 
@@ -110,8 +115,11 @@ impl AggregateFunction for MultisetAggregate {
             }
             end => {
                 let one = |set: &'a Multiset| {
-                    let least = matches!(end, MultisetOutput::Least);
-                    let element = if least { set.keys().next() } else { set.keys().next_back() };
+                    let element = match end {
+                        MultisetOutput::Least => set.keys().next(),
+                        MultisetOutput::Greatest => set.keys().next_back(),
+                        _ => set.iter().rev().max_by_key(|(_, count)| **count).map(|(e, _)| e),
+                    };
                     element.map(|e| self.value(e)).transpose()
                 };
                 let values = states.map(one).collect::<Result<Vec<_>>>()?;

@@ -34,6 +34,11 @@ pub const FUNCTIONS: &[&str] = &[
     "histogram",
     "sum_distinct",
     "mean_distinct",
+    "mode",
+    "bit_and",
+    "bit_or",
+    "bit_xor",
+    "single_value",
 ];
 
 /// Resolves a name or an alias, ignoring case. An alias has exactly its function's meaning.

@@ -4,7 +4,7 @@
 use super::column::AggregateFunction;
 use super::lists::list_column;
 use super::{Accumulator, NULL, encoded, take_count};
-use crate::state::rows::{Layout, put_bytes, put_len, take_bytes, take_i64};
+use crate::state::rows::{self, Layout, put_bytes, put_len, take_bytes, take_i64};
 use crate::types::{Type, nested};
 use arrow_array::cast::AsArray;
 use arrow_array::{ArrayRef, Int64Array};
@@ -21,6 +21,8 @@ pub struct SetAggregate {
 pub enum SetOutput {
     List,
     Histogram,
+    /// The value of a scalar subquery, which must not have several rows.
+    Single,
     /// Creates the accumulator through which the values are passed for each result.
     Fold(Box<dyn Fn() -> Result<Box<dyn Accumulator>> + Send>),
 }
@@ -46,6 +48,14 @@ impl CountedSet {
             self.arrivals += 1;
             self.value_bytes += value.len();
         }
+    }
+
+    fn single(&self) -> Option<&[u8]> {
+        let (value, (_, count)) = self.values.first_key_value()?;
+        if self.values.len() == 1 && *count == 1 {
+            return Some(value);
+        }
+        None
     }
 
     /// The values with their counts, in arrival order.
@@ -83,11 +93,16 @@ impl AggregateFunction for SetAggregate {
         from.entries().for_each(|(value, count)| into.add(value, count));
     }
     fn output<'a>(&self, sets: impl Iterator<Item = &'a CountedSet> + Clone) -> Result<ArrayRef> {
+        if let SetOutput::Single = self.output {
+            return Ok(
+                rows::decode(&self.ty, sets.map(CountedSet::single), Layout::Plain)?.remove(0)
+            );
+        }
         let values = sets.clone().map(|set| set.entries().map(|(value, _)| value));
         let lists = list_column(&self.ty, None, values)?;
         let (values, offsets) = (lists.as_list::<i32>().values(), lists.as_list::<i32>().offsets());
         match &self.output {
-            SetOutput::List => Ok(lists),
+            SetOutput::List | SetOutput::Single => Ok(lists),
             SetOutput::Histogram => {
                 let counts = sets.flat_map(CountedSet::entries).map(|(_, count)| count);
                 let counts: ArrayRef = Arc::new(Int64Array::from_iter_values(counts));

@@ -234,6 +234,8 @@ pub struct DdSketch {
     nans: u64,
     min: f64,
     max: f64,
+    /// All values in order, while there are few. Otherwise it is empty.
+    exact: Vec<f64>,
 }
 impl Default for DdSketch {
     fn default() -> Self {
@@ -245,9 +247,27 @@ impl Default for DdSketch {
             nans: 0,
             min: f64::INFINITY,
             max: f64::NEG_INFINITY,
+            exact: Vec::new(),
         }
     }
 }
+/// The number of values up to which an interpolated quantile is exact.
+const EXACT_QUANTILE_VALUES_MAX: usize = 100;
+/// The exact values are stored in the indexes of empty buckets, which release 0.3 ignores. Each has
+/// a sequence number and 16 bits of a value, so they sort before all real buckets.
+fn exact_buckets(values: &[f64]) -> impl Iterator<Item = (i32, u64)> {
+    let parts =
+        values.iter().flat_map(|v| [48, 32, 16, 0].map(|shift| (v.to_bits() >> shift) as u16));
+    (0..).zip(parts).map(|(n, part)| (i32::MIN + (n << 16) + i32::from(part), 0))
+}
+
+fn exact_values(buckets: &[(i32, u64)]) -> Vec<f64> {
+    let bits = |parts: &[(i32, u64)]| {
+        parts.iter().fold(0, |all, part| all << 16 | u64::from(part.0 as u16))
+    };
+    buckets.chunks(4).map(|parts| f64::from_bits(bits(parts))).collect()
+}
+
 /// The bucket of infinity.
 const INFINITE: i32 = i32::MAX;
 
@@ -278,6 +298,17 @@ impl DdSketch {
             self.zeros += 1;
         }
     }
+    /// Records values that were just counted, if the sketch has all the others too.
+    fn keep_exact(&mut self, values: &[f64]) {
+        let len = self.exact.len() + values.len();
+        if len > EXACT_QUANTILE_VALUES_MAX || self.nans > 0 || len as u64 != self.count() {
+            self.exact = Vec::new();
+            return;
+        }
+        for value in values {
+            self.exact.insert(self.exact.partition_point(|v| v < value), *value);
+        }
+    }
     pub fn merge(&mut self, o: &DdSketch) {
         o.negative.0.iter().for_each(|(b, n)| self.negative.add(*b, *n));
         o.positive.0.iter().for_each(|(b, n)| self.positive.add(*b, *n));
@@ -285,11 +316,15 @@ impl DdSketch {
         self.nans += o.nans;
         self.min = self.min.min(o.min);
         self.max = self.max.max(o.max);
+        self.keep_exact(&o.exact);
     }
     pub fn count(&self) -> u64 {
         self.negative.total() + self.zeros + self.positive.total() + self.nans
     }
     fn at_rank(&self, mut rank: u64) -> f64 {
+        if self.exact.len() as u64 == self.count() {
+            return self.exact[rank as usize];
+        }
         let below = self.negative.0.iter().rev().map(|(b, n)| (-bucket_value(*b), *n));
         let above = self.positive.0.iter().map(|(b, n)| (bucket_value(*b), *n));
         for (v, n) in below.chain([(0.0, self.zeros)]).chain(above) {
@@ -330,7 +365,12 @@ impl AggregateFunction for ApproxQuantile {
         reject_retraction(sign)?;
         let a = floats(arg);
         for (i, s) in slots.iter().enumerate().filter(|(i, _)| a.is_valid(*i)) {
-            states[*s as usize].add(a.value(i));
+            let sketch = &mut states[*s as usize];
+            let is_small = !sketch.exact.is_empty() || sketch.min > sketch.max;
+            sketch.add(a.value(i));
+            if self.interpolates && is_small {
+                sketch.keep_exact(&[a.value(i)]);
+            }
         }
         Ok(())
     }
@@ -344,9 +384,9 @@ impl AggregateFunction for ApproxQuantile {
         for n in [s.zeros, s.nans, s.min.to_bits(), s.max.to_bits()] {
             out.extend_from_slice(&n.to_be_bytes());
         }
-        for b in [&s.negative, &s.positive] {
-            put_len(out, b.0.len());
-            for (at, n) in &b.0 {
+        for (b, exact) in [(&s.negative, &s.exact[..]), (&s.positive, &[])] {
+            put_len(out, 4 * exact.len() + b.0.len());
+            for (at, n) in exact_buckets(exact).chain(b.0.iter().copied()) {
                 out.extend_from_slice(&at.to_be_bytes());
                 out.extend_from_slice(&n.to_be_bytes());
             }
@@ -364,9 +404,18 @@ impl AggregateFunction for ApproxQuantile {
                 b.0.push((at, take_u64(from)?));
             }
         }
+        let empty: Vec<_> = s.negative.0.extract_if(.., |(_, count)| *count == 0).collect();
+        if !empty.is_empty() {
+            s.keep_exact(&exact_values(&empty));
+        }
         Ok(s)
     }
     fn heap_bytes(&self, states: &[DdSketch]) -> usize {
-        states.iter().map(|s| (s.negative.0.capacity() + s.positive.0.capacity()) * 16).sum()
+        states
+            .iter()
+            .map(|s| {
+                (s.negative.0.capacity() + s.positive.0.capacity()) * 16 + s.exact.capacity() * 8
+            })
+            .sum()
     }
 }

@@ -65,9 +65,9 @@ impl Task {
                 let output = self.evaluate(shared, globals, at, 0, rows)?;
                 Ok(Some(keys.cut(&output.unwrap_or_else(|| Chunk::empty(&n.schema)))?))
             }
-            NodeKind::Plan(NodeOp::Filter { .. } | NodeOp::SelectKey { .. }) => {
-                self.derive(shared, globals, at, 1, keys)
-            }
+            NodeKind::Plan(
+                NodeOp::Filter { .. } | NodeOp::SelectKey { .. } | NodeOp::Unnest(_),
+            ) => self.derive(shared, globals, at, 1, keys),
             // Rows go through as they are.
             NodeKind::Plan(NodeOp::Foreach { .. }) => self.find(shared, globals, input(0), keys),
             NodeKind::Plan(NodeOp::Join(j)) => {
@@ -94,7 +94,11 @@ impl Task {
     ) -> Result<Option<Chunk>> {
         let (n, mut parts) = (&shared.plan.nodes[at], Vec::new());
         for port in 0..ports {
-            let (mut page, mut found) = (keys.without_limit(), 0);
+            let input_key_len = shared.plan.nodes[n.inputs[port].node].schema.key_len();
+            let extends_key = input_key_len < n.schema.key_len();
+            let mut page =
+                if extends_key { keys.truncated(input_key_len) } else { keys.without_limit() };
+            let mut found = 0;
             if shared.budget.as_ref().is_some_and(|budget| budget.has_spilled()) {
                 page.limit = PAGE_ROWS;
             }
@@ -115,10 +119,11 @@ impl Task {
                         known.iter().map(|key| Ok(Some(left.lookup(key, &mut None)?.is_none())));
                     rows = rows.filter(&unmatched.collect::<Result<BooleanArray>>()?)?;
                 }
-                parts.extend(
-                    self.evaluate(shared, globals, at, port, rows)?
-                        .inspect(|rows| found += rows.len()),
-                );
+                if let Some(rows) = self.evaluate(shared, globals, at, port, rows)? {
+                    let rows = if extends_key { keys.cut(&rows)? } else { rows };
+                    found += rows.len();
+                    parts.push(rows);
+                }
                 if !more || found >= keys.limit {
                     break;
                 }
@@ -151,6 +156,7 @@ impl Task {
             at,
         };
         op.process(port, rows, &mut cx)?;
+        while op.resume(&mut cx)? {}
         let mut output = Vec::new();
         for (_, c) in cx.out.into_iter().filter(|(port, _)| *port == 0) {
             // Drop the retractions that a join emits when the other side has a row.

@@ -1,11 +1,12 @@
 //! Sources decode records into chunks, and sinks encode chunks into records.
 
 use super::future_timestamps::FutureBound;
+use super::keying::KeyEncoding;
 use super::outputs::{OutputBatch, Outputs};
 use super::queued_rows::{QueuedRows, max_time};
 use crate::chunk::{Chunk, Op, Origin};
 use crate::expr::Bound;
-use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder};
+use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder, encode_null_key};
 use crate::headers::{self, Headers};
 use crate::plan::{self, CheckedNode};
 use crate::state::rows;
@@ -41,6 +42,8 @@ impl InputBatch<'_> {
 pub(crate) struct DecodedBatch {
     pub rows: Chunk,
     pub dead_letters: Chunk,
+    /// The offsets of the records that were skipped for lack of a key.
+    pub(super) keyless: Vec<i64>,
     /// The last offset and the greatest event time, including dead letters.
     pub(super) last_offset: Option<i64>,
     pub(super) max_record_time: i64,
@@ -50,12 +53,18 @@ pub(crate) struct DecodedBatch {
 
 impl DecodedBatch {
     pub(super) fn max_row_time(&self) -> i64 {
-        if self.dead_letters.is_empty() { self.max_record_time } else { max_time(&self.rows.times) }
+        if self.dead_letters.is_empty() && self.keyless.is_empty() {
+            self.max_record_time
+        } else {
+            max_time(&self.rows.times)
+        }
     }
 }
 
 pub(crate) struct SourceReader {
     pub(super) future: Option<FutureBound>,
+    /// The table has the null key, which a record without a key must not change.
+    pub(super) skips_keyless: bool,
     source: plan::Source,
     schema: Arc<Schema>,
     dead_schema: Arc<Schema>,
@@ -81,6 +90,7 @@ impl SourceReader {
             schema: schema.clone(),
             dead_schema,
             future: None,
+            skips_keyless: false,
         })
     }
 
@@ -161,17 +171,22 @@ impl SourceReader {
             partition,
             offsets: input.offsets.to_vec().into(),
         }));
-        if bad.is_empty() {
+        let is_keyless =
+            |i: &usize| self.skips_keyless && input.keys[*i].is_none() && !bad.contains_key(i);
+        let keyless: Vec<i64> = (0..n).filter(is_keyless).map(|i| input.offsets[i]).collect();
+        if bad.is_empty() && keyless.is_empty() {
             let dead_letters = Chunk::empty(&self.dead_schema);
             return Ok(DecodedBatch {
                 rows,
                 dead_letters,
+                keyless,
                 last_offset,
                 max_record_time,
                 prefiltered: None,
             });
         }
-        let keep: BooleanArray = (0..n).map(|i| Some(!bad.contains_key(&i))).collect();
+        let keep: BooleanArray =
+            (0..n).map(|i| Some(!bad.contains_key(&i) && !is_keyless(&i))).collect();
         let rows = rows.filter(&keep)?;
         let at = || bad.keys().copied();
         let columns: Vec<ArrayRef> = vec![
@@ -188,6 +203,7 @@ impl SourceReader {
             rows,
             dead_letters: Chunk::new(self.dead_schema.clone(), columns, times)
                 .with_headers(headers),
+            keyless,
             last_offset,
             max_record_time,
             prefiltered: None,
@@ -204,6 +220,8 @@ pub(crate) struct SinkWriter {
     value: Vec<usize>,
     key_encoder: Option<Box<dyn Encoder>>,
     value_encoder: Box<dyn Encoder>,
+    /// The key format of a table, whose records always have a key.
+    table_key: Option<KeyEncoding>,
     /// The column that sets the records' headers.
     headers: Option<usize>,
 }
@@ -224,7 +242,12 @@ impl SinkWriter {
             schema.index(headers::COLUMN).filter(|i| schema.fields()[*i].ty == Type::Json);
         // A table without a key has one row. One partition keeps its updates in order.
         let partition = if node.shape == plan::Kind::Table && key.is_empty() { 0 } else { -1 };
+        let table_key = node.writes_table(sink).then(|| KeyEncoding {
+            format: plan::sink_key_format(sink, &picked(&key)),
+            fields: picked(&key),
+        });
         Ok(SinkWriter {
+            table_key,
             topic: sink.topic.as_str().into(),
             partition,
             table_task: (node.shape == plan::Kind::Table).then_some(task),
@@ -261,6 +284,9 @@ impl SinkWriter {
                 b.keys.ends = vec![0; chunk.len()];
                 b.null_keys = vec![true; chunk.len()];
             }
+        }
+        if let Some(key) = self.table_key.as_ref().filter(|_| b.null_keys.contains(&true)) {
+            b.replace_null_keys(&encode_null_key(&key.format, &key.fields)?);
         }
         let values = picked(&self.value);
         self.value_encoder.encode(&values, &mut b.values.bytes, &mut b.values.ends)?;

@@ -3,7 +3,7 @@
 
 use super::timing::DisjointSets;
 use crate::format::{Encoder, Format};
-use crate::plan::{Checked, Kind, NodeKind, NodeOp};
+use crate::plan::{Checked, Kind, NodeKind, NodeOp, Rules};
 use crate::types::Field;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
@@ -55,6 +55,8 @@ pub(crate) struct KeyGroup {
     pub repartitions: Vec<usize>,
     /// One for the whole group: formats such as JSON include the column names, which may differ.
     pub encoding: KeyEncoding,
+    /// An operator keeps state for the null key, so records without a key must meet too.
+    pub groups_nulls: bool,
 }
 
 pub(crate) fn key_groups(plan: &Checked) -> Vec<KeyGroup> {
@@ -93,6 +95,7 @@ pub(crate) fn key_groups(plan: &Checked) -> Vec<KeyGroup> {
         let reference =
             *sources.iter().chain(&repartitions).min_by_key(|at| (!of_source(**at), **at))?;
         Some(KeyGroup {
+            groups_nulls: nodes.iter().any(|at| groups_nulls(plan, *at)),
             encoding: KeyEncoding::declared(plan, reference),
             nodes,
             sources,
@@ -100,4 +103,12 @@ pub(crate) fn key_groups(plan: &Checked) -> Vec<KeyGroup> {
         })
     };
     groups.into_values().filter_map(group).collect()
+}
+
+fn groups_nulls(plan: &Checked, at: usize) -> bool {
+    match plan.nodes[at].kind {
+        NodeKind::Plan(NodeOp::Aggregate(_) | NodeOp::ToTable) => plan.rules(at) == Rules::Standard,
+        NodeKind::Plan(NodeOp::Rank(_) | NodeOp::Over(_)) => true,
+        _ => !plan.plan.join_rules(plan.nodes[at].origin).null_safe.is_empty(),
+    }
 }

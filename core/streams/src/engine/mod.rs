@@ -8,6 +8,7 @@
 //! docs/guides/event-time.md explains the watermarks.
 
 mod checkpoint;
+mod empty_aggregates;
 mod exchange;
 mod exchange_state;
 mod feed;
@@ -97,6 +98,8 @@ pub struct EngineOptions {
     pub generations: BTreeMap<String, i64>,
     /// By store: the changelogs that are not named after it.
     pub(crate) changelogs: BTreeMap<String, String>,
+    /// See `StoreLayout::lacks_null_group`.
+    pub(crate) stores_without_null_group: BTreeSet<String>,
     /// How far an event time may be ahead of the wall clock. None: the clock is simulated.
     pub timestamp_ahead_ms: Option<i64>,
     /// How far ahead a grace period may admit a row, before a sink would reject its result.
@@ -116,6 +119,7 @@ impl EngineOptions {
             partitioners: BTreeMap::new(),
             generations: BTreeMap::new(),
             changelogs: BTreeMap::new(),
+            stores_without_null_group: BTreeSet::new(),
             timestamp_ahead_ms: None,
             sink_ahead_ms: i64::MAX,
             closed_results_max: PAST_RESULTS_MAX,
@@ -152,6 +156,7 @@ pub(crate) struct ExecutionPlan {
     pub readers: Vec<[Vec<(usize, usize)>; 2]>,
     /// Per node: downstream operators need the old value of each update.
     pub needs_old_values: Vec<bool>,
+    pub stores_without_null_group: BTreeSet<String>,
     pub repartitions: BTreeMap<usize, Repartition>,
     pub timing: Timing,
     /// The partitions of each source topic.
@@ -231,6 +236,8 @@ pub struct Engine {
     in_future: BTreeSet<usize>,
     /// Tasks that have processed rows since their last flush.
     needs_flush: BTreeSet<TaskId>,
+    /// The aggregates without groups that may not have emitted a row yet.
+    empty_aggregates: BTreeSet<usize>,
     /// Records dropped by global tables and by closed tasks.
     dropped_records: DroppedRecords,
 }
@@ -305,6 +312,7 @@ impl Engine {
             partitions,
             readers,
             needs_old_values: before,
+            stores_without_null_group: options.stores_without_null_group,
             repartitions,
             timing,
             source_partitions: counts.clone(),
@@ -338,6 +346,7 @@ impl Engine {
             progressed: false,
             in_future: BTreeSet::new(),
             needs_flush: BTreeSet::new(),
+            empty_aggregates: BTreeSet::new(),
             dropped_records: DroppedRecords::default(),
         })
     }
@@ -367,6 +376,7 @@ impl Engine {
             self.tasks.insert(id, t);
             // Restored windows and timers may already be due.
             self.needs_flush.insert(id);
+            self.expect_empty_rows(id);
         }
         Ok(())
     }

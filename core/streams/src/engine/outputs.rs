@@ -3,6 +3,7 @@
 //! A window that closes, or a join with many matches, can emit more than the memory budget in one
 //! step. The older records then wait on disk.
 
+use crate::format::NULL_KEY;
 use crate::headers::Headers;
 use crate::state::rows::{self, Rows, put_optional, take_optional};
 use crate::state::spill::{MemoryBudget, QueueCharge, SpillQueue};
@@ -52,6 +53,18 @@ impl OutputBatch {
         let headers = self.headers.iter().flat_map(|h| (0..self.len()).flat_map(|i| h.get(i)));
         let headers: usize = headers.map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len)).sum();
         self.keys.bytes.len() + self.values.bytes.len() + headers + self.len() * OVERHEAD_BYTES
+    }
+    /// The partition of a record, or -1. A table's empty and null keys go to the first, as in a
+    /// repartition: the producer would spread the former over all.
+    pub(crate) fn partition_of(&self, i: usize) -> i32 {
+        let is_blank = self.table_task.is_some() && matches!(self.key(i), Some([] | NULL_KEY));
+        if is_blank { 0 } else { self.partition }
+    }
+    pub(super) fn replace_null_keys(&mut self, with: &[u8]) {
+        let mut keys = Rows::default();
+        (0..self.null_keys.len()).for_each(|i| keys.push(self.key(i).unwrap_or(with)));
+        self.keys = keys;
+        self.null_keys.fill(false);
     }
     pub fn key(&self, i: usize) -> Option<&[u8]> {
         (!self.null_keys[i]).then(|| self.keys.get(i))

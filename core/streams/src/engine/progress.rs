@@ -22,6 +22,10 @@ pub(super) struct HybridClock {
 }
 
 impl HybridClock {
+    pub fn has_probed(&self) -> bool {
+        self.probed > 0
+    }
+
     pub fn observe(&mut self, requested: i64, other: i64) {
         self.requested = self.requested.max(requested);
         self.latest = self.latest.max(requested).max(other);

@@ -21,6 +21,7 @@ impl Engine {
         self.now_ms = now_ms.unwrap_or(self.now_ms);
         self.run(force)?;
         self.flush()?;
+        self.emit_empty_rows()?;
         now_ms.map_or(Ok(()), |now| self.fire_timers(now))
     }
 

@@ -36,6 +36,7 @@ impl Engine {
         from.needs_flush.remove(&id);
         self.tasks.insert(id, from.tasks.remove(&id).expect("the task is open"));
         self.needs_flush.insert(id);
+        self.expect_empty_rows(id);
     }
 
     /// Runs `act` with the global tables of another engine.

@@ -12,7 +12,7 @@ use crate::chunk::Chunk;
 use crate::dropped::{DropReason, DroppedRecords, Example};
 use crate::ops::paging::PagedOperator;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Readers, SkippedRows};
-use crate::plan::{NodeKind, NodeOp, StoreSpec};
+use crate::plan::{NodeKind, NodeOp, Rules, StoreSpec};
 use crate::state::spill::{chunk_bytes, next_rows};
 use crate::state::{Store, TableStore};
 use arrow_array::cast::AsArray;
@@ -115,14 +115,16 @@ impl Task {
             let store = n.store.as_ref().map_or("", |store| &store.name);
             match &n.kind {
                 NodeKind::Plan(NodeOp::Source(s)) => {
-                    t.readers.insert(at, SourceReader::new(s, &n.schema)?);
+                    let mut reader = SourceReader::new(s, &n.schema)?;
+                    reader.skips_keyless = shared.plan.rules(at) == Rules::Standard;
+                    t.readers.insert(at, reader);
                 }
                 NodeKind::Move { .. } | NodeKind::Plan(NodeOp::ProcessingTime { .. }) => {}
                 NodeKind::Plan(NodeOp::Sink(s)) => {
                     t.sinks.insert(at, SinkWriter::new(s, n, id.partition)?);
                 }
                 NodeKind::Materialize => {
-                    t.operators.insert(at, Box::new(Materialize::new(at, &n.schema)));
+                    t.operators.insert(at, Box::new(Materialize::of(&shared.plan, at)));
                     t.tables.insert(at, shared.new_store(store));
                 }
                 NodeKind::ForeignLeft { .. } => {
@@ -148,7 +150,11 @@ impl Task {
         readers: Readers,
     ) -> Result<()> {
         let (linked, node) = (ops::link(&shared.functions), &shared.plan.nodes[at]);
-        let build = || ops::build_operator(at, &shared.timing.plan, &shared.functions, readers);
+        let skips_nulls =
+            shared.stores_without_null_group.contains(store) && node.schema.key_len() > 0;
+        let rules = if skips_nulls { Rules::KafkaStreams } else { shared.plan.rules(at) };
+        let build =
+            || ops::build_operator(at, &shared.timing.plan, &shared.functions, readers, rules);
         let mut operator = build()?;
         if let Some(budget) = &shared.budget
             && operator.store().is_some_and(|own| !own.set_budget(budget, store))
@@ -219,6 +225,17 @@ impl Task {
         read: DecodedBatch,
     ) -> Chunk {
         self.counters.records_in += (read.rows.len() + read.dead_letters.len()) as u64;
+        if let [first, ..] = read.keyless[..] {
+            let (count, partition) = (read.keyless.len() as u64, Some(self.id.partition));
+            self.counters.records_in += count;
+            self.counters.skipped += count;
+            self.dropped_records.add(DropReason::Skipped, topic, count, || Example {
+                partition,
+                offset: Some(first),
+                line: None,
+                reason: ops::NO_KEY.to_owned(),
+            });
+        }
         if !read.dead_letters.is_empty() {
             self.counters.dead += read.dead_letters.len() as u64;
             let taken = !shared.readers[node][1].is_empty();
@@ -384,7 +401,7 @@ impl Task {
         let rows = reader.read(topic, self.id.partition, input)?.rows;
         for (kept, _) in &shared.readers[node][0] {
             if let Some(table) = self.tables.get_mut(kept) {
-                Materialize::new(*kept, &shared.plan.nodes[*kept].schema).apply(
+                Materialize::of(&shared.plan, *kept).apply(
                     table,
                     &rows,
                     usize::MAX,

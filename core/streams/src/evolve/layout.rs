@@ -4,7 +4,7 @@ use super::lineage::{Column, Lineage, logical_inputs, trace};
 use crate::agg::Argument;
 use crate::agg::migrate::StateFormat;
 use crate::plan::properties::{Lifetime, is_append_only, lifetime};
-use crate::plan::{Agg, Checked, Kind, NodeKind, NodeOp, Window};
+use crate::plan::{Agg, Checked, Kind, NodeKind, NodeOp, Rules, Window};
 use crate::types::{Schema, Type};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -38,6 +38,10 @@ pub struct StoreLayout {
     /// What the entries depend on that no migration can convert.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) fixed: Vec<String>,
+    /// An aggregate of a table has had its null group from the start. One that has skipped rows
+    /// with a null key cannot begin the group later, because it would retract them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub null_group: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -84,7 +88,7 @@ pub fn describe(plan: &Checked) -> Vec<StoreLayout> {
 pub fn legacy_layouts(plan: &Checked) -> Vec<StoreLayout> {
     let mut layouts = describe(plan);
     for layout in &mut layouts {
-        layout.encoding = 1;
+        (layout.encoding, layout.null_group) = (1, false);
         // They ignored ORDER BY inside an aggregate.
         layout.aggregates.iter_mut().for_each(|a| a.sort_keys.clear());
     }
@@ -166,8 +170,23 @@ impl StoreLayout {
             right_values: stored(right_values),
             aggregates,
             fixed: fixed_parts(plan, at, lineage),
+            null_group: has_null_group(kind, plan, at),
         })
     }
+
+    /// Describes the store of this node as it is when it starts empty.
+    pub fn start_over(&mut self, plan: &Checked, at: usize) {
+        self.null_group = has_null_group(self.kind, plan, at);
+    }
+
+    /// Whether it aggregates a table and must skip null keys.
+    pub fn lacks_null_group(&self) -> bool {
+        self.kind == StoreKind::TableAggregate && !self.null_group
+    }
+}
+
+fn has_null_group(kind: StoreKind, plan: &Checked, at: usize) -> bool {
+    kind == StoreKind::TableAggregate && plan.rules(at) == Rules::Standard
 }
 
 /// An OVER window's functions, and the rows that a retraction finds by a hash of their values.

@@ -7,8 +7,9 @@ use crate::agg;
 use crate::expr::{Expr, functions};
 use crate::format::Format;
 use crate::plan::{
-    Agg, Aggregate, Checked, CheckedNode, HAS_SIDE, Join, Kind, NodeKind, NodeOp, OrderBy,
-    OverFunction, Source, UnboundedJoin, WINDOW_END, WINDOW_START,
+    Agg, Aggregate, Checked, CheckedNode, FrameBound, HAS_SIDE, Join, JoinRules, Kind, Matches,
+    NodeKind, NodeOp, OrderBy, OverFunction, Source, UnboundedJoin, WINDOW_END, WINDOW_START,
+    WindowFrame,
 };
 use crate::types::Type;
 use serde::{Deserialize, Serialize};
@@ -160,6 +161,12 @@ impl Lineage {
             NodeOp::Explode { column } => self.explode(column),
             NodeOp::Unnest(unnest) => {
                 unnest.columns.iter().for_each(|column| self.explode(column));
+                if node.shape == Kind::Table {
+                    let lists: Vec<String> =
+                        unnest.columns.iter().map(|c| self.origin(c)).collect();
+                    self.rows =
+                        format!("unnest({}; {}; {})", self.rows, lists.join(", "), unnest.outer);
+                }
                 if let Some(name) = &unnest.ordinality {
                     self.define(name, format!("ordinality({})", self.origin(&unnest.columns[0])));
                 }
@@ -195,7 +202,10 @@ impl Lineage {
                 self.partitioned(&operator, &over.by, &over.order, &inputs[0]);
                 self.window_functions(&over.columns, &inputs[0]);
             }
-            NodeOp::UnboundedJoin(join) => self.unbounded_join(node, join, &inputs[0], &inputs[1]),
+            NodeOp::UnboundedJoin(join) => {
+                self.unbounded_join(node, join, &inputs[0], &inputs[1]);
+                self.join_rules(plan.plan.join_rules(node.origin), inputs);
+            }
             NodeOp::AssignWindows { window } => {
                 self.rows = format!("windows({}; {})", self.rows, json(window));
                 for bound in [WINDOW_START, WINDOW_END] {
@@ -304,6 +314,17 @@ impl Lineage {
         }
     }
 
+    fn join_rules(&mut self, mut rules: JoinRules, inputs: &[Lineage]) {
+        if let Matches::AsOf { left, right, .. } = &mut rules.matches {
+            for (column, input) in [left, right].into_iter().zip(inputs) {
+                *column = input.typed(&Expr::Col(column.clone()));
+            }
+        }
+        if rules != JoinRules::default() {
+            self.rows = format!("{} {}", self.rows, json(&rules));
+        }
+    }
+
     fn partitioned(&mut self, operator: &str, by: &[String], order: &[OrderBy], input: &Lineage) {
         let by: Vec<String> = by.iter().map(|name| input.origin(name)).collect();
         let key = |key: &OrderBy| {
@@ -318,6 +339,10 @@ impl Lineage {
             let call = match function {
                 OverFunction::Lag { offset, .. } => format!("lag {offset}"),
                 OverFunction::Aggregate { agg, frame } => input.aggregated(agg) + &json(frame),
+                OverFunction::Framed { agg, frame } => input.aggregated(agg) + &frame_shape(frame),
+                OverFunction::NthValue { n, ignore_nulls, frame, .. } => {
+                    format!("nth_value {n} {ignore_nulls} {}", frame_shape(frame))
+                }
                 ranking => json(ranking),
             };
             // With their types, because these states are never widened.
@@ -416,6 +441,13 @@ impl Lineage {
             }
         }
     }
+}
+
+/// A frame without its expressions, whose column names may change.
+fn frame_shape(frame: &WindowFrame) -> String {
+    let bounds =
+        [&frame.start, &frame.end].map(|b| (!matches!(b, FrameBound::Value(_))).then_some(b));
+    json(&(bounds, frame.exclude))
 }
 
 fn is_scalar(format: &Format) -> bool {

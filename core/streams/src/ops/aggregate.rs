@@ -10,12 +10,12 @@
 use super::grouping::{AggregateColumns, LatestHeaders, emit_late_rows, with_keys};
 use super::paging::{EntryInfo, Pageable, push_group};
 use super::retention::WindowRetention;
-use super::{Cx, NO_KEY, Operator, Readers, SkippedRows, table::null_key};
-use crate::agg::Accumulator;
+use super::{Cx, NO_KEY, Operator, Readers, SkippedRows};
 use crate::agg::journal::JOURNAL_PREFIX;
+use crate::agg::{Accumulator, of_no_rows};
 use crate::chunk::{Chunk, Op, kernel};
 use crate::keys::{KeyRange, Smallest};
-use crate::plan::{Aggregate, CheckedNode, Emit, Window};
+use crate::plan::{Aggregate, CheckedNode, Emit, Rules, Window};
 use crate::state::rows::{self, Layout, Rows};
 use crate::state::{DirtySlots, KeyIndex, Store};
 use crate::types::{Schema, Type};
@@ -80,6 +80,8 @@ impl DistinctKeys {
 }
 
 const NEVER: i64 = i64::MIN;
+const NO_NULL_GROUP: &str = "its group is null, and the state is from a release without that \
+                             group: recompute it with `wellhead streams reset`";
 
 impl GroupBy {
     /// The key of `input` must be the grouping columns.
@@ -106,6 +108,15 @@ impl GroupBy {
             old_values: BTreeMap::new(),
             keys: Rows::default(),
         })
+    }
+
+    pub(crate) fn with_rules(self, rules: Rules) -> GroupBy {
+        GroupBy { columns: self.columns.with_rules(rules), ..self }
+    }
+
+    /// Whether its only group has a result even without rows.
+    fn keeps_empty_group(&self) -> bool {
+        self.columns.rules == Rules::Standard && self.schema.key_len() == 0
     }
 
     fn size(&self) -> i64 {
@@ -247,7 +258,7 @@ impl GroupBy {
         let keys = std::mem::take(&mut self.keys);
         let mut skipped = SkippedRows::default();
         for i in 0..chunk.len() {
-            if null_key(chunk.key_columns(), i) {
+            if self.columns.rules.skips(chunk.key_columns(), i) {
                 skipped.add(i);
                 continue;
             }
@@ -281,7 +292,8 @@ impl GroupBy {
                 self.emit_results(0, &slots, cx)?;
             }
         }
-        cx.skip(chunk, skipped, NO_KEY);
+        let is_sql = cx.at.0.rules(cx.at.1) == Rules::Standard;
+        cx.skip(chunk, skipped, if is_sql { NO_NULL_GROUP } else { NO_KEY });
         self.keys = keys;
         Ok(())
     }
@@ -303,8 +315,7 @@ impl GroupBy {
         if fresh.is_empty() {
             return Ok(());
         }
-        let columns =
-            window.columns.iter().map(|c| c.output(&fresh)).collect::<Result<Vec<_>>>()?;
+        let columns = window.outputs(&fresh)?;
         let types: Vec<Type> = self.schema.value_fields().iter().map(|f| f.ty.clone()).collect();
         let mut out = Rows::default();
         rows::encode(&types, &columns, fresh.len(), Layout::Plain, &mut out);
@@ -328,7 +339,8 @@ impl GroupBy {
                 .clear_slots(slots);
         }
         let window = &self.open_windows[&start];
-        let table_rows = |s: &u32| window.rows[*s as usize] > 0;
+        let keeps_empty = self.keeps_empty_group();
+        let table_rows = |s: &u32| keeps_empty || window.rows[*s as usize] > 0;
         let all_live = slots.iter().all(table_rows);
         if !self.emit_old_values && all_live {
             cx.emit(now);
@@ -371,7 +383,7 @@ impl GroupBy {
         let window = self.open_windows.get_mut(&start).expect("the window is open");
         for s in slots {
             let i = *s as usize;
-            if window.rows[i] > 0 {
+            if keeps_empty || window.rows[i] > 0 {
                 window.emitted[i] = true;
             } else if window.keys.live(*s) {
                 self.tombstones.push(window.keys.key(*s).to_vec());
@@ -396,9 +408,7 @@ impl GroupBy {
                 slots.len(),
             )));
         }
-        for c in &window.columns {
-            columns.push(c.output(slots)?);
-        }
+        columns.extend(window.outputs(slots)?);
         let times: Vec<i64> = slots.iter().map(|s| window.times[*s as usize]).collect();
         Ok(Chunk::new(self.schema.clone(), columns, times)
             .with_headers(window.headers.pick(slots.iter().map(|s| Some(*s)))))
@@ -466,6 +476,12 @@ impl WindowState {
         };
         Ok(window)
     }
+    fn outputs(&self, slots: &[u32]) -> Result<Vec<ArrayRef>> {
+        let is_empty = matches!(slots, [only] if self.rows[*only as usize] == 0);
+        let outputs = self.columns.iter().map(|c| c.output(slots));
+        outputs.map(|output| if is_empty { output.map(of_no_rows) } else { output }).collect()
+    }
+
     /// Initializes the slot of a new group.
     fn init_slot(&mut self, slot: u32) {
         let n = slot as usize + 1;
@@ -488,7 +504,8 @@ impl WindowState {
 
 impl Operator for GroupBy {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let chunk = if self.columns.table { chunk } else { with_keys(chunk, cx)? };
+        let chunk =
+            if self.columns.table { chunk } else { with_keys(chunk, self.columns.rules, cx)? };
         if chunk.is_empty() {
             return Ok(());
         }
@@ -549,6 +566,16 @@ impl Operator for GroupBy {
         self.close(cx)
     }
 
+    fn emit_if_empty(&mut self, cx: &mut Cx<'_>) -> Result<()> {
+        let window = self.open_window(0)?;
+        let (slot, true) = window.keys.insert(&[]) else { return Ok(()) };
+        window.init_slot(slot);
+        // The epoch, so that the row advances no watermark.
+        window.times[slot as usize] = 0;
+        window.dirty.mark(slot);
+        self.emit_results(0, &[slot], cx)
+    }
+
     fn pending_results(&self) -> usize {
         let windows = self.open_windows.values().take_while(|_| self.spec.emit == Emit::Changes);
         windows.map(|window| window.pending.len()).sum()
@@ -599,7 +626,7 @@ impl Operator for GroupBy {
                 }
             }
             let mut offer = |slot: u32| {
-                if window.rows[slot as usize] <= 0 {
+                if window.rows[slot as usize] <= 0 && !self.keeps_empty_group() {
                     return;
                 }
                 key.clear();

@@ -9,7 +9,7 @@ use crate::agg::journal::{
 use crate::agg::{self, Accumulator, Argument};
 use crate::chunk::Chunk;
 use crate::headers::{Headers, is_well_formed};
-use crate::plan::{Agg, Aggregate, CheckedNode, Emit, Window};
+use crate::plan::{Agg, Aggregate, CheckedNode, Emit, Rules, Window};
 use crate::state::rows::{self, Rows};
 use crate::state::spill::value_bytes;
 use crate::types::{Schema, Type};
@@ -19,10 +19,10 @@ use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_expr::limits::{check_result, fit_rows};
 
-/// Drops and counts the rows without a key or value.
-pub(crate) fn with_keys(chunk: Chunk, cx: &mut Cx<'_>) -> Result<Chunk> {
+/// Drops and counts the rows without a value, and those whose key the rules skip.
+pub(crate) fn with_keys(chunk: Chunk, rules: Rules, cx: &mut Cx<'_>) -> Result<Chunk> {
     let chunk = with_values(chunk, cx)?;
-    if chunk.key_columns().iter().all(|c| c.null_count() == 0) {
+    if rules == Rules::Standard || chunk.key_columns().iter().all(|c| c.null_count() == 0) {
         return Ok(chunk);
     }
     let keep: BooleanArray =
@@ -56,6 +56,7 @@ pub struct AggregateColumns {
     input: Arc<Schema>,
     /// The input may retract rows.
     pub table: bool,
+    pub(crate) rules: Rules,
     /// Each row emits a result that may be far larger than the row.
     emits_large_results: bool,
 }
@@ -77,10 +78,15 @@ impl AggregateColumns {
             journals,
             input: input.clone(),
             table,
+            rules: Rules::KafkaStreams,
             emits_large_results: spec.emit == Emit::Every
                 && node.schema.value_fields().iter().any(|f| !f.ty.arrow().is_primitive()),
         })
     }
+    pub(crate) fn with_rules(self, rules: Rules) -> AggregateColumns {
+        AggregateColumns { rules, ..self }
+    }
+
     /// Each aggregate's argument type, if it has an argument.
     pub fn arg_types(&self) -> Vec<Option<Type>> {
         self.args.iter().map(|a| a.as_ref().map(Argument::ty)).collect()

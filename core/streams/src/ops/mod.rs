@@ -24,6 +24,8 @@ mod retention;
 mod retention_tests;
 mod sessions;
 mod sliding;
+#[cfg(test)]
+pub(crate) mod standard_tests;
 mod stateless;
 mod table;
 mod udf;
@@ -43,7 +45,9 @@ pub(crate) use udf::{catch_panic, link};
 use crate::chunk::{Chunk, Op};
 use crate::dropped::{self, DropReason, DroppedRecords, Example};
 use crate::keys::KeyRange;
-use crate::plan::{Checked, Edge, Kind, NodeKind, NodeOp, Window};
+use crate::plan::{
+    Aggregate, Checked, CheckedNode, Edge, Kind, Matches, NodeKind, NodeOp, Rules, Window,
+};
 use crate::state::{Store, TableStore};
 use std::collections::HashMap;
 use wellhead_base::{Code, Error, Result};
@@ -89,6 +93,25 @@ impl Cx<'_> {
             self.counters.skipped += rows.count as u64;
             let name = self.name();
             record_dropped(self.told, DropReason::Skipped, (chunk, rows), &name, || why.to_owned());
+        }
+    }
+    /// Counts the rows that an inner join drops for their null keys. In SQL that is no loss,
+    /// unless they are records without a key.
+    fn skip_null_keys(&mut self, chunk: &Chunk, rows: SkippedRows) {
+        let (plan, at) = self.at;
+        let computes_key = |n: usize| {
+            matches!(
+                plan.nodes[n].kind,
+                NodeKind::Plan(NodeOp::SelectKey { .. } | NodeOp::Aggregate(_))
+            )
+        };
+        let is_loss = || {
+            plan.rules(at) == Rules::KafkaStreams
+                || table::null_key(chunk.key_columns(), rows.first)
+                    && !plan.ancestors([at]).into_iter().any(computes_key)
+        };
+        if rows.count > 0 && is_loss() {
+            self.skip(chunk, rows, NO_KEY);
         }
     }
     /// Counts late rows. `emit_late` forwards them.
@@ -223,6 +246,10 @@ pub trait Operator: Send {
     fn round(&mut self, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
     }
+    /// Emits the result of an aggregate without groups, unless it has had one.
+    fn emit_if_empty(&mut self, _cx: &mut Cx<'_>) -> Result<()> {
+        Ok(())
+    }
     /// About how many rows `round` would emit. It decides whether tasks flush in parallel.
     fn pending_results(&self) -> usize {
         0
@@ -294,7 +321,7 @@ pub fn build(
     before: bool,
 ) -> Result<Box<dyn Operator>> {
     let _linked = link(functions);
-    build_operator(at, plan, functions, Readers { before, ..Readers::default() })
+    build_operator(at, plan, functions, Readers { before, ..Readers::default() }, plan.rules(at))
 }
 
 /// The caller must `link` the functions first.
@@ -303,25 +330,18 @@ pub(crate) fn build_operator(
     plan: &Checked,
     functions: &Functions,
     readers: Readers,
+    rules: Rules,
 ) -> Result<Box<dyn Operator>> {
     let node = &plan.nodes[at];
     let input = &plan.nodes[node.inputs[0].node];
     if let Some(op) = stateless::build(node, &input.schema, functions)? {
         return Ok(op);
     }
-    let table = input.shape == Kind::Table;
+
     match &node.kind {
-        NodeKind::Plan(NodeOp::Aggregate(a)) => match a.window {
-            None | Some(Window::Tumbling { .. } | Window::Hopping { .. }) => {
-                Ok(Box::new(aggregate::GroupBy::new(node, a, &input.schema, table, readers)?))
-            }
-            Some(Window::Session { .. }) => {
-                Ok(Box::new(sessions::SessionWindows::new(node, a, &input.schema, readers)?))
-            }
-            Some(Window::Sliding { .. }) => {
-                Ok(Box::new(sliding::SlidingWindows::new(node, a, &input.schema, readers)?))
-            }
-        },
+        NodeKind::Plan(NodeOp::Aggregate(a)) => {
+            build_aggregate(node, a.clone(), input, readers, rules)
+        }
         NodeKind::Plan(NodeOp::Process { function, .. }) => {
             let make = functions
                 .process
@@ -329,7 +349,7 @@ pub(crate) fn build_operator(
                 .ok_or_else(|| stateless::unknown_function(function, functions.process.keys()))?;
             Ok(Box::new(process::Process::new(node, function, make)?))
         }
-        NodeKind::Plan(NodeOp::Join(j)) => join::build(node, plan, j),
+        NodeKind::Plan(NodeOp::Join(j)) => join::build(node, plan, j, rules),
         NodeKind::Plan(NodeOp::Rank(rank)) => {
             Ok(Box::new(relational::TopN::new(plan, at, rank, readers)?))
         }
@@ -337,10 +357,18 @@ pub(crate) fn build_operator(
             Ok(Box::new(relational::OverWindow::new(plan, at, over)?))
         }
         NodeKind::Plan(NodeOp::UnboundedJoin(join)) => {
-            Ok(Box::new(relational::SymmetricJoin::new(plan, at, join)?))
+            match plan.plan.join_rules(node.origin).matches {
+                Matches::AsOf { left, right, earlier, strict } => {
+                    let columns = [left.as_str(), &right];
+                    Ok(Box::new(relational::AsOfJoin::new(
+                        plan, at, join.how, columns, earlier, strict,
+                    )?))
+                }
+                _ => Ok(Box::new(relational::SymmetricJoin::new(plan, at, join)?)),
+            }
         }
         NodeKind::ForeignLeft { on } => {
-            Ok(Box::new(join::SubscriptionSender::new(at, node, input, on)?))
+            Ok(Box::new(join::SubscriptionSender::new(at, node, input, on, rules)?))
         }
         NodeKind::ForeignRight { .. } => {
             Ok(Box::new(join::SubscriptionReceiver::new(node, &plan.nodes[node.inputs[1].node])))
@@ -362,6 +390,33 @@ pub(crate) fn build_operator(
         }
         _ => Err(Error::new(Code::NOT_IMPLEMENTED, format!("{node:?}"))),
     }
+}
+
+fn build_aggregate(
+    node: &CheckedNode,
+    mut spec: Aggregate,
+    input: &CheckedNode,
+    readers: Readers,
+    rules: Rules,
+) -> Result<Box<dyn Operator>> {
+    for (_, agg) in &mut spec.columns {
+        // It interpolates in SQL, as over a table. Both functions have the same state.
+        if rules == Rules::Standard && agg.function == "approx_quantile" {
+            "approx_percentile_cont".clone_into(&mut agg.function);
+        }
+    }
+    let (schema, table) = (&input.schema, input.shape == Kind::Table);
+    Ok(match spec.window {
+        None | Some(Window::Tumbling { .. } | Window::Hopping { .. }) => Box::new(
+            aggregate::GroupBy::new(node, &spec, schema, table, readers)?.with_rules(rules),
+        ),
+        Some(Window::Session { .. }) => {
+            Box::new(sessions::SessionWindows::new(node, &spec, schema, readers, rules)?)
+        }
+        Some(Window::Sliding { .. }) => {
+            Box::new(sliding::SlidingWindows::new(node, &spec, schema, readers, rules)?)
+        }
+    })
 }
 
 /// How many rows an operator collects before it emits them and lets the task `resume` it.

@@ -19,7 +19,7 @@ use super::{Cx, Operator, Readers};
 use crate::agg::journal::JOURNAL_PREFIX;
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
-use crate::plan::{Aggregate, CheckedNode, Emit, Window};
+use crate::plan::{Aggregate, CheckedNode, Emit, Rules, Window};
 use crate::search_steps::record;
 use crate::state::rows::{self, Rows};
 use crate::state::{DirtySlots, KeyIndex, Store};
@@ -105,6 +105,7 @@ impl SessionWindows {
         spec: &Aggregate,
         input: &Arc<Schema>,
         readers: Readers,
+        rules: Rules,
     ) -> Result<SessionWindows> {
         let Some(Window::Session { gap_ms }) = spec.window else {
             unreachable!("the window is a session window")
@@ -115,7 +116,7 @@ impl SessionWindows {
             grace: spec.grace_ms,
             emit_old_values: readers.before,
             accumulators: WindowSlots::new(
-                AggregateColumns::new(node, spec, input, false)?,
+                AggregateColumns::new(node, spec, input, false)?.with_rules(rules),
                 &node.schema,
             )?,
             groups: KeyIndex::default(),
@@ -389,7 +390,7 @@ impl SessionWindows {
 
 impl Operator for SessionWindows {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let chunk = with_keys(chunk, cx)?;
+        let chunk = with_keys(chunk, self.accumulators.args.rules, cx)?;
         let (keys, args) = self.accumulators.begin(&chunk)?;
         let mut batch = PendingRows::default();
         let mut seen = DirtySlots::default();
@@ -677,8 +678,10 @@ mod tests {
         let at = p.push(NodeOp::Aggregate(spec.clone()), vec![from]);
         let plan = p.check().expect("a plan");
         let (node, input) = (&plan.nodes[at], &plan.nodes[from].schema);
-        let made =
-            || SessionWindows::new(node, &spec, input, Readers::default()).expect("an operator");
+        let made = || {
+            SessionWindows::new(node, &spec, input, Readers::default(), Rules::KafkaStreams)
+                .expect("an operator")
+        };
         let mut first = made();
         let slot = first.open_session(b"a", 5, 9);
         first.dirty.mark(slot);

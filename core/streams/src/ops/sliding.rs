@@ -18,7 +18,7 @@ use super::window_slots::{ResultValue, WindowResult, WindowSlots};
 use super::{Cx, Operator, Readers};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
-use crate::plan::{Aggregate, CheckedNode, Emit, Window};
+use crate::plan::{Aggregate, CheckedNode, Emit, Rules, Window};
 use crate::state::rows::{self, Layout, Rows};
 use crate::state::{DirtySlots, KeyIndex, Store};
 use crate::types::{Schema, Type};
@@ -83,11 +83,12 @@ impl SlidingWindows {
         spec: &Aggregate,
         input: &Arc<Schema>,
         readers: Readers,
+        rules: Rules,
     ) -> Result<SlidingWindows> {
         let Some(Window::Sliding { size_ms }) = spec.window else {
             unreachable!("the window is a sliding window")
         };
-        let columns = AggregateColumns::new(node, spec, input, false)?;
+        let columns = AggregateColumns::new(node, spec, input, false)?.with_rules(rules);
         let types: Vec<Option<Type>> = columns.arg_types();
         Ok(SlidingWindows {
             has_arg: types.iter().map(Option::is_some).collect(),
@@ -369,7 +370,7 @@ impl SlidingWindows {
 impl Operator for SlidingWindows {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         self.rebuild_outdated()?;
-        let chunk = with_keys(chunk, cx)?;
+        let chunk = with_keys(chunk, self.accumulators.args.rules, cx)?;
         let (keys, args) = self.accumulators.begin(&chunk)?;
         let mut stored = Rows::default();
         let columns: Vec<ArrayRef> = args.iter().flatten().cloned().collect();
@@ -424,7 +425,8 @@ impl Operator for SlidingWindows {
         if !self.outdated.is_empty() {
             // A query directly after a restore is answered by a copy with current windows.
             let (node, spec, input) = &self.definition;
-            let mut copy = SlidingWindows::new(node, spec, input, Readers::default())?;
+            let rules = self.accumulators.args.rules;
+            let mut copy = SlidingWindows::new(node, spec, input, Readers::default(), rules)?;
             copy.set_time(self.stream_time);
             let mut outcome = Ok(());
             self.scan(&mut |key, row| {

@@ -243,15 +243,34 @@ impl Operator for Explode {
         let lists: Vec<&ListArray> =
             self.lists.iter().map(|at| chunk.columns[*at].as_list()).collect();
         let (mut rows, mut positions) = (Vec::new(), Vec::new());
-        for row in 0..chunk.len() {
-            let longest = lists.iter().map(|list| len(list, row)).max().unwrap_or(0);
+        let count = |row: usize| lists.iter().map(|list| len(list, row)).max().unwrap_or(0);
+        let is_update = |row: usize| {
+            chunk.op(row) == Op::Before && row + 1 < chunk.len() && chunk.op(row + 1) == Op::After
+        };
+        let mut next = 0;
+        while next < chunk.len() {
+            let row = next;
+            next += 1 + usize::from(is_update(row));
+            let longest = (row..next).map(count).max().unwrap_or(0);
             let end = longest.min(first.saturating_add(rows_max.saturating_sub(rows.len()) as i32));
-            positions.extend((std::mem::take(&mut first)..end).map(Some));
-            positions.extend((longest == 0 && self.outer).then_some(None));
-            rows.resize(positions.len(), row as u32);
+            let range = std::mem::take(&mut first)..end;
+            if next - row == 1 {
+                positions.extend(range.map(Some));
+                rows.resize(positions.len(), row as u32);
+            } else {
+                // The old and the new element of a position are adjacent.
+                for (position, of) in range.flat_map(|p| [(p, row), (p, row + 1)]) {
+                    positions.extend((position < count(of)).then_some(Some(position)));
+                    rows.resize(positions.len(), of as u32);
+                }
+            }
             if end < longest {
                 self.rest = Some((chunk.split_at(row).1, end, rows_max));
                 break;
+            }
+            for empty in (row..next).filter(|row| self.outer && count(*row) == 0) {
+                positions.push(None);
+                rows.push(empty as u32);
             }
         }
         let repeated = UInt32Array::from(rows.clone());
@@ -270,15 +289,34 @@ impl Operator for Explode {
             };
             columns.push(taken.map_err(kernel)?);
         }
+        let is_table = self.schema.key_len() > chunk.schema.key_len();
         if columns.len() < self.schema.len() {
             let ordinality = positions.iter().map(|p| p.map(|p| i64::from(p) + 1));
-            columns.push(Arc::new(ordinality.collect::<Int64Array>()));
+            let at = if is_table { chunk.schema.key_len() } else { columns.len() };
+            columns.insert(at, Arc::new(ordinality.collect::<Int64Array>()));
         }
         // Only the metadata is repeated here: a copy of each list per element would be quadratic.
-        let metadata = chunk.replace(Schema::new(Vec::new(), 0)?, Vec::new()).take(&rows)?;
+        let mut metadata = chunk.replace(Schema::new(Vec::new(), 0)?, Vec::new()).take(&rows)?;
+        if is_table {
+            metadata.ops = metadata.ops.map(|ops| element_changes(&ops, &rows, &positions));
+        }
         cx.emit(metadata.replace(self.schema.clone(), columns));
         Ok(self.rest.is_some())
     }
+}
+
+/// An element that only the old list or only the new list has is deleted or inserted.
+fn element_changes(ops: &[Op], rows: &[u32], positions: &[Option<i32>]) -> Arc<[Op]> {
+    let is_update = |i: usize| {
+        ops[i..].starts_with(&[Op::Before, Op::After])
+            && (rows[i] + 1, positions[i]) == (rows[i + 1], positions[i + 1])
+    };
+    let change = |i: usize| match ops[i] {
+        Op::Before if !is_update(i) => Op::Delete,
+        Op::After if i == 0 || !is_update(i - 1) => Op::Insert,
+        op => op,
+    };
+    (0..ops.len()).map(change).collect()
 }
 
 struct AssignWindows {

@@ -2,6 +2,7 @@
 
 use super::{Cx, NO_KEY, Operator, SkippedRows};
 use crate::chunk::{Chunk, Op};
+use crate::plan::Rules;
 use crate::state::TableStore;
 use crate::state::rows::{self, Layout, Rows};
 use crate::state::spill::TieredStore;
@@ -50,14 +51,34 @@ pub(crate) fn null_key(columns: &[ArrayRef], row: usize) -> bool {
     !columns.is_empty() && columns.iter().all(|c| c.is_null(row))
 }
 
+impl Rules {
+    /// Whether a table or an aggregate skips a row for its key.
+    pub(crate) fn skips(self, key: &[ArrayRef], row: usize) -> bool {
+        self == Rules::KafkaStreams && null_key(key, row)
+    }
+
+    /// Whether a row has no partner in a join because of the nulls in its key.
+    pub(crate) fn never_matches(self, key: &[ArrayRef], row: usize) -> bool {
+        match self {
+            Rules::KafkaStreams => null_key(key, row),
+            Rules::Standard => key.iter().any(|column| column.is_null(row)),
+        }
+    }
+}
+
 /// Materializes a table. The task owns the store, under this node's number.
 pub struct Materialize {
     node: usize,
     codec: TableCodec,
+    rules: Rules,
 }
 impl Materialize {
     pub fn new(node: usize, schema: &Arc<Schema>) -> Materialize {
-        Materialize { node, codec: TableCodec::new(schema) }
+        Materialize { node, codec: TableCodec::new(schema), rules: Rules::KafkaStreams }
+    }
+
+    pub(crate) fn of(plan: &crate::plan::Checked, node: usize) -> Materialize {
+        Materialize { rules: plan.rules(node), ..Materialize::new(node, &plan.nodes[node].schema) }
     }
 
     /// Applies a chunk to the table and counts the skipped rows. Returns the changes with their old
@@ -100,7 +121,7 @@ impl Materialize {
             if op == Op::Before {
                 continue;
             }
-            if null_key(chunk.key_columns(), i) {
+            if self.rules.skips(chunk.key_columns(), i) {
                 skipped.add(i);
                 continue;
             }

@@ -6,6 +6,8 @@ mod joins;
 mod relational;
 mod subtopologies;
 
+pub(super) use aggregate::span;
+
 use super::checked::{Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec};
 use super::{
     FRACTIONAL_MS, Node, NodeId, NodeOp, Plan, RENAMED_KEY, SourceKind, WINDOW_END, WINDOW_START,
@@ -89,6 +91,9 @@ impl Checker<'_> {
             return self.source(id, s);
         }
         let input = self.input(node, 0)?;
+        if node.as_extension()?.is_some() {
+            return Ok(input);
+        }
         let from = self.nodes[input].clone();
         let edge = vec![Edge { node: input, port: 0 }];
         if from.shape == Kind::Global {
@@ -123,17 +128,7 @@ impl Checker<'_> {
             NodeOp::Explode { column } => {
                 self.add(CheckedNode { schema: explode_schema(&from, column)?, ..same })
             }
-            NodeOp::Unnest(unnest) => {
-                let mut same = same;
-                let distinct: HashSet<&String> = unnest.columns.iter().collect();
-                if distinct.is_empty() || distinct.len() < unnest.columns.len() {
-                    return Err(Error::invalid_arg("unnest needs list columns, each named once"));
-                }
-                for column in &unnest.columns {
-                    same.schema = explode_schema(&same, column)?;
-                }
-                self.add_columns(same, unnest.ordinality.as_deref().as_slice(), &Type::Int)?
-            }
+            NodeOp::Unnest(unnest) => self.unnest(same, unnest)?,
             NodeOp::Map { fields, .. } => {
                 Self::require_stream(&from)?;
                 let all = [schema.key_fields(), fields].concat();
@@ -149,7 +144,7 @@ impl Checker<'_> {
                 self.unbounded_join(id, [input, self.input(node, 1)?], join)?
             }
             NodeOp::AssignWindows { window } => {
-                aggregate::span(Some(*window), 0)?;
+                span(Some(*window), 0)?;
                 window.grid().ok_or_else(|| {
                     Error::invalid_arg("session and sliding windows need an aggregation")
                 })?;
@@ -180,6 +175,31 @@ impl Checker<'_> {
                 self.add(same)
             }
         })
+    }
+
+    fn unnest(&mut self, same: CheckedNode, unnest: &super::Unnest) -> Result<usize> {
+        let distinct: HashSet<&String> = unnest.columns.iter().collect();
+        if distinct.is_empty() || distinct.len() < unnest.columns.len() {
+            return Err(Error::invalid_arg("unnest needs list columns, each named once"));
+        }
+        let (shape, mut rows) = (same.shape, CheckedNode { shape: Kind::Stream, ..same });
+        for column in &unnest.columns {
+            rows.schema = explode_schema(&rows, column)?;
+        }
+        if shape == Kind::Stream {
+            return self.add_columns(rows, unnest.ordinality.as_deref().as_slice(), &Type::Int);
+        }
+        let Some(ordinality) = &unnest.ordinality else {
+            return Err(Error::invalid_arg("unnest of a table needs an ordinality column"));
+        };
+        let (mut fields, key) = (rows.schema.fields().to_vec(), rows.schema.key_len());
+        fields.insert(key, Field::new(ordinality, Type::Int));
+        Ok(self.add(CheckedNode {
+            schema: Schema::new(fields, key + 1)?,
+            shape,
+            window: None,
+            ..rows
+        }))
     }
 
     /// Adds a node that appends columns of one type to a stream.

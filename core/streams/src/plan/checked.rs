@@ -105,6 +105,16 @@ pub struct Checked {
 pub const WINDOW_START: &str = "window_start";
 pub const WINDOW_END: &str = "window_end";
 
+impl CheckedNode {
+    /// Whether the sink writes a table under its full key, which makes compaction safe.
+    pub(crate) fn writes_table(&self, sink: &super::Sink) -> bool {
+        let key = self.schema.key_fields();
+        self.shape == Kind::Table
+            && !key.is_empty()
+            && sink.key.as_ref().is_none_or(|names| key.iter().all(|f| names.contains(&f.name)))
+    }
+}
+
 impl Checked {
     /// How many partitions each subtopology has, given those of the source topics.
     pub fn partitions(&self, counts: &BTreeMap<String, i32>) -> Result<Vec<i32>> {

@@ -1,7 +1,7 @@
 //! Topology descriptions and plan diffs. Manifests store the description, so its text is stable.
 
 use super::properties::{Lifetime, is_append_only, lifetime};
-use super::{Checked, Kind, NodeKind, NodeOp, Over, Rank};
+use super::{Checked, Kind, Matches, NodeKind, NodeOp, Over, Rank};
 use crate::dropped::format_duration;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -110,6 +110,13 @@ impl Checked {
                     let (by, order) = (by.join(", "), order.join(", "));
                     let limit = limit.map(|n| format!(" limit {n}")).unwrap_or_default();
                     format!("{} by ({by}) order ({order}){limit}", op.word())
+                }
+                NodeOp::UnboundedJoin(_) => {
+                    match self.plan.join_rules(self.nodes[n].origin).matches {
+                        Matches::All => op.word().to_owned(),
+                        Matches::Exists => "mark_join".to_owned(),
+                        Matches::AsOf { left, right, .. } => format!("asof_join {left}, {right}"),
+                    }
                 }
                 op => op.word().to_owned(),
             },

@@ -6,7 +6,10 @@
 
 mod check;
 mod checked;
+mod compose;
 mod describe;
+mod extension;
+mod frame;
 mod json;
 mod names;
 pub(crate) mod properties;
@@ -20,6 +23,8 @@ pub use checked::{
     Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec, Subtopology, WINDOW_END, WINDOW_START,
 };
 pub use describe::Diff;
+pub(crate) use extension::{JoinRules, Matches, Rules};
+pub use frame::{FrameBound, FrameExclusion, WindowFrame};
 #[doc(hidden)]
 pub use json::JsonText;
 pub use properties::TimeAttribute;

@@ -137,7 +137,7 @@ impl Plan {
     /// The JSON from which an application's name is derived. It is stable across releases.
     #[doc(hidden)]
     pub fn json_for_naming(&self) -> String {
-        let mut plan = self.clone();
+        let mut plan = self.with_released_rules();
         for node in &mut plan.nodes {
             if let NodeOp::Aggregate(aggregate) = &mut node.op {
                 aggregate.columns.iter_mut().for_each(|(_, a)| *a = a.for_naming());

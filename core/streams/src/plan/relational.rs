@@ -1,6 +1,6 @@
 //! The plan nodes of ranking, OVER windows, unbounded joins and UNNEST.
 
-use super::{Agg, How};
+use super::{Agg, How, WindowFrame};
 use crate::expr::Expr;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -93,6 +93,24 @@ pub enum OverFunction {
         agg: Agg,
         frame: Frame,
     },
+    /// This function and the following ones need a [`Rank`].
+    PercentRank,
+    CumeDist,
+    Ntile {
+        buckets: u32,
+    },
+    /// An aggregate over any frame.
+    Framed {
+        agg: Agg,
+        frame: WindowFrame,
+    },
+    /// The frame's n-th value from 1, or from its end if `n` is negative.
+    NthValue {
+        expr: Expr,
+        n: i64,
+        ignore_nulls: bool,
+        frame: WindowFrame,
+    },
 }
 
 /// The rows that an aggregate covers. None is UNBOUNDED PRECEDING.
@@ -125,13 +143,13 @@ pub struct UnboundedJoin {
     pub prefix: String,
 }
 
-/// Replaces list columns of a stream by their elements, one row per position. Shorter lists are
-/// padded with nulls.
+/// Replaces list columns by their elements, one row per position. Shorter lists are padded with
+/// nulls.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Unnest {
     pub columns: Vec<String>,
-    /// A new column for the position, from 1.
+    /// A new column for the position, from 1. A table needs it, as the last column of its key.
     pub ordinality: Option<String>,
     /// A row without elements is kept, with nulls.
     pub outer: bool,
@@ -187,10 +205,26 @@ impl Over {
 }
 
 impl OverFunction {
+    /// Whether it is evaluated row by row, and not over a whole partition.
+    pub(crate) fn is_incremental(&self) -> bool {
+        matches!(
+            self,
+            Self::RowNumber
+                | Self::Rank
+                | Self::DenseRank
+                | Self::Lag { .. }
+                | Self::Aggregate { .. }
+        )
+    }
+
     pub(crate) fn expressions(&self) -> Vec<&Expr> {
         match self {
             OverFunction::Lag { expr, default, .. } => [expr].into_iter().chain(default).collect(),
             OverFunction::Aggregate { agg, .. } => agg.arg.iter().collect(),
+            OverFunction::Framed { agg, frame } => agg.arg.iter().chain(frame.values()).collect(),
+            OverFunction::NthValue { expr, frame, .. } => {
+                [expr].into_iter().chain(frame.values()).collect()
+            }
             _ => Vec::new(),
         }
     }

@@ -90,7 +90,9 @@ impl Manifest {
         let partitioners = self.repartitions.iter().filter_map(|(name, m)| {
             Some((name.clone(), Partitioner::parse(m.spread.partitioner.as_deref()?)?))
         });
+        let lacking = self.stores.iter().filter(|(_, store)| store.layout.lacks_null_group());
         EngineOptions {
+            stores_without_null_group: lacking.map(|(name, _)| name.clone()).collect_btree(),
             generations: stores.chain(moves).collect_btree(),
             partitioners: partitioners.collect_btree(),
             ..EngineOptions::new(application)

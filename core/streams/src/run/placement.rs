@@ -5,11 +5,11 @@ use super::manifest::Placement;
 use crate::engine::{
     KeyEncoding, KeyGroup, key_groups, partition_of, short_name, upstream_subtopologies,
 };
-use crate::format::{Decoder, Encoder, Format, InputCheck, SourceDecoder};
-use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source};
+use crate::format::{Decoder, Encoder, Format, InputCheck, NULL_KEY, SourceDecoder};
+use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
 use crate::state::rows::{self, Rows};
 use crate::types::Type;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
 use wellhead_client::RecordSet;
@@ -88,7 +88,18 @@ pub fn without_self_joins(plan: &Checked) -> Checked {
 }
 
 /// Re-encodes a source's keys as a repartition would. The producer's encoding may differ.
-pub struct KeyReader(Option<(SourceDecoder, Box<dyn Encoder>)>);
+pub struct KeyReader {
+    codec: Option<(SourceDecoder, Box<dyn Encoder>)>,
+    checks_empty: bool,
+    checks_missing: bool,
+}
+
+type KeyAtOffset<'a> = (i64, Option<&'a [u8]>);
+
+/// Whether producers spread records with this key over all partitions.
+pub fn is_blank(key: Option<&[u8]>) -> bool {
+    key.is_none_or(<[u8]>::is_empty)
+}
 
 impl KeyReader {
     pub fn new(source: &Source, group: &KeyGroup) -> Result<KeyReader> {
@@ -99,40 +110,54 @@ impl KeyReader {
                 Format::Raw | Format::Int32 | Format::Int64 => true,
                 _ => false,
             };
-        if verbatim || !can_encode(group) {
-            return Ok(KeyReader(None));
+        let mut codec = None;
+        if !verbatim && can_encode(group) {
+            let decoder = SourceDecoder::key(source, &source.key, &InputCheck::default())?;
+            codec = Some((decoder, group.encoding.encoder()?));
         }
-        let decoder = SourceDecoder::key(source, &source.key, &InputCheck::default())?;
-        Ok(KeyReader(Some((decoder, group.encoding.encoder()?))))
+        let is_stream = source.kind == SourceKind::Stream;
+        let checks_missing = is_stream && group.groups_nulls;
+        Ok(KeyReader { codec, checks_empty: checks_missing || !is_stream, checks_missing })
     }
 
-    /// Calls `each` with the offset and the key of every `step`th record that has a valid key.
+    fn is_checked(&self, key: Option<&[u8]>) -> bool {
+        key.map_or(self.checks_missing, |key| self.checks_empty || !key.is_empty())
+    }
+
+    fn has_blank_key(&self, set: &RecordSet) -> bool {
+        self.checks_empty && set.keys().any(|key| is_blank(key) && self.is_checked(key))
+    }
+
+    /// Calls `each` with every `step`th record whose partition matters, and its re-encoded key.
     pub fn read(
         &mut self,
         set: &RecordSet,
         step: usize,
-        mut each: impl FnMut(i64, &[u8]),
+        mut each: impl FnMut(KeyAtOffset<'_>, &[u8]),
     ) -> Result<()> {
         let records = (0..set.len()).step_by(step).filter_map(|i| set.get(i));
-        // Producers place an empty key like a missing one.
-        let records =
-            records.filter_map(|r| Some((r.offset, r.key.filter(|key| !key.is_empty())?)));
-        let Some((decoder, encoder)) = &mut self.0 else {
-            records.for_each(|(offset, key)| each(offset, key));
+        let mut records: Vec<KeyAtOffset<'_>> =
+            records.filter(|r| self.is_checked(r.key)).map(|r| (r.offset, r.key)).collect();
+        let Some((decoder, encoder)) = &mut self.codec else {
+            for record in records {
+                each(record, record.1.filter(|key| *key != NULL_KEY).unwrap_or_default());
+            }
             return Ok(());
         };
-        let (mut offsets, mut raw): (Vec<_>, Vec<_>) = records.map(|(o, k)| (o, Some(k))).unzip();
-        let mut decoded = decoder.decode(&raw);
+        let mut decode = |records: &[KeyAtOffset<'_>]| {
+            decoder.decode(&records.iter().map(|r| r.1).collect::<Vec<_>>())
+        };
+        let mut decoded = decode(&records);
         if !decoded.bad.is_empty() {
             // The engine reports these records.
-            decoded.bad.iter().for_each(|(row, _)| raw[*row] = None);
-            (offsets, raw) = offsets.into_iter().zip(raw).filter(|(_, key)| key.is_some()).unzip();
-            decoded = decoder.decode(&raw);
+            let bad: HashSet<i64> = decoded.bad.iter().map(|(row, _)| records[*row].0).collect();
+            records.retain(|(offset, _)| !bad.contains(offset));
+            decoded = decode(&records);
         }
         decoded.stop.map_or(Ok(()), Err)?;
         let mut keys = Rows::default();
         encoder.encode(&rows::key_columns(&decoded.columns), &mut keys.bytes, &mut keys.ends)?;
-        offsets.into_iter().zip(keys.iter()).for_each(|(offset, key)| each(offset, key));
+        records.into_iter().zip(keys.iter()).for_each(|(record, key)| each(record, key));
         Ok(())
     }
 }
@@ -142,6 +167,7 @@ pub struct SampledKey {
     pub partition: i32,
     /// The application has processed the record.
     pub consumed: bool,
+    pub is_blank: bool,
 }
 
 /// The sampled keys and the recorded placement of one source.
@@ -235,7 +261,7 @@ pub fn decide(
             let fewer = s.partitions < needs.partitions && !needs.joined && sources.len() > 1;
             !already(s) && (s.partitions == needs.partitions || fewer)
         })
-        && keys.all(|k| *seen.entry(&k.key).or_insert(k.partition) == k.partition);
+        && keys.all(|k| !k.is_blank && *seen.entry(&k.key).or_insert(k.partition) == k.partition);
     if custom {
         return PlacementDecision {
             partitioner: None,
@@ -279,13 +305,15 @@ impl PlacementMonitor {
     /// The offset of a record that calls for a new decision.
     pub fn suspect(&mut self, set: &RecordSet) -> Result<Option<i64>> {
         self.records += set.len();
-        if self.records < self.quiet_until {
+        let has_blank_key = self.reader.has_blank_key(set);
+        if self.records < self.quiet_until && !has_blank_key {
             return Ok(None);
         }
         let partitioner = self.placement.partitioner.as_deref().and_then(Partitioner::parse);
-        let step = if self.table { 1 } else { set.len().div_ceil(CHECKED_KEYS).max(1) };
+        let step =
+            if self.table || has_blank_key { 1 } else { set.len().div_ceil(CHECKED_KEYS).max(1) };
         let mut suspect = None;
-        self.reader.read(set, step, |offset, key| {
+        self.reader.read(set, step, |(offset, _), key| {
             let expected = partitioner.map(|p| partition_of(p, key, self.placement.partitions));
             suspect = suspect.or((expected != Some(set.partition)).then_some(offset));
         })?;

@@ -90,8 +90,8 @@ fn with_output(plan: &Plan, node: NodeId) -> Result<(Arc<Checked>, Kind, Arc<Sch
     Ok((Arc::new(plan.check()?), shape, schema))
 }
 
-/// Adds the repartitions that copartitioning needs. Joined sources always get one, which is cheap
-/// in memory. Other sources get one if a sample has a key in two partitions.
+/// Adds the repartitions that copartitioning needs. Sources that are joined or may have a null
+/// group always get one, which is cheap in memory. Others do if a sampled key has two partitions.
 fn copartitioned(
     connection: Connection<'_>,
     plan: &Checked,
@@ -103,7 +103,7 @@ fn copartitioned(
         let partitions = sources.clone().map(|s| counts[&s.topic]).max().unwrap_or(1);
         let moves = match group.sources[..] {
             _ if partitions == 1 => false,
-            [at] if group.repartitions.is_empty() => {
+            [at] if group.repartitions.is_empty() && !group.groups_nulls => {
                 let keys =
                     sample(connection, (plan, &group, at), partitions, &BTreeMap::new(), &[])?;
                 let evidence = [SourceSample {

@@ -157,7 +157,7 @@ impl RecordWriter {
             }
             let record = |i: usize| ProducerRecord {
                 topic: &batch.topic,
-                partition: batch.partition,
+                partition: batch.partition_of(i),
                 key: batch.key(i),
                 value: batch.value(i),
                 headers: match batch.headers {

@@ -18,7 +18,7 @@ use crate::expr::Bound;
 use crate::headers::SparseHeaders;
 use crate::keys::KeyRange;
 use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, table::null_key};
-use crate::plan::{CheckedNode, How};
+use crate::plan::{CheckedNode, How, Rules};
 use crate::state::rows::{self, Rows};
 use crate::state::sorted::SortedStore;
 use crate::state::spill::TieredStore;
@@ -94,6 +94,7 @@ pub struct SubscriptionSender {
     on: Vec<Bound>,
     left: TableCodec,
     foreign_key: TableCodec,
+    rules: Rules,
 }
 impl SubscriptionSender {
     pub fn new(
@@ -101,11 +102,13 @@ impl SubscriptionSender {
         node: &CheckedNode,
         left: &CheckedNode,
         on: &[crate::expr::Expr],
+        rules: Rules,
     ) -> Result<SubscriptionSender> {
         let on = on.iter().map(|e| Bound::new(e, &left.schema)).collect::<Result<_>>()?;
         Ok(SubscriptionSender {
             schema: node.schema.clone(),
             node: at,
+            rules,
             on,
             left: TableCodec::new(&left.schema),
             foreign_key: TableCodec::new(&node.schema),
@@ -155,7 +158,7 @@ impl Operator for SubscriptionSender {
             if op == Op::Before {
                 continue;
             }
-            if null_key(chunk.key_columns(), i) {
+            if self.rules.skips(chunk.key_columns(), i) {
                 skipped.add(i);
                 continue;
             }
@@ -168,7 +171,8 @@ impl Operator for SubscriptionSender {
             }
             let wanted = old.as_ref().and_then(|o| o.foreign_key);
             let row = (op != Op::Delete).then(|| values.get(i));
-            let foreign_key = row.and_then(|_| (!null_key(&on, i)).then(|| foreign.get(i)));
+            let foreign_key =
+                row.and_then(|_| (!self.rules.never_matches(&on, i)).then(|| foreign.get(i)));
             // The emitted result came from the old row, so store that row with it.
             let result =
                 old.as_ref().and_then(|o| o.result).map(|(left, right)| (left.or(old_row), right));

@@ -7,8 +7,8 @@
 use super::sides::{self, NullableRows};
 use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
-use crate::ops::{Cx, NO_KEY, NO_VALUE, Operator, SkippedRows, TableCodec, table::null_key};
-use crate::plan::{CheckedNode, How, Join};
+use crate::ops::{Cx, NO_VALUE, Operator, SkippedRows, TableCodec};
+use crate::plan::{CheckedNode, How, Join, Rules};
 use crate::types::Schema;
 use arrow_array::ArrayRef;
 use std::sync::Arc;
@@ -17,6 +17,7 @@ use wellhead_base::Result;
 pub struct LookupJoin {
     schema: Arc<Schema>,
     how: How,
+    rules: Rules,
     on: Option<Vec<Bound>>,
     right: TableCodec,
     table: usize,
@@ -30,6 +31,7 @@ impl LookupJoin {
         right: &CheckedNode,
         j: &Join,
         global: bool,
+        rules: Rules,
     ) -> Result<LookupJoin> {
         let on = j.on.as_ref().filter(|_| global);
         let on = on
@@ -38,6 +40,7 @@ impl LookupJoin {
         Ok(LookupJoin {
             schema: node.schema.clone(),
             how: j.how,
+            rules,
             on,
             right: TableCodec::new(&right.schema),
             table: node.inputs[1].node,
@@ -65,7 +68,7 @@ impl Operator for LookupJoin {
         let keys = self.right.keys(&key, chunk.len());
         let table =
             if self.global { cx.globals.get(&self.table) } else { cx.tables.get(&self.table) };
-        let nullable = key.iter().all(|column| column.null_count() > 0);
+        let nullable = key.iter().any(|column| column.null_count() > 0);
         let mut found = NullableRows::default();
         let mut kept: Vec<u32> = Vec::with_capacity(chunk.len());
         let (mut skipped, mut no_value) = (SkippedRows::default(), SkippedRows::default());
@@ -78,7 +81,7 @@ impl Operator for LookupJoin {
                 no_value.add(i);
                 continue;
             }
-            let null = nullable && null_key(&key, i);
+            let null = nullable && self.rules.never_matches(&key, i);
             let mut buffer = None;
             let row =
                 sides::lookup(table.filter(|_| !null), keys.get(i), &mut buffer)?.map(|e| e.row);
@@ -91,7 +94,7 @@ impl Operator for LookupJoin {
         }
         let right = self.right.decode_values(found.iter())?;
         cx.skip(&chunk, no_value, NO_VALUE);
-        cx.skip(&chunk, skipped, NO_KEY);
+        cx.skip_null_keys(&chunk, skipped);
         let rows = if kept.len() == chunk.len() { chunk } else { chunk.take(&kept)? };
         let mut columns = rows.columns.clone();
         columns.extend(right);

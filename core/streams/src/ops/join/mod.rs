@@ -11,19 +11,26 @@ mod temporal;
 pub use foreign_key::{ResponseResolver, SubscriptionReceiver, SubscriptionSender};
 
 use super::Operator;
-use crate::plan::{Checked, CheckedNode, Join, Kind};
+use crate::plan::{Checked, CheckedNode, Join, Kind, Rules};
 use wellhead_base::Result;
 
 /// Builds any join but a foreign-key join, which has several nodes.
-pub fn build(node: &CheckedNode, plan: &Checked, j: &Join) -> Result<Box<dyn Operator>> {
+pub fn build(
+    node: &CheckedNode,
+    plan: &Checked,
+    j: &Join,
+    rules: Rules,
+) -> Result<Box<dyn Operator>> {
     let (left, right) = (&plan.nodes[node.inputs[0].node], &plan.nodes[node.inputs[1].node]);
     Ok(match (left.shape, right.shape) {
-        (_, Kind::Global) => Box::new(lookup::LookupJoin::new(node, left, right, j, true)?),
+        (_, Kind::Global) => Box::new(lookup::LookupJoin::new(node, left, right, j, true, rules)?),
         (Kind::Stream, Kind::Table) if j.grace_ms.is_none() => {
-            Box::new(lookup::LookupJoin::new(node, left, right, j, false)?)
+            Box::new(lookup::LookupJoin::new(node, left, right, j, false, rules)?)
         }
-        (Kind::Stream, Kind::Table) => Box::new(temporal::TemporalJoin::new(node, left, right, j)),
-        (Kind::Table, _) => Box::new(tables::TableTableJoin::new(node, left, right, j.how)),
-        _ => Box::new(streams::StreamStreamJoin::new(node, left, right, j)),
+        (Kind::Stream, Kind::Table) => {
+            Box::new(temporal::TemporalJoin::new(node, left, right, j, rules))
+        }
+        (Kind::Table, _) => Box::new(tables::TableTableJoin::new(node, left, right, j.how, rules)),
+        _ => Box::new(streams::StreamStreamJoin::new(node, left, right, j, rules)),
     })
 }

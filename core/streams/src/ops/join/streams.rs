@@ -13,8 +13,8 @@ use super::sides::{self, SideBuilder};
 use crate::chunk::{Chunk, Op};
 use crate::headers::SparseHeaders;
 use crate::ops::paging::{EntryInfo, Pageable};
-use crate::ops::{Cx, NO_KEY, NO_VALUE, Operator, SkippedRows, TableCodec, table::null_key};
-use crate::plan::{CheckedNode, How, Join};
+use crate::ops::{Cx, NO_VALUE, Operator, SkippedRows, TableCodec};
+use crate::plan::{CheckedNode, How, Join, Rules};
 use crate::state::rows;
 use crate::state::{KeyIndex, Store};
 use crate::types::Schema;
@@ -125,6 +125,7 @@ type RowLocation = (usize, i64, u32);
 pub struct StreamStreamJoin {
     schema: Arc<Schema>,
     how: How,
+    rules: Rules,
     sides: [Side; 2],
     before: i64,
     after: i64,
@@ -155,6 +156,7 @@ impl StreamStreamJoin {
         left: &CheckedNode,
         right: &CheckedNode,
         j: &Join,
+        rules: Rules,
     ) -> StreamStreamJoin {
         let [l, r] = sides::codecs(left, right);
         let side = |codec| Side { codec, segments: BTreeMap::new() };
@@ -162,6 +164,7 @@ impl StreamStreamJoin {
         let mut s = StreamStreamJoin {
             schema: node.schema.clone(),
             how: j.how,
+            rules,
             sides: [side(l), side(r)],
             before: j.before_ms,
             after: j.after_ms,
@@ -410,7 +413,7 @@ impl Operator for StreamStreamJoin {
             }
             if chunk.op(i) == Op::Delete {
                 no_value.add(i);
-            } else if null_key(chunk.key_columns(), i) {
+            } else if self.rules.never_matches(chunk.key_columns(), i) {
                 // A null key never matches, so there is no reason to wait.
                 if self.how.emits_unmatched(port) {
                     out.key.row(i);
@@ -431,7 +434,7 @@ impl Operator for StreamStreamJoin {
             }
         }
         self.expire();
-        cx.skip(&chunk, no_key, NO_KEY);
+        cx.skip_null_keys(&chunk, no_key);
         cx.skip(&chunk, no_value, NO_VALUE);
         if !late.is_empty() {
             let late = chunk.take(&late)?;

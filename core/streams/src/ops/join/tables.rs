@@ -6,16 +6,21 @@
 
 use super::sides::{self, NullableRows};
 use crate::chunk::{Chunk, Op};
-use crate::ops::{Cx, Operator, TableCodec};
-use crate::plan::{CheckedNode, How};
+use crate::ops::{Cx, Operator, SkippedRows, TableCodec};
+use crate::plan::{CheckedNode, How, Rules};
 use crate::types::Schema;
 use arrow_array::ArrayRef;
 use std::sync::Arc;
 use wellhead_base::Result;
 
+/// The result has one row per key, so it cannot keep both unmatched rows.
+const MERGED_NULL_KEY: &str = "both tables of a FULL JOIN have its key, which contains a null, so \
+                               their rows were merged: add `AND key IS NOT NULL` to ON";
+
 pub struct TableTableJoin {
     schema: Arc<Schema>,
     how: How,
+    rules: Rules,
     codecs: [TableCodec; 2],
     tables: [usize; 2],
 }
@@ -26,11 +31,13 @@ impl TableTableJoin {
         left: &CheckedNode,
         right: &CheckedNode,
         how: How,
+        rules: Rules,
     ) -> TableTableJoin {
         let tables = [node.inputs[0].node, node.inputs[1].node];
         TableTableJoin {
             schema: node.schema.clone(),
             how,
+            rules,
             codecs: sides::codecs(left, right),
             tables,
         }
@@ -72,7 +79,7 @@ impl Operator for TableTableJoin {
         // row, and what kind of change it is.
         let (mut key, mut this, mut other, mut ops, mut times) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        let mut used = 0;
+        let (mut used, mut merged) = (0, SkippedRows::default());
         for (old, new) in changes(&chunk) {
             if others.bytes() > bytes_max {
                 break;
@@ -80,7 +87,13 @@ impl Operator for TableTableJoin {
             let at = new.or(old).expect("a change has a row") as usize;
             used = at + 1;
             let mut buffer = None;
-            let entry = sides::lookup(table, keys.get(at), &mut buffer)?;
+            let mut entry = sides::lookup(table, keys.get(at), &mut buffer)?;
+            if entry.is_some() && self.rules.never_matches(chunk.key_columns(), at) {
+                match self.how {
+                    How::Outer => merged.add(at),
+                    _ => entry = None,
+                }
+            }
             let emits = |row: Option<u32>| {
                 let (this, that) = (row.is_some(), entry.is_some());
                 if port == 0 { self.how.emits(this, that) } else { self.how.emits(that, this) }
@@ -101,6 +114,7 @@ impl Operator for TableTableJoin {
                 times.push(time);
             }
         }
+        cx.skip(&chunk, merged, MERGED_NULL_KEY);
         let mut columns: Vec<ArrayRef> = sides::take_nullable(chunk.key_columns(), &key)?;
         let here = sides::take_nullable(chunk.value_columns(), &this)?;
         let there =

@@ -12,8 +12,8 @@ use super::tables;
 use crate::chunk::{Chunk, Op};
 use crate::headers::SparseHeaders;
 use crate::ops::paging::{EntryInfo, Pageable, push_group};
-use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, table::null_key, with_values};
-use crate::plan::{CheckedNode, How, Join};
+use crate::ops::{Cx, Operator, SkippedRows, TableCodec, with_values};
+use crate::plan::{CheckedNode, How, Join, Rules};
 use crate::state::rows::{self, Layout, Rows};
 use crate::state::{Store, TableStore};
 use crate::types::{Schema, Type};
@@ -45,6 +45,7 @@ type Version = (i64, Option<Vec<u8>>);
 pub struct TemporalJoin {
     schema: Arc<Schema>,
     how: How,
+    rules: Rules,
     grace: i64,
     table: usize,
     right: TableCodec,
@@ -76,10 +77,12 @@ impl TemporalJoin {
         left: &CheckedNode,
         right: &CheckedNode,
         j: &Join,
+        rules: Rules,
     ) -> TemporalJoin {
         TemporalJoin {
             schema: node.schema.clone(),
             how: j.how,
+            rules,
             grace: j.grace_ms.unwrap_or(0),
             table: node.inputs[1].node,
             right: TableCodec::new(&right.schema),
@@ -209,7 +212,7 @@ impl Operator for TemporalJoin {
         for i in 0..chunk.len() {
             let time = chunk.times[i];
             // A row with a null key never matches, but is buffered to keep results in time order.
-            let null = null_key(chunk.key_columns(), i);
+            let null = self.rules.never_matches(chunk.key_columns(), i);
             if null && !self.how.emits(true, false) {
                 skipped.add(i);
                 continue;
@@ -232,7 +235,7 @@ impl Operator for TemporalJoin {
             self.join_due_rows(table, &mut out)?;
         }
         self.expire_versions(table)?;
-        cx.skip(&chunk, skipped, NO_KEY);
+        cx.skip_null_keys(&chunk, skipped);
         self.emit_results(out, cx)
     }
 
@@ -390,7 +393,7 @@ impl Pageable for TemporalJoin {
     fn advances_time(&self, port: usize, chunk: &Chunk, row: usize) -> bool {
         port == 0
             && chunk.op(row) != Op::Delete
-            && (self.how.emits(true, false) || !null_key(chunk.key_columns(), row))
+            && (self.how.emits(true, false) || !self.rules.never_matches(chunk.key_columns(), row))
     }
     fn describe(&self, mut key: &[u8], mut value: &[u8]) -> Result<EntryInfo> {
         let mut info = EntryInfo::default();

@@ -5,8 +5,9 @@
 
 use crate::agg::journal::JOURNAL_PREFIX;
 use crate::chunk::{Chunk, Op};
+use crate::ops::Operator;
 use crate::ops::grouping::AggregateColumns;
-use crate::ops::{Operator, table::null_key};
+use crate::plan::Rules;
 use crate::state::Store;
 use crate::state::rows::{self, Rows};
 use wellhead_base::Result;
@@ -24,7 +25,8 @@ pub trait Pageable: Operator + Store {
     }
     /// Whether a row advances stream time.
     fn advances_time(&self, _port: usize, chunk: &Chunk, row: usize) -> bool {
-        chunk.op(row) != Op::Delete && !null_key(chunk.key_columns(), row)
+        let rules = self.aggregates().map_or(Rules::KafkaStreams, |columns| columns.rules);
+        chunk.op(row) != Op::Delete && !rules.skips(chunk.key_columns(), row)
     }
     /// The aggregate functions, if the operator has any.
     fn aggregates(&self) -> Option<&AggregateColumns> {

@@ -212,6 +212,15 @@ impl Operator for PagedOperator {
         (self.pager.changed, self.pager.buffering) = (true, false);
         self.pager.operator.round(cx)
     }
+    fn emit_if_empty(&mut self, cx: &mut Cx<'_>) -> Result<()> {
+        if self.pager.tier.spilled {
+            let mut groups = Rows::default();
+            self.pager.operator.groups_of_row(&[], 0, &mut groups);
+            self.pager.load(groups.get(0))?;
+        }
+        self.pager.changed = true;
+        self.pager.operator.emit_if_empty(cx)
+    }
     fn store(&mut self) -> Option<&mut dyn Store> {
         Some(&mut self.pager)
     }

@@ -281,6 +281,7 @@ impl<'a> Column<'a> {
                         self.picks[row] = self.move_frame(slot, view, *frame, n, frame_end..end)?;
                         frame_end = end;
                     }
+                    _ => unreachable!("the function is incremental"),
                 }
             }
             first_peer = peers_end;

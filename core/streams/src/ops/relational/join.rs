@@ -5,37 +5,32 @@
 //! first. A result's id derives from its rows, so it does not depend on their order of arrival.
 
 use super::encoding::{BATCH_BYTES, ChunkBuilder};
-use super::entries::{self, DueEntries, RIGHT_ROW, ROW, StoredRow, TIMER, prefix};
+use super::entries::{self, DueEntries, ROW, StoredRow, TIMER, prefix};
 use super::expiry::{Expiry, watermark};
+use super::join_layout::{JoinLayout, KeyedRow, SIDES};
 use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
 use crate::keys::KeyRange;
-use crate::ops::{Cx, NO_KEY, Operator, SkippedRows, TableCodec, with_values};
-use crate::plan::properties::{Lifetime, is_append_only};
-use crate::plan::{Checked, How, Kind, UnboundedJoin};
+use crate::ops::{Cx, Operator, SkippedRows, with_values};
+use crate::plan::properties::Lifetime;
+use crate::plan::{Checked, How, Rules, UnboundedJoin};
 use crate::state::sorted::SortedStore;
 use crate::state::{Rows, Store};
-use crate::types::Schema;
-use arrow_array::Array;
 use std::ops::Range;
-use std::sync::Arc;
-use wellhead_base::{Result, fnv};
+use wellhead_base::Result;
 
 /// How many input rows one step encodes. It may end sooner, if they have many matches.
 const STEP_ROWS: usize = 1024;
 /// The memory of a candidate beside its rows.
 const CANDIDATE_BYTES: usize = 128;
-const SIDES: [u8; 2] = [ROW, RIGHT_ROW];
 
 pub(crate) struct SymmetricJoin {
     how: How,
-    sides: [Side; 2],
+    layout: JoinLayout,
     condition: Option<Bound>,
-    schema: Arc<Schema>,
-    key_len: usize,
-    has_row_id: bool,
-    has_side_columns: bool,
     expiry: Expiry,
+    /// In SQL, an update without a new value matters only if it renews a TTL.
+    skips_equal_updates: bool,
     store: SortedStore,
     /// The rest of the current chunk, and its side.
     input: Option<(usize, Chunk)>,
@@ -52,16 +47,6 @@ struct UnfinishedChange {
     matches: usize,
     next_candidate: Vec<u8>,
 }
-
-struct Side {
-    codec: TableCodec,
-    append_only: bool,
-    /// Its value columns as nulls.
-    nulls: Vec<u8>,
-}
-
-/// A stored row with its key.
-type KeyedRow<'a> = (&'a [u8], StoredRow<'a>);
 
 /// Rows of the other side that have the same key, before the condition is applied.
 #[derive(Default)]
@@ -89,49 +74,16 @@ struct Change<'a> {
 impl SymmetricJoin {
     pub fn new(plan: &Checked, at: usize, spec: &UnboundedJoin) -> Result<SymmetricJoin> {
         let node = &plan.nodes[at];
-        let sides = [0, 1].map(|side| node.inputs[side].node).map(|input| Side {
-            codec: TableCodec::new(&plan.nodes[input].schema),
-            append_only: is_append_only(&plan.nodes, input),
-            nulls: vec![0; plan.nodes[input].schema.value_fields().len()],
-        });
-        let values = sides[0].nulls.len() + sides[1].nulls.len();
         Ok(SymmetricJoin {
             how: spec.how,
-            sides,
+            layout: JoinLayout::new(plan, at),
             condition: spec.condition.as_ref().map(|e| Bound::new(e, &node.schema)).transpose()?,
-            schema: node.schema.clone(),
-            key_len: plan.nodes[node.inputs[0].node].schema.key_len(),
-            has_row_id: node.shape == Kind::Table,
-            has_side_columns: node.schema.value_fields().len() > values,
             expiry: Expiry::new(plan, at, spec.grace_ms),
+            skips_equal_updates: plan.rules(at) == Rules::Standard && spec.ttl_ms.is_none(),
             store: SortedStore::default(),
             input: None,
             unfinished: None,
         })
-    }
-
-    /// Appends a result: `own` with its match, or padded with nulls.
-    fn push(
-        &self,
-        op: Op,
-        own: KeyedRow<'_>,
-        other: Option<KeyedRow<'_>>,
-        out: &mut ChunkBuilder,
-    ) -> Result<()> {
-        let rows = if own.0[0] == ROW { [Some(own), other] } else { [other, Some(own)] };
-        let mut id = String::new();
-        if self.has_row_id {
-            let [left, right] = rows.map(|row| row.map_or(0, |(key, _)| fnv::hash(&[key])));
-            // A string in the ordered encoding.
-            id = format!("\x01{left:016x}{right:016x}\0\0");
-        }
-        let values = |side: usize| rows[side].map_or(&self.sides[side].nulls[..], |r| r.1.values);
-        let present = rows.map(|row| [1, u8::from(row.is_some())]);
-        let present = if self.has_side_columns { present.as_flattened() } else { &[] };
-        let time = other.map_or(own.1.time, |other| other.1.time.max(own.1.time));
-        let row = StoredRow { time, values: values(0), ..own.1 };
-        out.push(op, &[entries::partition_of(own.0)?, id.as_bytes()], row, &[values(1), present]);
-        Ok(())
     }
 
     /// Collects the other side's rows that have the key and are within the TTL, starting at `from`.
@@ -158,7 +110,7 @@ impl SymmetricJoin {
                 found.bytes += key.len() + value.len() + own.1.values.len() + own.1.headers.len();
                 found.bytes += CANDIDATE_BYTES;
                 if self.condition.is_some() {
-                    self.push(Op::Insert, own, Some((key, row)), &mut found.pairs)?;
+                    self.layout.push(Op::Insert, own, Some((key, row)), &mut found.pairs)?;
                 }
             }
             Ok(true)
@@ -168,7 +120,7 @@ impl SymmetricJoin {
 
     /// Whether each candidate satisfies the condition.
     fn matches(&self, found: &mut Candidates) -> Result<Vec<bool>> {
-        Ok(match (&self.condition, found.pairs.take(&self.schema)?) {
+        Ok(match (&self.condition, found.pairs.take(&self.layout.schema)?) {
             (Some(condition), Some(pairs)) => {
                 condition.filter(&pairs)?.iter().map(|holds| holds == Some(true)).collect()
             }
@@ -185,6 +137,7 @@ impl SymmetricJoin {
         cx: &mut Cx<'_>,
     ) -> Result<()> {
         let (matches, mut out) = (self.matches(&mut found)?, ChunkBuilder::default());
+        let marks = self.layout.is_mark_join();
         for change @ Change { key, row, adds, candidates, .. } in changes {
             let (op, inverse) =
                 if *adds { (Op::Insert, Op::Delete) } else { (Op::Delete, Op::Insert) };
@@ -196,10 +149,27 @@ impl SymmetricJoin {
                     let step = |n: usize| if *adds { n + 1 } else { n.saturating_sub(1) };
                     if self.count_matches(other_key, step)? == Some(usize::from(*adds)) {
                         let other = StoredRow { time: other.time.max(row.time), ..other };
-                        self.push(inverse, (other_key, other), None, &mut out)?;
+                        if marks {
+                            self.layout.push_mark(
+                                Op::Before,
+                                (other_key, other),
+                                !adds,
+                                &mut out,
+                            )?;
+                            self.layout.push_mark(
+                                Op::After,
+                                (other_key, other),
+                                *adds,
+                                &mut out,
+                            )?;
+                        } else {
+                            self.layout.push(inverse, (other_key, other), None, &mut out)?;
+                        }
                     }
                 }
-                self.push(op, (key, *row), Some((other_key, other)), &mut out)?;
+                if !marks {
+                    self.layout.push(op, (key, *row), Some((other_key, other)), &mut out)?;
+                }
                 count += 1;
             }
             if let Some(next_candidate) = change.next_candidate.clone() {
@@ -213,14 +183,18 @@ impl SymmetricJoin {
                 });
             } else if self.how.emits_unmatched(side) {
                 // A retracted row may have had matches that have expired since.
-                if count == 0 && row.mark == 0 {
-                    self.push(op, (key, *row), None, &mut out)?;
-                } else if *adds {
+                let is_matched = count > 0 || row.mark > 0;
+                if marks {
+                    self.layout.push_mark(op, (key, *row), is_matched, &mut out)?;
+                } else if !is_matched {
+                    self.layout.push(op, (key, *row), None, &mut out)?;
+                }
+                if is_matched && *adds {
                     self.count_matches(key, |_| count)?;
                 }
             }
         }
-        out.take(&self.schema)?.into_iter().for_each(|rows| cx.emit(rows));
+        out.take(&self.layout.schema)?.into_iter().for_each(|rows| cx.emit(rows));
         Ok(())
     }
 
@@ -285,7 +259,8 @@ impl SymmetricJoin {
 
 impl Operator for SymmetricJoin {
     fn process(&mut self, side: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let chunk = if self.sides[side].append_only { with_values(chunk, cx)? } else { chunk };
+        let chunk =
+            if self.layout.sides[side].append_only { with_values(chunk, cx)? } else { chunk };
         self.input = Some((side, chunk));
         Ok(())
     }
@@ -297,15 +272,22 @@ impl Operator for SymmetricJoin {
         let Some((side, input)) = self.input.take() else { return Ok(false) };
         let mut used = input.len().min(STEP_ROWS);
         let chunk = input.slice(0, used);
-        let keys = self.sides[side].codec.keys(chunk.key_columns(), chunk.len());
-        let values = self.sides[side].codec.values(chunk.value_columns(), chunk.len());
+        let keys = self.layout.sides[side].codec.keys(chunk.key_columns(), chunk.len());
+        let values = self.layout.sides[side].codec.values(chunk.value_columns(), chunk.len());
         let (mut changes, mut found) = (Vec::new(), Candidates::default());
         let (mut late, mut no_key) = (Vec::new(), SkippedRows::default());
+        let changes_nothing = |old: usize| {
+            old + 1 < chunk.len()
+                && (chunk.op(old), chunk.op(old + 1)) == (Op::Before, Op::After)
+                && (keys.get(old), values.get(old)) == (keys.get(old + 1), values.get(old + 1))
+        };
         for i in 0..chunk.len() {
+            if self.skips_equal_updates && (changes_nothing(i) || i > 0 && changes_nothing(i - 1)) {
+                continue;
+            }
             let (time, adds) = (chunk.times[i], chunk.op(i).adds());
             self.expiry.advance(&mut self.store, time);
-            // A null equals nothing.
-            let can_match = chunk.key_columns().iter().all(|column| column.is_valid(i));
+            let can_match = self.layout.can_match(&chunk, i);
             if !can_match && !self.how.emits_unmatched(side) {
                 no_key.add(i);
                 continue;
@@ -315,7 +297,7 @@ impl Operator for SymmetricJoin {
                 continue;
             }
             let mut key = prefix(SIDES[side], keys.get(i));
-            if self.sides[side].append_only {
+            if self.layout.sides[side].append_only {
                 key.extend_from_slice(&entries::sortable(time));
             }
             entries::identify(&self.store, &mut key, values.get(i), adds)?;
@@ -339,7 +321,7 @@ impl Operator for SymmetricJoin {
                 break;
             }
         }
-        cx.skip(&chunk, no_key, NO_KEY);
+        cx.skip_null_keys(&chunk, no_key);
         if !late.is_empty() {
             cx.late(&chunk.take(&late)?, watermark(&self.store));
         }
@@ -371,11 +353,14 @@ impl Operator for SymmetricJoin {
         let select =
             |parts: &[Chunk]| Chunk::concat(parts)?.map(|rows| keys.cut(&rows)).transpose();
         for (side, kind) in SIDES.into_iter().enumerate() {
-            let scope = keys.prefix(self.key_len).map_or(vec![kind], |key| prefix(kind, key));
+            let scope =
+                keys.prefix(self.layout.key_len).map_or(vec![kind], |key| prefix(kind, key));
             self.store.scan_from(&scope, &scope, &mut |key, value| {
                 let (own, mut next) = ((key, StoredRow::decode(value)?), None);
                 if self.how.emits_unmatched(side) && own.1.mark == 0 {
-                    self.push(Op::Insert, own, None, &mut out)?;
+                    self.layout.push(Op::Insert, own, None, &mut out)?;
+                } else if side == 0 && self.layout.is_mark_join() {
+                    self.layout.push_mark(Op::Insert, own, true, &mut out)?;
                 } else if side == 0 {
                     next = Some(Vec::new());
                 }
@@ -385,11 +370,11 @@ impl Operator for SymmetricJoin {
                     for (i, _) in self.matches(&mut found)?.iter().enumerate().filter(|(_, m)| **m)
                     {
                         let other = (found.keys.get(i), StoredRow::decode(found.values.get(i))?);
-                        self.push(Op::Insert, own, Some(other), &mut out)?;
+                        self.layout.push(Op::Insert, own, Some(other), &mut out)?;
                     }
                 }
                 if out.is_full(&self.store) {
-                    parts.push(keys.cut(&std::mem::take(&mut out).finish(&self.schema)?)?);
+                    parts.push(keys.cut(&std::mem::take(&mut out).finish(&self.layout.schema)?)?);
                     if parts.iter().map(Chunk::len).sum::<usize>() / 2 > keys.limit {
                         parts = Vec::from_iter(select(&parts)?);
                     }
@@ -397,7 +382,7 @@ impl Operator for SymmetricJoin {
                 Ok(true)
             })?;
         }
-        parts.push(out.finish(&self.schema)?);
+        parts.push(out.finish(&self.layout.schema)?);
         select(&parts)
     }
 }

@@ -10,6 +10,7 @@ use super::entries::{
     self, ARRIVALS, CLOSED, CLOSED_ROWS, DueEntries, ROW, StoredRow, TIMER, prefix, timed_key,
 };
 use super::expiry::{Expiry, watermark};
+use super::frames::{PartitionFunction, SortedPartition};
 use super::functions::{Run, WindowFunctions};
 use crate::chunk::{Chunk, Op};
 use crate::keys::{KeyRange, Smallest};
@@ -38,6 +39,8 @@ pub(crate) struct TopN {
     ties: TieBreak,
     append_only: bool,
     functions: WindowFunctions,
+    /// The other window functions, with their positions among all.
+    partition_functions: Vec<(usize, PartitionFunction)>,
     expiry: Expiry,
     closed_rows_max: usize,
     store: SortedStore,
@@ -88,6 +91,13 @@ impl TopN {
         } else {
             TieBreak::Time
         };
+        let (mut incremental, mut partition_functions) = (Vec::new(), Vec::new());
+        for (position, column) in spec.columns.iter().enumerate() {
+            match PartitionFunction::new(&column.1, &spec.order, input)? {
+                Some(function) => partition_functions.push((position, function)),
+                None => incremental.push(column.clone()),
+            }
+        }
         Ok(TopN {
             spec: spec.clone(),
             input: input.clone(),
@@ -96,7 +106,8 @@ impl TopN {
             order: SortKeys::new(&spec.order, input)?,
             ties,
             append_only: is_append_only(&plan.nodes, from),
-            functions: WindowFunctions::new(&spec.columns, input)?,
+            functions: WindowFunctions::new(&incremental, input)?,
+            partition_functions,
             expiry: Expiry::new(plan, at, spec.grace_ms),
             closed_rows_max: readers.past,
             store: SortedStore::default(),
@@ -178,7 +189,11 @@ impl TopN {
         }
         let run = Run { partition: Vec::new(), preceding: 0, rows: (0..result.len()).collect() };
         let (input, scratch) = (input.finish(&self.input)?, &mut SortedStore::default());
-        let columns = self.functions.evaluate(scratch, &input, Some(&sort_keys), &[run])?;
+        let mut columns = self.functions.evaluate(scratch, &input, Some(&sort_keys), &[run])?;
+        for (position, function) in &self.partition_functions {
+            columns
+                .insert(*position, function.evaluate(&SortedPartition::new(&input, &sort_keys))?);
+        }
         let fields = &self.schema.fields()[self.schema.len() - columns.len()..];
         let types: Vec<Type> = fields.iter().map(|field| field.ty.clone()).collect();
         rows::encode(&types, &columns, result.len(), Layout::Plain, &mut encoded);

@@ -100,7 +100,7 @@ impl Checker<'_> {
 }
 
 /// How long a window is, or the gap of a session, in milliseconds; 0 without one.
-pub(super) fn span(window: Option<Window>, grace_ms: i64) -> Result<i64> {
+pub fn span(window: Option<Window>, grace_ms: i64) -> Result<i64> {
     let span = match window {
         None => 0,
         Some(Window::Tumbling { size_ms } | Window::Sliding { size_ms }) => size_ms,

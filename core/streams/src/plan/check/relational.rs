@@ -7,8 +7,8 @@ use crate::expr::{Expr, call, col};
 use crate::limits::WINDOW_MS_MAX;
 use crate::plan::properties::{Lifetime, is_append_only, is_final, lifetime, time_attribute};
 use crate::plan::{
-    CheckedNode, Edge, Frame, How, Kind, NodeId, NodeKind, NodeOp, OrderBy, Over, OverFunction,
-    POSITION, ROW_ID, Rank, TimeAttribute, UnboundedJoin,
+    CheckedNode, Edge, Frame, How, Kind, Matches, NodeId, NodeKind, NodeOp, OrderBy, Over,
+    OverFunction, POSITION, ROW_ID, Rank, Rules, TimeAttribute, UnboundedJoin,
 };
 use crate::types::{Field, Schema, Type};
 use std::sync::Arc;
@@ -35,6 +35,7 @@ impl Checker<'_> {
             {
                 return Err(range_needs_time());
             }
+            check_function(function, &rank.order, &from.schema)?;
             fields.push(Field::new(name, function.result_type(&from.schema)?));
         }
         let at = self.add_relational(id, &[input], Schema::new(fields, key)?, Kind::Table);
@@ -46,7 +47,10 @@ impl Checker<'_> {
                 "emit final needs a window: partition by window_start or window_end of tumbling \
                  or hopping windows",
             ));
-        } else if rank.limit.is_none() && from.shape == Kind::Stream {
+        } else if rank.limit.is_none()
+            && from.shape == Kind::Stream
+            && self.plan.rules(id) != Rules::Standard
+        {
             return Err(Error::invalid_arg(
                 "ranking a stream needs a limit, or a partition by window_start or window_end: \
                  otherwise each row could change all earlier results",
@@ -83,6 +87,11 @@ impl Checker<'_> {
                 } => {
                     check_duration("a RANGE frame", *ms, 0)?;
                     over.order.first().ok_or_else(range_needs_time)?;
+                }
+                _ if !function.is_incremental() => {
+                    return Err(Error::invalid_arg(format!(
+                        "the window function \"{name}\" reads its whole partition: use a ranking"
+                    )));
                 }
                 _ => {}
             }
@@ -125,6 +134,8 @@ impl Checker<'_> {
                 )));
             }
         }
+        let matches = self.plan.join_rules(id).matches;
+        check_matches(&matches, join, [&left.schema, &right.schema])?;
         // One side stays in its partitions if it can, and the other adopts its key format.
         let stays = usize::from(left.located != Some(by) && right.located == Some(by));
         sides[stays] = self.ensure_partitioned(id, sides[stays], by)?;
@@ -134,7 +145,10 @@ impl Checker<'_> {
         }
         let schema =
             joined_schema(&left.schema, &right.schema, &join.prefix, self.reads_sides(id))?;
-        if join.how == How::Inner && sides.iter().all(|side| is_append_only(&self.nodes, *side)) {
+        if join.how == How::Inner
+            && matches == Matches::All
+            && sides.iter().all(|side| is_append_only(&self.nodes, *side))
+        {
             return Ok(self.add_relational(id, &sides, schema, Kind::Stream));
         }
         let mut fields = schema.fields().to_vec();
@@ -184,13 +198,52 @@ impl OverFunction {
         self.expressions().into_iter().try_for_each(|e| check_stored(e, input, true))?;
         match self {
             OverFunction::RowNumber | OverFunction::Rank | OverFunction::DenseRank => Ok(Type::Int),
-            OverFunction::Lag { expr, default: None, .. } => expr.ty(input),
+            OverFunction::Ntile { .. } => Ok(Type::Int),
+            OverFunction::PercentRank | OverFunction::CumeDist => Ok(Type::Float),
+            OverFunction::Framed { agg, .. } => agg::result_type(agg, input, true),
+            OverFunction::NthValue { expr, .. } | OverFunction::Lag { expr, default: None, .. } => {
+                expr.ty(input)
+            }
             OverFunction::Lag { expr, default: Some(default), .. } => {
                 call("coalesce", [expr.clone(), default.clone()]).ty(input)
             }
             OverFunction::Aggregate { agg, frame } => agg::result_type(agg, input, frame.slides()),
         }
     }
+}
+
+fn check_function(function: &OverFunction, order: &[OrderBy], input: &Schema) -> Result<()> {
+    match function {
+        OverFunction::Ntile { buckets: 0 } | OverFunction::NthValue { n: 0, .. } => {
+            Err(Error::invalid_arg("ntile() and nth_value() need a number of at least 1"))
+        }
+        OverFunction::Framed { frame, .. } | OverFunction::NthValue { frame, .. } => {
+            frame.values().try_for_each(|bound| match order {
+                [key] => call("coalesce", [key.expr.clone(), bound.clone()]).ty(input).map(drop),
+                _ => Err(Error::invalid_arg("RANGE with an offset needs exactly one sort key")),
+            })
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_matches(matches: &Matches, join: &UnboundedJoin, inputs: [&Schema; 2]) -> Result<()> {
+    let fault = match matches {
+        Matches::Exists if join.how != How::Left => "a mark join must be a left join",
+        Matches::AsOf { left, right, .. } => {
+            let ty =
+                |side: usize, name| inputs[side].find(name).map(|at| &inputs[side].fields()[at].ty);
+            if join.how == How::Outer || join.condition.is_some() || join.ttl_ms.is_some() {
+                "an ASOF JOIN must be inner or left, with one inequality and no TTL"
+            } else if ty(0, left)? != ty(1, right)? {
+                "the inequality of an ASOF JOIN must compare values of one type: add a CAST"
+            } else {
+                return Ok(());
+            }
+        }
+        _ => return Ok(()),
+    };
+    Err(Error::invalid_arg(fault))
 }
 
 fn check_options(limit: Option<u32>, ttl_ms: Option<i64>, grace_ms: i64) -> Result<()> {

@@ -431,7 +431,7 @@ fn keep_row(
 ) -> Result<()> {
     let (mut key, mut value) = (Vec::new(), batch.times[i].to_be_bytes().to_vec());
     rows::put_bytes(&mut key, batch.topic.as_bytes());
-    key.extend(i64::from(batch.partition).to_be_bytes());
+    key.extend(i64::from(batch.partition_of(i)).to_be_bytes());
     key.push(u8::from(batch.key(i).is_some()));
     key.extend(batch.key(i).unwrap_or_default());
     rows::put_optional(&mut value, row);

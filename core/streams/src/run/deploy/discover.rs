@@ -9,7 +9,7 @@ use crate::run::commit_log::recover_positions;
 use crate::run::manifest::{
     self, CommittedOffsets, InternalTopic, Manifest, ManifestHistory, MisplacedRecord,
 };
-use crate::run::placement::{self, KeyReader, SampledKey};
+use crate::run::placement::{self, KeyReader, SampledKey, is_blank};
 use crate::run::ranges::{Connection, OffsetRanges, partition_of, partitions_of};
 use crate::run::topics;
 use std::collections::BTreeMap;
@@ -50,9 +50,13 @@ pub fn sample(
     for ranges in passes {
         connection.read(ranges, |set| {
             let consumed = committed.get(&partition_of(set)).map_or(0..0, super::consumed);
-            reader.read(set, 1, |offset, key| {
+            reader.read(set, 1, |(offset, raw), key| {
                 let consumed = consumed.contains(&offset);
-                keys.push(SampledKey { key: key.to_vec(), partition: set.partition, consumed });
+                // Such a record was in its partition, or an earlier release skipped it.
+                if !(consumed && raw.is_none()) {
+                    let (key, partition, is_blank) = (key.to_vec(), set.partition, is_blank(raw));
+                    keys.push(SampledKey { key, partition, consumed, is_blank });
+                }
             })
         })?;
     }

@@ -302,7 +302,10 @@ impl TargetState {
                 } else {
                     old.generation
                 };
-                self.manifest.stores.entry(name).and_modify(|store| store.generation = generation);
+                self.manifest.stores.entry(name).and_modify(|store| {
+                    store.generation = generation;
+                    store.layout.null_group &= old.layout.null_group || !observed.has_state();
+                });
             }
         }
     }
@@ -394,10 +397,10 @@ impl TargetState {
     pub fn rebuild(&mut self, store: &str, reason: &str) {
         self.migrations.remove(store);
         self.rebuilds.entry(store.to_owned()).or_insert_with(|| reason.to_owned());
-        self.manifest
-            .stores
-            .entry(store.to_owned())
-            .and_modify(|store| store.generation = NEW_GENERATION);
+        self.manifest.stores.entry(store.to_owned()).and_modify(|entry| {
+            entry.generation = NEW_GENERATION;
+            entry.layout.start_over(&self.plan, store_node(&self.plan, store));
+        });
         self.renew_repartitions(store);
     }
 

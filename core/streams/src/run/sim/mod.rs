@@ -15,6 +15,7 @@ mod panics;
 mod relational;
 #[cfg(feature = "spill")]
 mod spilling;
+mod standard;
 mod statements;
 mod transactions;
 

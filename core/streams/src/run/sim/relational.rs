@@ -79,7 +79,7 @@ fn compare(topology: impl Fn(&Stream, &Stream)) {
     each_seed(1, |seed| compare_seed(&plan, seed));
 }
 
-fn compare_seed(plan: &Plan, seed: u64) {
+pub(super) fn compare_seed(plan: &Plan, seed: u64) {
     for guarantee in [Guarantee::AtLeastOnce, Guarantee::ExactlyOnce] {
         compare_guarantee(plan, seed, guarantee);
     }

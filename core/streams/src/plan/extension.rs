@@ -1,0 +1,209 @@
+//! Options of an operator for which the exhaustive plan types have no field.
+//!
+//! An extension is a marker node before the operator's first input. It is stored as a filter that
+//! calls [`MARKER`], so release 0.3 rejects the plan and cannot misread it. The checker elides
+//! markers: they change no physical node, store name or lineage.
+
+use super::{Checked, Kind, Node, NodeId, NodeKind, NodeOp, OverFunction, Plan, UnboundedJoin};
+use crate::expr::{Expr, Scalar};
+use serde::{Deserialize, Serialize};
+use wellhead_base::{Error, Result};
+
+const MARKER: &str = "requires_wellhead_0_4";
+const NEW_AGGREGATES: [&str; 5] = ["mode", "bit_and", "bit_or", "bit_xor", "single_value"];
+
+/// Each extension gives its operator [`Rules::Standard`].
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Extension {
+    /// Without it, the plan is that of release 0.3 for the same statement.
+    Standard,
+    /// The plan is wrong without it.
+    Required,
+    Join(JoinRules),
+}
+
+/// How an operator treats null keys and empty input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rules {
+    /// The builder APIs: a key of only nulls is no key, and other nulls in keys are equal.
+    KafkaStreams,
+    /// SQL: null is a group and a table's key, but matches nothing in a join. An aggregate without
+    /// groups always has a row.
+    Standard,
+}
+
+/// The extension of an unbounded join.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct JoinRules {
+    /// The positions of the key columns that are compared by IS NOT DISTINCT FROM.
+    pub null_safe: Vec<usize>,
+    pub matches: Matches,
+}
+
+/// Which of a left row's matches are in the result.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Matches {
+    #[default]
+    All,
+    /// A mark join: each left row appears once, and `HAS_SIDE` says whether it has a match.
+    Exists,
+    /// The row whose column `right` is nearest to the column `left`: below it if `earlier`, else
+    /// above it, and not equal to it if `strict`.
+    AsOf { left: String, right: String, earlier: bool, strict: bool },
+}
+
+impl Node {
+    fn marker_text(&self) -> Option<&str> {
+        let NodeOp::Filter { when: Expr::Call { name, args } } = &self.op else { return None };
+        match (&args[..], &self.inputs[..]) {
+            ([Expr::Lit(Scalar::String(text))], [_]) if name == MARKER => Some(text),
+            _ => None,
+        }
+    }
+
+    /// The extension, if the node is a marker.
+    pub(super) fn as_extension(&self) -> Result<Option<Extension>> {
+        self.marker_text().map(serde_json::from_str).transpose().map_err(|e| {
+            Error::invalid_arg(format!("the plan needs a later version of Wellhead: {e}"))
+        })
+    }
+}
+
+#[allow(dead_code)]
+impl Plan {
+    /// Like `push`, for a node of a SQL statement.
+    pub(crate) fn push_standard(&mut self, op: NodeOp, inputs: Vec<NodeId>) -> NodeId {
+        let has_rules = match &op {
+            NodeOp::Aggregate(_) | NodeOp::ToTable => true,
+            NodeOp::Join(_) | NodeOp::UnboundedJoin(_) => true,
+            NodeOp::Rank(rank) => rank.limit.is_none(),
+            _ => false,
+        };
+        if inputs.first().is_some_and(|input| has_rules || !self.follows_marker(*input)) {
+            self.push_extended(op, inputs, &Extension::Standard)
+        } else {
+            self.push(op, inputs)
+        }
+    }
+
+    /// Like `push_standard`, for a node that `with_released_rules` must not change.
+    pub(crate) fn push_required(&mut self, op: NodeOp, inputs: Vec<NodeId>) -> NodeId {
+        self.push_extended(op, inputs, &Extension::Required)
+    }
+
+    pub(crate) fn push_join(
+        &mut self,
+        join: UnboundedJoin,
+        rules: JoinRules,
+        inputs: [NodeId; 2],
+    ) -> NodeId {
+        let extension = if rules == JoinRules::default() {
+            Extension::Standard
+        } else {
+            Extension::Join(rules)
+        };
+        self.push_extended(NodeOp::UnboundedJoin(join), inputs.into(), &extension)
+    }
+
+    fn push_extended(
+        &mut self,
+        op: NodeOp,
+        mut inputs: Vec<NodeId>,
+        extension: &Extension,
+    ) -> NodeId {
+        let text = serde_json::to_string(extension).expect("a plan is plain data");
+        let when =
+            Expr::Call { name: MARKER.to_owned(), args: vec![Expr::Lit(Scalar::String(text))] };
+        inputs[0] = self.push(NodeOp::Filter { when }, vec![inputs[0]]);
+        self.push(op, inputs)
+    }
+
+    /// Whether the node belongs to a SQL statement, or reads the result of one.
+    pub(crate) fn follows_marker(&self, id: NodeId) -> bool {
+        let mut path =
+            std::iter::successors(self.nodes.get(id), |n| self.first_input(n)).take(id + 1);
+        path.any(|node| node.marker_text().is_some())
+    }
+
+    fn first_input(&self, node: &Node) -> Option<&Node> {
+        self.nodes.get(*node.inputs.first()?)
+    }
+
+    pub(super) fn rules(&self, id: NodeId) -> Rules {
+        match self.first_input(&self.nodes[id]).and_then(Node::marker_text) {
+            Some(_) => Rules::Standard,
+            None => Rules::KafkaStreams,
+        }
+    }
+
+    pub(crate) fn join_rules(&self, id: NodeId) -> JoinRules {
+        match self.first_input(&self.nodes[id]).map(Node::as_extension) {
+            Some(Ok(Some(Extension::Join(rules)))) => rules,
+            _ => JoinRules::default(),
+        }
+    }
+
+    /// Whether a node's rows reach a SQL statement.
+    fn feeds_sql(&self, id: NodeId) -> bool {
+        let mut reached = vec![false; self.nodes.len()];
+        (id..self.nodes.len()).any(|at| {
+            reached[at] = at == id || self.nodes[at].inputs.iter().any(|input| reached[*input]);
+            reached[at] && self.follows_marker(at)
+        })
+    }
+
+    /// Whether release 0.3 would reject the plan.
+    #[doc(hidden)]
+    pub fn has_extensions(&self) -> bool {
+        let Ok(checked) = self.check() else { return true };
+        let is_new = |agg: &super::Agg| NEW_AGGREGATES.contains(&agg.function.as_str());
+        self.nodes.iter().zip(&checked.of_plan).any(|(node, at)| match &node.op {
+            NodeOp::Unnest(_) => checked.nodes[*at].shape == Kind::Table,
+            NodeOp::Aggregate(a) => a.columns.iter().any(|(_, agg)| is_new(agg)),
+            NodeOp::Rank(super::Rank { columns, .. })
+            | NodeOp::Over(super::Over { columns, .. }) => {
+                columns.iter().any(|(_, function)| match function {
+                    OverFunction::Aggregate { agg, .. } => is_new(agg),
+                    other => !other.is_incremental(),
+                })
+            }
+            _ => node.marker_text().is_some(),
+        })
+    }
+
+    /// The plan with the rules of release 0.3, where its statements have a meaning with them. Nodes
+    /// are renumbered.
+    #[doc(hidden)]
+    pub fn with_released_rules(&self) -> Plan {
+        let (mut plan, mut ids) = (Plan::default(), Vec::new());
+        for node in &self.nodes {
+            let inputs: Vec<NodeId> =
+                node.inputs.iter().map(|n| *ids.get(*n).unwrap_or(n)).collect();
+            if matches!(node.as_extension(), Ok(Some(Extension::Standard))) {
+                ids.push(inputs[0]);
+            } else {
+                ids.push(plan.nodes.len());
+                plan.nodes.push(Node { inputs, ..node.clone() });
+            }
+        }
+        plan
+    }
+}
+
+impl Checked {
+    /// The rules of a physical node. A table source, and a materialization that the checker
+    /// inserted, have those of their readers.
+    pub(crate) fn rules(&self, at: usize) -> Rules {
+        let node = &self.nodes[at];
+        let serves_readers = node.shape == Kind::Table
+            && matches!(node.kind, NodeKind::Materialize | NodeKind::Plan(NodeOp::Source(_)))
+            && !matches!(self.plan.nodes[node.origin].op, NodeOp::ToTable);
+        if serves_readers && self.plan.feeds_sql(node.origin) {
+            return Rules::Standard;
+        }
+        self.plan.rules(node.origin)
+    }
+}
