@@ -7,6 +7,10 @@
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 use std::fmt;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::failures::Failure;
+
+/// Begins the source of an entry that counts values, and is followed by the kind of failure.
+const EXPRESSION: &str = "expression: ";
 
 /// The reason that a record was excluded from the results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize)]
@@ -22,7 +26,7 @@ pub enum DropReason {
     PartlyLate,
     /// The record was late and was sent to the side output `late()`.
     Aside,
-    /// The record lacks a required key or value.
+    /// The record lacks a required key or value, or a SQL expression could not compute one.
     Skipped,
 }
 impl DropReason {
@@ -90,6 +94,14 @@ impl DroppedRecords {
             }
         }
     }
+    /// Counts values that could not be computed. Their rows are kept.
+    #[doc(hidden)]
+    pub fn add_failure(&mut self, Failure { kind, count, example }: &Failure) {
+        let first =
+            || Example { reason: format!("{example}; {}", kind.advice()), ..Example::default() };
+        self.add(DropReason::Skipped, &format!("{EXPRESSION}{}", kind.name()), *count, first);
+    }
+
     /// Adds the counts of another report. Existing examples are kept.
     pub fn merge(&mut self, other: &DroppedRecords) {
         for e in &other.entries {
@@ -142,6 +154,12 @@ impl fmt::Display for DroppedRecords {
 
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(kind) = self.source.strip_prefix(EXPRESSION) {
+            return match self.count {
+                1 => write!(f, "{kind} in 1 value: {}", self.first),
+                n => write!(f, "{kind} in {n} values; the first: {}", self.first),
+            };
+        }
         let outcome = match self.fate {
             DropReason::Unreadable => "dropped as invalid",
             DropReason::DeadLetter => "sent to dead_letters()",

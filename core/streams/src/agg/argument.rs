@@ -54,6 +54,8 @@ impl Argument {
                 value = call("if", [present, value, lit(Scalar::Null)]);
                 modifiers = Modifiers { order_by: vec![key], limit: None, ignore_nulls: true };
             }
+            // Unlike a cast, the addition reports an integer that it rounds.
+            Some(Type::Float) if a.function == "sum" => value = call("+", [value, lit(0)]),
             Some(ty) => value = value.cast(ty),
             None => {}
         }

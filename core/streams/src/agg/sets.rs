@@ -11,6 +11,7 @@ use arrow_array::{ArrayRef, Int64Array};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::failures::{self, FailureKind};
 
 pub struct SetAggregate {
     pub ty: [Type; 1],
@@ -55,6 +56,8 @@ impl CountedSet {
         if self.values.len() == 1 && *count == 1 {
             return Some(value);
         }
+        let example = || "a scalar subquery with more than one row".to_owned();
+        failures::report(FailureKind::InvalidArgument, 1, &example);
         None
     }
 

@@ -15,6 +15,7 @@ use arrow_buffer::i256;
 use hashbrown::HashMap;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::failures::{self, FailureKind};
 
 type SparseSlots<T> = HashMap<u32, T, foldhash::fast::RandomState>;
 
@@ -211,10 +212,16 @@ impl<N: WrappingInteger + Into<i128>> Accumulator for SumInteger<N> {
             None => self.all.get(*s).map(Into::into),
         };
         let results = slots.iter().map(one);
-        Ok(match self.ty {
+        let column: ArrayRef = match self.ty {
             Type::Decimal { .. } => decimal_column(results.collect(), None, &self.ty),
             _ => Arc::new(results.map(|x| i64::try_from(x?).ok()).collect::<Int64Array>()),
-        })
+        };
+        if column.null_count() > 0 {
+            let empty = slots.iter().filter(|s| self.all.counts[**s as usize] == 0).count();
+            let example = || format!("an aggregate that exceeds {}", self.ty);
+            failures::report(FailureKind::Overflow, (column.null_count() - empty) as u64, &example);
+        }
+        Ok(column)
     }
     fn write(&self, slot: u32, out: &mut Vec<u8>) {
         self.all.write(slot, out);

@@ -11,6 +11,7 @@ mod checkpoint;
 mod empty_aggregates;
 mod exchange;
 mod exchange_state;
+mod failed_values;
 mod feed;
 mod fork_join;
 mod future_timestamps;
@@ -60,6 +61,7 @@ use crate::plan::{self, Checked, Kind, NodeKind, NodeOp, StoreSpec};
 use crate::state::sorted::SortedStore;
 use crate::state::spill::MemoryBudget;
 use crate::state::{Store, TableStore};
+use failed_values::FailurePolicy;
 use inbox::{NEVER, QueueId};
 pub(crate) use io::{DecodedBatch, SourceReader};
 use progress::HybridClock;
@@ -156,6 +158,8 @@ pub(crate) struct ExecutionPlan {
     pub readers: Vec<[Vec<(usize, usize)>; 2]>,
     /// Per node: downstream operators need the old value of each update.
     pub needs_old_values: Vec<bool>,
+    /// Per node.
+    failure_policies: Vec<FailurePolicy>,
     pub stores_without_null_group: BTreeSet<String>,
     pub repartitions: BTreeMap<usize, Repartition>,
     pub timing: Timing,
@@ -307,6 +311,7 @@ impl Engine {
         let step_bytes =
             options.budget.as_ref().map_or(usize::MAX, |b| b.step_bytes() / longest.div_ceil(8));
         let shared = Arc::new(ExecutionPlan {
+            failure_policies: (0..nodes).map(|at| FailurePolicy::of(&plan, at)).collect(),
             plan,
             functions,
             partitions,

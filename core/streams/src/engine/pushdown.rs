@@ -39,7 +39,10 @@ impl Task {
                 None => rows.clone(),
             };
             let operator = self.operators.get_mut(&node).expect("it is in the source's task");
+            let policy = shared.failure_policies[node];
+            let failures = policy.begin();
             let used = operator.process_some(0, offered, shared.step_bytes, &mut cx)?;
+            policy.finish(failures, cx.told)?;
             if used < rows.len() {
                 pending.push((step, rows.slice(used, rows.len() - used), 2 * used));
             }

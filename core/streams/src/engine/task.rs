@@ -331,8 +331,11 @@ impl Task {
                 told: &mut self.dropped_records,
                 at: (&env.shared.plan, node),
             };
+            let policy = env.shared.failure_policies[node];
+            let failures = policy.begin();
             act.take().map_or(Ok(()), |act| act(&mut **op, &mut cx))?;
             let unfinished = op.resume(&mut cx)?;
+            policy.finish(failures, cx.told)?;
             for (port, chunk) in cx.out {
                 if port == 0 && env.shared.timing.nodes[node].restamps {
                     self.emit_timed(env, node, chunk, NEVER, &[])?;

@@ -429,6 +429,9 @@ impl Lineage {
                 self.expr(expr)
             }
             Expr::Cast { expr, to } => format!("cast({}, {to})", self.typed(expr)),
+            Expr::Call { name, args } if name == functions::TRY && args.len() == 1 => {
+                self.expr(&args[0])
+            }
             Expr::Call { name, args } => {
                 let name = functions::canonical(name);
                 let plain = WIDTH_INDEPENDENT.contains(&name) || agg::Modifiers::parse(e).is_some();

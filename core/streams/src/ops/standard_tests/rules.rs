@@ -179,3 +179,29 @@ fn approx_quantile_is_exact_for_a_hundred_values() {
         driver.restart(&plan, Functions::default()).unwrap();
     }
 }
+
+#[test]
+fn failed_values_are_reported_or_fail_a_strict_source() {
+    for (value, function, message) in [
+        ("v", "sum", "overflow in 1 value: an aggregate that exceeds int"),
+        ("v % g", "max", "division by zero in 2 values"),
+        ("v", "single_value", "a scalar subquery with more than one row"),
+    ] {
+        let mut plan = Plan::default();
+        let source = plan.source("a", "stream", &Type::Int);
+        let rows = plan.with(source, &[("v", value)]);
+        plan.group(rows, &[], None, &[function]);
+        let row = json!({"g": 0, "v": i64::MAX}).to_string();
+        let report = |plan: &Plan| {
+            let mut driver = driver(plan);
+            driver
+                .pipe_batch("a", 0, &[(None, Some(row.as_bytes()), 1); 2])
+                .map(|()| driver.dropped_records().to_string())
+        };
+        assert!(report(&plan).unwrap().contains(message), "{:?}", report(&plan));
+        let NodeOp::Source(source) = &mut plan.nodes[source].op else { unreachable!() };
+        source.strict = true;
+        assert_eq!(report(&plan).unwrap_err().code, crate::Code::BAD_MSG);
+        assert_eq!(report(&plan.with_released_rules()).unwrap(), "");
+    }
+}
