@@ -81,7 +81,7 @@ pub(super) struct Usage {
 }
 
 impl<'a> Binder<'a> {
-    fn new(text: &'a Annotations, catalog: &'a dyn Catalog, mode: Mode) -> Binder<'a> {
+    pub fn new(text: &'a Annotations, catalog: &'a dyn Catalog, mode: Mode) -> Binder<'a> {
         let (columns, blocks, ctes, usage) = Default::default();
         Binder { text, catalog, mode, defines: None, columns, blocks, ctes, usage }
     }

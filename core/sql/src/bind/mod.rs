@@ -17,6 +17,7 @@ mod query;
 mod scope;
 mod select;
 mod sets;
+mod standalone;
 mod subquery;
 mod sugar;
 #[cfg(test)]
@@ -26,5 +27,6 @@ mod unnest;
 pub(crate) use binder::constant;
 pub use binder::{Mode, bind, in_definition};
 pub use naming::NATIVE;
+pub use standalone::bind_expression;
 
 use binder::Binder;

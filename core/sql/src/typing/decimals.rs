@@ -10,7 +10,9 @@ use wellhead_expr::decimal::{self, DIGITS_MAX, Decimal};
 use wellhead_expr::expr::{DEPTH_MAX, Expr, Scalar};
 use wellhead_expr::logical::SqlType;
 
-/// The digits before the point that a result keeps if it may need them.
+/// The largest scale that is never reduced. Another scale means other state.
+const KEPT_SCALE_MAX: u8 = 24;
+/// The digits before the point that a reduced scale leaves, if the result may need them.
 const INTEGER_DIGITS_MIN: u8 = 18;
 /// The least scale of a quotient or a mean.
 pub(super) const QUOTIENT_SCALE_MIN: u8 = 6;
@@ -37,6 +39,9 @@ impl Digits {
 
     /// The largest scale up to this one that leaves room before the point.
     fn fitted_scale(self) -> u8 {
+        if self.scale <= KEPT_SCALE_MAX {
+            return self.scale;
+        }
         self.scale.min(DIGITS_MAX - self.integer.min(INTEGER_DIGITS_MIN))
     }
 }
@@ -50,9 +55,11 @@ fn digits(values: &[Typed]) -> Option<Vec<Digits>> {
 /// Types `a * b` or `a / b`.
 pub(super) fn multiplicative(operator: &str, mut args: Vec<Typed>) -> Result<Typed> {
     let Some(&[a, b]) = digits(&args).as_deref() else { return physical::call(operator, args) };
+    // Only a declaration gives an operand a scale beyond the kept ones, so it needs those places.
+    let declared = |of: Digits| if of.scale > KEPT_SCALE_MAX { of.scale } else { 0 };
     let (function, engine_scale, scale) = if operator == "*" {
         let exact = Digits { integer: a.integer + b.integer, scale: a.scale + b.scale };
-        ("_multiply", exact.scale, exact.fitted_scale().max(a.scale).max(b.scale))
+        ("_multiply", exact.scale, exact.fitted_scale().max(declared(a)).max(declared(b)))
     } else {
         let engine_scale = (a.scale + QUOTIENT_EXTRA_SCALE).min(DIGITS_MAX);
         let scale = match engine_scale {
@@ -60,7 +67,7 @@ pub(super) fn multiplicative(operator: &str, mut args: Vec<Typed>) -> Result<Typ
             _ => QUOTIENT_SCALE_MIN.max(b.scale + QUOTIENT_EXTRA_SCALE),
         };
         let wanted = Digits { integer: a.integer + b.scale, scale };
-        ("_divide", engine_scale, wanted.fitted_scale().max(a.scale))
+        ("_divide", engine_scale, wanted.fitted_scale().max(declared(a)))
     };
     if scale == engine_scale {
         return physical::call(operator, args);

@@ -14,6 +14,8 @@ mod functions;
 mod literals;
 mod physical;
 mod template;
+#[cfg(test)]
+mod tests;
 mod typed;
 
 pub use aggregates::{AggregateTyping, aggregate};

@@ -9,15 +9,18 @@ const INTRODUCTION: &str = "# SQL functions
 
 These scalar functions and operators are available in continuous queries, one-off queries and the
 expressions of the streams APIs. See also [aggregates](aggregates.md) and [casts](types.md#casts).
-One-off queries have further functions from DataFusion, such as `random()`.
+SQL statements have [further functions](#functions-of-sql-statements), and one-off queries also have
+those of DataFusion, such as `random()`.
 
 - Names are case-insensitive. Arguments in brackets are optional.
 - A null argument gives null, unless the description says otherwise.
-- Integer overflow, division by zero and invalid values give null instead of failing the query.
+- Overflow, division by zero and invalid values give null, and are
+  [counted](types.md#failed-values).
 - String positions count characters from 1. List and JSON indexes start at 0, and negative ones
   count from the end. A JSON path looks like `'$.items[0].price'`.
-- Timestamps are UTC with millisecond precision. A duration is an int of milliseconds, and can be
-  written as `INTERVAL '10' SECOND`.
+- Timestamps are UTC with millisecond precision. SQL statements also have
+  [dates, times and intervals](types.md#dates-times-and-intervals). In the streams APIs, a date is a
+  timestamp, and `INTERVAL '10' SECOND` is an int of milliseconds.
 - `now()`, `current_timestamp` and `current_date` use the start of a one-off query, and the
   processing time of a row in a continuous query.
 - A lambda is `x -> expression` or `x => expression`, and can use the row's columns. Over a map it
@@ -65,6 +68,36 @@ microseconds and `%g` is milliseconds. A minus sign, as in `%-d`, removes the ze
 A pattern without `%` is a Java pattern, in which literal letters are quoted:
 `'yyyy-MM-dd''T''HH:mm:ssXXX'`. `YYYY` and `DD` are rejected, because Java reads them as the
 week-based year and the day of the year. Names are English. Text that does not match gives null.
+
+## Functions of SQL statements
+
+The streams APIs lack these. A user-defined function of the same name takes precedence.
+
+| Signature | Description |
+|---|---|
+| `current_time`, `localtime` | the time of day of `now()` |
+| `date(value)` | `CAST(value AS date)` |
+| `to_date(text[, template])` | parses a date; an int is days since 1970 |
+| `to_char(time, template)` | formats a date, time or timestamp |
+| `make_time(hour, minute, seconds)` | builds a time |
+| `age([to, ]from)` | the interval in years, months and days; `to` defaults to `current_date` |
+| `last_day(date)` | the last day of the month |
+| `dayname(date)`, `monthname(date)` | the English name |
+| `isodow(date)` | 1 (Monday) to 7 |
+| `epoch(value)`, `to_unixtime(value)` | `EXTRACT(epoch FROM value)` |
+| `date_add(date, n)`, `date_sub(date, n)` | adds or subtracts days, or an interval |
+| `time_bucket(width, time[, origin])` | the origin, or an offset from it, aligns the buckets; it defaults to Monday 2000-01-03 for a constant width of whole weeks, to 2000-01-01 for months, and otherwise to 1970-01-01 |
+| `sha256(text or bytes)`, `sha512(text or bytes)` | the hash in hexadecimal |
+| `isnan(a)` | whether a is NaN |
+| `nvl2(a, b, c)` | b if a is not null, otherwise c |
+| `array_has(list, value)` | `array_contains`; both also take a JSON array |
+| `typeof(value)` | the name of the type |
+| `try(value)` | the value, without counting its failures |
+
+A template is a string literal: a strftime pattern, or PostgreSQL's `YYYY`, `YY`, `IYYY`, `Q`,
+`Month`, `Mon`, `MM`, `IW`, `DDD`, `DD`, `Day`, `Dy`, `ID`, `HH24`, `HH12`, `MI`, `SS`, `MS`, `US`,
+`AM` and `TZ`. `FM` before a field removes its padding, and other letters need double quotes.
+`to_date` and `to_timestamp` take either a template or a Java pattern.
 
 ## Time zones
 
