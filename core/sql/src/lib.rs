@@ -7,11 +7,12 @@ mod bind;
 mod catalog;
 pub mod parse;
 pub mod plan;
+pub mod rules;
 mod stack;
 pub mod syntax;
 pub mod typing;
 
-pub use bind::{Mode, NATIVE, bind, bind_expression, in_definition};
+pub use bind::{Mode, NATIVE, SYNONYMS, bind, bind_expression, in_definition};
 pub use catalog::{Catalog, FunctionKind, Relation, RelationKind};
 pub use parse::parse_query;
 pub use stack::with_large_stack;

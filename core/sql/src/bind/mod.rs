@@ -30,3 +30,4 @@ pub use naming::NATIVE;
 pub use standalone::bind_expression;
 
 use binder::Binder;
+pub use scope::SYNONYMS;

@@ -20,7 +20,7 @@ pub(super) const ROW_METADATA: [(&str, SqlType); 2] =
     [("_timestamp", SqlType::Timestamp), ("_headers", SqlType::Json)];
 
 /// ksqlDB's pseudo-columns, and ours.
-const SYNONYMS: [(&str, &str); 5] = [
+pub const SYNONYMS: [(&str, &str); 5] = [
     ("ROWTIME", "_timestamp"),
     ("ROWPARTITION", "_partition"),
     ("ROWOFFSET", "_offset"),

@@ -1,0 +1,118 @@
+//! Rewrite rules, which reduce a bound plan to joins, aggregates, window functions and UNION ALL.
+//!
+//! The plan of a continuous query names its stores, and applications plan their text at every
+//! start. So the output of a released [`RuleVersion`] must never change: add a version instead.
+
+mod blocks;
+mod decorrelate;
+mod grouping_sets;
+mod join_order;
+mod limits;
+mod predicates;
+mod prune;
+mod references;
+mod set_operations;
+mod subqueries;
+
+pub use predicates::{is_movable, null_safe_operands};
+pub use subqueries::SUBQUERY;
+
+use crate::Position;
+use crate::plan::{Body, BoundQuery, Columns, Query, Source};
+use wellhead_base::{Error, Result};
+
+/// A set of rules for continuous queries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RuleVersion {
+    /// Up to release 0.3.0: joins as written, Top-N, and IN and EXISTS as conjuncts of WHERE.
+    #[default]
+    V1 = 1,
+    /// All rules.
+    V2 = 2,
+}
+
+/// Rewrites a continuous query. Fails if it needs a rule that the version lacks.
+pub fn continuous(bound: &mut BoundQuery, version: RuleVersion) -> Result<()> {
+    let mut rewriter = Rewriter { columns: &mut bound.columns, version, continuous: true };
+    rewriter.query(&mut bound.query)?;
+    rewriter.push_rank_bounds(&mut bound.query, &[]);
+    if version >= RuleVersion::V2 {
+        prune::columns(&mut bound.query);
+    }
+    Ok(())
+}
+
+/// Rewrites the subqueries, INTERSECT, EXCEPT and joins of a one-off query.
+pub fn one_off(bound: &mut BoundQuery) -> Result<()> {
+    let columns = &mut bound.columns;
+    Rewriter { columns, version: RuleVersion::V2, continuous: false }.query(&mut bound.query)
+}
+
+struct Rewriter<'a> {
+    columns: &'a mut Columns,
+    version: RuleVersion,
+    continuous: bool,
+}
+
+impl Rewriter<'_> {
+    /// Works from the top, so `query` has no outer references.
+    fn query(&mut self, query: &mut Query) -> Result<()> {
+        if self.continuous {
+            self.reduce_clauses(query)?;
+        } else {
+            self.count_set_operation(query)?;
+            self.separate_late_subqueries(query)?;
+        }
+        let Body::Select(select) = &mut query.body else {
+            return query.children_mut().into_iter().try_for_each(|child| self.query(child));
+        };
+        if self.version >= RuleVersion::V2 {
+            predicates::normalize_block(select);
+        }
+        self.join_subqueries(select)?;
+        if self.continuous {
+            self.ensure_input(select);
+        }
+        if self.version >= RuleVersion::V2 {
+            self.order_joins(select);
+        }
+        for item in blocks::inputs_mut(select) {
+            match &mut item.source {
+                Source::Query(query) => self.query(query)?,
+                Source::Definition { name, is_view, query } => self.query(query).map_err(|e| {
+                    item.position.annotate(&crate::in_definition(name, *is_view, &e))
+                })?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Leaves UNION ALL, VALUES, or a SELECT without an order, a limit, DISTINCT ON, grouping sets
+    /// and subqueries after its grouping. The blocks inside it may still have them.
+    fn reduce_clauses(&mut self, query: &mut Query) -> Result<()> {
+        self.count_set_operation(query)?;
+        self.deduplicate_union(query)?;
+        self.rank_limits(query)?;
+        self.separate_late_subqueries(query)?;
+        self.expand_grouping_sets(query)
+    }
+
+    fn require(&self, version: RuleVersion) -> Result<()> {
+        self.version.require(version)
+    }
+}
+
+impl RuleVersion {
+    /// Fails if this version is older. The caller then plans with a later one.
+    pub fn require(self, version: RuleVersion) -> Result<()> {
+        if self >= version {
+            return Ok(());
+        }
+        Err(Error::invalid_arg(format!("the query needs rule version {}", version as u32)))
+    }
+}
+
+fn refusal(position: Position, message: &str) -> Error {
+    position.annotate(&Error::invalid_arg(message))
+}
