@@ -1577,7 +1577,8 @@ int32_t wh_expr_parse(const uint8_t *expr,
 
 // Applies SQL statements (docs/reference/sql.md) to a plan. `catalog` is the JSON list that an
 // earlier call returned, or empty. An entry such as `{"name":"orders","node":3}` names a plan
-// node.
+// node. `{"entries":[...],"params":[...]}` also has the values of the placeholders
+// (docs/reference/sql-sessions.md).
 //
 // The batch's arena holds JSON with the new "plan", the new "catalog", and one entry per statement
 // in "answers":

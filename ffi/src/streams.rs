@@ -122,7 +122,8 @@ pub unsafe extern "C" fn wh_expr_parse(
 
 /// Applies SQL statements (docs/reference/sql.md) to a plan. `catalog` is the JSON list that an
 /// earlier call returned, or empty. An entry such as `{"name":"orders","node":3}` names a plan
-/// node.
+/// node. `{"entries":[...],"params":[...]}` also has the values of the placeholders
+/// (docs/reference/sql-sessions.md).
 ///
 /// The batch's arena holds JSON with the new "plan", the new "catalog", and one entry per statement
 /// in "answers":
@@ -159,7 +160,11 @@ pub unsafe extern "C" fn wh_streams_sql(
             )
         };
         log::init();
-        result.put(Batch::text(wellhead::streams::sql::run_json(plan, catalog, sql)?))
+        // `run_json` reports a catalog that is not JSON.
+        let given: serde_json::Value = serde_json::from_str(catalog).unwrap_or_default();
+        let run = |sql: &str| wellhead::streams::sql::run_json(plan, catalog, sql);
+        let parameters = wellhead::sql::Parameters::from_json(&given["params"])?;
+        result.put(Batch::text(parameters.apply(sql, run)?))
     })
 }
 

@@ -6,6 +6,8 @@ import (
 	"context"
 	"encoding/json"
 	"time"
+
+	"github.com/wellhead-io/wellhead/go/internal/sqlparams"
 )
 
 // SQLColumn is a column of a SQLResult.
@@ -27,7 +29,19 @@ type SQLResult struct {
 // ExecuteSQL runs statements on the queries that a Wellhead cluster stores and runs, and returns a
 // result for each. If one fails, those before it stay in effect. See docs/guides/queries.md.
 func (a *AdminClient) ExecuteSQL(ctx context.Context, script string) ([]SQLResult, error) {
-	return adminCall[[]SQLResult](ctx, a, adminOptions{}, "execute_sql", object{"script": script})
+	return a.ExecuteSQLParams(ctx, script)
+}
+
+// ExecuteSQLParams is ExecuteSQL with the values of the placeholders: those of ? and $1 in order,
+// or one map[string]any for $name. A stored query keeps these values.
+func (a *AdminClient) ExecuteSQLParams(ctx context.Context, script string,
+	params ...any) ([]SQLResult, error) {
+	values, err := sqlparams.Encode(params)
+	if err != nil {
+		return nil, NewError(ErrInvalidArg, err.Error(), false)
+	}
+	request := object{"script": script, "params": values}
+	return adminCall[[]SQLResult](ctx, a, adminOptions{}, "execute_sql", request)
 }
 
 // PullQuery returns the committed rows of a stored table whose key equals or starts with key.

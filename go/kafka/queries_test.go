@@ -30,6 +30,12 @@ func TestStoredQueries(t *testing.T) {
 	if found, err = a.PullQuery(ctx, "totals", "coffee"); err != nil || len(found.Rows) != 0 {
 		t.Errorf("%+v, %v", found, err)
 	}
+	results, err = a.ExecuteSQLParams(ctx, "SELECT item FROM totals WHERE item > ? LIMIT ?", "it's", 1)
+	if err != nil || len(results[0].Rows) != 1 {
+		t.Errorf("%+v, %v", results, err)
+	}
+	_, err = a.ExecuteSQLParams(ctx, "SELECT item FROM totals WHERE item = ?", struct{}{})
+	wantCode(t, err, ErrInvalidArg)
 	_, err = a.ExecuteSQL(ctx, "CREATE STREAM bad AS SELECT price FROM orders")
 	wantCode(t, err, ErrInvalidArg)
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
+	"github.com/wellhead-io/wellhead/go/internal/sqlparams"
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
@@ -129,6 +130,17 @@ func (b *Builder) SQL(statements string) (*Result, error) {
 // SQLContext is like SQL, but returns when ctx is done and leaves the builder unchanged. Statements
 // block only to fetch columns from a schema registry.
 func (b *Builder) SQLContext(ctx context.Context, statements string) (*Result, error) {
+	return b.SQLParams(ctx, statements)
+}
+
+// SQLParams is SQLContext with the values of the placeholders: those of ? and $1 in order, or one
+// map[string]any for $name.
+func (b *Builder) SQLParams(ctx context.Context, statements string,
+	params ...any) (*Result, error) {
+	values, err := sqlparams.Encode(params)
+	if err != nil {
+		return nil, kafka.NewError(kafka.ErrInvalidArg, err.Error(), false)
+	}
 	plan, err := b.plan()
 	if err != nil {
 		return nil, err
@@ -136,6 +148,7 @@ func (b *Builder) SQLContext(ctx context.Context, statements string) (*Result, e
 	catalog, err := json.Marshal(object{
 		"entries":   append([]json.RawMessage{}, b.catalog...),
 		"functions": append([]object{}, b.signatures...),
+		"params":    values,
 	})
 	if err != nil {
 		return nil, kafka.NewError(kafka.ErrInvalidArg,

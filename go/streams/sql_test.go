@@ -3,7 +3,9 @@
 package streams
 
 import (
+	"context"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -75,5 +77,16 @@ func TestSQLErrorsHavePositionsAndChangeNothing(t *testing.T) {
 	must(t, err)
 	if string(before) != string(after) {
 		t.Errorf("%s\n%s", before, after)
+	}
+}
+
+func TestSQLParams(t *testing.T) {
+	b := New("params")
+	b.Stream("clicks", Fields{{"user", String}})
+	r, err := b.SQLParams(context.Background(), "EXPLAIN SELECT user FROM clicks WHERE user = $who",
+		map[string]any{"who": "o'brien"})
+	must(t, err)
+	if !strings.Contains(r.Text, "'o''brien'") {
+		t.Error(r.Text)
 	}
 }

@@ -12,8 +12,6 @@ mod arrow;
 mod batch;
 mod broker;
 #[cfg(feature = "full")]
-mod cached_scan;
-#[cfg(feature = "full")]
 mod command;
 #[cfg(feature = "full")]
 mod console;
@@ -40,6 +38,7 @@ mod push_query;
 mod queries;
 #[cfg(feature = "full")]
 mod query_engine;
+mod session;
 mod share;
 mod shutdown;
 #[cfg(feature = "full")]
@@ -96,6 +95,8 @@ mod _wellhead {
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::queries::QueryClient;
+    #[pymodule_export]
+    use super::session::{_placeholders, Script, SqlCatalog};
     #[pymodule_export]
     use super::share::ShareConsumer;
     #[pymodule_export]

@@ -7,55 +7,68 @@
 use crate::errors;
 use crate::frame::Frame;
 use crate::wait::{self, ForkGuard, lock};
-use arrow_array::{ArrayRef, BooleanArray, RecordBatch, UInt32Array};
-use arrow_schema::{DataType, Field, Schema};
+use arrow_array::{BooleanArray, RecordBatch};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use std::sync::{Arc, Mutex};
-use wellhead::streams::Chunk;
-use wellhead::streams::chunk::Op;
-use wellhead::streams::plan::Plan;
-use wellhead::streams::run::{Query, Until};
+use wellhead::streams::chunk::{Op, kernel};
+use wellhead::streams::logical::SqlType;
+use wellhead::streams::{Chunk, Schema};
 use wellhead_base::{Code, Error, Result};
+use wellhead_session::PushQuery as Query;
 
 /// Streams the output of one plan node, starting at the beginning of its topics.
 #[pyclass(name = "_Query", module = "wellhead._wellhead", frozen)]
 pub struct PushQuery {
     /// None once it is closed.
     query: ForkGuard<Mutex<Option<Query>>>,
-    /// The key columns; empty for a stream.
-    key: Vec<String>,
+    key: Option<Vec<String>>,
+    schema: Arc<Schema>,
+    types: Vec<SqlType>,
+}
+
+impl PushQuery {
+    pub fn new(query: Query) -> PushQuery {
+        let key = query.schema().key_fields().iter().map(|f| f.name.clone());
+        let key = query.is_table().then(|| key.collect());
+        let (schema, types) = (query.schema().clone(), query.types().to_vec());
+        PushQuery { query: ForkGuard::new(Mutex::new(Some(query))), key, schema, types }
+    }
+
+    /// The rows with the Arrow types of their SQL types. Those of a table end with `_deleted`.
+    fn export(&self, chunk: &Chunk) -> Result<RecordBatch> {
+        let mut columns = Vec::new();
+        for ((field, ty), column) in
+            self.schema.fields().iter().zip(&self.types).zip(&chunk.columns)
+        {
+            columns.push((field.name.as_str(), ty.export(column)?, true));
+        }
+        if self.key.is_some() {
+            let deleted = (0..chunk.len()).map(|i| Some(chunk.op(i) == Op::Delete));
+            columns.push(("_deleted", Arc::new(deleted.collect::<BooleanArray>()), false));
+        }
+        let batch = RecordBatch::try_from_iter_with_nullable(columns).map_err(kernel)?;
+        let kept = (0..chunk.len()).map(|i| Some(chunk.op(i) != Op::Before)).collect();
+        arrow_select::filter::filter_record_batch(&batch, &kept).map_err(kernel)
+    }
 }
 
 #[pymethods]
 impl PushQuery {
-    #[new]
-    fn new(
-        py: Python<'_>,
-        plan: &str,
-        node: usize,
-        client: Vec<(String, String)>,
-        timeout: f64,
-    ) -> PyResult<Self> {
-        crate::log::install_subscriber();
-        let opened = py.detach(|| {
-            let plan = Plan::from_json(plan)?;
-            Query::open(&plan, node, &client, Until::Dropped, wait::seconds(Some(timeout)))
-        });
-        let query = opened.map_err(|e| errors::raise(&e))?;
-        let key = if query.is_table() {
-            query.schema().key_fields().iter().map(|f| f.name.clone()).collect()
-        } else {
-            Vec::new()
-        };
-        Ok(Self { query: ForkGuard::new(Mutex::new(Some(query))), key })
-    }
-    /// The columns by which a row replaces another one.
-    fn key(&self) -> Vec<String> {
+    /// The columns by which a row replaces another one. None for a stream.
+    fn key(&self) -> Option<Vec<String>> {
         self.key.clone()
     }
-    /// Returns the next batches, or none if no rows arrive within `wait` seconds.
-    fn next(&self, py: Python<'_>, wait: f64) -> PyResult<Vec<Frame>> {
+    /// A batch without rows.
+    fn empty(&self) -> PyResult<Frame> {
+        Ok(Frame::new(&self.export(&Chunk::empty(&self.schema)).map_err(|e| errors::raise(&e))?))
+    }
+    /// Ends the query after at most this many further rows.
+    fn limit(&self, py: Python<'_>, rows: usize) {
+        py.detach(|| lock(self.query.get()).iter_mut().for_each(|query| query.limit(rows)));
+    }
+    /// Returns the batches that arrive within `wait` seconds, or None after the limit.
+    fn next(&self, py: Python<'_>, wait: f64) -> PyResult<Option<Vec<Frame>>> {
         if !self.query.in_owning_process() {
             return Err(errors::raise_code(
                 Code::STATE,
@@ -63,19 +76,16 @@ impl PushQuery {
             ));
         }
         let wait = wait::seconds(Some(wait));
-        let batches = py.detach(|| -> Result<Vec<RecordBatch>> {
+        let batches = py.detach(|| -> Result<Option<Vec<Frame>>> {
             let mut held = lock(self.query.get());
             let Some(query) = held.as_mut() else {
                 return Err(Error::new(Code::STATE, "the query is closed"));
             };
-            let chunks = query.next(wait)?.unwrap_or_default();
-            chunks
-                .iter()
-                .filter(|c| !c.is_empty())
-                .map(|c| if self.key.is_empty() { c.to_record_batch() } else { changes(c) })
-                .collect()
+            let Some(chunks) = query.next(wait, &mut || true)? else { return Ok(None) };
+            let frame = |chunk| Ok(Some(Frame::new(&self.export(chunk)?)));
+            chunks.iter().filter(|c| !c.is_empty()).map(frame).collect()
         });
-        Ok(batches.map_err(|e| errors::raise(&e))?.iter().map(Frame::new).collect())
+        batches.map_err(|e| errors::raise(&e))
     }
     /// The records dropped so far, as JSON.
     fn told(&self, py: Python<'_>) -> PyResult<String> {
@@ -89,21 +99,4 @@ impl PushQuery {
             py.detach(|| drop(lock(self.query.get()).take()));
         }
     }
-}
-
-/// The upserts and deletions of a chunk, without its before-images.
-fn changes(c: &Chunk) -> Result<RecordBatch> {
-    let batch = c.to_record_batch()?;
-    let kept: Vec<usize> = (0..c.len()).filter(|i| c.op(*i) != Op::Before).collect();
-    let wrong = |e: arrow_schema::ArrowError| Error::new(Code::FAIL, e.to_string());
-    let indexes = UInt32Array::from_iter_values(
-        kept.iter().map(|i| u32::try_from(*i).expect("a chunk has fewer rows")),
-    );
-    let batch = arrow_select::take::take_record_batch(&batch, &indexes).map_err(wrong)?;
-    let deleted: ArrayRef =
-        Arc::new(kept.iter().map(|i| Some(c.op(*i) == Op::Delete)).collect::<BooleanArray>());
-    let mut fields: Vec<Arc<Field>> = batch.schema().fields().iter().cloned().collect();
-    fields.push(Arc::new(Field::new("_deleted", DataType::Boolean, false)));
-    let columns = batch.columns().iter().cloned().chain([deleted]).collect();
-    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(wrong)
 }

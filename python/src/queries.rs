@@ -2,6 +2,7 @@
 
 use crate::admin::Admin;
 use crate::frame::Frame;
+use crate::session::{STACK_BYTES, parameters};
 use crate::streams::raise;
 use crate::wait::{self, ForkGuard, seconds};
 use pyo3::exceptions::PyValueError;
@@ -9,9 +10,6 @@ use pyo3::prelude::*;
 use std::sync::Arc;
 use wellhead::pipelines::{Client, StatementResult};
 use wellhead_base::Result;
-
-/// The SQL parser is recursive, so it gets a main thread's stack.
-const STACK_BYTES: usize = 8 << 20;
 
 #[pyclass(name = "_QueryClient", module = "wellhead._wellhead", frozen)]
 pub struct QueryClient(ForkGuard<Arc<Client>>);
@@ -48,10 +46,13 @@ impl QueryClient {
         &self,
         py: Python<'_>,
         script: String,
+        params: String,
         timeout: Option<f64>,
     ) -> PyResult<Vec<(String, Option<Frame>)>> {
         self.run(py, move |c| {
-            c.execute(&script, seconds(timeout))?.into_iter().map(convert).collect()
+            let results =
+                parameters(&params)?.apply(&script, |s| c.execute(s, seconds(timeout)))?;
+            results.into_iter().map(convert).collect()
         })
     }
     /// `key` is a JSON list.

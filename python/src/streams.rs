@@ -125,9 +125,12 @@ pub fn _parse_expr(text: &str) -> PyResult<String> {
 
 /// SQL statements over a plan and its catalog; all as JSON.
 #[pyfunction]
-pub fn _plan_sql(plan: &str, catalog: &str, text: &str) -> PyResult<String> {
+pub fn _plan_sql(plan: &str, catalog: &str, text: &str, params: &str) -> PyResult<String> {
     log::install_subscriber();
-    wellhead::streams::sql::run_json(plan, catalog, text).map_err(|e| raise(&e))
+    let run = |text: &str| wellhead::streams::sql::run_json(plan, catalog, text);
+    crate::session::parameters(params)
+        .and_then(|values| values.apply(text, run))
+        .map_err(|e| raise(&e))
 }
 
 /// Applies the registry's properties to `url`, and returns the other properties.

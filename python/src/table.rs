@@ -3,8 +3,6 @@
 //! The importer may read it on non-Python threads. The scan starts with the first batch request and
 //! stops when the stream is released. The streams engine decodes the rows.
 
-#[cfg(feature = "full")]
-use crate::cached_scan::CachedRows;
 use crate::dropped_records::ScanReport;
 use crate::errors;
 use crate::exit;
@@ -15,15 +13,16 @@ use arrow_array::ffi_stream::FFI_ArrowArrayStream;
 use arrow_array::{RecordBatch, RecordBatchOptions, RecordBatchReader};
 use arrow_pyarrow::FromPyArrow;
 use arrow_schema::ffi::FFI_ArrowSchema;
-use arrow_schema::{ArrowError, Field, Schema, SchemaRef};
+use arrow_schema::{ArrowError, DataType, Field, Schema, SchemaRef};
 use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use serde_json::{Value, json};
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use wellhead::streams::chunk::kernel;
+use wellhead::streams::logical::SqlType;
 use wellhead::streams::run::{Query, Until};
 use wellhead::streams::{Chunk, Plan};
 use wellhead_base::Code;
@@ -35,13 +34,13 @@ pub struct Table {
     client: Vec<(String, String)>,
     timeout: Duration,
     /// The indexes of the columns in the node's output.
-    columns: Vec<usize>,
+    columns: Vec<(usize, SqlType)>,
     schema: SchemaRef,
     dropped: Py<ScanReport>,
 }
 
 impl Table {
-    fn project_to(&self, wish: Schema) -> PyResult<(Vec<usize>, SchemaRef)> {
+    fn project_to(&self, wish: Schema) -> PyResult<(Vec<(usize, SqlType)>, SchemaRef)> {
         let mut columns = Vec::with_capacity(wish.fields().len());
         for f in wish.fields() {
             let at =
@@ -55,7 +54,7 @@ impl Table {
                 );
                 return Err(PyTypeError::new_err(text));
             }
-            columns.push(self.columns[at]);
+            columns.push(self.columns[at].clone());
         }
         Ok((columns, Arc::new(wish)))
     }
@@ -64,11 +63,12 @@ impl Table {
 #[pymethods]
 impl Table {
     /// `source` is a plan source as JSON. `columns` may include `_timestamp`, `_partition`,
-    /// `_offset` and `_topic`.
+    /// `_offset` and `_topic`; each has its SQL type and time zone. `pandas` is schema metadata.
     #[new]
     fn new(
         source: &str,
-        columns: Vec<String>,
+        columns: Vec<(String, String, Option<String>)>,
+        pandas: Option<String>,
         client: Vec<(String, String)>,
         timeout: f64,
         told: Py<ScanReport>,
@@ -88,6 +88,7 @@ impl Table {
         let is_key = |c: &String| declared.key_fields().iter().any(|f| f.name == *c);
         let read: Vec<Value> = columns
             .iter()
+            .map(|(name, ..)| name)
             .filter(|c| !is_key(c) && *c != "_timestamp")
             .map(|c| json!([c, { "col": c }]))
             .collect();
@@ -96,12 +97,23 @@ impl Table {
         let plan = plan(&nodes)?;
         let rows = Chunk::empty(&of(&plan)?).to_record_batch().map_err(|e| raise(&e))?;
         let rows = Frame::new(&rows).batch().schema();
-        let columns = columns
-            .iter()
-            .map(|c| rows.index_of(c))
-            .collect::<Result<Vec<_>, _>>()
-            .map_err(|e| wrong(&e))?;
-        let schema = Arc::new(rows.project(&columns).map_err(|e| wrong(&e))?);
+        let (mut fields, mut typed) = (Vec::new(), Vec::new());
+        for (name, ty, zone) in columns {
+            let at = rows.index_of(&name).map_err(|e| wrong(&e))?;
+            let ty = SqlType::parse(&ty).map_err(|e| raise(&e))?;
+            let field = rows.field(at).clone();
+            fields.push(match (field.data_type().clone(), zone) {
+                _ if !ty.is_physical() => field.with_data_type(ty.arrow()),
+                (DataType::Timestamp(unit, _), Some(zone)) => {
+                    field.with_data_type(DataType::Timestamp(unit, Some(zone.into())))
+                }
+                _ => field,
+            });
+            typed.push((at, ty));
+        }
+        let metadata: HashMap<_, _> =
+            pandas.map(|json| ("pandas".to_owned(), json)).into_iter().collect();
+        let (columns, schema) = (typed, Arc::new(Schema::new_with_metadata(fields, metadata)));
         Ok(Self {
             plan,
             client,
@@ -118,15 +130,11 @@ impl Table {
     }
     /// Exports a stream of the records that exist when its first batch is requested. The stream
     /// keeps `keep` alive. `wish` is the requested schema, which may project, reorder and cast.
-    /// `cache` turns the scan cache on or off; None leaves that to the environment.
-    #[pyo3(signature = (keep, wish, cache))]
-    #[cfg_attr(not(feature = "full"), expect(unused_variables))]
     fn stream<'py>(
         &self,
         py: Python<'py>,
         keep: Py<PyAny>,
         wish: Option<&Bound<'py, PyAny>>,
-        cache: Option<bool>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
         let (columns, schema) = match wish {
             Some(wish) => self.project_to(Schema::from_pyarrow_bound(wish)?)?,
@@ -135,10 +143,6 @@ impl Table {
         let rows = TopicBatchReader {
             open: Some((self.plan.clone(), self.client.clone(), self.timeout)),
             query: ForkGuard::new(Mutex::new(None)),
-            #[cfg(feature = "full")]
-            cache,
-            #[cfg(feature = "full")]
-            cached: ForkGuard::new(Mutex::new(None)),
             ready: VecDeque::new(),
             columns,
             schema,
@@ -155,10 +159,16 @@ impl Table {
 
 fn project_and_cast(
     rows: &RecordBatch,
-    columns: &[usize],
+    columns: &[(usize, SqlType)],
     schema: &SchemaRef,
 ) -> Result<RecordBatch, ArrowError> {
-    let of = |(at, f): (&usize, &Arc<Field>)| arrow_cast::cast(rows.column(*at), f.data_type());
+    let of = |((at, ty), f): (&(usize, SqlType), &Arc<Field>)| {
+        let exported = ty.export(rows.column(*at));
+        arrow_cast::cast(
+            &exported.map_err(|e| ArrowError::CastError(e.message().into()))?,
+            f.data_type(),
+        )
+    };
     let columns = columns.iter().zip(schema.fields()).map(of).collect::<Result<Vec<_>, _>>()?;
     let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
     RecordBatch::try_new_with_options(schema.clone(), columns, &options)
@@ -169,13 +179,8 @@ struct TopicBatchReader {
     /// The query's arguments, until the first batch opens it.
     open: Option<(Plan, Vec<(String, String)>, Duration)>,
     query: ForkGuard<Mutex<Option<Query>>>,
-    #[cfg(feature = "full")]
-    cache: Option<bool>,
-    /// Replaces `query` if the scan cache applies.
-    #[cfg(feature = "full")]
-    cached: ForkGuard<Mutex<Option<CachedRows>>>,
     ready: VecDeque<RecordBatch>,
-    columns: Vec<usize>,
+    columns: Vec<(usize, SqlType)>,
     schema: SchemaRef,
     /// Receives the dropped records, even if the reader stops early.
     dropped: Py<ScanReport>,
@@ -184,40 +189,12 @@ struct TopicBatchReader {
 }
 
 impl TopicBatchReader {
-    #[cfg(feature = "full")]
-    fn next_cached(&mut self) -> wellhead_base::Result<Option<RecordBatch>> {
-        use wellhead::streams::{plan::NodeOp, run::DroppedRecords};
-        let mut cached = lock(self.cached.get());
-        if let Some((plan, client, timeout)) = &self.open
-            && let NodeOp::Source(source) = &plan.nodes[0].op
-        {
-            *cached = CachedRows::open(self.cache, source, &self.schema, client, *timeout)?;
-        }
-        let Some(rows) = &mut *cached else { return Ok(None) };
-        if self.open.take().is_some() {
-            self.dropped.get().store(DroppedRecords::default());
-        }
-        let Some(batch) = rows.next_batch()? else {
-            *cached = None;
-            return Ok(None);
-        };
-        let columns: Vec<usize> = (0..batch.num_columns()).collect();
-        project_and_cast(Frame::new(&batch).batch(), &columns, &self.schema)
-            .map(Some)
-            .map_err(kernel)
-    }
-
     fn fill(&mut self) -> wellhead_base::Result<bool> {
         if !self.query.in_owning_process() {
             return Err(wellhead_base::Error::new(
                 Code::STATE,
                 "the stream was started before a fork and works only in the parent process",
             ));
-        }
-        #[cfg(feature = "full")]
-        if let Some(batch) = self.next_cached()? {
-            self.ready.push_back(batch);
-            return Ok(true);
         }
         let mut query = lock(self.query.get());
         if let Some((plan, client, timeout)) = self.open.take() {

@@ -156,7 +156,7 @@ def test_mistakes(orders):
     ]:
         said = orders.mistake(f"%%wellhead\n{text}")
         assert says in said and said.splitlines()[-1] == at, said
-    assert "did you mean 'orders'" in orders.mistake("%%wellhead\nSELECT * FROM order_s")
+    assert "did you mean orders" in orders.mistake("%%wellhead\nSELECT * FROM order_s")
     assert "no query" in orders.mistake("%%wellhead\n\n")
     assert "%%wellhead [NAME]" in orders.mistake("%%wellhead a b\nSELECT 1")
     assert "--rows takes a number" in orders.mistake("%%wellhead --rows x\nSELECT 1")
@@ -229,3 +229,19 @@ def test_what_clients_show(orders, broker, topic):
     assert f"<td>{topic}</td>" in orders.html(broker)
     with wellhead.AdminClient(servers) as a:
         assert "admin client" in orders.html(a)
+
+
+def test_declarations_parameters_and_live_limits(cells, tmp_path):
+    cells(f"%wellhead {tmp_path}/events")
+    events = [{"n": n, "at": f"2024-01-01T00:{n:02}:00Z"} for n in range(60)]
+    with wellhead.Producer({"bootstrap.servers": f"embedded:{tmp_path}/events"}) as producer:
+        for event in events:
+            producer.produce("events", json.dumps(event))
+    assert "inferred" in repr(cells("%%wellhead\nDESCRIBE events"))
+    cells("least = 50")
+    cells("%%wellhead\nCREATE VIEW large AS SELECT n FROM events WHERE n >= $least")
+    assert cells("%%wellhead\nSELECT count(*) AS c FROM large")["c"] == [10]
+    assert cells("%%wellhead\nSELECT n FROM large EMIT CHANGES LIMIT 2")["n"] == [50, 51]
+    assert cells("%%wellhead --rows 3\nSELECT n FROM events EMIT CHANGES")["n"] == [0, 1, 2]
+    windows = "SELECT count(*) AS c FROM events GROUP BY TUMBLE(at, '20m') EMIT FINAL LIMIT 2"
+    assert cells(f"%%wellhead\n{windows}")["c"] == [20, 20]

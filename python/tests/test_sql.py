@@ -77,7 +77,7 @@ def test_names(ask):
     assert ask("SELECT _offset, item FROM orders WHERE _offset > 1") == [
         {"_offset": 2, "item": "tea"}
     ]
-    with pytest.raises(ValueError, match="unknown topic or table 'order'; did you mean 'orders'"):
+    with pytest.raises(ValueError, match="no stream or table order; did you mean orders"):
         ask('SELECT * FROM "order"')
 
 

@@ -48,7 +48,7 @@ def test_new_sessions_read_and_manage_stored_queries(server: list[str]) -> None:
     assert [row["state"] for row in shown] == ["paused", "running"]
 
     local = server[1:]
-    assert rows(local, "SHOW STREAMS; SHOW QUERIES; CREATE STREAM clicks (other int)") == []
+    assert rows(local, "SHOW STREAMS; SHOW QUERIES; CREATE STREAM clicks (other int)") == [{"name": "clicks", "what": "STREAM on topic clicks"}]
     assert "--server" in run(local, "PAUSE views", 1).stderr
     for bad in ["SELECT nope FROM clicks", "CREATE STREAM s AS SELECT nope FROM clicks", "NOPE"]:
         assert "line 2" in run(server, f"SHOW TABLES;\n{bad};\nDROP TABLE views", 1).stderr

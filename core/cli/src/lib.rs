@@ -1,9 +1,6 @@
 //! The `wellhead` command: the subcommands of `wellhead-commands`, with DataFusion as the engine of
 //! one-off queries.
 
-#[cfg(feature = "sql")]
-mod engine;
-
 pub use wellhead_commands::{
     Engine, EngineFactory, ResultStream, console, load, set_engine_factory,
 };
@@ -17,6 +14,6 @@ where
     T: Into<OsString> + Clone,
 {
     #[cfg(feature = "sql")]
-    engine::register();
+    wellhead_datafusion::session::register();
     wellhead_commands::run(args)
 }

@@ -498,3 +498,16 @@ fn the_bound_on_future_timestamps_can_be_raised() {
     let o = s.command(&args).output().expect("it ends");
     assert_eq!(o.stdout.lines().count(), 4, "{}", String::from_utf8_lossy(&o.stderr));
 }
+
+#[test]
+fn a_later_session_reads_topics_without_declarations_and_takes_parameters() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let s = serve(&dir.path().join("data"));
+    s.ok("CREATE STREAM visits (zip string, day date) WITH (partitions = 1);
+          INSERT INTO visits VALUES ('10115', '2024-03-01'), ('10115', '2024-03-31');
+          CREATE TABLE latest AS SELECT zip, max(day) AS day FROM visits GROUP BY zip");
+    let query = "SELECT day - $since AS days FROM latest WHERE zip = $zip LIMIT $1";
+    let parameters = ["--param=zip:string=10115", "--param=since:date=2024-03-01", "--param=1=5"];
+    let out = s.command(&["sql", "-e", query]).args(parameters).output().expect("it runs");
+    assert_eq!(String::from_utf8_lossy(&out.stdout), "{\"days\":30}\n", "{out:?}");
+}

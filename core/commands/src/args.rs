@@ -474,6 +474,10 @@ pub struct Sql {
     /// Run the statements of a file; "-" reads standard input, as does a pipe
     #[arg(short = 'f', long, value_name = "FILE")]
     pub file: Option<PathBuf>,
+    /// The value of $NAME, or of the first ? if NAME is 1; may be repeated. It is text unless it is
+    /// JSON or has a type, as in zip:string=10115 or day:date=2024-03-31
+    #[arg(long, value_name = "NAME[:TYPE]=VALUE")]
+    pub param: Vec<String>,
     /// Use the cluster's catalog: it stores streams, tables and sinks, and runs their queries
     #[arg(long, conflicts_with_all = ["state_dir", "processing_guarantee", "replication_factor"])]
     pub server: bool,

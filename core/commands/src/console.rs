@@ -5,21 +5,17 @@ pub use wellhead_console::Console;
 use crate::connect::{Cluster, has_credentials};
 use crate::fail::CommandResult;
 use crate::global::Global;
-use crate::{output, sql, stop};
+use crate::{output, stop};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
-use wellhead::streams::sql::memory::MemoryLimit;
-use wellhead::streams::sql::{Catalog, OneOffQuery};
-use wellhead::streams::{Chunk, registry};
+use wellhead::streams::registry;
 use wellhead::{Broker, Error, Result};
-use wellhead_console::{Access, Options, Properties, QUERY_MEMORY_BYTES, RowSink};
+use wellhead_console::{Access, Options, Properties};
 
 /// In order of preference.
 const PASSWORD_MECHANISMS: [&str; 3] = ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
 const CLIENT_ID: (&str, &str) = ("client.id", "wellhead-console");
 const REGISTRY_URL: &str = "schema.registry.url";
-const QUERY_REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(clap::Args, Debug)]
 pub struct ConsoleArgs {
@@ -68,7 +64,6 @@ pub(crate) fn run(global: &Global, args: ConsoleArgs) -> CommandResult {
         access: access(&properties),
         properties: Box::new(move || Ok(properties.clone())),
         tls: None,
-        engine: run_query,
     })?;
     let mut out = output::Out::stdout(global.json);
     if global.json {
@@ -154,7 +149,6 @@ impl NodeConsole {
             access,
             properties: Box::new(move || connection.properties()),
             tls: if tls().is_some() { Some(Box::new(tls)) } else { None },
-            engine: run_query,
         });
         console.map(Some)
     }
@@ -194,35 +188,4 @@ impl NodeConnection {
         all.extend(own.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
         Ok(all)
     }
-}
-
-fn run_query(
-    client: &[(String, String)],
-    query: &OneOffQuery,
-    catalog: &Catalog,
-    sink: &mut dyn RowSink,
-) -> Result<Option<Vec<String>>> {
-    let memory = Some(MemoryLimit::new(QUERY_MEMORY_BYTES)?);
-    // The console's users share its disk, so their data is never cached.
-    let Some(engine) = sql::engine(client, QUERY_REQUEST_TIMEOUT, memory, Some(false))? else {
-        return Ok(None);
-    };
-    if query.explains() {
-        sink.message(engine.explain(query, catalog)?);
-        return Ok(Some(Vec::new()));
-    }
-    let mut result = engine.execute(query, catalog)?;
-    let schema = result.schema();
-    if query.describes {
-        sink.message(schema.to_string());
-        return Ok(Some(Vec::new()));
-    }
-    sink.rows(&Chunk::empty(&schema))?;
-    while sink.wants_more()
-        && let Some(columns) = result.next(&mut || sink.wants_more())?
-    {
-        let times = vec![0; columns.first().map_or(0, |column| column.len())];
-        sink.rows(&Chunk::new(schema.clone(), columns, times))?;
-    }
-    Ok(Some(result.warnings()))
 }

@@ -22,6 +22,10 @@ impl Failure {
     pub fn hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
     }
+    /// Replaces the message, unless `change` returns None.
+    pub fn map_message(self, change: impl FnOnce(&str) -> Option<String>) -> Self {
+        Self { message: change(&self.message).unwrap_or(self.message), ..self }
+    }
     /// An exit code for an error that was printed earlier.
     pub fn already_reported(code: i32) -> Self {
         Self { message: String::new(), hint: None, code, quiet: true }

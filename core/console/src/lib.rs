@@ -24,4 +24,3 @@ mod sql;
 
 pub use options::{Access, Options, Properties};
 pub use server::Console;
-pub use sql::{OneOffEngine, QUERY_MEMORY_BYTES, RowSink};

@@ -1,6 +1,5 @@
 //! The settings of a console.
 
-use crate::sql::OneOffEngine;
 use wellhead_base::Result;
 use wellhead_net::tls;
 
@@ -19,7 +18,6 @@ pub struct Options {
     pub properties: Box<dyn Fn() -> Result<Properties> + Send + Sync>,
     /// Returns the current certificate; None for plain HTTP.
     pub tls: Option<Box<dyn Fn() -> Option<tls::Server> + Send + Sync>>,
-    pub engine: OneOffEngine,
 }
 
 /// How visitors authenticate.

@@ -9,6 +9,7 @@ use subtle::ConstantTimeEq;
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Admin, Consumer};
+use wellhead_session::Namespace;
 use wellhead_streams::registry::{self, ScopedRegistry};
 
 /// The timeout of each request that reads from the cluster.
@@ -112,7 +113,7 @@ pub struct Session {
     /// Without the registry's.
     pub properties: Properties,
     pub admin: Admin,
-    pub queries: wellhead_pipelines::Client,
+    pub names: Namespace,
     pub registry: Option<ScopedRegistry>,
     /// Reads the timestamps for lag. It is kept so that a refresh need not authenticate again.
     pub lag_consumer: Mutex<Option<Consumer>>,
@@ -127,13 +128,15 @@ impl Session {
         let own = [("allow.auto.create.topics", "false"), ("reconnect.backoff.max.ms", "1000")];
         let properties = with(&properties, &own);
         let alias = registry.as_ref().map(|registry| (REGISTRY_URL, registry.alias()));
+        let names = Namespace::new(&with(&properties, alias.as_slice()), TIMEOUT)?;
         let mut token = [0; 24];
         getrandom::fill(&mut token)
             .map_err(|e| Error::new(Code::FAIL, format!("cannot generate a token: {e}")))?;
         Ok(Session {
             token: data_encoding::HEXLOWER.encode(&token),
             admin: Admin::new(properties.clone())?,
-            queries: wellhead_pipelines::Client::new(&with(&properties, alias.as_slice()))?,
+            // That registry's client may have the credentials of a node in this process.
+            names: Namespace { uses_cluster_registry: false, ..names },
             lag_consumer: Mutex::default(),
             registry,
             properties,

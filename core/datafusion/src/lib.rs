@@ -16,6 +16,8 @@ mod percentile;
 mod rules;
 #[cfg(test)]
 mod semantics_tests;
+#[doc(hidden)]
+pub mod session;
 mod sums;
 mod table;
 mod windows;

@@ -3,43 +3,22 @@
 //! The topic holds objects, not statements, so loading it executes nothing and an unreadable record
 //! affects only its own object. `object/ID` is an [`Object`] as JSON, and `node/ID` its placement.
 
+pub use wellhead_session::stored::definitions::{
+    from_stored, sql_catalog, to_stored, uses_registry,
+};
+pub use wellhead_session::stored::protocol::{ObjectId, PREFIX, to_json};
+
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Identity;
-use wellhead_streams::plan::{JsonText, Plan, Source};
+use wellhead_streams::plan::{Plan, Source};
 use wellhead_streams::sql::{self, QueryResult, Statement, names};
 
-/// The prefix of the stored queries' groups, transactional ids and internal topics. The group
-/// coordinator knows it too, and never expires these groups' offsets.
-pub const PREFIX: &str = "wellhead-query-";
 /// Every node holds the whole catalog, and receives it again from each new leader.
 pub const CATALOG_BYTES_MAX: usize = 4 << 20;
-/// Stands for the schema registry's URL, which differs between nodes and may hold a password.
-/// The domain `invalid` never resolves (RFC 6761).
-const REGISTRY_PLACEHOLDER: &str = "http://registry.invalid";
-
-/// A random number, so that an object never inherits the state of an earlier one of its name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct ObjectId(pub u64);
-
-impl ObjectId {
-    /// The query's `application.id`, `group.instance.id` and `transactional.id`.
-    pub fn application(self) -> String {
-        format!("{PREFIX}{self}")
-    }
-    pub fn parse(text: &str) -> Option<ObjectId> {
-        u64::from_str_radix(text, 16).ok().map(ObjectId)
-    }
-}
-
-impl std::fmt::Display for ObjectId {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{:016x}", self.0)
-    }
-}
 
 /// A declaration has a relation, an INSERT or a sink has a job, and CREATE ... AS has both.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -256,50 +235,6 @@ impl Catalog {
             }
         }
     }
-}
-
-pub fn to_json(value: &impl Serialize) -> String {
-    serde_json::to_string(value).expect("the catalog and the protocol are plain data")
-}
-
-/// Quotes inside JSON strings are escaped, so this text can only match a field.
-fn registry_field(url: &str) -> String {
-    format!("\"registry\":{}", to_json(&url))
-}
-
-pub fn uses_registry(stored: &str) -> bool {
-    stored.contains(&registry_field(REGISTRY_PLACEHOLDER))
-}
-
-/// Serializes a plan or definition without the registry's URL.
-pub fn to_stored(value: &impl JsonText, registry: Option<&str>) -> String {
-    let url = registry.unwrap_or(REGISTRY_PLACEHOLDER);
-    value.to_json_text().replace(&registry_field(url), &registry_field(REGISTRY_PLACEHOLDER))
-}
-
-pub fn from_stored<T: JsonText>(stored: &str, registry: Option<&str>) -> Result<T> {
-    let url = registry.unwrap_or(REGISTRY_PLACEHOLDER);
-    let json = stored.replace(&registry_field(REGISTRY_PLACEHOLDER), &registry_field(url));
-    T::from_json_text(&json).map_err(|e| {
-        Error::invalid_arg(format!(
-            "the definition is nested too deeply, or a newer release stored it: {e}"
-        ))
-    })
-}
-
-/// The SQL catalog of these definitions. One that cannot be read is left out, with a warning.
-pub fn sql_catalog<'a>(
-    definitions: impl Iterator<Item = &'a str>,
-    registry: Option<&str>,
-) -> sql::Catalog {
-    let mut catalog = sql::Catalog::new();
-    catalog.registry = registry.map(str::to_owned);
-    for definition in definitions {
-        if let Err(e) = from_stored(definition, registry).and_then(|value| catalog.import(value)) {
-            tracing::warn!("skipping a stored stream or table: {}", e.message());
-        }
-    }
-    catalog
 }
 
 /// The names and types of a relation's columns, including computed ones.

@@ -9,10 +9,8 @@
 //! | `supervisor` | one query's state machine on its node | none |
 //! | `protocol` | requests and responses | none |
 //! | `server` | the broker extension: statements, running queries, pull queries | yes |
-//! | `client` | [`Client`] | through `Admin` |
 
 mod catalog;
-mod client;
 mod coordinator;
 mod protocol;
 mod scheduler;
@@ -24,7 +22,7 @@ mod supervisor;
 mod tests;
 
 pub use catalog::PREFIX;
-pub use client::{Client, StatementResult};
 #[doc(hidden)]
 pub use server::QueryServer;
+pub use wellhead_session::stored::{Client, StatementResult};
 pub use wellhead_streams::sql::stored::{ScriptStatement, parse_script};

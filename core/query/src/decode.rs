@@ -229,10 +229,16 @@ impl RecordDecoder {
         let n = rows.map_or(set.len(), <[u32]>::len);
         let mut bad: BTreeMap<usize, String> = BTreeMap::new();
         let (mut keys, mut values) = (Vec::new(), Vec::new());
+        let locate = |e: Error, cause: Option<&(usize, String)>| {
+            let Some(&(i, _)) = cause else { return e };
+            let at = set.offsets()[rows.map_or(i, |rows| rows[i] as usize)];
+            let why = format!("{}-{} at offset {at}: {}", set.topic, set.partition, e.message());
+            Error::new(e.code, why)
+        };
         if let Some(d) = &mut self.key {
             let got = d.decode(&pick(set.keys().collect(), rows));
             if let Some(e) = got.stop {
-                return Err(e);
+                return Err(locate(e, got.bad.first()));
             }
             keys = got.columns;
             bad.extend(got.bad.into_iter().map(|(i, why)| (i, format!("key: {why}"))));
@@ -240,7 +246,7 @@ impl RecordDecoder {
         if let Some(d) = &mut self.value {
             let got = d.decode(payloads);
             if let Some(e) = got.stop {
-                return Err(e);
+                return Err(locate(e, got.bad.first()));
             }
             values = got.columns;
             for (i, why) in got.bad {

@@ -6,6 +6,7 @@ use crate::decode::Decoded;
 use std::collections::HashMap;
 use wellhead_base::Result;
 use wellhead_client::RecordSet;
+use wellhead_streams::RowVersion;
 use wellhead_streams::arrow::arrow_array::{RecordBatch, RecordBatchOptions};
 use wellhead_streams::arrow::arrow_select::interleave::interleave_record_batch;
 use wellhead_streams::chunk::kernel;
@@ -29,8 +30,12 @@ fn picked(batches: &[RecordBatch], rows: &[(usize, usize)]) -> Result<RecordBatc
     }
 }
 
-/// A partition and a key of it.
-type PartitionKey = (i32, Box<[u8]>);
+/// The last record of a key in one partition.
+struct LastRecord {
+    version: RowVersion,
+    /// Its batch and row. None for a tombstone, which may hide a row of another partition.
+    row: Option<(usize, usize)>,
+}
 
 #[derive(Default)]
 pub struct LatestByKey {
@@ -38,8 +43,10 @@ pub struct LatestByKey {
     rows: usize,
     bytes: usize,
     key_bytes: usize,
-    /// By partition and key: where the row lies.
-    at: HashMap<PartitionKey, (usize, usize)>,
+    /// For the first partition in which each key was seen.
+    at: HashMap<Box<[u8]>, LastRecord>,
+    /// For any other partitions, as after the topic has grown.
+    elsewhere: HashMap<(i32, Box<[u8]>), LastRecord>,
     /// Of a table without a key, which is one row.
     keyless: bool,
 }
@@ -56,22 +63,22 @@ impl LatestByKey {
                 Some(rows) => rows.next_if(|(_, record)| *record as usize == i).map(|(row, _)| row),
             };
             let Some(key) = key.or(self.keyless.then_some(&[][..])) else { continue };
-            let place = (set.partition, Box::from(key));
             // An unreadable record leaves its key unchanged; a tombstone deletes it.
-            if let Some(row) = row {
-                let new = self.at.insert(place, (batch, row)).is_none();
-                self.key_bytes += if new { key.len() } else { 0 };
-            } else if (value.is_none() || decoded.deleted.binary_search(&(i as u32)).is_ok())
-                && self.at.remove(&place).is_some()
+            if row.is_some()
+                || value.is_none()
+                || decoded.deleted.binary_search(&(i as u32)).is_ok()
             {
-                self.key_bytes -= key.len();
+                let version =
+                    RowVersion { timestamp_ms: set.timestamps()[i], partition: set.partition };
+                self.put(key, LastRecord { version, row: row.map(|row| (batch, row)) });
             }
         }
         self.rows += decoded.batch.num_rows();
         self.bytes += decoded.batch.get_array_memory_size();
         self.batches.push(decoded.batch);
-        if self.rows > 2 * self.at.len() + SLACK.min(self.rows_per_batch()) {
-            let mut places: Vec<&mut (usize, usize)> = self.at.values_mut().collect();
+        if self.rows > 2 * self.keys() + SLACK.min(self.rows_per_batch()) {
+            let all = self.at.values_mut().chain(self.elsewhere.values_mut());
+            let mut places: Vec<_> = all.filter_map(|last| last.row.as_mut()).collect();
             places.sort_unstable();
             let pick: Vec<(usize, usize)> = places.iter().map(|p| **p).collect();
             let whole = picked(&self.batches, &pick)?;
@@ -82,17 +89,36 @@ impl LatestByKey {
         }
         Ok(())
     }
+    fn put(&mut self, key: &[u8], new: LastRecord) {
+        let old = match self.at.get_mut(key) {
+            Some(old) if old.version.partition == new.version.partition => {
+                Some(std::mem::replace(old, new))
+            }
+            Some(_) => self.elsewhere.insert((new.version.partition, key.into()), new),
+            None => self.at.insert(key.into(), new),
+        };
+        self.key_bytes += old.map_or(key.len(), |_| 0);
+    }
+    fn keys(&self) -> usize {
+        self.at.len() + self.elsewhere.len()
+    }
     fn rows_per_batch(&self) -> usize {
         BATCH_BYTES.div_ceil((self.bytes / self.rows.max(1)).max(1))
     }
     /// About how many bytes it holds.
     pub fn bytes(&self) -> usize {
-        self.bytes + self.key_bytes + 72 * self.at.len()
+        self.bytes + self.key_bytes + 72 * self.keys()
     }
     /// The live rows, in write order.
-    pub fn finish(self) -> impl Iterator<Item = Result<RecordBatch>> {
+    pub fn finish(mut self) -> impl Iterator<Item = Result<RecordBatch>> {
         let rows = BATCH.min(self.rows_per_batch());
-        let mut places: Vec<(usize, usize)> = self.at.into_values().collect();
+        for ((_, key), other) in self.elsewhere {
+            if let Some(last) = self.at.get_mut(&key).filter(|l| other.version.replaces(l.version))
+            {
+                *last = other;
+            }
+        }
+        let mut places: Vec<_> = self.at.into_values().filter_map(|last| last.row).collect();
         places.sort_unstable();
         let mut from = 0;
         std::iter::from_fn(move || {

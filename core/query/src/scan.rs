@@ -70,7 +70,7 @@ impl Topic {
             _ if column < self.source.key.len() => true,
             _ if column < self.declared => false,
             "_timestamp" => of_stream && self.source.time.is_none(),
-            "_offset" => of_stream,
+            "_offset" | "_partition" => of_stream,
             _ => true,
         }
     }

@@ -26,6 +26,7 @@ pub mod keys;
 pub mod limits;
 pub mod ops;
 pub mod plan;
+mod row_version;
 pub mod run;
 mod search_steps;
 mod source_schema;
@@ -59,14 +60,16 @@ pub use format::Format;
 #[doc(inline)]
 pub use keys::Keys;
 pub use plan::Plan;
+#[doc(hidden)]
+pub use row_version::RowVersion;
 pub use types::{Field, Schema, Type};
 pub use wellhead_base::{Code, Error, Result};
 pub use wellhead_expr::Decimal;
 use wellhead_expr::decimal;
-#[doc(hidden)]
-pub use wellhead_expr::limits::LimitScope;
 #[doc(inline)]
 pub use wellhead_expr::{calendar, chunk, expr, headers, types};
+#[doc(hidden)]
+pub use wellhead_expr::{limits::LimitScope, logical};
 #[doc(hidden)]
 pub use wellhead_formats::topic_schema;
 #[doc(inline)]

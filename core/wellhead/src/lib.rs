@@ -67,6 +67,21 @@ pub mod query {
     #[deprecated(since = "0.3.0", note = "use `QueryResult`")]
     pub type Answer = QueryResult;
 }
+/// SQL on a cluster's topics, with the names and results of `wellhead sql`.
+#[cfg(feature = "streams")]
+pub mod sql {
+    use std::time::Duration;
+    use wellhead_session::{Namespace, SessionOptions};
+    pub use wellhead_session::{Output, Parameter, Parameters, RowSink, Session};
+
+    /// Opens a session with the properties of a client and of a schema registry. Without the
+    /// feature `sql`, it refuses the one-off queries that need DataFusion.
+    pub fn connect(properties: &[(String, String)], timeout: Duration) -> crate::Result<Session> {
+        #[cfg(feature = "sql")]
+        wellhead_datafusion::session::register();
+        Ok(Session::new(Namespace::new(properties, timeout)?, SessionOptions::default()))
+    }
+}
 /// Stream processing, on Wellhead or any Kafka cluster.
 #[cfg(feature = "streams")]
 pub use wellhead_streams as streams;

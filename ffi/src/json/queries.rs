@@ -3,11 +3,13 @@
 use super::RequestField;
 use std::time::Duration;
 use wellhead::pipelines::Client;
+use wellhead::sql::Parameters;
 use wellhead_base::Result;
 
 /// Returns JSON text, because a `Value` would round decimals.
 pub fn execute_sql(client: &Client, r: &RequestField<'_>, timeout: Duration) -> Result<String> {
-    let results = client.execute(r.get("script").text()?, timeout)?;
+    let results = Parameters::from_json(r.get("params").0)?
+        .apply(r.get("script").text()?, |script| client.execute(script, timeout))?;
     let results: Vec<String> = results.iter().map(|r| r.to_json()).collect::<Result<_>>()?;
     Ok(format!("[{}]", results.join(",")))
 }

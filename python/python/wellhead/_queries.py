@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ._broker import Bootstrap, borrow, give_back, nearest_cluster
+from ._parameters import Parameters, encode
 from ._wellhead import _QueryClient
 from .admin import AdminClient
 from .streams._frame import Frame
@@ -39,14 +40,17 @@ class QueryClient:
             raise
         self._client = _QueryClient(self._admin._admin)
 
-    def execute(self, script: str, timeout: float | None = 30.0) -> Any:
+    def execute(
+        self, script: str, timeout: float | None = 30.0, *, params: Parameters = None
+    ) -> Any:
         """Runs statements in order, and returns the last one's result.
 
         That is a `Frame` for SHOW, DESCRIBE and a pull query, and otherwise a message. If a
-        statement fails, the ones before it stay in effect.
+        statement fails, the ones before it stay in effect. `params` is as in `wellhead.sql`; a
+        stored query keeps those values.
         """
         self._admin._check("QueryClient")
-        results = self._client.execute(script, timeout)
+        results = self._client.execute(script, encode(params), timeout)
         message, rows = results[-1] if results else ("", None)
         if message and rows is not None:
             warnings.warn(message, RuntimeWarning, stacklevel=2)

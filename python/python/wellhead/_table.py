@@ -3,6 +3,7 @@ program."""
 
 import json
 import logging
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Callable, Dict, List, Mapping, Optional, Sequence, Tuple
 
 from ._broker import (
@@ -16,14 +17,14 @@ from ._broker import (
 )
 from ._conf import _text, resolve_paths
 from ._deprecated import warn_renamed
-from ._found import columns as found_columns
-from ._found import first_records, schema_ids
 from ._told import DroppedRecords, left_out
 from ._wellhead import (
+    KafkaError,
     KafkaException,
     TopicPartition,
     _configure_registry,
     _plan_check,
+    _Script,
     _Table,
     _Told,
 )
@@ -41,6 +42,7 @@ OF_EVERY_RECORD = {
     "_partition": "int",
     "_offset": "int",
 }
+_PARTS = ("key", "fields")
 
 
 class _Cluster:
@@ -69,10 +71,10 @@ class _Cluster:
         named = nearest_cluster() if self._bootstrap is None else self._bootstrap
         return self._registry or registry_of(named)
 
-    def topics(self, timeout: float) -> List[str]:
-        """The names of all topics there."""
-        with AdminClient(dict(self.client())) as admin:
-            return list(admin.list_topics(timeout=timeout).topics)
+    def properties(self) -> List[Tuple[str, str]]:
+        """The properties of a SQL session."""
+        client, url = self.client(), self.registry()
+        return client if url is None else [*client, ("schema.registry.url", url)]
 
     # At the interpreter's end the name may be gone before the last table is.
     def __del__(self, give_back: Callable[[Optional[Broker]], None] = give_back) -> None:
@@ -93,24 +95,33 @@ class _Topic:
     """A topic whose columns are declared, or found out when somebody wants to know them."""
 
     def __init__(
-        self, cluster: _Cluster, declare: Callable[["_Topic"], Dict[str, Any]], aloud: bool = True
+        self, cluster: _Cluster, resolve: Callable[[], Dict[str, Any]], aloud: bool = True
     ) -> None:
         self.cluster = cluster
         #: What its last reading left out.
         self.told = _Told(aloud)
-        self._declare: Optional[Callable[[_Topic], Dict[str, Any]]] = declare
-        self._source: Dict[str, Any] = {}
-        self._columns: List[Tuple[str, str]] = []
+        self._resolve = resolve
 
-    def _known(self) -> None:
-        if self._declare is not None:
-            self._source = self._declare(self)
-            plan = {"nodes": [{"op": {"source": self._source}, "inputs": []}]}
-            self._columns = _plan_check(json.dumps(plan))[1]
-            self._declare = None
+    @cached_property
+    def relation(self) -> Dict[str, Any]:
+        """Its `source`, and the rest of `describe` in src/session.rs if the session resolved it."""
+        return self._resolve()
+
+    @property
+    def is_view(self) -> bool:
+        return self.relation["source"] is None
+
+    @cached_property
+    def _stored(self) -> Dict[str, str]:
+        if self.is_view:
+            return dict(self.relation["columns"])
+        plan = {"nodes": [{"op": {"source": self.source}, "inputs": []}]}
+        return dict(_plan_check(json.dumps(plan))[1])
 
     def records(self, timeout: float) -> int:
         """How many offsets the topic holds; 0 where that is not to be had."""
+        if self.is_view:
+            return 0
         topic = self.source["topic"]
         try:
             with AdminClient(dict(self.cluster.client())) as admin:
@@ -127,14 +138,21 @@ class _Topic:
     @property
     def source(self) -> Dict[str, Any]:
         """The source of a plan."""
-        self._known()
-        return self._source
+        if self.is_view:
+            raise ValueError(f"{self.relation['name']} is a view: select from it by its name")
+        return dict(self.relation["source"])
 
     @property
     def columns(self) -> Dict[str, str]:
-        """The declared columns: the key's, then the value's."""
-        self._known()
-        return dict(self._columns)
+        """The columns of `*`, with their SQL types."""
+        listed = self.relation.get("columns") or self._stored.items()
+        return {name: type for name, type in listed if name in self._stored}
+
+    @property
+    def hidden(self) -> Dict[str, str]:
+        """The stored columns that `*` omits."""
+        shown = self.columns
+        return {name: type for name, type in self._stored.items() if name not in shown}
 
 
 class TopicTable:
@@ -151,8 +169,6 @@ class TopicTable:
         self._timeout = timeout
         #: Its records, once somebody waited for them long enough to ask.
         self._records: Optional[int] = None
-        #: Whether scans use the scan cache; None leaves that to the environment.
-        self._cache: Optional[bool] = False
 
     @property
     def columns(self) -> List[str]:
@@ -165,7 +181,7 @@ class TopicTable:
     @property
     def schema(self) -> Dict[str, str]:
         """The type name of each column."""
-        types = {**OF_EVERY_RECORD, **self._topic.columns}
+        types = {**OF_EVERY_RECORD, **self._topic.hidden, **self._topic.columns}
         return {c: types[c] for c in self.columns}
 
     def select(self, *columns: str) -> "TopicTable":
@@ -176,9 +192,8 @@ class TopicTable:
 
             polars.DataFrame(orders.select("*", "_timestamp"))
         """
-        have = {**self._topic.columns, **OF_EVERY_RECORD}
+        have = {**self._topic.columns, **self._topic.hidden, **OF_EVERY_RECORD}
         made = TopicTable(self._topic, columns, self._timeout)
-        made._cache = self._cache
         for c in made.columns:
             if c not in have:
                 raise ValueError(f"there is no column {c!r} among {', '.join(have)}")
@@ -189,12 +204,13 @@ class TopicTable:
     @property
     def latest_by(self) -> Optional[List[str]]:
         """The key columns if the table has only the latest row per key, otherwise None."""
-        source = self._topic.source
-        return None if source["kind"] == "stream" else [f["name"] for f in source["key"]]
+        source = self._topic.relation["source"] or {"kind": "stream"}
+        return None if source["kind"] == "stream" else [f["name"] for f in source.get("key", ())]
 
     @property
     def name(self) -> str:
-        return str(self._topic.source["topic"])
+        topic = self._topic
+        return str(topic.relation["name"] if topic.is_view else topic.source["topic"])
 
     def share(self, reading: Any) -> Optional[float]:
         """Internal: the fraction of the topic that a scan has read, for progress reports."""
@@ -205,7 +221,7 @@ class TopicTable:
     @property
     def cheapest(self) -> str:
         """Internal: a column that needs no decoding, for queries that only count rows."""
-        return "_partition"
+        return self.columns[0] if self._topic.is_view else "_partition"
 
     def dropped_records(self, *, strict: bool = False) -> List[DroppedRecords]:
         """Reports the unreadable records that the last scan skipped.
@@ -230,8 +246,28 @@ class TopicTable:
 
         return TopicDataset(self)
 
+    def to_arrow(self) -> Any:
+        """Reads the topic into a `pyarrow.Table`."""
+        from ._large import pyarrow
+
+        return pyarrow.table(self)
+
+    def to_pandas(self) -> Any:
+        """Reads the topic into a DataFrame, with the index of the frame that `load` wrote."""
+        return self.to_arrow().to_pandas()
+
+    def to_polars(self) -> Any:
+        """Reads the topic into a Polars DataFrame."""
+        import polars  # type: ignore[import-not-found,unused-ignore]
+
+        return polars.DataFrame(self)
+
+    def to_pylist(self) -> List[Dict[str, Any]]:
+        """Reads the topic into a list of rows."""
+        return list(self.to_arrow().to_pylist())
+
     def __arrow_c_schema__(self) -> object:
-        return self._native().__arrow_c_schema__()
+        return (self._view().schema() if self._topic.is_view else self._native()).__arrow_c_schema__()
 
     def __arrow_c_stream__(self, requested_schema: Optional[object] = None) -> object:
         self._begin_query()
@@ -241,24 +277,54 @@ class TopicTable:
         self._topic.told.begin_query()
 
     def _scan(self, requested_schema: Optional[object] = None) -> object:
+        if self._topic.is_view:
+            return self._view().__arrow_c_stream__(requested_schema)
         wish = None if requested_schema is None else _Wish(requested_schema)
-        return self._native().stream(self, wish, self._cache)
+        return self._native().stream(self, wish)
 
     def _native(self) -> _Table:
         client = self._topic.cluster.client()
         source = json.dumps(self._topic.source)
-        return _Table(source, self.columns, client, self._timeout, self._topic.told)
+        relation = self._topic.relation
+        columns = [(c, t, relation.get("zones", {}).get(c)) for c, t in self.schema.items()]
+        pandas = relation.get("pandas") if "*" in self._wanted else None
+        return _Table(source, columns, pandas, client, self._timeout, self._topic.told)
+
+    def _view(self) -> Any:
+        from ._sql import sql
+
+        (_, bootstrap), *config = self._topic.cluster.properties()
+        query = f"SELECT {', '.join(map(quoted, self.columns))} FROM {quoted(self.name)}"
+        return sql(query, bootstrap=bootstrap, config=dict(config), timeout=self._timeout)
 
     def __repr__(self) -> str:
         text = ", ".join(f"{n} {t}" for n, t in self.schema.items())
-        return f"<table {self._topic.source['topic']}: {text}>"
+        return f"<table {self.name}: {text}>"
+
+
+def quoted(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
+
+
+def _resolve(cluster: _Cluster, name: str, timeout: float) -> Dict[str, Any]:
+    # A stored schema has the column `key` only for a query that names it.
+    script = _Script(f"SELECT key FROM {quoted(name)}", "null")
+    executed = script.execute(cluster.properties(), timeout, None, None, [])
+    for warning in executed["warnings"]:
+        logging.getLogger("wellhead").warning(warning)
+    if executed["missing"]:
+        with AdminClient({**dict(cluster.client()), "allow.auto.create.topics": False}) as admin:
+            error = admin.list_topics(name, timeout).topics[name].error
+        code = KafkaError.UNKNOWN_TOPIC_OR_PART if error is None else error.code()
+        raise KafkaException(KafkaError(code, f"topic {name} does not exist"))
+    return dict(json.loads(executed["relations"])[0])
 
 
 def declared(source: Dict[str, Any], client: List[Tuple[str, str]], timeout: float) -> TopicTable:
     """A topic as a plan has it, for whoever tells himself what was left out."""
     cluster = _Cluster(dict(client)["bootstrap.servers"], {})
     cluster._config = [(k, v) for k, v in client if k != "bootstrap.servers"]
-    return TopicTable(_Topic(cluster, lambda _: source, aloud=False), ["*"], timeout)
+    return TopicTable(_Topic(cluster, lambda: {"source": source}, aloud=False), ["*"], timeout)
 
 
 def table(
@@ -270,7 +336,7 @@ def table(
     format: "Optional[FormatLike]" = None,
     key_format: "Optional[FormatLike]" = None,
     time: Optional[str] = None,
-    latest: bool = False,
+    latest: Optional[bool] = None,
     strict: bool = False,
     timeout: float = 30.0,
     config: Optional[Mapping[str, Any]] = None,
@@ -286,8 +352,9 @@ def table(
         directory if necessary. Defaults to this process's only broker, then $WELLHEAD_BOOTSTRAP,
         then localhost:9092.
     `schema`, `key`, `format`, `key_format`, `time`: as in `streams.App.stream`. Without a schema,
-        the columns are inferred from the first records.
-    `latest`: keep only the latest record per key, like `streams.App.table`.
+        the name resolves as in SQL: by the catalog, a stored schema, the registry or inference.
+    `latest`: keep only the latest record per key, like `streams.App.table`. The default is True
+        if the resolved schema is that of a table.
     `strict`: fail on an unreadable record. By default it is skipped, logged, and reported by
         `dropped_records()`. Also fail, instead of warning, if an open transaction hides records.
     `timeout`: seconds to wait for the cluster.
@@ -297,37 +364,38 @@ def table(
     """
     from .streams._source import source_json
 
-    kind = "table" if latest else "stream"
+    def declare(name: str, columns: Any, keys: Any, written: Any) -> Dict[str, Any]:
+        return source_json(name, "stream", columns, keys, written, key_format, cluster.registry)
 
-    def declare(of: _Topic) -> Dict[str, Any]:
-        columns, keys, written, keys_written = schema, key, format, key_format
-        ids: List[int] = []
-        if schema is None and format in (None, "json"):
-            records = first_records(dict(of.cluster.client()), topic, timeout)
-            written, columns, found = found_columns(*records)
-            ids = schema_ids(records[1])
-            if ids and of.cluster.registry() is not None:
-                written, columns = "registry", None
-                if key_format is None and schema_ids(records[0]):
-                    keys_written, found = "registry", {}
-            elif ids:
-                logging.getLogger("wellhead").warning(
-                    f"{topic}: the records appear to start with a schema ID. To decode them, pass "
-                    "the registry, as in schema_registry_url='http://localhost:8081'"
-                )
-            if key is None:
-                keys = found or None
-        where = of.cluster.registry
-        source = source_json(
-            topic, kind, columns, keys, written or "json", keys_written, where, ids
-        )
+    def resolve() -> Dict[str, Any]:
+        if schema is not None or format not in (None, "json"):
+            relation: Dict[str, Any] = {"source": declare(topic, schema, key, format or "json")}
+        else:
+            relation = _resolve(cluster, topic, timeout)
+        source = relation["source"]
+        if source is None:
+            if key or key_format or time or latest or strict:
+                raise ValueError(f"{topic} is a view, which takes no key, time, latest or strict")
+            return relation
+        if "columns" in relation and (key is not None or key_format is not None):
+            old, values = ({f["name"]: f["type"] for f in source.get(p, ())} for p in _PARTS)
+            keys = key or (None if key_format == "registry" else old)
+            rekeyed = declare(source["topic"], {**old, **values}, keys, "json")
+            source["key"] = rekeyed.get("key", [])
+            source["key_format"] = rekeyed.get("key_format", "text")
+            source["fields"] = [f for f in rekeyed["fields"] if f["name"] in values]
+            new = {f["name"]: f["type"] for f in source["key"]}
+            relation["columns"] = [*new.items(), *(c for c in relation["columns"] if c[0] not in new)]
+        if latest is not None or source["kind"] == "global":
+            source["kind"] = "table" if latest or latest is None else "stream"
         if time is not None:
             source["time"] = time
         if strict:
             source["strict"] = True
-        return source
+        return relation
 
     given = dict(config or {})
     for name, value in properties.items():
         given[name if "." in name else name.replace("_", ".")] = value
-    return TopicTable(_Topic(_Cluster(bootstrap, given), declare), ["*"], timeout)
+    cluster = _Cluster(bootstrap, given)
+    return TopicTable(_Topic(cluster, resolve), ["*"], timeout)

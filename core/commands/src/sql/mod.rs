@@ -1,5 +1,5 @@
 //! `wellhead sql`: reads statements from a prompt, a file, standard input or the arguments.
-//! `session` executes them, `select` runs queries, and `print` formats rows.
+//! `session` executes them, and `terminal` and `print` show their results.
 
 mod error;
 mod history;
@@ -9,19 +9,17 @@ mod meta_commands;
 mod print;
 mod prompt;
 mod queries;
-mod select;
-mod server;
 mod session;
 mod signals;
+mod terminal;
 
-pub use select::{Engine, EngineFactory, ResultStream, engine, set_engine_factory};
+pub use wellhead_session::{Engine, EngineFactory, ResultStream, set_engine_factory};
 
 use crate::args::Sql;
 use crate::connect::Cluster;
 use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
 use crate::stderr::print_status;
-use server::ServerSession;
 use session::Session;
 use signals::Signals;
 use std::io::{IsTerminal, Read, stdin, stdout};
@@ -29,6 +27,7 @@ use std::path::Path;
 use std::time::Duration;
 use wellhead::Broker;
 use wellhead::streams::sql::memory::MemoryLimit;
+use wellhead_session::{Namespace, Parameter, Parameters, SessionOptions};
 
 /// The longest script: it is read whole before the first statement runs, and an input may have no
 /// end.
@@ -47,7 +46,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     let (streams_properties, property) = (global.property.iter().cloned())
         .partition(|(name, _)| !args.server && STREAMS_PROPERTIES.contains(&name.as_str()));
     let global = &Global { property, ..global.clone() };
-    let script = script(args)?;
+    let (script, parameters) = (script(args)?, parameters(&args.param)?);
     let ours =
         ["listeners", "registry.listeners"].map(|name| (name.to_owned(), "127.0.0.1:0".to_owned()));
     let embedded = args.data.as_deref().map(|d| Broker::open(d, &ours)).transpose()?;
@@ -60,12 +59,21 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     let registry = cluster
         .registry(args.registry.as_ref())?
         .or_else(|| embedded.as_ref().and_then(Broker::registry_url));
-    let server = args.server.then(|| ServerSession::new(cluster.clone(), registry.clone(), json));
-    let mut session = Session::new(cluster, json, signals.clone(), args.state_dir.clone())?;
-    session.server = server.transpose()?;
-    session.catalog.registry = registry;
-    session.selects.memory_limit = memory_limit;
-    session.selects.cache = args.cache.as_ref().map(|mode| mode == "on");
+    let mut options = SessionOptions {
+        memory_limit,
+        cache: args.cache.as_ref().map(|mode| mode == "on"),
+        keeps_physical: json,
+        ..SessionOptions::default()
+    };
+    options.streams_properties.clone_from(&streams_properties);
+    options.streams_properties.retain(|(name, _)| name == "max.timestamp.ahead.ms");
+    let mut properties = cluster.properties(&[]);
+    properties.extend(registry.map(|url| ("schema.registry.url".to_owned(), url)));
+    let sql =
+        wellhead_session::Session::new(Namespace::new(&properties, cluster.timeout)?, options);
+    let mut session = Session::new(cluster, sql, json, signals.clone(), args.state_dir.clone());
+    session.uses_server = args.server;
+    session.parameters = parameters;
     session.queries.replicas = args.replication_factor.unwrap_or(-1);
     session.queries.properties = streams_properties;
     let guarantee = args.processing_guarantee.clone();
@@ -89,6 +97,20 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     drop(session);
     let closed = embedded.map_or(Ok(()), |b| b.close().map_err(Failure::from));
     done.and(stopped).and(closed)
+}
+
+/// Parses the arguments of `--param`.
+fn parameters(arguments: &[String]) -> Result<Parameters> {
+    arguments.iter().try_fold(Parameters::new(), |all, argument| {
+        let invalid = |why: &str| Failure::new(format!("Invalid --param {argument}: {why}"));
+        let (name, text) = argument.split_once('=').ok_or_else(|| invalid("write NAME=VALUE"))?;
+        let (name, value) = match (name.split_once(':'), serde_json::from_str(text)) {
+            (Some((name, type_name)), _) => (name, Parameter::parse(type_name, text)),
+            (None, Ok(json)) => (name, Parameter::from_json(&json)),
+            (None, Err(_)) => (name, Parameter::parse("string", text)),
+        };
+        Ok(all.with_named(name, value.map_err(|e| invalid(e.message()))?))
+    })
 }
 
 /// The script to run; `None` for an interactive prompt.
@@ -128,8 +150,8 @@ fn finish(session: &mut Session, args: &Sql, signals: &Signals) -> CommandResult
         return if signals.shutdown_requested() || signals.interrupts() > 0 {
             Ok(())
         } else {
-            if let Some(server) = session.server.as_ref().filter(|_| args.data.is_some()) {
-                server.catch_up();
+            if args.server && args.data.is_some() {
+                session.catch_up_stored();
             }
             session.queries.catch_up()
         };

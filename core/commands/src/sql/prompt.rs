@@ -230,7 +230,7 @@ pub fn run(session: &mut Session) -> CommandResult {
                 let done = match parse_meta_command(&text) {
                     Some(MetaCommand::Exit) => break,
                     Some(MetaCommand::Help) => {
-                        print_line(if session.server.is_some() { SERVER_HELP } else { HELP });
+                        print_line(if session.uses_server { SERVER_HELP } else { HELP });
                         Ok(())
                     }
                     Some(MetaCommand::Statements(same)) => session.script(&same),

@@ -13,11 +13,11 @@ use wellhead::streams::ops::Functions;
 use wellhead::streams::plan::{NodeOp, Plan};
 use wellhead::streams::run::{App, Config, DroppedRecords, ExistingOutput, State};
 use wellhead::streams::sql::{Catalog, Statement};
+use wellhead::streams::topic_schema::{self, Types};
 use wellhead::{Admin, Code, Error};
 use wellhead_base::props::nearest;
 
-/// The prefix of the queries' group ids and internal topics.
-pub const PREFIX: &str = "wellhead-sql-";
+pub use wellhead_session::LOCAL_PREFIX as PREFIX;
 
 /// The queries that run, in the order in which they were begun.
 pub struct ContinuousQueries {
@@ -168,6 +168,9 @@ impl ContinuousQueries {
         let id = id.unwrap_or(base);
         next.detach();
         *catalog = next;
+        if let Some(Err(e)) = creates.map(|name| self.store_types(admin, catalog, name, &into)) {
+            print_status(format_args!("{into}: its types were not stored: {}", e.message()));
+        }
         let what =
             creates.map_or_else(|| format!("Inserting into {into}"), |m| format!("Created {m}"));
         let line = format!("{what} (query {id})");
@@ -183,6 +186,29 @@ impl ContinuousQueries {
             dropped: DroppedRecords::default(),
         });
         Ok(line)
+    }
+
+    /// Adds dates, times and intervals to the stored schema. The sink knows only physical types.
+    fn store_types(
+        &self,
+        admin: &Admin,
+        catalog: &Catalog,
+        name: &str,
+        topic: &str,
+    ) -> wellhead::Result<()> {
+        let (mut columns, timeout) = (catalog.columns(name)?, self.cluster.timeout);
+        columns.retain(|(_, ty)| !ty.is_physical());
+        if !columns.is_empty()
+            && let Some(mut schema) = topic_schema::fetch(admin, topic, timeout)?
+        {
+            for stored in schema.key.iter_mut().chain(&mut schema.value) {
+                if let Some((_, ty)) = columns.iter().find(|(name, _)| *name == stored.name) {
+                    stored.ty = ty.clone();
+                }
+            }
+            topic_schema::store(admin, topic, &schema, Types::Logical, timeout)?;
+        }
+        Ok(())
     }
 
     /// CREATE OR REPLACE ... AS: discards the previous query's rows and state, and starts again.

@@ -1,31 +1,37 @@
-//! An SQL session: its catalog, and the dispatch of statements to `queries`, `select` and `insert`.
+//! The statements of `wellhead sql`. The shared session runs the reads. Changes go to the cluster
+//! with `--server`, and otherwise to `queries` and `insert`.
 
 use super::error::{Outcome, StatementError};
 use super::identity::QueryRequest;
-use super::queries::{ContinuousQueries, PREFIX};
-use super::select::SelectRunner;
-use super::server::ServerSession;
+use super::queries::ContinuousQueries;
 use super::signals::Signals;
+use super::terminal::Terminal;
 use super::{insert, print};
 use crate::connect::Cluster;
 use crate::fail::{CommandResult, Failure, Result};
-use crate::stderr::print_status;
+use crate::stderr::{note, print_status};
 use std::path::PathBuf;
+use std::time::Duration;
 use wellhead::admin::NewTopic;
+use wellhead::pipelines::{self, ScriptStatement};
 use wellhead::streams::plan::{Plan, SourceKind};
 use wellhead::streams::run::{ExistingOutput, default_topic_config};
 use wellhead::streams::sql::{self, Catalog, Kind, Position, QueryResult, Show, Statement};
-use wellhead::{Admin, Code, Error, pipelines};
+use wellhead::{Admin, Code, Error};
 use wellhead_base::props::nearest;
+use wellhead_session::{Parameters, Scope, is_read};
+
+/// How long the prompt waits for the names that it completes.
+const COMPLETION_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub struct Session {
     cluster: Cluster,
     admin: Admin,
-    pub catalog: Catalog,
+    sql: wellhead_session::Session,
     pub queries: ContinuousQueries,
-    pub selects: SelectRunner,
     /// With it, the session runs only reads itself.
-    pub server: Option<ServerSession>,
+    pub uses_server: bool,
+    pub parameters: Parameters,
     json: bool,
     /// Suppresses status messages.
     pub quiet: bool,
@@ -38,25 +44,23 @@ pub struct Session {
 impl Session {
     pub fn new(
         cluster: Cluster,
+        sql: wellhead_session::Session,
         json: bool,
         signals: Signals,
         state_dir: Option<PathBuf>,
-    ) -> Result<Session> {
-        let admin = Admin::new(cluster.properties(&[]))?;
-        let queries = ContinuousQueries::new(cluster.clone(), state_dir);
-        let selects = SelectRunner::new(cluster.clone(), json, signals.clone());
-        Ok(Session {
+    ) -> Session {
+        Session {
+            admin: sql.names.topics.admin.clone(),
+            queries: ContinuousQueries::new(cluster.clone(), state_dir),
             cluster,
-            admin,
-            catalog: Catalog::new(),
-            queries,
-            selects,
+            sql,
             json,
-            server: None,
+            uses_server: false,
+            parameters: Parameters::new(),
             quiet: false,
             signals,
             reached: false,
-        })
+        }
     }
     /// Fails immediately if no broker is reachable.
     pub fn check_reachable(&mut self) -> CommandResult {
@@ -69,11 +73,19 @@ impl Session {
     pub fn bootstrap(&self) -> &str {
         &self.cluster.bootstrap
     }
+    /// The names to complete. Those of a cluster that is slow to respond are left out.
     pub fn names(&self) -> Vec<String> {
-        if let Some(server) = &self.server {
-            return server.names();
+        let mut names = self.sql.names.clone();
+        names.topics.timeout = COMPLETION_TIMEOUT;
+        let stored = self.uses_server.then(|| names.cluster_catalog().ok()).flatten();
+        let entries = stored.iter().chain([&names.declared]).flat_map(Catalog::entries);
+        entries.map(|e| e.name.clone()).chain(self.queries.ids().cloned()).collect()
+    }
+    /// Waits until the stored queries have processed their input, before an embedded broker closes.
+    pub fn catch_up_stored(&self) {
+        if let Err(e) = self.sql.names.client.catch_up(self.cluster.timeout) {
+            note(format!("the stored queries continue at the next start: {}", e.message()));
         }
-        self.catalog.entries().map(|e| e.name.clone()).chain(self.queries.ids().cloned()).collect()
     }
     pub fn shutdown_requested(&self) -> bool {
         self.signals.shutdown_requested()
@@ -87,123 +99,186 @@ impl Session {
     /// Runs all statements of a text, which is read whole before the first is run. The first that
     /// fails ends it.
     pub fn script(&mut self, text: &str) -> CommandResult {
-        let go_on = self.signals.not_interrupted();
-        if self.server.is_some() {
-            return pipelines::parse_script(text)?
-                .iter()
-                .take_while(|_| go_on())
-                .try_for_each(|s| self.run_on_server(s));
-        }
-        let statements =
-            sql::parse_script(text).map_err(|e| match pipelines::parse_script(text) {
-                Ok(_) => Failure::from(e).hint("This statement needs `wellhead sql --server`."),
-                Err(_) => e.into(),
-            })?;
-        let mut remaining = statements.iter().enumerate().take_while(|_| go_on());
-        remaining.try_for_each(|(i, (s, at))| self.run_at(s, *at, &statements[i + 1..]))
+        let bound = self.parameters.bind(text)?;
+        self.run_script(&bound.text).map_err(|f| f.map_message(|m| bound.relocate_message(m)))
     }
 
-    fn run_on_server(&mut self, statement: &pipelines::ScriptStatement) -> CommandResult {
-        self.check_reachable()?;
-        if let Some(server) = &self.server
-            && let Some(catalog) = server.execute(statement, self.quiet)?
-            && let Some(read) = statement.standard()
-        {
-            self.catalog = catalog;
-            return self.run_at(read, statement.position, &[]);
+    fn run_script(&mut self, text: &str) -> CommandResult {
+        let go_on = self.signals.not_interrupted();
+        let statements = pipelines::parse_script(text)?;
+        let standard: Vec<_> =
+            statements.iter().filter_map(|s| Some((s.standard()?.clone(), s.position))).collect();
+        if !self.uses_server && standard.len() < statements.len() {
+            let error = sql::parse_script(text).err().map(Failure::from);
+            let error = error.unwrap_or_else(|| Failure::new("The session has no stored queries"));
+            return Err(error.hint("This statement needs `wellhead sql --server`."));
+        }
+        for (i, statement) in statements.iter().enumerate().take_while(|_| go_on()) {
+            let outcome = if self.uses_server {
+                self.run_on_server(statement)
+            } else {
+                self.run(statement, &standard[i].0, &standard[i + 1..])
+            };
+            outcome.map_err(|e| match e {
+                StatementError::Sql(e) => Failure::new(statement.position.annotate(&e).message()),
+                StatementError::Other(f) => f,
+            })?;
         }
         Ok(())
     }
 
-    fn run_at(
-        &mut self,
-        statement: &Statement,
-        position: Position,
-        following: &[(Statement, Position)],
-    ) -> CommandResult {
-        self.run(statement, following).map_err(|e| match e {
-            StatementError::Sql(e) => Failure::new(position.annotate(&e).message()),
-            StatementError::Other(f) => f,
-        })
+    fn run_on_server(&mut self, statement: &ScriptStatement) -> Outcome {
+        self.check_reachable()?;
+        if is_read(statement) {
+            return self.read(statement);
+        }
+        let result = self.sql.names.client.execute_statement(statement, self.cluster.timeout);
+        let result = result.map_err(|e| match e.code {
+            // The cause is in the message, and is rarely an unreachable broker.
+            Code::TIMED_OUT => e.into(),
+            _ => self.cluster.failure(&e),
+        })?;
+        // Even a quiet script reports a query that was stored but does not run as written.
+        if !self.quiet
+            || result.message.contains(" (state ")
+            || result.message.contains("\nWarning: ")
+        {
+            print_status(&result.message);
+        }
+        Ok(())
     }
 
-    fn run(&mut self, s: &Statement, following: &[(Statement, Position)]) -> Outcome {
-        let request = |existing_output| QueryRequest { statement: s, existing_output, following };
-        if !matches!(s, Statement::Ask(q) if q.topics(&self.catalog).is_empty()) {
-            self.check_reachable()?;
+    fn run(
+        &mut self,
+        statement: &ScriptStatement,
+        s: &Statement,
+        following: &[(Statement, Position)],
+    ) -> Outcome {
+        if *s == Statement::Show(Show::Queries) {
+            let head = ["QUERY", "STATE", "STATEMENT", "LEFT_OUT"];
+            return Ok(print::list(self.json, &head, &self.queries.rows())?);
+        } else if is_read(statement) {
+            return self.read(statement);
         }
-        match s {
-            Statement::Create { name, .. } => self.create(s, name),
-            Statement::CreateAs { name, .. } => {
-                if self.catalog.contains(name) {
-                    // IF NOT EXISTS, or a mistake.
-                    let QueryResult::Done(line) = self.catalog.execute(&mut Plan::default(), s)?
-                    else {
-                        return Ok(());
-                    };
-                    self.say(&line);
+        self.check_reachable()?;
+        let mut scope = self.sql.resolve(statement).map_err(|e| self.cluster.failure(&e))?;
+        scope.warnings.iter().for_each(note);
+        let outcome = self.change(&mut scope.catalog, s, following);
+        self.sql.names.adopt(scope);
+        outcome
+    }
+
+    fn read(&mut self, statement: &ScriptStatement) -> Outcome {
+        let scope = self.resolve(statement)?;
+        let is_one_off = matches!(statement.standard(), Some(Statement::Ask(_)));
+        if is_one_off {
+            self.queries.catch_up_upstream(&scope.topics())?;
+        }
+        let keep_waiting = self.signals.not_interrupted();
+        let mut poll = |is_live| {
+            if is_live {
+                self.queries.failed()?;
+            }
+            Ok(keep_waiting())
+        };
+        let mut terminal = Terminal::new(self.json, &mut poll);
+        // The cluster answers pull queries, and lists its objects with their owners.
+        // It would return a date as a timestamp.
+        let is_stored = scope.relations.iter().all(|relation| {
+            let columns = scope.catalog.columns(&relation.name).unwrap_or_default();
+            relation.schema.is_none() && columns.iter().all(|(_, ty)| ty.is_physical())
+        });
+        let is_show = matches!(statement.standard(), Some(Statement::Show(_)));
+        let forwards = self.uses_server && (is_show || is_one_off && is_stored);
+        let outcome = match forwards.then(|| self.sql.forward(statement, &mut terminal)) {
+            Some(Err(e)) if e.code != Code::NOT_IMPLEMENTED => Err(e),
+            Some(Ok(())) => {
+                scope.warnings.iter().for_each(note);
+                Ok(())
+            }
+            _ => self.sql.read(statement, &scope, &mut terminal),
+        };
+        outcome.map_err(|e| self.cluster.failure(&e))?;
+        let is_empty = terminal.is_empty_listing;
+        terminal.finish()?;
+        if let Some(show @ Statement::Show(Show::Streams | Show::Tables)) = statement.standard()
+            && is_empty
+        {
+            self.say(&self.nothing(show));
+        }
+        Ok(())
+    }
+
+    /// A query of files needs no broker.
+    fn resolve(&mut self, statement: &ScriptStatement) -> Result<Scope> {
+        let query = statement.standard().filter(|s| matches!(s, Statement::Ask(_)));
+        let reads_only = |is_wanted: &dyn Fn(&str) -> bool| {
+            query.is_some_and(|query| query.inputs().iter().all(|(name, _)| is_wanted(name)))
+        };
+        if !reads_only(&wellhead_session::is_file)
+            && let Err(unreachable) = self.check_reachable()
+        {
+            // The engine reports the file that is missing.
+            let may_be_files = reads_only(&|name| name.contains(['.', '/']));
+            return may_be_files.then(Scope::default).ok_or(unreachable);
+        }
+        self.sql.resolve(statement).map_err(|e| self.cluster.failure(&e))
+    }
+
+    fn change(
+        &mut self,
+        catalog: &mut Catalog,
+        s: &Statement,
+        following: &[(Statement, Position)],
+    ) -> Outcome {
+        let request = |existing_output| QueryRequest { statement: s, existing_output, following };
+        let line = match s {
+            Statement::Create { name, .. } => return self.create(catalog, s, name),
+            // IF NOT EXISTS, or a mistake.
+            Statement::CreateAs { name, .. } if catalog.contains(name) => {
+                let QueryResult::Done(line) = catalog.execute(&mut Plan::default(), s)? else {
                     return Ok(());
-                }
-                self.begin(request(ExistingOutput::Refused))
+                };
+                line
+            }
+            Statement::CreateAs { .. } => {
+                self.queries.begin(&self.admin, catalog, request(ExistingOutput::Refused))?
             }
             Statement::Replace(new) => match &**new {
                 Statement::CreateAs { name, .. } => {
-                    let line = self.queries.replace(&self.admin, &mut self.catalog, new, name)?;
-                    self.say(&line);
-                    Ok(())
+                    self.queries.replace(&self.admin, catalog, new, name)?
                 }
-                Statement::Create { name, .. } => self.create(s, name),
-                other => self.run(other, following),
+                Statement::Create { name, .. } => return self.create(catalog, s, name),
+                other => return self.change(catalog, other, following),
             },
-            Statement::Insert { .. } => self.begin(request(ExistingOutput::Joined)),
+            Statement::Insert { .. } => {
+                self.queries.begin(&self.admin, catalog, request(ExistingOutput::Joined))?
+            }
             Statement::Values { into, columns, rows } => {
-                self.say(&insert::values(
-                    &self.cluster,
-                    &self.admin,
-                    &self.catalog,
-                    into,
-                    columns.as_deref(),
-                    rows,
-                )?);
-                Ok(())
+                insert::values(&self.cluster, &self.admin, catalog, into, columns.as_deref(), rows)?
             }
-            Statement::Select(q) => self.selects.select(q, &self.catalog, &mut self.queries),
-            Statement::Ask(q) => self.selects.execute(q, &self.catalog, &mut self.queries),
-            Statement::Explain(_) => {
-                let QueryResult::Text(text) =
-                    self.catalog.clone().execute(&mut Plan::default(), s)?
-                else {
-                    return Ok(());
-                };
-                Ok(print::plan(self.json, &text)?)
-            }
-            Statement::Show(Show::Topics) => self.show_topics(),
-            Statement::Show(Show::Queries) => Ok(print::list(
-                self.json,
-                &["QUERY", "STATE", "STATEMENT", "LEFT_OUT"],
-                &self.queries.rows(),
-            )?),
-            Statement::Show(_) | Statement::Describe(_) => self.show(s),
             Statement::Terminate(id) => {
-                self.queries.terminate(id)?;
-                self.say(&format!("Terminated {id}"));
-                Ok(())
+                self.queries.terminate(id).map(|()| format!("Terminated {id}"))?
             }
             Statement::Drop { name, kind, if_exists, delete_topic } => {
-                self.remove(name, *kind, *if_exists, *delete_topic)
+                return self.remove(catalog, name, *kind, *if_exists, *delete_topic);
             }
-        }
-    }
-
-    fn begin(&mut self, request: QueryRequest<'_>) -> Outcome {
-        let line = self.queries.begin(&self.admin, &mut self.catalog, request)?;
+            _ => unreachable!("`read` runs the other statements"),
+        };
         self.say(&line);
         Ok(())
     }
 
     /// DROP.
-    fn remove(&mut self, name: &str, kind: Kind, if_exists: bool, delete_topic: bool) -> Outcome {
-        let mut next = self.catalog.clone();
+    fn remove(
+        &mut self,
+        catalog: &mut Catalog,
+        name: &str,
+        kind: Kind,
+        if_exists: bool,
+        delete_topic: bool,
+    ) -> Outcome {
+        let mut next = catalog.clone();
         let entry = next.find(name).ok().map(|(e, _, _)| e.clone());
         let drop = Statement::Drop { kind, name: name.to_owned(), if_exists, delete_topic: false };
         let QueryResult::Done(line) = next.execute(&mut Plan::default(), &drop)? else {
@@ -225,48 +300,18 @@ impl Session {
                 }
             }
         }
-        self.catalog = next;
+        *catalog = next;
         self.say(&line);
         Ok(())
     }
 
-    fn show_topics(&self) -> Outcome {
-        let mut topics = self
-            .admin
-            .metadata(None, self.cluster.timeout)
-            .map_err(|e| self.cluster.failure(&e))?
-            .topics;
-        // Hide the internal topics of queries.
-        topics.retain(|t| {
-            !t.internal && ![PREFIX, pipelines::PREFIX].iter().any(|p| t.name.starts_with(p))
-        });
-        topics.sort_by(|a, b| a.name.cmp(&b.name));
-        let rows: Vec<Vec<String>> = topics
-            .iter()
-            .map(|t| vec![t.name.to_string(), t.partitions.len().to_string()])
-            .collect();
-        Ok(print::list(self.json, &["TOPIC", "PARTITIONS"], &rows)?)
-    }
-    /// Runs SHOW or DESCRIBE against the catalog.
-    fn show(&mut self, s: &Statement) -> Outcome {
-        let QueryResult::Rows(rows) = self.catalog.execute(&mut Plan::default(), s)? else {
-            return Ok(());
-        };
-        if rows.is_empty() {
-            self.say(&self.nothing(s));
-        }
-        let rows: Vec<Vec<String>> = rows.into_iter().map(|(a, b)| vec![a, b]).collect();
-        let head =
-            if matches!(s, Statement::Describe(_)) { ["COLUMN", "TYPE"] } else { ["NAME", "WHAT"] };
-        Ok(print::list(self.json, &head, &rows)?)
-    }
-    /// The hint for an empty SHOW: a topic is not a table until a statement declares its columns.
+    /// The hint for an empty SHOW, which lists no undeclared topics.
     fn nothing(&self, s: &Statement) -> String {
         let (none, others, word) = match s {
             Statement::Show(Show::Tables) => ("tables", "streams", "SHOW STREAMS"),
             _ => ("streams", "tables", "SHOW TABLES"),
         };
-        let there = self.catalog.entries().count();
+        let there = self.sql.names.declared.entries().count();
         match there {
             0 => format!(
                 "There are no {none} yet: CREATE STREAM or TABLE declares a topic's columns, \
@@ -278,26 +323,26 @@ impl Session {
 
     /// Declares a stream or table. Its topic must exist, or is created if a partition count is
     /// given.
-    fn create(&mut self, s: &Statement, name: &str) -> Outcome {
-        let replaces = matches!(s, Statement::Replace(_)) && self.catalog.contains(name);
-        let new = replaces || !self.catalog.contains(name);
-        let before = replaces.then(|| self.catalog.clone());
-        let QueryResult::Done(line) = self.catalog.execute(&mut Plan::default(), s)? else {
+    fn create(&mut self, catalog: &mut Catalog, s: &Statement, name: &str) -> Outcome {
+        let replaces = matches!(s, Statement::Replace(_)) && catalog.contains(name);
+        let new = replaces || !catalog.contains(name);
+        let before = replaces.then(|| catalog.clone());
+        let QueryResult::Done(line) = catalog.execute(&mut Plan::default(), s)? else {
             return Ok(());
         };
-        if new && let Err(e) = self.topic_of(name) {
+        if new && let Err(e) = self.topic_of(catalog, name) {
             match before {
-                Some(catalog) => self.catalog = catalog,
-                None => self.catalog.forget(name),
+                Some(before) => *catalog = before,
+                None => catalog.forget(name),
             }
             return Err(e);
         }
-        self.queries.identities.declared.extend(new.then(|| (name.to_owned(), s.to_string())));
+        self.queries.identities.declared.extend(new.then(|| (name.to_owned(), format!("{s:#}"))));
         self.say(&line);
         Ok(())
     }
-    fn topic_of(&self, name: &str) -> Outcome {
-        let (entry, _, _) = self.catalog.find(name)?;
+    fn topic_of(&self, catalog: &Catalog, name: &str) -> Outcome {
+        let (entry, _, _) = catalog.find(name)?;
         // A view has no topic.
         let Some(sink) = &entry.sink else { return Ok(()) };
         if self.partitions(&sink.topic)?.is_some() {

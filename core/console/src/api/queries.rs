@@ -10,7 +10,7 @@ use wellhead_base::{Code, Result};
 use wellhead_streams::run::admin::{Applications, committed_watermark};
 
 pub fn stored(request: &Request<'_>) -> Result<Value> {
-    let queries = match request.session.queries.describe_queries(TIMEOUT) {
+    let queries = match request.session.names.client.describe_queries(TIMEOUT) {
         Err(e) if e.code == Code::UNSUPPORTED_FEATURE => Vec::new(),
         queries => queries?,
     };
@@ -21,8 +21,9 @@ pub fn stored(request: &Request<'_>) -> Result<Value> {
 pub fn applications(request: &Request<'_>) -> Result<Value> {
     let topics = request.admin().metadata(None, TIMEOUT)?.topics;
     let names = topics.iter().filter_map(|topic| topic.name.strip_suffix("-streams-plan"));
-    let names: Vec<_> =
-        names.filter(|name| !name.starts_with(wellhead_pipelines::PREFIX)).collect();
+    let names: Vec<_> = names
+        .filter(|name| !name.starts_with(wellhead_session::stored::protocol::PREFIX))
+        .collect();
     let client = Applications::new(&request.session.properties, TIMEOUT)?;
     let found = groups::for_each(request, &names, |name| {
         request.check_readable(&format!("{name}-streams-plan"))?;

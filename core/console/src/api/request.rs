@@ -8,7 +8,6 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::sync::Arc;
-use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Admin, TopicMetadata};
 
@@ -111,13 +110,7 @@ impl<'a> Request<'a> {
     /// The broker would deny each fetch, but a consumer retries that forever.
     pub fn check_readable(&self, topic: &str) -> Result<()> {
         self.topic(topic)?;
-        // Old brokers do not report the operations.
-        let found = self.admin().topic_operations(&[topic], TIMEOUT).unwrap_or_default();
-        if found.iter().any(|(_, bits)| *bits >= 0 && bits & (1 << Operation::Read as i8) == 0) {
-            let why = format!("you need the Read permission on the topic {topic}");
-            return Err(Error::new(Code::TOPIC_AUTHORIZATION_FAILED, why));
-        }
-        Ok(())
+        self.session.names.topics.check_readable(topic)
     }
 }
 

@@ -3,7 +3,6 @@
 //! The file is followed by a JSON trailer with the warnings or the error, and by its length as four
 //! big-endian bytes. Browsers cannot read HTTP trailers.
 
-use super::RowSink;
 use crate::api::{self, Request};
 use parquet::arrow::ArrowWriter;
 use parquet::basic::Compression;
@@ -12,6 +11,7 @@ use parquet::file::properties::WriterProperties;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_query::formulas;
+use wellhead_session::RowSink;
 use wellhead_streams::arrow::arrow_array::{ArrayRef, RecordBatch, StringArray};
 use wellhead_streams::chunk::kernel;
 use wellhead_streams::expr::{Bound, col};
@@ -35,7 +35,7 @@ pub struct Export<'a> {
     has_columns: bool,
     parquet: Option<ArrowWriter<Vec<u8>>>,
     buffer: Vec<u8>,
-    message: String,
+    warnings: Vec<String>,
 }
 
 impl<'a> Export<'a> {
@@ -46,12 +46,12 @@ impl<'a> Export<'a> {
             has_columns: false,
             parquet: None,
             buffer: Vec::new(),
-            message: String::new(),
+            warnings: Vec::new(),
         }
     }
 
     pub fn finish(mut self, outcome: Result<()>) -> Result<()> {
-        self.message.lines().for_each(|line| self.request.warn(line.to_owned()));
+        self.warnings.drain(..).for_each(|warning| self.request.warn(warning));
         let trailer = match outcome.and_then(|()| self.end_file()) {
             Ok(()) => serde_json::json!({ "warnings": self.request.warnings() }).to_string(),
             Err(e) => api::error(&e).to_string(),
@@ -139,8 +139,12 @@ impl RowSink for Export<'_> {
         Ok(())
     }
 
-    fn message(&mut self, text: String) {
-        self.message = text;
+    fn message(&mut self, _text: String) -> Result<()> {
+        Ok(())
+    }
+
+    fn warnings(&mut self, warnings: Vec<String>) {
+        self.warnings = warnings;
     }
 
     fn wants_more(&mut self) -> bool {

@@ -1,12 +1,12 @@
 //! The bounded result that the editor shows. The browser receives snapshots of it, so a fast query
 //! cannot flood the page.
 
-use super::RowSink;
 use crate::api::Request;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use wellhead_base::Result;
+use wellhead_session::RowSink;
 use wellhead_streams::array::{Array, AsArray, Float64Type};
 use wellhead_streams::format::write_json;
 use wellhead_streams::{Chunk, Field, Type};
@@ -110,9 +110,24 @@ impl RowSink for Grid<'_> {
         Ok(())
     }
 
-    fn message(&mut self, text: String) {
+    fn message(&mut self, text: String) -> Result<()> {
         self.changed |= text != self.message;
         self.message = text;
+        Ok(())
+    }
+
+    fn warnings(&mut self, warnings: Vec<String>) {
+        if self.mode == Mode::Finite {
+            warnings.into_iter().for_each(|warning| self.request.warn(warning));
+        } else {
+            // Their counts keep changing.
+            drop(self.message(warnings.join("\n")));
+        }
+    }
+
+    fn listing(&mut self, titles: [&str; 2], rows: Vec<(String, String)>) -> Result<()> {
+        let line = |(name, ty)| if titles[0] == "topic" { name } else { format!("{name} {ty}") };
+        self.message(rows.into_iter().map(line).collect::<Vec<_>>().join("\n"))
     }
 
     fn wants_more(&mut self) -> bool {

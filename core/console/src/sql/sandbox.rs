@@ -1,10 +1,11 @@
 //! Keeps a visitor's SQL away from the files and the network of the console's machine.
 
+use crate::api::Request;
 use sqlparser::ast;
 use wellhead_base::{Error, Result};
-use wellhead_query::tree;
+use wellhead_session::{Namespace, Scope};
+use wellhead_streams::sql::Statement;
 use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
-use wellhead_streams::sql::{Catalog, OneOffQuery, Statement};
 
 /// Parses a script, and refuses options that name a file or a URL.
 pub fn parse(script: &str) -> Result<Vec<ScriptStatement>> {
@@ -31,28 +32,30 @@ fn check_options(command: &Command) -> Result<()> {
     }
 }
 
-/// Accepts only a SELECT whose inputs are all declared. The engines take other names for files.
-/// Returns the topics that it reads.
-pub fn check_query(query: &OneOffQuery, catalog: &Catalog) -> Result<Vec<String>> {
-    let expanded = tree::expand_views(query, catalog)?;
-    let query = expanded.as_ref().unwrap_or(query);
-    // The rewrite removes EXPLAIN, and turns `read_csv('name')` into a name.
-    let rewritten = tree::rewrite(query, &|_| Some(tree::RelationInfo::default()))?.tree;
-    if !matches!(rewritten, ast::Statement::Query(_)) {
+/// Accepts only a statement whose inputs are all in the cluster. The engines take other names for
+/// files.
+pub fn resolve(request: &Request<'_>, names: &Namespace, statement: &Statement) -> Result<Scope> {
+    if matches!(statement, Statement::Ask(query) if !is_select(&query.tree)) {
         return Err(refused("COPY"));
     }
-    let written = tree::relations_of(&query.tree);
-    let mut topics = Vec::new();
-    for (name, position) in tree::relations_of(&rewritten) {
-        let is_written = written.iter().any(|(other, _)| *other == name);
-        let Some((_, source)) = tree::named(catalog, &name).filter(|_| is_written) else {
-            let undeclared = catalog.find(&name).err().filter(|_| !name.contains(['.', '/']));
-            let file = || refused(&format!("{name}, which is not a declared stream or table,"));
-            return Err(position.annotate(&undeclared.unwrap_or_else(file)));
-        };
-        topics.push(source.topic);
+    let scope = names.resolve(statement, &|_| false)?;
+    if let Some((name, _)) = scope.missing.first().filter(|(name, _)| name.contains(['.', '/'])) {
+        let written = statement.inputs().into_iter().find(|(input, _)| input == name);
+        let error = refused(&format!("{name}, which is not a stream, table or topic,"));
+        return Err(written.unwrap_or_default().1.annotate(&error));
     }
-    Ok(topics)
+    let scope = scope.complete()?;
+    if matches!(statement, Statement::Ask(_) | Statement::Select(_)) {
+        scope.topics().iter().try_for_each(|topic| request.check_readable(topic))?;
+    }
+    Ok(scope)
+}
+
+fn is_select(tree: &ast::Statement) -> bool {
+    match tree {
+        ast::Statement::Explain { statement, .. } => is_select(statement),
+        other => matches!(other, ast::Statement::Query(_)),
+    }
 }
 
 fn refused(what: &str) -> Error {

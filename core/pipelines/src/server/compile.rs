@@ -3,6 +3,7 @@
 
 use super::instance::load_plan;
 use super::session::Session;
+use super::upgrade;
 use crate::catalog::{
     DesiredState, Job, Object, ObjectId, Relation, Work, plain_source, to_stored,
 };
@@ -20,13 +21,13 @@ const NAME_BYTES_MAX: usize = 249;
 
 pub enum Compiled {
     /// With the partition count for a declared topic that does not exist.
-    New { object: Object, partitions: Option<i32> },
+    New { object: Object, partitions: Option<i32>, warning: Option<String> },
     /// The object of this name already does what the statement asks for.
     Exists(String),
 }
 
 pub fn compile(session: &Session<'_>, request: &Execute, command: &Command) -> Result<Compiled> {
-    let compiler = Compiler { session, request, catalog: session.sql_catalog() };
+    let compiler = Compiler { session, request, catalog: session.sql_catalog(), warning: None };
     match command {
         Command::CreateSink(sink) => compiler.sink(sink),
         Command::Standard(Statement::Replace(inner)) => compiler.relation((**inner).clone(), true),
@@ -40,6 +41,7 @@ struct Compiler<'a> {
     session: &'a Session<'a>,
     request: &'a Execute,
     catalog: sql::Catalog,
+    warning: Option<String>,
 }
 
 impl Compiler<'_> {
@@ -58,6 +60,7 @@ impl Compiler<'_> {
         let mut job_option = |name| if has_query { take(with, name) } else { None };
         let (memory, dead_letters) = (job_option("memory"), job_option("dead_letter_topic"));
 
+        self.catalog = self.session.resolve(&statement)?.catalog;
         let old_source = self.source_of(&object.name);
         self.catalog.forget(&object.name);
         let mut plan = self.plan(&statement, &mut object)?;
@@ -74,7 +77,11 @@ impl Compiler<'_> {
             definition,
         });
         self.check_replacement(&object, old_source.as_ref().zip(entry.source.as_ref()))?;
-        Ok(Compiled::New { object, partitions: entry.sink.as_ref().and_then(|s| s.partitions) })
+        Ok(Compiled::New {
+            object,
+            partitions: entry.sink.as_ref().and_then(|s| s.partitions),
+            warning: self.warning,
+        })
     }
 
     fn insert(mut self, into: &str, statement: &Statement) -> Result<Compiled> {
@@ -82,23 +89,31 @@ impl Compiler<'_> {
         let mut names = (1..=stored.all().count() + 1).map(|n| format!("insert_{into}_{n}"));
         let name = names.find(|name| stored.named(name).is_none()).expect("one of them is free");
         let mut object = self.new_object(&name)?;
+        self.catalog = self.session.resolve(statement)?.catalog;
         let plan = self.plan(statement, &mut object)?;
         let job = self.query(&plan, None)?;
         // Running a script again must not insert every row twice.
-        let is_same = |o: &Object, j: &Job| j.work == job.work || o.statement == object.statement;
+        // Another release, or a wider inferred schema, gives the same statement another plan.
+        let is_same = |o: &Object, j: &Job| {
+            j.work == job.work
+                || o.relation.is_none()
+                    && sql::parse_one(&o.statement)
+                        .is_ok_and(|s| s.to_string() == statement.to_string())
+        };
         if let Some((same, _)) = stored.jobs().find(|(o, j)| is_same(o, j)) {
             return Ok(Compiled::Exists(same.name.clone()));
         }
         object.uses.insert(into);
         object.job = Some(job);
-        Ok(Compiled::New { object, partitions: None })
+        Ok(Compiled::New { object, partitions: None, warning: self.warning })
     }
 
-    fn sink(self, statement: &CreateSink) -> Result<Compiled> {
+    fn sink(mut self, statement: &CreateSink) -> Result<Compiled> {
         let CreateSink { name, replace, if_not_exists, from, mut with } = statement.clone();
         let Some(mut object) = self.object(&name, replace, if_not_exists)? else {
             return Ok(Compiled::Exists(name));
         };
+        self.catalog = self.session.resolve(&Statement::Describe(from.clone()))?.catalog;
         let from = self.catalog.find(&from)?.0;
         let source = &plain_source(&self.catalog, &from.name)?;
         let memory_bytes = self.memory_bytes(take(&mut with, "memory"))?;
@@ -114,7 +129,7 @@ impl Compiler<'_> {
             memory_bytes,
         });
         self.check_replacement(&object, None)?;
-        Ok(Compiled::New { object, partitions: None })
+        Ok(Compiled::New { object, partitions: None, warning: self.warning })
     }
 
     /// An empty object for this name. None if IF NOT EXISTS applies. A replacement keeps the id,
@@ -189,6 +204,11 @@ impl Compiler<'_> {
             let cause = self.session.node.registry_for(self.session.caller).err();
             cause.filter(|_| needs_registry).unwrap_or(e)
         })?;
+        if !plan.nodes.is_empty()
+            && let Some(older) = upgrade::older_node(self.session.node)
+        {
+            self.warning = upgrade::downgrade(&mut plan, older)?;
+        }
         object.uses = self.catalog.reads(statement);
         object.uses.remove(&object.name);
         self.catalog.detach();

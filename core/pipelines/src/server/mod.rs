@@ -7,6 +7,7 @@
 //! | `leader` | drives the coordinator over the catalog topic |
 //! | `session`, `statements`, `compile`, `show` | statements |
 //! | `runner`, `job`, `instance` | heartbeats, and running this node's queries |
+//! | `upgrade` | plans in a cluster with older nodes |
 //! | `replication` | replicas for the queries' topics |
 //! | `pull`, `view`, `row_store` | pull queries |
 
@@ -22,6 +23,7 @@ mod runner;
 mod session;
 mod show;
 mod statements;
+mod upgrade;
 mod view;
 
 #[cfg(test)]
@@ -122,6 +124,7 @@ impl QueryServer {
             NodeRequest::Commit { base, object } => self
                 .leader
                 .run(&self.node, |machine, cx| Ok(encode(&machine.commit(cx, base, &object)?))),
+            NodeRequest::PlanLevel => Ok(encode(&upgrade::PLAN_LEVEL)),
             NodeRequest::CatchUp(id) => Ok(encode(&self.runner.catch_up(id)?)),
         }
     }

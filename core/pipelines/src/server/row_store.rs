@@ -12,6 +12,7 @@ use std::ops::{Bound, Range};
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use wellhead_base::{Code, Error, Result};
+use wellhead_streams::RowVersion;
 
 const CACHE_BYTES: usize = 6 << 20;
 const BUFFER_BYTES_MAX: usize = 2 << 20;
@@ -39,11 +40,10 @@ impl Row {
         Row { partition, offset, timestamp_ms, columns: columns.into() }
     }
 
-    /// Within a partition the later record wins. A key that is in several partitions, as after the
-    /// topic has grown, takes the later timestamp, which is why tombstones are kept.
+    /// A tombstone can replace the row of another partition, which is why tombstones are kept.
     fn replaces(&self, old: &Row) -> bool {
-        self.partition == old.partition
-            || (self.timestamp_ms, self.partition) > (old.timestamp_ms, old.partition)
+        let version = |&Row { partition, timestamp_ms, .. }| RowVersion { timestamp_ms, partition };
+        version(self).replaces(version(old))
     }
 }
 

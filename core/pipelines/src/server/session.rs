@@ -1,12 +1,13 @@
 //! One request's view of the catalog, and what its caller may see and change.
 
-use super::node::{Node, Synced};
+use super::node::{Node, REQUEST_TIMEOUT, Synced};
 use crate::catalog::{Catalog, Object, ObjectId, sql_catalog};
 use crate::protocol::{Status, Version};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::{CLUSTER, Identity, Kind, Operation};
+use wellhead_session::{Resolver, Scope, Topics};
 use wellhead_streams::sql;
 
 pub struct Session<'a> {
@@ -46,7 +47,9 @@ impl<'a> Session<'a> {
     pub fn is_visible(&self, object: &Object) -> bool {
         let permits =
             |topic| self.node.host.permits(self.caller, Operation::Describe, Kind::Topic, topic);
-        let mut behind = object.uses.iter().filter_map(|name| self.catalog.named(name)?.topic());
+        // A name that the catalog lacks is a topic.
+        let mut behind = (object.uses.iter())
+            .filter_map(|name| self.catalog.named(name).map_or(Some(&**name), |o| o.topic()));
         self.may_manage(object)
             || object.relation.is_some()
                 && object.topic().map_or_else(|| behind.all(permits), permits)
@@ -72,6 +75,27 @@ impl<'a> Session<'a> {
 
     pub fn sql_catalog(&self) -> sql::Catalog {
         sql_catalog(self.definitions(), self.node.registry_for(self.caller).ok().as_deref())
+    }
+
+    /// The catalog, with the undeclared topics that a statement reads. The caller's ACLs apply.
+    pub fn resolve(&self, statement: &sql::Statement) -> Result<Scope> {
+        let client = self.node.admin(self.caller)?;
+        let properties = client.access.properties();
+        let topics = Topics { admin: client.admin.clone(), properties, timeout: REQUEST_TIMEOUT };
+        let none = || Ok(sql::Catalog::new());
+        let scope = Resolver::new(self.sql_catalog(), &none, &topics).resolve(statement)?;
+        // Other users would take the topic for the object.
+        match scope.relations.iter().find(|r| r.schema.is_some() && self.is_relation(&r.name)) {
+            Some(hidden) => Err(Error::invalid_arg(format!(
+                "the name {} is taken: declare the topic under another name",
+                hidden.name
+            ))),
+            None => scope.complete(),
+        }
+    }
+
+    fn is_relation(&self, name: &str) -> bool {
+        self.catalog.named(name).is_some_and(|object| object.relation.is_some())
     }
 
     /// An object whose statement uses this one.

@@ -6,6 +6,7 @@ use crate::protocol::Executed;
 use serde_json::{Value, json};
 use wellhead_base::Result;
 use wellhead_streams::plan::{Checked, Plan};
+use wellhead_streams::sql::Statement;
 use wellhead_streams::{Field, Type};
 
 pub fn queries(session: &Session<'_>, is_wanted: fn(&Object) -> bool) -> Executed {
@@ -64,9 +65,12 @@ pub fn relations(session: &Session<'_>, streams: bool) -> Executed {
 }
 
 pub fn describe(session: &Session<'_>, name: &str) -> Result<Executed> {
-    let columns = columns_of(&session.sql_catalog(), name)?;
+    let scope = session.resolve(&Statement::Describe(name.to_owned()))?;
+    let is_topic = scope.relation(name).is_some_and(|relation| relation.schema.is_some());
+    let message = scope.provenance(name).filter(|_| is_topic).unwrap_or_default();
+    let columns = columns_of(&scope.catalog, name)?;
     let rows = columns.into_iter().map(|(name, ty)| [json!(name), json!(ty)]);
-    Ok(table([("column", Type::String), ("type", Type::String)], rows))
+    Ok(Executed { message, ..table([("column", Type::String), ("type", Type::String)], rows) })
 }
 
 pub fn explain(session: &Session<'_>, object: &Object) -> Result<Executed> {

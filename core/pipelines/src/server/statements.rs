@@ -89,12 +89,13 @@ impl Execution<'_> {
         let session = self.session;
         session.authorize_cluster(Operation::Create)?;
         session.node.host.check_owner(session.caller)?;
-        let (mut object, partitions) = match compile::compile(session, self.request, command)? {
-            Compiled::Exists(name) => {
-                return Ok(Executed::message(format!("{name} already exists")));
-            }
-            Compiled::New { object, partitions } => (object, partitions),
-        };
+        let (mut object, partitions, warning) =
+            match compile::compile(session, self.request, command)? {
+                Compiled::Exists(name) => {
+                    return Ok(Executed::message(format!("{name} already exists")));
+                }
+                Compiled::New { object, partitions, warning } => (object, partitions, warning),
+            };
         let old = session.catalog.get(object.id).map(|old| &**old);
         object.created_topics = old.map(|old| old.created_topics.clone()).unwrap_or_default();
         let (name, kind) = (&object.name, object.kind());
@@ -106,7 +107,8 @@ impl Execution<'_> {
             Some(job) => self.check_job(&object, job).map(|()| None)?,
             None => self.missing_topic(&object, partitions)?,
         };
-        let diff = old.map(|old| show::state_diff(old, &object)).unwrap_or_default();
+        let mut diff = old.map(|old| show::state_diff(old, &object)).unwrap_or_default();
+        diff.extend(warning.map(|warning| format!("\n{warning}")));
         if is_dry_run {
             return Ok(Executed::message(show::topology(&object)? + &diff));
         } else if session.version == Version::default() {

@@ -301,3 +301,22 @@ fn the_deepest_accepted_expression_runs() {
     assert!(matches!(deepest, Some(32..69)), "{deepest:?}");
     assert_eq!(user.order("tea", -2)["n"], 2);
 }
+
+#[test]
+fn an_undeclared_topic_needs_only_read_and_shows_nothing_without_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, root) = open(directory.path(), &SECURED);
+    let ann = log_in(&broker, &root, "ann");
+    root.write("wages", &serde_json::json!({ "secret": 1 }));
+    root.run("CREATE VIEW high AS SELECT secret FROM wages");
+    assert!(ann.column("SHOW STREAMS", "name").is_empty());
+    for (error, operation) in
+        [("no topic of that name", Operation::Describe), ("Read permission", Operation::Read)]
+    {
+        ann.refused("DESCRIBE wages", error);
+        let found = ann.read("DESCRIBE wages", &serde_json::Value::Null).unwrap_err();
+        assert!(found.message().contains(error), "{found}");
+        allow(&root, "ann", operation, "wages");
+    }
+    assert_eq!(ann.select("SELECT * FROM high")[0]["secret"], 1);
+}

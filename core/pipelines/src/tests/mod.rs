@@ -1,6 +1,7 @@
 //! Tests with real brokers in this process, and their helpers.
 
 mod isolation;
+mod names;
 mod pull;
 mod recovery;
 mod statements;

@@ -23,10 +23,14 @@ class QueryResult:
     told = RenamedAttribute[List[DroppedRecords]]("dropped_records")
     said = RenamedAttribute[str]("caption")
 
-    def __init__(self, table: Any, told: Sequence[DroppedRecords] = ()) -> None:
+    def __init__(
+        self, table: Any, told: Sequence[DroppedRecords] = (), warnings: Sequence[str] = ()
+    ) -> None:
         self._table = table
         #: Rows that are in no answer, and why.
         self.dropped_records = list(told)
+        #: Other notes on the result, such as the count of overflows.
+        self.warnings = list(warnings)
         #: What stands below the rows.
         self.caption = f"{len(self):,} row{'' if len(self) == 1 else 's'}"
 
@@ -73,7 +77,7 @@ class QueryResult:
         return list(zip(*columns)) if columns else []
 
     def _foot(self) -> List[str]:
-        return [self.caption, *map(str, self.dropped_records)]
+        return [self.caption, *map(str, self.dropped_records), *self.warnings]
 
     def __repr__(self) -> str:
         return "\n".join(table_lines(self.columns, self._cells()) + self._foot())

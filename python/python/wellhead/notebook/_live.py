@@ -10,11 +10,13 @@ import time
 from typing import Any, Callable, Optional, Sequence, Union
 
 from .._broker import Bootstrap
+from .._parameters import encode
 from .._progress import notebook_display
-from .._sql import Names
-from .._table import TopicTable
+from .._session import Session
+from .._table import TopicTable, _Cluster, quoted
+from .._wellhead import _placeholders, _Script
 from ._answer import SHOWN, QueryResult
-from ._follow import Polled, Rows, emit
+from ._follow import Polled, Rows
 
 
 class Shown(QueryResult):
@@ -28,7 +30,7 @@ class Shown(QueryResult):
 
 
 def _now(looked_at: Any) -> Shown:
-    answer = Shown(looked_at.table(), looked_at.told())
+    answer = Shown(looked_at.table(), looked_at.told(), looked_at.warnings)
     answer.from_end = looked_at.from_end
     return answer
 
@@ -48,7 +50,8 @@ def live(
 
     `what` is a continuous query, a topic name, a table of a running streams application, or a
     function that returns a table. The view refreshes at intervals of `every` seconds until the cell
-    is interrupted or the `seconds` or `rows` limit is reached. `tables` binds names in the query.
+    is interrupted or the `seconds` or `rows` limit is reached. `tables` binds names in the query,
+    and `params=` its placeholders, as in `wellhead.sql`.
     """
     return follow(opened(what, bootstrap, tables), _Table(), seconds, rows, every)
 
@@ -77,14 +80,16 @@ def plot(
 
 def opened(what: Any, bootstrap: Optional[Bootstrap], tables: Any, timeout: float = 30.0) -> Any:
     """Whatever can be looked at again and again."""
+    if isinstance(what, TopicTable):
+        what, tables = "it", {"it": what}
     if isinstance(what, str):
         one_word = not any(c.isspace() for c in what.strip())
-        text = f'SELECT * FROM "{what.strip()}" EMIT CHANGES' if one_word else what
-        if emit(text) is None:
-            text += " EMIT CHANGES"
-        return Rows(text, Names(tables, bootstrap, timeout=timeout), timeout)
-    if isinstance(what, TopicTable):
-        return Rows("SELECT * FROM it EMIT CHANGES", Names({"it": what}), timeout)
+        text = f"SELECT * FROM {quoted(what.strip())}" if one_word else what
+        params = encode(tables.pop("params", None) if _placeholders(text) else None)
+        script = _Script(text, params)
+        if script.one_off() is not None:
+            script = _Script(text.rstrip("; \n") + "\nEMIT CHANGES", params)
+        return Rows(script, Session(_Cluster(bootstrap, {}), tables, timeout))
     if callable(what):
         return Polled(what)
     if hasattr(what, "frame"):  # a table of streams
@@ -100,11 +105,12 @@ def follow(
         looked_at.close()
         raise ValueError("every must be more than 0 seconds")
     end = None if seconds is None else time.monotonic() + seconds
-    limit = min((n for n in (rows, looked_at.limit) if n is not None), default=None)
+    if rows is not None:
+        looked_at.limit(max(rows, 0))
     try:
         try:
             shown, fresh = 0.0, True
-            while limit is None or looked_at.came < limit:
+            while not looked_at.ended:
                 left = every if end is None else end - time.monotonic()
                 if left <= 0:
                     break
@@ -144,8 +150,8 @@ def _part(answer: Shown) -> QueryResult:
     """The rows that are shown: the first ones, of a stream the last ones."""
     hidden = len(answer) - SHOWN
     if hidden <= 0 or not answer.from_end:
-        return QueryResult(answer.to_arrow(), answer.dropped_records)
-    part = QueryResult(answer.to_arrow().slice(hidden), answer.dropped_records)
+        return QueryResult(answer.to_arrow(), answer.dropped_records, answer.warnings)
+    part = QueryResult(answer.to_arrow().slice(hidden), answer.dropped_records, answer.warnings)
     part.caption = f"the last {SHOWN} of {len(answer):,} rows"
     return part
 

@@ -17,12 +17,16 @@ from IPython.core.magic import (  # type: ignore[import-not-found,unused-ignore]
 
 from .. import _broker
 from .._broker import EMBEDDED, Bootstrap, Broker, borrow, give_back, nearest_cluster
+from .._large import pyarrow as pa
+from .._parameters import encode
 from .._queries import QueryClient
-from .._sql import Names
-from .._wellhead import KafkaException
+from .._session import Session
+from .._table import _Cluster
+from .._wellhead import KafkaException, _Catalog, _placeholders, _Script
 from ..admin import AdminClient
+from ..streams._frame import Frame
 from ._answer import QueryResult
-from ._follow import Rows, emit
+from ._follow import Rows
 from ._live import _Picture, _Table, follow
 from ._shown import Cluster
 
@@ -30,7 +34,9 @@ from ._shown import Cluster
 PATIENCE_S = 5.0
 
 _ADDRESS = re.compile(r"(\[[0-9a-fA-F:]+\]|[\w.-]+):\d{1,5}(,(\[[0-9a-fA-F:]+\]|[\w.-]+):\d{1,5})*")
-_QUESTION = re.compile(r"(SELECT|WITH|VALUES|FROM|COPY|EXPLAIN)\b\s*[^.]", re.I)
+_QUESTION = re.compile(
+    r"(SELECT|WITH|VALUES|FROM|COPY|EXPLAIN)\b\s*[^.]|(DESCRIBE|SHOW|CREATE)\s", re.I
+)
 _PLACE = re.compile(r"\(line (\d+), column (\d+)[^)]*\)")
 #: A text in quotes, or else the `#` that begins a comment. An apostrophe in a word opens nothing.
 _COMMENT = re.compile(r"""(?<!\w)(?:"[^"]*"|'[^']*')|(?<!\S)(#)""")
@@ -60,6 +66,8 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         self._at: Optional[Bootstrap] = None
         #: The broker that was opened for the cells.
         self._lent: Optional[Broker] = None
+        #: What the cells have declared since they connected.
+        self._declared: Optional[_Catalog] = None
 
     @line_cell_magic  # type: ignore[misc,unused-ignore]
     def wellhead(self, line: str, cell: Optional[str] = None) -> Any:
@@ -68,7 +76,7 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         try:
             if cell is not None and line == "--server":
                 with QueryClient(self._at) as queries:
-                    result = queries.execute(cell)
+                    result = queries.execute(cell, params=self._parameters(cell))
                 return print(result) if isinstance(result, str) else result
             if cell is not None:
                 return self._ask(cell, line.split())
@@ -93,6 +101,7 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
     def _mean(self, at: Optional[Bootstrap]) -> None:
         """Calls of this notebook that name no cluster mean this one too."""
         self._at = _broker._said = at
+        self._declared = None
 
     def _connect(self, where: str) -> None:
         given = self._notebook.user_ns.get(where)
@@ -129,8 +138,11 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         if not text.strip():
             raise ValueError("this cell contains no query")
         # The cell's result shows the dropped records.
-        names = Names({}, self._at, around=self._variable, log_dropped=False)
-        if emit(text) is not None:
+        cluster = _Cluster(self._at, {})
+        session = Session(cluster, variable=self._variable, logs=False, declared=self._declared)
+        script = _Script(text, encode(self._parameters(text)))
+        answer: Optional[QueryResult]
+        if script.is_continuous():
             screen: Any = _Table()
             if "plot" in given:
                 x, *y = given["plot"].split(",")
@@ -138,14 +150,20 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
             rows = None if "rows" not in given else int(given["rows"])
             seconds = None if "seconds" not in given else float(given["seconds"])
             every = float(given.get("every", 0.5))
-            answer: QueryResult = follow(Rows(text, names, 30.0), screen, seconds, rows, every)
+            answer = follow(Rows(script, session), screen, seconds, rows, every)
         elif given:
             raise ValueError(f"--{next(iter(given))} needs a continuous query: add EMIT CHANGES")
         else:
-            answer = ask(text, names)
+            answer = _run(script, session)
+        self._declared = session.declared
         if name is not None:
             self._notebook.user_ns[name] = answer
         return answer
+
+    def _parameters(self, text: str) -> Dict[str, Any]:
+        """The variables that a cell's `$name` placeholders stand for."""
+        variables = self._notebook.user_ns
+        return {name: variables[name] for name in _placeholders(text) if name in variables}
 
     def _variable(self, name: str) -> Any:
         """A table of this notebook, as `FROM frame` means it where no topic is called so."""
@@ -185,14 +203,20 @@ def _options(words: List[str]) -> Any:
     return name, given
 
 
-def ask(text: str, names: Names) -> QueryResult:
-    """The whole answer to a question that ends."""
+def _run(script: _Script, session: Session) -> Optional[QueryResult]:
+    """The whole result of a script that ends. Declarations have none."""
+    if script.one_off() is None:
+        executed = session.execute(script)
+        if executed["message"]:
+            print(executed["message"])
+        rows = executed["rows"]
+        return None if rows is None else QueryResult(pa.table(Frame(rows)), (), session.warnings)
     try:
-        from .._engine import ask as engine
+        result = session.query(script)
     except ImportError as e:
         raise ImportError(f'{e}: pip install "wellhead[notebook]"') from e
-    result = engine(text, names.find)
-    return QueryResult(result.to_arrow_table(), result.dropped_records())
+    rows = result.to_arrow_table()
+    return QueryResult(rows, result.dropped_records(), session.warnings + result.warnings())
 
 
 def _words(e: BaseException, text: str) -> str:

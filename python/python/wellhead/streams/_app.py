@@ -176,7 +176,7 @@ class App:
             self.name(name, made)
         return made
 
-    def sql(self, text: str, **names: _Rows) -> Any:
+    def sql(self, text: str, params: Any = None, **names: _Rows) -> Any:
         """Adds SQL statements to the topology, and returns the result of the last one.
 
             big = bids.filter("price > 100")
@@ -189,12 +189,18 @@ class App:
         source topics, and the results of earlier statements, which `app.stream("x")` and
         `app.table("x")` also return. See docs/reference/sql.md.
 
+        `params` has the values of `?` and `$1` as a list, or those of `$name` as a dict.
+
         An invalid statement raises ValueError with its line and column. The statements before it
         stay in effect.
         """
+        from .._parameters import encode
+
+        if isinstance(params, _Rows):
+            names["params"], params = params, None
         for n, rows in names.items():
             self._mine(n, rows)
-        answers = self._plan.sql(text, {n: rows._node for n, rows in names.items()})
+        answers = self._plan.sql(text, {n: rows._node for n, rows in names.items()}, encode(params))
         for at, node in enumerate(self._plan.nodes):
             op = node["op"]
             if isinstance(op, dict) and "sink" in op and op["sink"]["topic"] not in self._sinks:

@@ -66,7 +66,7 @@ class PlanBuilder:
             raise
         return len(self.nodes) - 1
 
-    def sql(self, text: str, names: Dict[str, int]) -> List[Dict[str, Any]]:
+    def sql(self, text: str, names: Dict[str, int], params: str = "null") -> List[Dict[str, Any]]:
         """Runs statements; `names` are nodes by the names that they have in these statements alone. Gives the answers."""
         if self.frozen:
             raise RuntimeError(
@@ -77,7 +77,7 @@ class PlanBuilder:
         catalog = json.dumps(
             {"entries": seen, "registry": self.registry(), "functions": self.signatures}
         )
-        ran = json.loads(_plan_sql(self.json(), catalog, text))
+        ran = json.loads(_plan_sql(self.json(), catalog, text, params))
         self.nodes += ran["plan"]["nodes"][len(self.nodes) :]
         plan = self.json()
         for at in range(len(self.shapes), len(self.nodes)):

@@ -18,14 +18,12 @@ def source_json(
     format: FormatLike,
     key_format: Optional[FormatLike],
     where: Where = lambda: None,
-    ids: Sequence[int] = (),
 ) -> Dict[str, Any]:
-    """A source of the plan. `kind` is stream, table or global. `where` knows the schema registry,
-    and `ids` are those of some records, where they were looked at."""
+    """A source of the plan. `kind` is stream, table or global. `where` knows the registry."""
     written = format_json(format)
     registered = of_registry(written, topic, "value", where)
     if registered is not None:
-        written, known = look_up(registered, schema is not None, "value", ids)
+        written, known = look_up(registered, schema is not None, "value")
         schema = known if schema is None else schema
         if not schema:
             raise ValueError(f"{topic}: its schema defines no columns; list them with schema=")

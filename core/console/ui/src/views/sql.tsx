@@ -3,10 +3,10 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { Code, Highlighted } from "../components/code";
 import { Action, Select, type Step } from "../components/forms";
 import { Empty, Failure, Loaded, Notice, Page } from "../components/layout";
-import { type ApiError, asApiError, call } from "../lib/api";
+import { call } from "../lib/api";
 import { useApi, useStream } from "../lib/hooks";
 import { href, navigate, route, setParams } from "../lib/router";
-import { scriptForTopic, selectAll } from "../lib/sql";
+import { selectAll } from "../lib/sql";
 import type { SqlColumn, SqlResult } from "../lib/types";
 import { Result } from "./sql-result";
 import { isInternal } from "./topics";
@@ -43,13 +43,11 @@ export function Sql() {
   const [text, setText] = useState(sessionStorage.getItem("sql") ?? "");
   const [selection, setSelection] = useState("");
   const [executed, setExecuted] = useState("");
-  const [error, setError] = useState<ApiError>();
   const catalog = useApi<{ relations: Relation[] }>("sql/catalog", {}, 30_000);
   const query = useStream<SqlResult>("sql/run");
   const edit = (value: string) => {
     setText(value);
     setSelection("");
-    setError(undefined);
     sessionStorage.setItem("sql", value);
   };
   useLayoutEffect(() => {
@@ -57,11 +55,8 @@ export function Sql() {
   }, [sql]);
   useLayoutEffect(() => {
     if (!topic || !catalog.data) return;
-    const show = (script: string) =>
-      route().params.topic === topic && setParams({ topic: null, sql: script });
     const stored = catalog.data.relations.find((relation) => relation.topic === topic);
-    if (stored) show(selectAll(stored.name));
-    else scriptForTopic(topic).then(show, (thrown) => setError(asApiError(thrown)));
+    setParams({ topic: null, sql: selectAll(stored?.name ?? topic) });
   }, [topic, !catalog.data]);
 
   const script = selection.trim() || text;
@@ -119,7 +114,7 @@ export function Sql() {
           <Loaded from={catalog}>{({ relations }) => <Relations relations={relations} />}</Loaded>
         </aside>
       </div>
-      <Failure error={error ?? query.error} />
+      <Failure error={query.error} />
       {query.phase === "idle" ? (
         <Empty title="Run a query to see its result">
           A SELECT reads what the topics hold now. With <code>EMIT CHANGES</code>, the result stays

@@ -1,15 +1,11 @@
 //! The client of the cluster's SQL catalog.
 
-mod pull;
-mod result;
-
-pub use result::StatementResult;
-
-use crate::catalog::{ObjectId, sql_catalog};
-use crate::protocol::{
-    self, ClientRequest, Definitions, Execute, Executed, InsertedRecord, Lookup, QueryState,
-    Status, needs_local_engine, random_id,
+use super::definitions::sql_catalog;
+use super::protocol::{
+    self, ClientRequest, Definitions, Execute, Executed, InsertedRecord, Lookup, ObjectId,
+    QueryState, Status, needs_local_engine, random_id,
 };
+use super::{StatementResult, pull};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,13 +53,18 @@ impl Client {
         let admin =
             Admin::new(properties.iter().filter(|p| !registry::is_property(&p.0)).cloned())?;
         let registry_properties = wellhead_client::resolve_paths(properties.iter().cloned());
-        Ok(Client { registry_properties, ..Client::from_admin(admin) })
+        Ok(Client::with_registry(admin, registry_properties))
+    }
+
+    #[doc(hidden)]
+    pub fn with_registry(admin: Admin, registry_properties: Vec<(String, String)>) -> Client {
+        Client { admin, registry_properties, synced_tables: Mutex::default() }
     }
 
     /// Shares an admin client's connections and credentials. Keep the result: a new client's first
     /// pull query on each table takes longer.
     pub fn from_admin(admin: Admin) -> Client {
-        Client { admin, registry_properties: Vec::new(), synced_tables: Mutex::default() }
+        Client::with_registry(admin, Vec::new())
     }
 
     /// Parses a script, then executes its statements until one fails. Each has the whole timeout.
@@ -192,10 +193,9 @@ impl Client {
     }
 
     fn submit(&self, statement: &ScriptStatement, deadline: Deadline) -> Result<StatementResult> {
-        let padding = |with: &str, position: u64| with.repeat(position.saturating_sub(1) as usize);
-        let (at, request_id) = (statement.position, random_id()?);
+        let request_id = random_id()?;
         let request = Execute {
-            text: padding("\n", at.line) + &padding(" ", at.column) + &statement.text,
+            text: positioned_text(statement),
             files: read_files(&statement.command)?,
             request_id,
             is_retry: false,
@@ -260,6 +260,12 @@ impl Client {
             (backoff, cause) = ((backoff * 2).min(RETRY_BACKOFF_MAX), Some(error));
         }
     }
+}
+
+/// A statement after the whitespace that gives it its position in the script.
+pub fn positioned_text(ScriptStatement { text, position, .. }: &ScriptStatement) -> String {
+    let padding = |with: &str, position: u64| with.repeat(position.saturating_sub(1) as usize);
+    padding("\n", position.line) + &padding(" ", position.column) + text
 }
 
 /// Reads the files that a statement's options name, because the server opens none.

@@ -1,17 +1,18 @@
-//! Adapts the built-in DataFusion to the interface of `wellhead sql`.
+//! Adapts the built-in DataFusion to the interface of SQL sessions.
 
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead::Result;
-use wellhead::streams::Schema;
-use wellhead::streams::array::ArrayRef;
-use wellhead::streams::sql::memory::MemoryLimit;
-use wellhead::streams::sql::{Catalog, OneOffQuery};
-use wellhead_commands::{Engine, ResultStream};
+use wellhead_base::Result;
 use wellhead_query::cache::ScanCache;
+use wellhead_session::{Engine, ResultStream};
+use wellhead_streams::Schema;
+use wellhead_streams::array::ArrayRef;
+use wellhead_streams::sql::memory::MemoryLimit;
+use wellhead_streams::sql::{Catalog, OneOffQuery};
 
+/// Makes it the engine of all sessions in this process.
 pub fn register() {
-    wellhead_commands::set_engine_factory(Box::new(|client, timeout| {
+    wellhead_session::set_engine_factory(Box::new(|client, timeout| {
         Ok(Some(Box::new(DataFusion { client: client.to_vec(), timeout, ..Default::default() })))
     }));
 }
@@ -22,11 +23,11 @@ struct DataFusion {
     timeout: Duration,
     memory_bytes: Option<usize>,
     cache: Option<bool>,
-    engine: Option<wellhead_datafusion::Engine>,
+    engine: Option<crate::Engine>,
 }
 
 impl DataFusion {
-    fn engine(&self) -> &wellhead_datafusion::Engine {
+    fn engine(&self) -> &crate::Engine {
         self.engine.as_ref().expect("`start` precedes the first query")
     }
 }
@@ -44,9 +45,8 @@ impl Engine for DataFusion {
             Some(bytes) => bytes,
             None => MemoryLimit::detect()?.bytes(),
         };
-        let engine =
-            wellhead_datafusion::Engine::with_memory_limit(&self.client, self.timeout, bytes)?
-                .with_cache(ScanCache::detect(self.cache, &self.client)?);
+        let engine = crate::Engine::with_memory_limit(&self.client, self.timeout, bytes)?
+            .with_cache(ScanCache::detect(self.cache, &self.client)?);
         self.engine = Some(engine);
         Ok(())
     }
@@ -62,7 +62,7 @@ impl Engine for DataFusion {
     }
 }
 
-struct RunningQuery<'a>(wellhead_datafusion::QueryResult, &'a OneOffQuery);
+struct RunningQuery<'a>(crate::QueryResult, &'a OneOffQuery);
 
 impl ResultStream for RunningQuery<'_> {
     fn schema(&self) -> Arc<Schema> {

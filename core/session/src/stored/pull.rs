@@ -1,6 +1,6 @@
 //! Recognizes the SELECT statements that are pull queries.
 
-use crate::protocol::{Condition, Lookup};
+use super::protocol::{Condition, Lookup};
 use serde_json::Value;
 use wellhead_streams::sql::stored::SimpleSelect;
 use wellhead_streams::{Expr, Scalar};

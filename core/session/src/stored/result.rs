@@ -1,7 +1,6 @@
 //! The result of a statement, as columns or as JSON.
 
-use crate::catalog::to_json;
-use crate::protocol::{Executed, FoundRows};
+use super::protocol::{Executed, FoundRows, to_json};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::state::rows::{self, Layout, Rows};

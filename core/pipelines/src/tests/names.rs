@@ -1,0 +1,117 @@
+//! Name resolution and parameters, in a client's session and in stored queries.
+
+use super::*;
+use serde_json::json;
+use wellhead_base::Result;
+use wellhead_session::{Namespace, Parameters, Session, SessionOptions};
+use wellhead_streams::Format;
+
+impl User {
+    /// Runs a script in a new session. Returns its rows and warnings.
+    pub fn read(&self, script: &str, parameters: &Value) -> Result<(Value, String)> {
+        let names = Namespace::new(&self.properties, TIMEOUT)?;
+        let mut session = Session::new(names, SessionOptions::default());
+        let output = session.query(script, &Parameters::from_json(parameters)?)?;
+        let mut bytes = Vec::new();
+        for chunk in output.chunks {
+            let mut encoder = Format::Json.encoder(chunk.schema.fields())?;
+            encoder.encode(&chunk.columns, &mut bytes, &mut Vec::new())?;
+        }
+        let rows = serde_json::Deserializer::from_slice(&bytes).into_iter::<Value>();
+        Ok((rows.map(|row| row.unwrap()).collect(), output.warnings.join("\n")))
+    }
+
+    #[track_caller]
+    pub fn select(&self, script: &str) -> Value {
+        self.read(script, &Value::Null).expect(script).0
+    }
+
+    pub fn write(&self, topic: &str, value: &Value) {
+        let value = value.to_string();
+        self.produce(&ProducerRecord {
+            value: Some(value.as_bytes()),
+            ..ProducerRecord::to(topic)
+        });
+    }
+}
+
+#[test]
+fn a_declaration_hides_the_catalog_which_hides_a_topic() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let describe = |script| user.read(script, &Value::Null).unwrap().1;
+    user.write("t", &json!({ "a": 1, "b": 2, "c": 3 }));
+    assert_eq!(user.select("SELECT * FROM T"), json!([{ "a": 1, "b": 2, "c": 3 }]));
+    assert!(describe("DESCRIBE t").contains("stream t is inferred from all"));
+
+    user.run("CREATE STREAM t (b int); CREATE VIEW v AS SELECT b + 1 AS x FROM t");
+    assert_eq!(user.select("SELECT * FROM v"), json!([{ "x": 3 }]));
+    assert!(describe("DESCRIBE t").contains("the cluster's catalog"));
+
+    assert_eq!(user.select("CREATE STREAM t (c int); SELECT * FROM t"), json!([{ "c": 3 }]));
+    assert!(describe("CREATE STREAM t (c int); DESCRIBE t").contains("declared"));
+    let hidden = user.read("CREATE STREAM t (b float); SELECT * FROM v", &Value::Null);
+    assert!(hidden.unwrap_err().message().contains("your own t hides"));
+
+    user.run(&format!("{ORDERS} {TOTALS}"));
+    user.order("tea", 1);
+    user.order("tea", 2);
+    user.run("DROP TABLE totals");
+    assert_eq!(user.select("SELECT item, n FROM totals"), json!([{ "item": "tea", "n": 3 }]));
+    assert!(describe("DESCRIBE totals").contains("table totals is stored with the topic"));
+}
+
+#[test]
+fn a_stored_query_fails_at_a_record_that_its_inferred_schema_cannot_hold() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let create = "CREATE OR REPLACE STREAM dear AS SELECT price > 9 AS is_dear FROM prices";
+    user.write("prices", &json!({ "price": 9 }));
+    user.run(create);
+    user.client.catch_up(TIMEOUT).unwrap();
+    user.write("prices", &json!({ "price": 9.5 }));
+    user.await_state("dear", "failed", "offset 1");
+    user.run(create);
+    assert_eq!(
+        user.select("SELECT * FROM dear"),
+        json!([{ "is_dear": false }, { "is_dear": true }])
+    );
+}
+
+#[test]
+fn parameters_stay_values() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let text = "it's \\'; -- ? $1\n''é";
+    user.write("t", &json!({ "n": 5, "s": text }));
+    for (expression, parameters, expected) in [
+        ("s = ?", json!([text]), json!(true)),
+        ("n-?", json!([-1]), json!(6)),
+        ("$2 || '$1?' || $1 /* ? */", json!(["a", "b"]), json!("b$1?a")),
+        ("n IN $all", json!({ "all": [4, 5] }), json!(true)),
+        ("n IN $all", json!({ "all": [] }), json!(false)),
+        ("s IS DISTINCT FROM ?", json!([null]), json!(true)),
+        ("substring(s FROM ? FOR ?)", json!([1, 2]), json!("it")),
+        ("?", json!([i64::MIN]), json!(i64::MIN)),
+        ("n * ?", json!([0.5]), json!(2.5)),
+        ("n * ?", json!([{ "decimal": "0.10" }]), json!(0.5)),
+        ("day(? + ?)", json!([{ "date": "2024-03-30" }, { "interval": "1 day" }]), json!(31)),
+    ] {
+        let found = user.read(&format!("SELECT {expression} AS x FROM t"), &parameters);
+        assert_eq!(found.expect(expression).0, json!([{ "x": expected }]), "{expression}");
+    }
+    for (script, parameters, error) in [
+        ("SELECT * FROM ?", json!(["t"]), "cannot be a name or a file (line 1, column 15)"),
+        ("SELECT * FROM t a JOIN t b ON true, (?)", json!(["t"]), "cannot be a name"),
+        ("SELECT n AS ? FROM t", json!(["x"]), "cannot be a name"),
+        ("SELECT s, count(*) FROM t GROUP BY ?", json!([1]), "GROUP BY"),
+        ("SELECT $a FROM t", json!({}), "$a has no value (line 1, column 8)"),
+        ("SELECT ? FROM t", json!([1, 2]), "$2 has a value, but no placeholder"),
+        ("SELECT ?, $1 FROM t", json!([1]), "cannot mix"),
+        ("SELECT ? FROM t", json!([{ "int": "1 OR 1" }]), "not a valid int"),
+        ("SELECT ? AS a, nope FROM t", json!([text]), "(line 1, column 16"),
+    ] {
+        let found = user.read(script, &parameters).expect_err(script);
+        assert!(found.message().contains(error), "{script}: {found}");
+    }
+}

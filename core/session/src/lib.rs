@@ -1,0 +1,39 @@
+//! The SQL session behind every front end. It does the I/O that planning needs, and runs the
+//! statements that change nothing.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `parameters` | placeholders and their values |
+//! | `namespace`, `scope` | the order in which names resolve; the names of one statement |
+//! | `topics`, `sample` | the schema of a topic without a declaration |
+//! | `session`, `sink` | running a statement, and receiving its result |
+//! | `engine`, `bounded` | one-off queries, with DataFusion and without it |
+//! | `push` | queries with EMIT |
+//! | `stored` | the client of the cluster's catalog |
+//!
+//! Only what the crate `wellhead` exports is a stable interface.
+
+mod bounded;
+mod engine;
+mod namespace;
+mod parameters;
+mod push;
+mod sample;
+mod scope;
+mod session;
+mod sink;
+pub mod stored;
+mod tokens;
+mod topics;
+
+pub use engine::{Engine, EngineFactory, ResultStream, set_engine_factory};
+pub use namespace::{Namespace, is_file};
+pub use parameters::{BoundScript, Parameter, Parameters};
+pub use push::PushQuery;
+pub use scope::{Origin, Relation, Resolver, Scope};
+pub use session::{Session, SessionOptions, is_read};
+pub use sink::{Output, RowSink};
+pub use topics::Topics;
+
+/// The prefix of the groups and internal topics of the queries that `wellhead sql` runs itself.
+pub const LOCAL_PREFIX: &str = "wellhead-sql-";

@@ -1,0 +1,105 @@
+//! What a session knows by name: its declarations, and its connection to everything else.
+
+use crate::scope::{Origin, Resolver, Scope};
+use crate::stored::Client;
+use crate::topics::Topics;
+use std::sync::Arc;
+use std::time::Duration;
+use wellhead_base::{Code, Result};
+use wellhead_client::Admin;
+use wellhead_streams::sql::{Catalog, QueryResult, Statement};
+use wellhead_streams::{Plan, registry};
+
+/// A clone shares the connections, and has its own declarations.
+#[derive(Clone)]
+pub struct Namespace {
+    /// Its registry is that of the session.
+    pub declared: Catalog,
+    pub topics: Topics,
+    pub client: Arc<Client>,
+    /// Whether a session without a registry uses that of the cluster.
+    pub uses_cluster_registry: bool,
+}
+
+impl Namespace {
+    /// Takes the properties of a client and of a schema registry. Sends no request.
+    pub fn new(properties: &[(String, String)], timeout: Duration) -> Result<Namespace> {
+        let all = wellhead_client::resolve_paths(properties.iter().cloned());
+        let url = all.iter().rfind(|(name, _)| name == "schema.registry.url").map(|p| p.1.clone());
+        url.as_ref().map_or(Ok(()), |url| registry::configure(url, &all))?;
+        let mut properties = all.clone();
+        properties.retain(|(name, _)| !registry::is_property(name));
+        let admin = Admin::new(properties.iter().cloned())?;
+        let client = Arc::new(Client::with_registry(admin.clone(), all));
+        let mut declared = Catalog::new();
+        declared.registry = url;
+        let topics = Topics { admin, properties, timeout };
+        Ok(Namespace { declared, topics, client, uses_cluster_registry: true })
+    }
+
+    /// The stored streams, tables and views. Brokers without stored queries have none.
+    pub fn cluster_catalog(&self) -> Result<Catalog> {
+        let own = self.declared.registry.as_deref();
+        let registry = own.or((!self.uses_cluster_registry).then_some(""));
+        let mut catalog = match self.client.catalog(registry, self.topics.timeout) {
+            Err(e) if matches!(e.code, Code::UNSUPPORTED_FEATURE | Code::UNSUPPORTED_VERSION) => {
+                Catalog::new()
+            }
+            catalog => catalog?,
+        };
+        catalog.registry.take_if(|url| url.is_empty());
+        Ok(catalog)
+    }
+
+    /// Resolves a statement's names, apart from the caller's own frames and files. Before a one-off
+    /// query, the stored queries that feed it catch up.
+    pub fn resolve(
+        &self,
+        statement: &Statement,
+        is_external: &dyn Fn(&str) -> bool,
+    ) -> Result<Scope> {
+        let load_cluster = || self.cluster_catalog();
+        let mut resolver = Resolver::new(self.declared.clone(), &load_cluster, &self.topics);
+        resolver.is_external = is_external;
+        let mut scope = resolver.resolve(statement)?;
+        if matches!(statement, Statement::Ask(query) if !query.explains() && !query.describes)
+            && scope.relations.iter().any(|relation| relation.origin == Origin::Cluster)
+            && let Err(e) = self.client.catch_up_topics(&scope.topics(), self.topics.timeout)
+        {
+            scope.warnings.push(format!("the result may be out of date: {}", e.message()));
+        }
+        Ok(scope)
+    }
+
+    /// Executes a statement that [`is_declaration`], and returns its confirmation.
+    pub fn declare(&mut self, statement: &Statement) -> Result<String> {
+        let mut scope = self.resolve(statement, &|_| false)?.complete()?;
+        let result = scope.catalog.execute(&mut Plan::default(), statement)?;
+        self.adopt(scope);
+        Ok(if let QueryResult::Done(line) = result { line } else { String::new() })
+    }
+
+    /// Keeps what a statement has declared in its scope. Other names resolve again at each use.
+    pub fn adopt(&mut self, Scope { mut catalog, relations, .. }: Scope) {
+        for relation in relations.iter().filter(|relation| relation.origin != Origin::Declared) {
+            catalog.forget(&relation.name);
+        }
+        catalog.registry = self.declared.registry.take();
+        self.declared = catalog;
+    }
+}
+
+/// Whether a statement only gives a name to a topic's columns or to a view.
+pub fn is_declaration(statement: &Statement) -> bool {
+    match statement {
+        Statement::Replace(inner) => is_declaration(inner),
+        other => matches!(other, Statement::Create { .. }),
+    }
+}
+
+/// Whether a name in a one-off query is a file, without asking the cluster.
+pub fn is_file(name: &str) -> bool {
+    let is_pattern = || name.contains(['*', '?', '[']);
+    name.contains('/')
+        || name.contains('.') && (is_pattern() || std::path::Path::new(name).exists())
+}

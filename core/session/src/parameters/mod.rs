@@ -1,0 +1,147 @@
+//! Query parameters. Each placeholder token is replaced by a typed literal before parsing, because
+//! the text of a view or a stored query must be complete without its caller.
+
+mod placeholders;
+mod value;
+
+pub use value::Parameter;
+
+use placeholders::{Context, Placeholder};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use wellhead_base::{Error, Result};
+use wellhead_streams::sql::{Position, offset};
+
+/// The values of a script's placeholders: `?` and `$1` by position, and `$name` by name.
+#[derive(Clone, Debug, Default)]
+pub struct Parameters {
+    /// By name, or by position from "1".
+    values: BTreeMap<String, Parameter>,
+    positional: usize,
+}
+
+impl Parameters {
+    pub fn new() -> Parameters {
+        Parameters::default()
+    }
+
+    /// Adds the next positional value.
+    #[must_use]
+    pub fn with(mut self, value: impl Into<Parameter>) -> Parameters {
+        self.positional += 1;
+        self.values.insert(self.positional.to_string(), value.into());
+        self
+    }
+
+    /// Sets the value of `$name`.
+    #[must_use]
+    pub fn with_named(mut self, name: &str, value: impl Into<Parameter>) -> Parameters {
+        self.values.insert(name.to_owned(), value.into());
+        self
+    }
+
+    /// Reads a list of positional values, an object of named ones, or null for none. See
+    /// [`Parameter::from_json`].
+    pub fn from_json(json: &Value) -> Result<Parameters> {
+        let read = |name: String, value| match Parameter::from_json(value) {
+            Ok(value) => Ok((name, value)),
+            Err(e) => Err(Error::invalid_arg(format!("the parameter ${name}: {}", e.message()))),
+        };
+        let values: Result<_> = match json {
+            Value::Null => Ok(BTreeMap::new()),
+            Value::Array(all) => all.iter().zip(1..).map(|(v, n)| read(n.to_string(), v)).collect(),
+            Value::Object(all) => all.iter().map(|(name, v)| read(name.clone(), v)).collect(),
+            _ => Err(Error::invalid_arg("the parameters must be a list or an object")),
+        };
+        Ok(Parameters { values: values?, positional: json.as_array().map_or(0, Vec::len) })
+    }
+
+    /// The names and numbers of a script's placeholders, in order.
+    pub fn names_in(script: &str) -> Result<Vec<String>> {
+        Ok(placeholders::find(script)?.into_iter().map(|found| found.name).collect())
+    }
+
+    /// Passes the script with these values to any call that takes SQL, as in
+    /// `parameters.apply(script, |sql| builder.sql(sql))`. An error has its position in `script`.
+    pub fn apply<T>(&self, script: &str, run: impl FnOnce(&str) -> Result<T>) -> Result<T> {
+        let bound = self.bind(script)?;
+        run(&bound.text).map_err(|e| bound.relocate(e))
+    }
+
+    /// Fails if a placeholder has no value, or a positional value has no placeholder.
+    #[doc(hidden)]
+    pub fn bind(&self, script: &str) -> Result<BoundScript> {
+        let mut bound = BoundScript { original: script.to_owned(), ..BoundScript::default() };
+        let (mut copied, mut used) = (0, BTreeSet::new());
+        for found in placeholders::find(script)? {
+            let literal = self.literal(&found).map_err(|e| found.position.annotate(&e))?;
+            bound.text.push_str(&script[copied..found.bytes.start]);
+            let start = bound.text.len();
+            bound.text.push_str(&literal);
+            copied = found.bytes.end;
+            bound.replacements.push((found.bytes, start..bound.text.len()));
+            used.insert(found.name);
+        }
+        bound.text.push_str(&script[copied..]);
+        match (1..=self.positional).find(|n| !used.contains(&n.to_string())) {
+            Some(n) => Err(Error::invalid_arg(format!(
+                "the parameter ${n} has a value, but no placeholder"
+            ))),
+            None => Ok(bound),
+        }
+    }
+
+    fn literal(&self, Placeholder { name, context, .. }: &Placeholder) -> Result<String> {
+        let refused = |why| Err(Error::invalid_arg(format!("the parameter ${name} {why}")));
+        let Some(value) = self.values.get(name) else { return refused("has no value") };
+        let literal = value.literal();
+        Ok(match (context, value.elements()) {
+            (Context::Name, _) => return refused("is a value, and cannot be a name or a file"),
+            (Context::InList, Some(elements)) => format!("({elements})"),
+            (Context::Ordinal, _) if literal.parse::<i64>().is_ok() => {
+                format!("(CAST({literal} AS int))")
+            }
+            // After a minus sign, a second one would start a comment.
+            (Context::Literal, _) if !literal.starts_with('-') => literal,
+            _ => format!("({literal})"),
+        })
+    }
+}
+
+/// A script whose placeholders were replaced.
+#[derive(Default)]
+pub struct BoundScript {
+    pub text: String,
+    original: String,
+    /// The bytes of each placeholder in `original`, and of its literal in `text`.
+    replacements: Vec<(Range<usize>, Range<usize>)>,
+}
+
+impl BoundScript {
+    /// Translates an error's position to the script as it was written.
+    pub fn relocate(&self, error: Error) -> Error {
+        self.relocate_message(error.message()).map(|m| Error::new(error.code, m)).unwrap_or(error)
+    }
+
+    /// None if the message needs no change.
+    pub fn relocate_message(&self, message: &str) -> Option<String> {
+        let (before, rest) = message.split_once("(line ")?;
+        let (line, rest) = rest.split_once(", column ")?;
+        let (column, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
+        let at = offset(&self.text, (line.parse().ok()?, column.parse().ok()?).into());
+        let (written, literal) = self.replacements.iter().rfind(|(_, new)| new.start <= at)?;
+        let at = at.checked_sub(literal.end).map_or(written.start, |past| written.end + past);
+        let Position { line, column } = self.original.get(..at)?.chars().fold(START, advance);
+        Some(format!("{before}(line {line}, column {column}{after}"))
+    }
+}
+
+const START: Position = Position { line: 1, column: 1 };
+
+fn advance(at: Position, past: char) -> Position {
+    match past {
+        '\n' => Position { line: at.line + 1, column: 1 },
+        _ => Position { column: at.column + 1, ..at },
+    }
+}

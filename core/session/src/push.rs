@@ -1,0 +1,75 @@
+//! Push queries (`SELECT ... EMIT`). They run on the caller's thread, and leave nothing behind.
+
+use std::sync::Arc;
+use std::time::Duration;
+use wellhead_base::Result;
+use wellhead_streams::logical::SqlType;
+use wellhead_streams::run::{DroppedRecords, Query, Until};
+use wellhead_streams::sql::{self, Catalog, QueryResult, Statement};
+use wellhead_streams::{Chunk, Plan, Schema};
+
+pub struct PushQuery {
+    query: Query,
+    until: Until,
+    types: Vec<SqlType>,
+    /// The rows that LIMIT still allows.
+    remaining: usize,
+}
+
+impl PushQuery {
+    pub fn open(
+        select: &sql::Query,
+        catalog: &Catalog,
+        properties: &[(String, String)],
+        until: Until,
+        timeout: Duration,
+    ) -> Result<PushQuery> {
+        let remaining = select.limit.and_then(|n| n.try_into().ok()).unwrap_or(usize::MAX);
+        let unlimited = Statement::Select(sql::Query { limit: None, ..select.clone() });
+        let (mut plan, mut catalog) = (Plan::default(), catalog.clone());
+        let QueryResult::Query(node) = catalog.execute(&mut plan, &unlimited)? else {
+            unreachable!("a SELECT has a node");
+        };
+        let query = Query::open(&plan, node, properties, until, timeout)?;
+        let types = query.schema().fields().iter().map(|f| catalog.result_type(node, f)).collect();
+        Ok(PushQuery { query, until, types, remaining })
+    }
+
+    pub fn schema(&self) -> &Arc<Schema> {
+        self.query.schema()
+    }
+    pub fn types(&self) -> &[SqlType] {
+        &self.types
+    }
+    pub fn is_table(&self) -> bool {
+        self.query.is_table()
+    }
+    pub fn dropped_records(&self) -> DroppedRecords {
+        self.query.dropped_records()
+    }
+    /// Ends the query after at most this many further rows.
+    pub fn limit(&mut self, rows: usize) {
+        self.remaining = self.remaining.min(rows);
+    }
+
+    /// Waits up to `wait` for rows, and returns None after the last. With `Until::Now`, a table's
+    /// rows are final only at the end, so it waits for that while `keep_waiting` returns true.
+    pub fn next(
+        &mut self,
+        wait: Duration,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<Option<Vec<Chunk>>> {
+        if self.remaining == 0 {
+            return Ok(None);
+        } else if self.until == Until::Now && self.is_table() {
+            let rows = self.query.finish(std::mem::take(&mut self.remaining), keep_waiting)?;
+            return Ok(rows.map(|rows| vec![rows]));
+        }
+        let mut chunks = self.query.next(wait)?;
+        for chunk in chunks.iter_mut().flatten() {
+            *chunk = chunk.slice(0, chunk.len().min(self.remaining));
+            self.remaining -= chunk.len();
+        }
+        Ok(chunks)
+    }
+}

@@ -1,0 +1,221 @@
+//! Resolves the names of one statement. The order is: declarations, the cluster's catalog, topics.
+
+use crate::topics::{Topics, Usage};
+use std::collections::{BTreeSet, VecDeque};
+use std::fmt;
+use wellhead_base::ids::topic_name_valid;
+use wellhead_base::props::nearest;
+use wellhead_base::{Error, Result};
+use wellhead_streams::sql::{self, Catalog, Position, Statement, names};
+use wellhead_streams::topic_schema::TopicSchema;
+
+/// Where a relation's schema comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    Declared,
+    Cluster,
+    Stored,
+    Registry,
+    Inferred { records: u64, is_complete: bool },
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Origin::Declared => f.write_str("declared in this session"),
+            Origin::Cluster => f.write_str("defined in the cluster's catalog"),
+            Origin::Stored => f.write_str("stored with the topic"),
+            Origin::Registry => f.write_str("taken from the schema registry"),
+            Origin::Inferred { records, is_complete: true } => {
+                write!(f, "inferred from all of its records ({records})")
+            }
+            Origin::Inferred { records, .. } => {
+                write!(f, "inferred from {records} of its oldest and newest records")
+            }
+        }
+    }
+}
+
+/// A relation that a statement reads.
+pub struct Relation {
+    /// As the scope's catalog spells it.
+    pub name: String,
+    pub origin: Origin,
+    /// None unless it is a topic that nothing declares.
+    pub schema: Option<TopicSchema>,
+}
+
+/// The names of one statement.
+#[derive(Default)]
+pub struct Scope {
+    /// The declarations, and what the statement needs besides.
+    pub catalog: Catalog,
+    pub relations: Vec<Relation>,
+    /// The names that the cluster does not know, each with its error. They may be files or frames.
+    pub missing: Vec<(String, Error)>,
+    pub warnings: Vec<String>,
+}
+
+/// Builds a [`Scope`]. It sends no request for a name that is declared.
+pub struct Resolver<'a> {
+    scope: Scope,
+    topics: &'a Topics,
+    load_cluster: &'a dyn Fn() -> Result<Catalog>,
+    cluster: Option<Catalog>,
+    usage: Usage,
+    /// Whether a name is one of the caller's frames or files.
+    pub is_external: &'a dyn Fn(&str) -> bool,
+}
+
+impl<'a> Resolver<'a> {
+    pub fn new(
+        declared: Catalog,
+        load_cluster: &'a dyn Fn() -> Result<Catalog>,
+        topics: &'a Topics,
+    ) -> Resolver<'a> {
+        let scope = Scope { catalog: declared, ..Scope::default() };
+        let usage = Usage::default();
+        Resolver { scope, topics, load_cluster, cluster: None, usage, is_external: &|_| false }
+    }
+
+    pub fn resolve(mut self, statement: &Statement) -> Result<Scope> {
+        self.usage.is_continuous = !matches!(statement, Statement::Ask(_));
+        let mut pending = VecDeque::from(match statement {
+            Statement::Describe(name) => vec![(name.clone(), Position::default())],
+            _ => statement.inputs(),
+        });
+        // Rows are never written by a guessed schema.
+        if let Statement::Insert { into, .. } | Statement::Values { into, .. } = statement {
+            self.add_defined(into)?;
+        }
+        let (mut seen, mut undeclared) = (BTreeSet::new(), Vec::new());
+        while let Some((name, position)) = pending.pop_front() {
+            if !seen.insert(name.clone()) {
+                continue;
+            }
+            if !self.add_defined(&name)? {
+                undeclared.push((name, position));
+            } else if let Some(view) = self.scope.catalog.definition_of(&name).filter(|d| d.is_view)
+            {
+                self.usage.add(view.text);
+                for (input, _) in sql::parse_one(view.text)?.inputs() {
+                    self.check_not_hidden(&name, &input).map_err(|e| position.annotate(&e))?;
+                    pending.push_back((input, position));
+                }
+            }
+        }
+        if !undeclared.is_empty() {
+            self.usage.add(&statement.to_string());
+        }
+        for (name, position) in undeclared {
+            self.add_topic(&name, position)?;
+        }
+        Ok(self.scope)
+    }
+
+    /// Returns whether the caller or the cluster's catalog defines the name.
+    fn add_defined(&mut self, name: &str) -> Result<bool> {
+        let origin = if self.scope.catalog.name_of(name).is_some() {
+            Origin::Declared
+        } else if (self.is_external)(name) {
+            return Ok(true);
+        } else if let Ok(definition) = self.cluster()?.export(name) {
+            self.scope.catalog.import(definition)?;
+            Origin::Cluster
+        } else {
+            return Ok(false);
+        };
+        if self.scope.relation(name).is_none() {
+            let name = self.scope.catalog.find(name)?.0.name.clone();
+            self.scope.relations.push(Relation { name, origin, schema: None });
+        }
+        Ok(true)
+    }
+
+    fn cluster(&mut self) -> Result<&Catalog> {
+        match &mut self.cluster {
+            Some(catalog) => Ok(catalog),
+            none => {
+                let cluster = none.insert((self.load_cluster)()?);
+                let registry = &mut self.scope.catalog.registry;
+                *registry = registry.take().or(cluster.registry.clone());
+                Ok(cluster)
+            }
+        }
+    }
+
+    /// A stored view has the same rows for every caller.
+    fn check_not_hidden(&self, view: &str, input: &str) -> Result<()> {
+        let is_stored = self.scope.relation(view).is_some_and(|r| r.origin == Origin::Cluster);
+        let stored = self.cluster.as_ref().and_then(|cluster| cluster.export(input).ok());
+        let own = self.scope.catalog.export(input).ok();
+        if is_stored && ((self.is_external)(input) || own.is_some() && own != stored) {
+            return Err(Error::invalid_arg(format!(
+                "the cluster's view {view} reads {input}, which your own {input} hides: rename yours"
+            )));
+        }
+        Ok(())
+    }
+
+    fn add_topic(&mut self, name: &str, position: Position) -> Result<()> {
+        let mut topic = if topic_name_valid(name) { self.topics.find(name)? } else { None };
+        let mut all = Vec::new();
+        if topic.is_none() {
+            all.extend(self.topics.list()?.into_iter().map(|(name, _)| name));
+            if let Some(at) = names::find(name, all.iter().map(String::as_str)) {
+                topic = self.topics.find(&all[at])?;
+            }
+        }
+        let Some(topic) = topic else {
+            let error = position.annotate(&self.unknown(name, &all));
+            self.scope.missing.push((name.to_owned(), error));
+            return Ok(());
+        };
+        let (name, scope) = (topic.name.to_string(), &mut self.scope);
+        if scope.catalog.contains(&name) {
+            return Ok(());
+        }
+        let found = self.topics.discover(&topic, scope.catalog.registry.as_deref())?;
+        let columns = found.schema.columns().into_iter().map(|column| (column.name, column.ty));
+        scope.catalog.add_topic(&name, found.source(&name, &self.usage), columns.collect())?;
+        scope.warnings.extend(found.warning);
+        scope.relations.push(Relation { name, origin: found.origin, schema: Some(found.schema) });
+        Ok(())
+    }
+
+    fn unknown(&self, name: &str, topics: &[String]) -> Error {
+        let catalogs = [&self.scope.catalog].into_iter().chain(&self.cluster);
+        let known = catalogs.flat_map(Catalog::entries).map(|entry| &entry.name).chain(topics);
+        let hint = nearest(known.map(String::as_str), name).map_or_else(
+            || ", and no topic of that name".to_owned(),
+            |near| format!("; did you mean {near}?"),
+        );
+        Error::invalid_arg(format!("there is no stream or table {name}{hint}"))
+    }
+}
+
+impl Scope {
+    pub fn relation(&self, name: &str) -> Option<&Relation> {
+        let name = self.catalog.name_of(name)?;
+        self.relations.iter().find(|relation| relation.name == name)
+    }
+
+    /// Fails with the first name that is missing.
+    pub fn complete(self) -> Result<Scope> {
+        self.missing.first().map(|(_, error)| error.clone()).map_or(Ok(self), Err)
+    }
+
+    /// The topics behind its relations.
+    pub fn topics(&self) -> BTreeSet<String> {
+        let entries = self.relations.iter().filter_map(|r| self.catalog.find(&r.name).ok());
+        entries.filter_map(|(entry, ..)| Some(entry.source.as_ref()?.topic.clone())).collect()
+    }
+
+    /// The sentence that follows the columns in DESCRIBE.
+    pub fn provenance(&self, name: &str) -> Option<String> {
+        let Relation { name, origin, .. } = self.relation(name)?;
+        let (entry, kind, _) = self.catalog.find(name).ok()?;
+        let kind = entry.source.as_ref().map_or("view".into(), |_| kind.to_string().to_lowercase());
+        Some(format!("the schema of the {kind} {name} is {origin}"))
+    }
+}

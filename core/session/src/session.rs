@@ -1,0 +1,276 @@
+//! Runs declarations, queries, SHOW, DESCRIBE and EXPLAIN.
+
+use crate::bounded::StreamsEngine;
+use crate::engine::{self, Engine};
+use crate::namespace::{Namespace, is_declaration, is_file};
+use crate::parameters::Parameters;
+use crate::push::PushQuery;
+use crate::scope::Scope;
+use crate::sink::{Output, RowSink};
+use std::time::Duration;
+use wellhead_base::{Error, Result};
+use wellhead_streams::logical::SqlType;
+use wellhead_streams::run::Until;
+use wellhead_streams::sql::memory::MemoryLimit;
+use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
+use wellhead_streams::sql::{self, Catalog, OneOffQuery, QueryResult, Show, Statement};
+use wellhead_streams::{Chunk, Field, Plan, Schema};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Runs SQL on a cluster's topics. It never changes the cluster, and its declarations end with it.
+pub struct Session {
+    #[doc(hidden)]
+    pub names: Namespace,
+    #[doc(hidden)]
+    pub options: SessionOptions,
+    /// Started by the first one-off query.
+    engine: Option<Box<dyn Engine>>,
+}
+
+#[derive(Default)]
+pub struct SessionOptions {
+    pub memory_limit: Option<MemoryLimit>,
+    pub cache: Option<bool>,
+    /// For the queries that the streams engine runs.
+    pub streams_properties: Vec<(String, String)>,
+    /// Whether a query with EMIT ends at the current end of its topics.
+    pub bounds_push_queries: bool,
+    /// Whether dates and intervals stay milliseconds, as in JSON records.
+    pub keeps_physical: bool,
+}
+
+impl Session {
+    #[doc(hidden)]
+    pub fn new(names: Namespace, options: SessionOptions) -> Session {
+        Session { names, options, engine: None }
+    }
+
+    /// Runs a script, and returns the result of its last statement. Dates and times are text.
+    pub fn query(&mut self, script: &str, parameters: &Parameters) -> Result<Output> {
+        let mut output = Output::default();
+        self.execute(script, parameters, &mut output).map(|()| output)
+    }
+
+    /// Like [`Session::query`], but streams the result. Only the last statement may have rows. If
+    /// a statement fails, the script declares nothing.
+    pub fn execute(
+        &mut self,
+        script: &str,
+        parameters: &Parameters,
+        sink: &mut dyn RowSink,
+    ) -> Result<()> {
+        let before = self.names.declared.clone();
+        let outcome = parameters.apply(script, |script| {
+            let statements = parse_script(script)?;
+            let remedy = "so use `pipelines::Client`";
+            let Some(last) = self.declare_all(&statements, remedy)? else { return Ok(()) };
+            let scope = self.resolve(last)?;
+            self.read(last, &scope, sink)
+        });
+        outcome.inspect_err(|_| self.names.declared = before)
+    }
+
+    /// Executes a script's declarations, and returns its last statement if that has a result.
+    /// `remedy` ends the error for a statement that would change the cluster.
+    #[doc(hidden)]
+    pub fn declare_all<'a>(
+        &mut self,
+        statements: &'a [ScriptStatement],
+        remedy: &str,
+    ) -> Result<Option<&'a ScriptStatement>> {
+        let last = statements.last().filter(|last| is_read(last));
+        for statement in &statements[..statements.len() - usize::from(last.is_some())] {
+            let outcome = match statement.standard().filter(|s| is_declaration(s)) {
+                Some(declaration) => self.names.declare(declaration),
+                None if is_read(statement) => Err(Error::invalid_arg(
+                    "a query must be last, because only one statement can have a result",
+                )),
+                None => {
+                    Err(Error::invalid_arg(format!("this statement changes the cluster, {remedy}")))
+                }
+            };
+            outcome.map_err(|e| statement.position.annotate(&e))?;
+        }
+        Ok(last)
+    }
+
+    /// Resolves the names of a statement for a caller who may read this machine's files.
+    #[doc(hidden)]
+    pub fn resolve(&self, statement: &ScriptStatement) -> Result<Scope> {
+        let Some(standard) = statement.standard() else { return Ok(Scope::default()) };
+        let reads_files = matches!(standard, Statement::Ask(_));
+        let mut scope = self.names.resolve(standard, &|name| reads_files && is_file(name))?;
+        // The engine reports a missing file.
+        scope.missing.retain(|(name, _)| !(reads_files && name.contains('.')));
+        scope.complete().map_err(|e| statement.position.annotate(&e))
+    }
+
+    /// Runs a statement that [`is_read`].
+    #[doc(hidden)]
+    pub fn read(
+        &mut self,
+        statement: &ScriptStatement,
+        scope: &Scope,
+        sink: &mut dyn RowSink,
+    ) -> Result<()> {
+        sink.warnings(scope.warnings.clone());
+        let outcome = match statement.standard() {
+            Some(Statement::Ask(query)) => self.one_off(query, scope, sink),
+            Some(Statement::Select(query)) => self.push(query, scope, sink),
+            Some(local @ (Statement::Explain(_) | Statement::Describe(_))) => {
+                describe(local, scope, sink)
+            }
+            Some(Statement::Show(what)) if *what != Show::Queries => self.show(*what, sink),
+            _ => self.forward(statement, sink),
+        };
+        outcome.map_err(|e| statement.position.annotate(&e))
+    }
+
+    /// Has the cluster execute a statement.
+    #[doc(hidden)]
+    pub fn forward(&self, statement: &ScriptStatement, sink: &mut dyn RowSink) -> Result<()> {
+        let result = self.names.client.execute_statement(statement, self.names.topics.timeout)?;
+        let Some(rows) = result.rows else { return sink.message(result.message) };
+        sink.warnings(result.message.lines().map(str::to_owned).collect());
+        sink.rows(&rows)
+    }
+
+    fn show(&self, what: Show, sink: &mut dyn RowSink) -> Result<()> {
+        if what == Show::Topics {
+            let rows = self.names.topics.list()?.into_iter().map(|(name, n)| (name, n.to_string()));
+            return sink.listing(["topic", "partitions"], rows.collect());
+        }
+        let (declared, mut cluster) = (self.names.declared.clone(), self.names.cluster_catalog()?);
+        declared.entries().for_each(|entry| cluster.forget(&entry.name));
+        let mut all = Vec::new();
+        for mut catalog in [declared, cluster] {
+            if let QueryResult::Rows(rows) =
+                catalog.execute(&mut Plan::default(), &Statement::Show(what))?
+            {
+                all.extend(rows);
+            }
+        }
+        sink.listing(["name", "what"], all)
+    }
+
+    fn one_off(
+        &mut self,
+        query: &OneOffQuery,
+        scope: &Scope,
+        sink: &mut dyn RowSink,
+    ) -> Result<()> {
+        let keeps_physical = self.options.keeps_physical;
+        let engine = self.engine()?;
+        if query.explains() {
+            return sink.message(engine.explain(query, &scope.catalog)?);
+        }
+        let mut result = engine.execute(query, &scope.catalog)?;
+        let (schema, types) = (result.schema(), result.types());
+        if query.describes {
+            let names = schema.fields().iter().map(|field| field.name.clone());
+            let rows = names.zip(types.iter().map(ToString::to_string));
+            return sink.listing(["column", "type"], rows.collect());
+        }
+        sink.rows(&printable(Chunk::empty(&schema), &types, keeps_physical)?)?;
+        while sink.wants_more()
+            && let Some(columns) = result.next(&mut || sink.wants_more())?
+        {
+            let times = vec![0; columns.first().map_or(0, |column| column.len())];
+            let chunk = Chunk::new(schema.clone(), columns, times);
+            sink.rows(&printable(chunk, &types, keeps_physical)?)?;
+        }
+        sink.warnings([scope.warnings.clone(), result.warnings()].concat());
+        Ok(())
+    }
+
+    fn engine(&mut self) -> Result<&dyn Engine> {
+        let (topics, SessionOptions { memory_limit, cache, .. }) =
+            (&self.names.topics, &self.options);
+        let engine = match self.engine.take() {
+            Some(engine) => engine,
+            None => engine::start(&topics.properties, topics.timeout, *memory_limit, *cache)?
+                .unwrap_or_else(|| {
+                    let properties = self.streams_properties();
+                    Box::new(StreamsEngine::new(properties, topics.timeout, *memory_limit))
+                }),
+        };
+        Ok(&**self.engine.insert(engine))
+    }
+
+    fn streams_properties(&self) -> Vec<(String, String)> {
+        [&self.options.streams_properties[..], &self.names.topics.properties].concat()
+    }
+
+    /// Starts a query with EMIT, for a caller who polls it.
+    #[doc(hidden)]
+    pub fn open(&self, select: &sql::Query, catalog: &Catalog) -> Result<PushQuery> {
+        let until = if self.options.bounds_push_queries { Until::Now } else { Until::Dropped };
+        PushQuery::open(
+            select,
+            catalog,
+            &self.streams_properties(),
+            until,
+            self.names.topics.timeout,
+        )
+    }
+
+    fn push(&self, select: &sql::Query, scope: &Scope, sink: &mut dyn RowSink) -> Result<()> {
+        let mut query = self.open(select, &scope.catalog)?;
+        if !self.options.bounds_push_queries {
+            sink.set_live(query.is_table());
+        }
+        let mut next = Some(vec![Chunk::empty(query.schema())]);
+        while let Some(chunks) = next.take() {
+            for chunk in chunks {
+                sink.rows(&printable(chunk, query.types(), self.options.keeps_physical)?)?;
+            }
+            let dropped = query.dropped_records();
+            let dropped = dropped.entries().iter().map(ToString::to_string);
+            sink.warnings(scope.warnings.iter().cloned().chain(dropped).collect());
+            if sink.wants_more() {
+                next = query.next(POLL_INTERVAL, &mut || sink.wants_more())?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a statement has a result, and changes nothing in the cluster.
+pub fn is_read(statement: &ScriptStatement) -> bool {
+    use Statement::{Ask, Describe, Explain, Select, Show};
+    matches!(
+        statement.command,
+        Command::Standard(Ask(_) | Select(_) | Explain(_) | Show(_) | Describe(_))
+            | Command::ShowSinks
+            | Command::Explain(_)
+            | Command::DryRun(_)
+    )
+}
+
+fn describe(statement: &Statement, scope: &Scope, sink: &mut dyn RowSink) -> Result<()> {
+    match (scope.catalog.clone().execute(&mut Plan::default(), statement)?, statement) {
+        (QueryResult::Rows(columns), Statement::Describe(name)) => {
+            sink.warnings(scope.warnings.iter().cloned().chain(scope.provenance(name)).collect());
+            sink.listing(["column", "type"], columns)
+        }
+        (QueryResult::Text(plan), _) => sink.message(plan),
+        _ => unreachable!("DESCRIBE has rows, and EXPLAIN a text"),
+    }
+}
+
+/// Converts the columns whose physical values would mislead a reader, such as dates.
+fn printable(mut chunk: Chunk, types: &[SqlType], keeps_physical: bool) -> Result<Chunk> {
+    if keeps_physical || types.iter().all(SqlType::is_physical) {
+        return Ok(chunk);
+    }
+    let mut fields: Vec<Field> = chunk.schema.fields().to_vec();
+    for ((field, column), ty) in fields.iter_mut().zip(&mut chunk.columns).zip(types) {
+        // An engine may have converted it already.
+        if field.ty == ty.physical() {
+            (field.ty, *column) = ty.printable(column)?;
+        }
+    }
+    chunk.schema = Schema::new(fields, chunk.schema.key_len())?;
+    Ok(chunk)
+}

@@ -1,0 +1,53 @@
+//! How a front end receives a statement's result.
+
+use std::sync::Arc;
+use wellhead_base::Result;
+use wellhead_streams::arrow::arrow_array::{ArrayRef, StringArray};
+use wellhead_streams::{Chunk, Field, Schema, Type};
+
+/// Receives the result of a statement while it runs.
+pub trait RowSink {
+    /// Is called at least once for a query, so that an empty result has columns.
+    fn rows(&mut self, chunk: &Chunk) -> Result<()>;
+    /// A result that is text, such as a plan.
+    fn message(&mut self, text: String) -> Result<()>;
+    /// What the user must see beside the result. Each call replaces the earlier warnings.
+    fn warnings(&mut self, warnings: Vec<String>);
+    /// Is polled while a query runs. False stops it.
+    fn wants_more(&mut self) -> bool {
+        true
+    }
+    /// Announces that the rows will not end. Those of a table replace earlier ones by key.
+    fn set_live(&mut self, _is_table: bool) {}
+    /// The result of SHOW or DESCRIBE. By default it becomes two columns of text.
+    fn listing(&mut self, titles: [&str; 2], rows: Vec<(String, String)>) -> Result<()> {
+        let fields = titles.map(|title| Field::new(title, Type::String)).to_vec();
+        let times = vec![0; rows.len()];
+        let (names, details): (Vec<_>, Vec<_>) = rows.into_iter().unzip();
+        let columns = [names, details].map(|texts| Arc::new(StringArray::from(texts)) as ArrayRef);
+        self.rows(&Chunk::new(Schema::new(fields, 0)?, columns.to_vec(), times))
+    }
+}
+
+/// A whole result, in memory.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Output {
+    pub chunks: Vec<Chunk>,
+    pub message: String,
+    pub warnings: Vec<String>,
+}
+
+impl RowSink for Output {
+    fn rows(&mut self, chunk: &Chunk) -> Result<()> {
+        self.chunks.push(chunk.clone());
+        Ok(())
+    }
+    fn message(&mut self, text: String) -> Result<()> {
+        self.message = text;
+        Ok(())
+    }
+    fn warnings(&mut self, warnings: Vec<String>) {
+        self.warnings = warnings;
+    }
+}

@@ -1,0 +1,200 @@
+//! The JSON bodies that clients exchange with the broker's extension API.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use wellhead_base::{Code, Error, Result};
+use wellhead_streams::Field;
+
+/// The prefix of the stored queries' groups, transactional ids and internal topics. The group
+/// coordinator knows it too, and never expires these groups' offsets.
+pub const PREFIX: &str = "wellhead-query-";
+
+/// A random number, so that an object never inherits the state of an earlier one of its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ObjectId(pub u64);
+
+impl ObjectId {
+    /// The query's `application.id`, `group.instance.id` and `transactional.id`.
+    pub fn application(self) -> String {
+        format!("{PREFIX}{self}")
+    }
+    pub fn parse(text: &str) -> Option<ObjectId> {
+        u64::from_str_radix(text, 16).ok().map(ObjectId)
+    }
+}
+
+impl std::fmt::Display for ObjectId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+pub fn to_json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("the catalog and the protocol are plain data")
+}
+
+/// Every body is `{"v1": ...}`. Fields may be added within a version.
+#[derive(Serialize, Deserialize)]
+struct Versioned<T> {
+    v1: T,
+}
+
+pub fn encode(body: &impl Serialize) -> Vec<u8> {
+    to_json(&Versioned { v1: body }).into_bytes()
+}
+
+pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T> {
+    serde_json::from_slice(body).map(|Versioned { v1 }| v1).map_err(|e| {
+        let why = format!("the message is malformed, or from a newer release of Wellhead: {e}");
+        Error::new(Code::INVALID_REQUEST, why)
+    })
+}
+
+/// An error after which the client repeats its request. Nodes never wait long, because they serve
+/// a limited number of requests at once.
+pub fn try_again(why: impl Into<String>) -> Error {
+    Error::new(Code::COORDINATOR_LOAD_IN_PROGRESS, why)
+}
+
+/// The error for a statement that needs a local query engine.
+pub fn needs_local_engine(why: impl std::fmt::Display) -> Error {
+    let text = format!("{why}; `wellhead sql --server` runs such a statement in the command");
+    Error::new(Code::NOT_IMPLEMENTED, text)
+}
+
+pub fn random_id() -> Result<u64> {
+    getrandom::u64()
+        .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot generate an id: {e}")))
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClientRequest {
+    /// Returns [`Executed`].
+    Execute(Execute),
+    /// Returns the object's [`Status`], or null if it no longer has this revision.
+    Status(ObjectId, u64),
+    /// The rows of INSERT ... VALUES. It is the only request that must not be repeated.
+    Produce {
+        topic: String,
+        records: Vec<InsertedRecord>,
+    },
+    /// Returns [`Definitions`].
+    Definitions,
+    /// Returns an object for each query and sink that the caller may manage.
+    DescribeQueries,
+    /// Returns [`FoundRows`].
+    Lookup(Lookup),
+    /// Returns the ids of the running queries that feed these topics (null: any), upstream first.
+    Upstream(Option<BTreeSet<String>>),
+    CatchUp(ObjectId),
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Execute {
+    /// One statement, after whitespace that gives it its position in the script.
+    pub text: String,
+    /// The contents of the files that options such as `schema_file` name, by option.
+    pub files: BTreeMap<String, String>,
+    pub request_id: u64,
+    /// Whether an earlier attempt may have been committed.
+    pub is_retry: bool,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Executed {
+    pub message: String,
+    pub columns: Vec<Field>,
+    pub rows: Vec<serde_json::Value>,
+    /// The object whose node has yet to act on the statement.
+    pub pending: Option<ObjectId>,
+}
+
+impl Executed {
+    pub fn message(message: String) -> Executed {
+        Executed { message, ..Executed::default() }
+    }
+}
+
+/// Key and value are base64.
+#[derive(Serialize, Deserialize)]
+pub struct InsertedRecord {
+    pub key: Option<String>,
+    pub value: Option<String>,
+    pub timestamp_ms: Option<i64>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Definitions {
+    pub relations: Vec<String>,
+    /// Without credentials.
+    pub registry: Option<String>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Lookup {
+    pub table: String,
+    /// Empty for all.
+    pub columns: Vec<String>,
+    /// The values of the leading key columns.
+    pub key: Vec<serde_json::Value>,
+    pub conditions: Vec<Condition>,
+    pub limit: Option<usize>,
+    /// Whether the result must reflect everything that was committed before the request.
+    pub fresh: bool,
+}
+
+/// `column operator value`, where the operator is one of `=`, `<`, `<=`, `>` and `>=`.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Condition {
+    pub column: String,
+    pub operator: String,
+    pub value: serde_json::Value,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct FoundRows {
+    pub fields: Vec<Field>,
+    /// The indexes of the requested columns.
+    pub projection: Vec<usize>,
+    /// Whole rows in the changelogs' encoding, as base64. JSON would lose NaN and long decimals.
+    pub rows: Vec<String>,
+    pub warning: String,
+}
+
+/// What a node observes of a query.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Status {
+    pub revision: u64,
+    pub state: QueryState,
+    pub restarts: u32,
+    pub dropped: u64,
+    pub error: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum QueryState {
+    Starting,
+    Restoring,
+    Running,
+    /// A sink's target is unavailable, or a query does not respond.
+    Waiting,
+    Failed,
+    Paused,
+    Parked,
+    Dropping,
+    Dropped,
+    /// No node has acted on the latest statement yet.
+    #[default]
+    #[serde(other)]
+    Pending,
+}
+
+impl QueryState {
+    pub fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}

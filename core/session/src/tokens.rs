@@ -1,0 +1,18 @@
+//! The tokens of a statement, for decisions that precede binding.
+
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use wellhead_streams::sql::Dialect;
+
+/// Without whitespace and comments. They end at an invalid token, which the parser reports.
+pub fn tokenize(text: &str) -> Vec<TokenWithSpan> {
+    let mut tokens = Vec::new();
+    let _ = Tokenizer::new(&Dialect, text).tokenize_with_location_into_buf(&mut tokens);
+    tokens.retain(|t| !matches!(t.token, Token::Whitespace(_)));
+    tokens
+}
+
+/// Whether the token is one of these keywords, which are separated by spaces.
+pub fn is_any(token: &Token, keywords: &str) -> bool {
+    matches!(token, Token::Word(word) if word.quote_style.is_none()
+        && keywords.split(' ').any(|keyword| word.value.eq_ignore_ascii_case(keyword)))
+}

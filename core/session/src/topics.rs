@@ -1,0 +1,211 @@
+//! The schema of a topic that nothing declares: the stored one, the registry's, or an inferred one.
+
+use crate::sample;
+use crate::scope::Origin;
+use crate::tokens::{is_any, tokenize};
+use serde::Deserialize;
+use sqlparser::tokenizer::Token;
+use std::time::Duration;
+use wellhead_base::{Code, Error, Result};
+use wellhead_client::{Admin, TopicMetadata};
+use wellhead_streams::format::{self, Registered};
+use wellhead_streams::logical::SqlType;
+use wellhead_streams::plan::{Source, SourceKind};
+use wellhead_streams::topic_schema::{self, Column, Inference, TopicSchema};
+use wellhead_streams::{Field, Format};
+
+/// A smaller topic is read whole to infer its schema.
+const INFERENCE_BYTES: usize = 32 << 20;
+/// The same for a stored schema, which only the records of other producers can widen.
+const WIDENING_BYTES: usize = 4 << 20;
+const KEY: &str = "key";
+
+/// A cluster's topics, as one principal sees them.
+#[derive(Clone)]
+pub struct Topics {
+    pub admin: Admin,
+    /// Without those of the schema registry.
+    pub properties: Vec<(String, String)>,
+    pub timeout: Duration,
+}
+
+/// What a statement asks of the topics that it reads.
+#[derive(Default)]
+pub struct Usage {
+    pub is_continuous: bool,
+    /// It reads the record key, which a stored schema omits if the value repeats it.
+    pub key: bool,
+    /// The names in the windows of a continuous query. One of them is the event time.
+    pub window_arguments: Vec<String>,
+}
+
+impl Usage {
+    pub fn add(&mut self, text: &str) {
+        let mut in_window = false;
+        for pair in tokenize(text).windows(2) {
+            match (&pair[0].token, &pair[1].token) {
+                (name, Token::LParen) => {
+                    in_window = is_any(name, "TUMBLE HOP SESSION SLIDE CUMULATE DESCRIPTOR");
+                }
+                (_, Token::RParen) => in_window = false,
+                (_, Token::Word(word)) if in_window => {
+                    self.window_arguments.push(word.value.clone());
+                }
+                (_, Token::Word(word)) => self.key |= word.value.eq_ignore_ascii_case(KEY),
+                _ => {}
+            }
+        }
+    }
+}
+
+pub(crate) struct Discovered {
+    pub schema: TopicSchema,
+    pub origin: Origin,
+    pub warning: Option<String>,
+}
+
+impl Topics {
+    /// None if the topic does not exist, or the principal may not know that it does.
+    pub fn find(&self, name: &str) -> Result<Option<TopicMetadata>> {
+        let Some(topic) = self.admin.describe_topics(&[name], self.timeout)?.pop() else {
+            return Ok(None);
+        };
+        match topic.error.as_ref().filter(|_| topic.partitions.is_empty()) {
+            None => Ok(Some(topic)),
+            Some(e) => match e.code {
+                Code::UNKNOWN_TOPIC_OR_PART | Code::TOPIC_AUTHORIZATION_FAILED => Ok(None),
+                code => Err(Error::new(code, format!("the topic {name}: {}", e.message()))),
+            },
+        }
+    }
+
+    /// The names and partition counts, sorted, without internal topics and those of queries.
+    pub fn list(&self) -> Result<Vec<(String, usize)>> {
+        let prefixes = [crate::LOCAL_PREFIX, crate::stored::protocol::PREFIX];
+        let mut topics = self.admin.metadata(None, self.timeout)?.topics;
+        topics.retain(|t| !t.internal && !prefixes.iter().any(|p| t.name.starts_with(p)));
+        topics.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(topics.iter().map(|t| (t.name.to_string(), t.partitions.len())).collect())
+    }
+
+    /// Fails at once where a consumer would keep retrying.
+    pub fn check_readable(&self, topic: &str) -> Result<()> {
+        const READ: i32 = 1 << 3;
+        // Old brokers do not report the operations.
+        let found = self.admin.topic_operations(&[topic], self.timeout).unwrap_or_default();
+        if found.iter().any(|(_, bits)| *bits >= 0 && bits & READ == 0) {
+            let why = format!("you need the Read permission on the topic {topic}");
+            return Err(Error::new(Code::TOPIC_AUTHORIZATION_FAILED, why));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn discover(
+        &self,
+        topic: &TopicMetadata,
+        registry: Option<&str>,
+    ) -> Result<Discovered> {
+        let name = &*topic.name;
+        self.check_readable(name)?;
+        let stored = topic_schema::fetch(&self.admin, name, self.timeout)?;
+        if let Some(schema) = stored.filter(|s| registry.is_some() || !s.needs_registry()) {
+            let schema = self.widen(topic, schema, registry)?;
+            return Ok(Discovered { schema, origin: Origin::Stored, warning: None });
+        }
+        let mut inference = Inference::new();
+        let is_complete = sample::observe(self, topic, INFERENCE_BYTES, &mut inference)?;
+        let (mut schema, (key_id, value_id)) = (inference.schema(), inference.schema_ids());
+        let mut origin = Origin::Inferred { records: inference.records(), is_complete };
+        let mut warning = None;
+        let undecoded = |why: &str| {
+            value_id.map(|_| format!("{name}: the records appear to start with a schema ID{why}"))
+        };
+        // The subject may precede the first record.
+        let Some(url) = registry.filter(|_| value_id.is_some() || inference.records() == 0) else {
+            let remedy =
+                ". To decode them, set schema.registry.url (schema_registry_url in Python)";
+            return Ok(Discovered { schema, origin, warning: undecoded(remedy) });
+        };
+        match registered(Registered::value(url, name), "value", value_id) {
+            Ok(value) => ((schema.format, schema.value), origin) = (value, Origin::Registry),
+            Err(e) if e.code != Code::INVALID_ARG && value_id.is_some() => return Err(e),
+            // Other binary values can start with a zero too.
+            Err(e) => warning = undecoded(&format!(", but {}", e.message())),
+        }
+        if origin == Origin::Registry && key_id.is_some() {
+            match registered(Registered::key(url, name), KEY, key_id) {
+                Ok(key) => (schema.key_format, schema.key) = key,
+                Err(e) if e.code != Code::INVALID_ARG => return Err(e),
+                Err(_) => {}
+            }
+        }
+        Ok(Discovered { schema, origin, warning })
+    }
+
+    fn widen(
+        &self,
+        topic: &TopicMetadata,
+        stored: TopicSchema,
+        registry: Option<&str>,
+    ) -> Result<TopicSchema> {
+        let is_json = stored.format == Format::Json;
+        let mut inference = Inference::widening(stored);
+        if is_json {
+            sample::observe(self, topic, WIDENING_BYTES, &mut inference)?;
+        }
+        let mut schema = inference.schema();
+        if let Some(url) = registry.filter(|_| schema.needs_registry()) {
+            schema = schema.with_registry(url);
+            schema.format = schema.format.for_source(true)?;
+            schema.key_format = schema.key_format.for_source(true)?;
+        }
+        Ok(schema)
+    }
+}
+
+/// The format and columns of a subject, or else of the schema with this id.
+fn registered(subject: Registered, name: &str, id: Option<u32>) -> Result<(Format, Vec<Column>)> {
+    #[derive(Deserialize)]
+    struct Found {
+        format: Format,
+        fields: Vec<Field>,
+    }
+    let why = format!("the schema of {} defines no columns: declare them", subject.subject);
+    let format = crate::stored::protocol::to_json(&Format::Registered(subject));
+    let found = format::read_json(&format, false, name, id.as_slice())?;
+    let Found { format, fields } =
+        serde_json::from_str(&found).map_err(|_| Error::invalid_arg(why))?;
+    let columns = format.sql_types(&fields).into_iter().zip(fields);
+    Ok((format, columns.map(|(ty, field)| Column::new(&field.name, ty)).collect()))
+}
+
+impl Discovered {
+    pub fn source(&self, topic: &str, usage: &Usage) -> Source {
+        let schema = &self.schema;
+        let fields = |columns: &[Column]| columns.iter().map(Column::field).collect::<Vec<_>>();
+        let ((mut key, value), mut key_format) =
+            (schema.source_columns(), schema.key_format.clone());
+        let has_unread_key = key.is_empty() && !schema.key.is_empty();
+        if usage.key && has_unread_key && !value.iter().any(|c| c.name.eq_ignore_ascii_case(KEY)) {
+            (key, key_format) = (vec![Column::new(KEY, SqlType::String)], Format::Text);
+        }
+        let windowed = value.iter().filter(|_| !schema.is_table).find(|column| {
+            matches!(column.ty, SqlType::Timestamp | SqlType::Date | SqlType::Int)
+                && usage.window_arguments.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
+        });
+        let time = windowed.map(|column| column.name.clone()).or(schema.time.clone());
+        let format = schema.format.clone();
+        Source {
+            topic: topic.to_owned(),
+            kind: if schema.is_table { SourceKind::Table } else { SourceKind::Stream },
+            key: fields(&key),
+            key_format,
+            fields: fields(&value),
+            format: if self.origin == Origin::Registry { format } else { format.inferred() },
+            time: time.filter(|_| usage.is_continuous),
+            idle_after_ms: None,
+            from_latest: false,
+            strict: false,
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! Which record of a table's topic is the latest row of its key.
+
+/// The position of a record among those of its key.
+#[derive(Clone, Copy, Debug)]
+pub struct RowVersion {
+    pub timestamp_ms: i64,
+    pub partition: i32,
+}
+
+impl RowVersion {
+    /// Whether this record replaces one that was read before it. Within a partition the later
+    /// offset wins. Between partitions the later timestamp does, as when a query merges them.
+    pub fn replaces(self, old: RowVersion) -> bool {
+        self.partition == old.partition
+            || (self.timestamp_ms, self.partition) > (old.timestamp_ms, old.partition)
+    }
+}

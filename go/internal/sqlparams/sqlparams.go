@@ -1,0 +1,80 @@
+// Package sqlparams converts query parameters to the JSON of the C ABI.
+package sqlparams
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strconv"
+	"time"
+	"unicode/utf8"
+)
+
+type typed = map[string]any
+
+// Encode takes positional values, or one map[string]any of named values.
+func Encode(params []any) (any, error) {
+	if len(params) == 1 {
+		if named, ok := params[0].(map[string]any); ok {
+			return encodeNamed(named)
+		}
+	}
+	return encode(params)
+}
+
+func encodeNamed(named map[string]any) (_ any, err error) {
+	values := map[string]any{}
+	for name, value := range named {
+		if values[name], err = encode(value); err != nil {
+			return nil, err
+		}
+	}
+	return values, nil
+}
+
+func encode(value any) (_ any, err error) {
+	switch v := value.(type) {
+	case nil:
+		return nil, nil
+	case time.Time:
+		return typed{"timestamp": strconv.FormatInt(v.UnixMilli(), 10)}, nil
+	case time.Duration:
+		return typed{"interval": fmt.Sprintf("%d ms", v.Milliseconds())}, nil
+	case json.Number:
+		return typed{"decimal": string(v)}, nil
+	case json.RawMessage:
+		return typed{"json": string(v)}, nil
+	case []byte:
+		if v == nil {
+			return nil, nil
+		}
+		return typed{"bytes": v}, nil
+	}
+	switch v := reflect.ValueOf(value); {
+	case v.Kind() == reflect.Bool:
+		return v.Bool(), nil
+	case v.CanInt():
+		return v.Int(), nil
+	case v.CanUint():
+		return v.Uint(), nil
+	case v.CanFloat():
+		return typed{"float": strconv.FormatFloat(v.Float(), 'g', -1, v.Type().Bits())}, nil
+	case v.Kind() == reflect.String && !utf8.ValidString(v.String()):
+		return nil, fmt.Errorf("the parameter %q is not UTF-8: pass it as []byte", value)
+	case v.Kind() == reflect.String:
+		return v.String(), nil
+	case v.Kind() == reflect.Pointer && v.IsNil():
+		return nil, nil
+	case v.Kind() == reflect.Pointer:
+		return encode(v.Elem().Interface())
+	case v.Kind() == reflect.Slice:
+		list := make([]any, v.Len())
+		for i := range list {
+			if list[i], err = encode(v.Index(i).Interface()); err != nil {
+				return nil, err
+			}
+		}
+		return list, nil
+	}
+	return nil, fmt.Errorf("a parameter cannot be a %T", value)
+}

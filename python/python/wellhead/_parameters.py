@@ -1,0 +1,55 @@
+"""Query parameters, as the JSON that the SQL session reads."""
+
+import base64
+import datetime
+import decimal
+import json
+import numbers
+import uuid
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from .streams._times import is_moment, is_span, moment_ms
+
+#: The values of `?` and `$1` in order, or those of `$name`.
+Parameters = Sequence[Any] | Mapping[str, Any] | None
+
+
+def encode(params: Parameters) -> str:
+    if isinstance(params, Mapping):
+        return json.dumps({name: _value(value) for name, value in params.items()})
+    if params is None or isinstance(params, (list, tuple)):
+        return json.dumps([_value(value) for value in params or ()])
+    raise TypeError(f"params must be a list, a tuple or a dict, not {type(params).__name__}")
+
+
+def _value(value: Any) -> Any:
+    if value is None or isinstance(value, (bool, str)):
+        return value
+    if isinstance(value, datetime.date) and not isinstance(value, datetime.datetime):
+        return {"date": value.isoformat()}
+    if is_moment(value):
+        ms = moment_ms(value)
+        return None if ms is None else {"timestamp": str(ms)}
+    if is_span(value):
+        span = value if isinstance(value, datetime.timedelta) else value.astype("m8[us]").item()
+        return None if span is None else {"interval": f"{span.total_seconds():f} seconds"}
+    if isinstance(value, datetime.time):
+        return {"time": value.isoformat()}
+    if isinstance(value, numbers.Integral):
+        return {"int" if -(1 << 63) <= int(value) < 1 << 63 else "decimal": str(int(value))}
+    if isinstance(value, numbers.Real):
+        return {"float": repr(float(value))}
+    if isinstance(value, decimal.Decimal):
+        return {"decimal": format(value, "f")}
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return {"bytes": base64.b64encode(value).decode()}
+    if isinstance(value, uuid.UUID):
+        return str(value)
+    if isinstance(value, dict):
+        return {"json": json.dumps(value)}
+    if isinstance(value, (list, tuple, set, frozenset, range)):
+        return [_value(element) for element in value]
+    if hasattr(value, "tolist"):  # numpy and pandas
+        return _value(value.tolist())
+    raise TypeError(f"a parameter cannot be a {type(value).__name__}")
