@@ -3,7 +3,7 @@
 use super::expression::size;
 use super::naming::function_name;
 use super::scope::{Binding, Clause};
-use super::{Binder, clauses};
+use super::{Binder, Mode, clauses};
 use crate::plan::{Aggregate, AggregateCall, ColumnId, ForeignCall};
 use crate::syntax::{arguments_of, name_position};
 use crate::typing::{self, AggregateTyping, Typed};
@@ -83,8 +83,9 @@ impl Binder<'_> {
 
     /// Types a call. The engine's own function applies if there is no built-in one for it.
     pub fn call(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
-        let is_list = |arg: &Typed| matches!(arg.ty, SqlType::List(_));
-        let name = if name == "||" && args.iter().all(is_list) { "array_concat" } else { name };
+        let name =
+            if name == "||" && self.mode == Mode::OneOff { concatenation(&args) } else { name };
+        let args = self.parse_compared_strings(name, args);
         let is_known = typing::is_function(name);
         let may_be_foreign = !is_known
             || super::NATIVE.contains(&name)
@@ -225,7 +226,9 @@ impl Binder<'_> {
             .iter_mut()
             .for_each(|key| key.expr = typing::sort_key(typed(&key.expr)).expr);
         let args: Vec<Typed> = bound.args.iter().map(typed).collect();
-        let ours = match (!bound.foreign).then(|| built_in(bound.clone(), args.first().cloned())) {
+        let ours = match (!bound.foreign)
+            .then(|| built_in(bound.clone(), args.first().cloned(), self.mode))
+        {
             Some(Err(e)) if self.catalog.foreign_kind(name).is_some() => Some(e),
             Some(typed) => return typed,
             None => None,
@@ -238,10 +241,36 @@ impl Binder<'_> {
     }
 }
 
-fn built_in(mut call: AggregateCall, value: Option<Typed>) -> Result<(AggregateCall, CallResult)> {
+/// The function that `||` stands for.
+fn concatenation(args: &[Typed]) -> &'static str {
+    let lists: Vec<_> = args.iter().map(|arg| matches!(arg.ty, SqlType::List(_))).collect();
+
+    match lists[..] {
+        [true, false] => "array_append",
+        [false, true] => "array_prepend",
+        _ if lists.contains(&false) => "||",
+        _ => "array_concat",
+    }
+}
+
+fn built_in(
+    mut call: AggregateCall,
+    value: Option<Typed>,
+    mode: Mode,
+) -> Result<(AggregateCall, CallResult)> {
     call.check_arguments()?;
     let Some(value) = value else {
         return Ok((call, CallResult { ty: SqlType::Int, typing: None }));
+    };
+    let value = match (call.function.as_str(), &value.ty, mode) {
+        ("string_agg", ty, Mode::OneOff) if *ty != SqlType::String => {
+            typing::cast(value, &SqlType::String)?
+        }
+        ("sum" | "mean", SqlType::Null, _) => typing::cast(value, &SqlType::Int)?,
+        ("quantile_disc", SqlType::String, Mode::OneOff) => {
+            return Ok((call, CallResult { ty: value.ty, typing: None }));
+        }
+        _ => value,
     };
     let typing = typing::aggregate(&call.function, value)?;
     (call.args[0], call.scale) = (typing.argument.expr.clone(), typing.scale);

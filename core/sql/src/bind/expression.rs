@@ -80,8 +80,7 @@ impl Binder<'_> {
             }
             E::Cast { kind, expr, data_type, format: None } => {
                 let value = self.expr(expr)?;
-                let to =
-                    SqlType::from_ast(data_type).map_err(|x| self.syntax_error(e, x.message()))?;
+                let to = cast_target(data_type).map_err(|x| self.syntax_error(e, x.message()))?;
                 let is_try = matches!(kind, ast::CastKind::TryCast | ast::CastKind::SafeCast);
                 let before = size(&value);
                 let cast =
@@ -207,6 +206,12 @@ impl Binder<'_> {
     pub fn is_foreign(&self, name: &str) -> bool {
         self.catalog.foreign_kind(name) == Some(FunctionKind::Scalar)
     }
+}
+
+/// All integers have 64 bits and a sign.
+fn cast_target(ty: &ast::DataType) -> Result<SqlType> {
+    SqlType::from_ast(ty)
+        .or_else(|e| ty.to_string().strip_suffix(" UNSIGNED").map_or(Err(e), SqlType::parse))
 }
 
 /// The number of nodes.

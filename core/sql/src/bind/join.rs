@@ -52,7 +52,14 @@ impl Binder<'_> {
             })?;
             let mut right = self.table(&join.relation)?;
             let position = right.item.position;
+            let is_cross = matches!(join.join_operator, J::CrossJoin(_));
             let more = self.text.join_at(position).cloned().unwrap_or_default();
+            let has_condition = *constraint != JoinConstraint::None || more.is_asof;
+            if self.mode == Mode::Continuous && !is_cross && !has_condition {
+                let why = "JOIN without ON is not supported in a continuous query: add ON, or \
+                           write CROSS JOIN";
+                return Err(error(position, why));
+            }
             if matches!(join.join_operator, J::RightSemi(_) | J::RightAnti(_)) {
                 right = self.swap_sides(right)?;
             }

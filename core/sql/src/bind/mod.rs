@@ -9,6 +9,7 @@ mod clauses;
 mod expression;
 mod from;
 mod group_by;
+mod implicit;
 mod join;
 mod naming;
 mod order_by;

@@ -130,7 +130,10 @@ impl Binder<'_> {
         before: &[Selected],
     ) -> Result<Vec<(Binding, Naming)>> {
         match item {
-            SelectItem::UnnamedExpr(e) => Ok(vec![self.unaliased(e, index, before)?]),
+            SelectItem::UnnamedExpr(e) => Ok(match self.unnested_struct(e) {
+                Some(members) => members.into_iter().map(|m| (m, Naming::Derived)).collect(),
+                None => vec![self.unaliased(e, index, before)?],
+            }),
             SelectItem::ExprWithAlias { expr, alias } => {
                 Ok(vec![(Binding::new("", &alias.value, self.expr(expr)?), Naming::Alias)])
             }

@@ -4,6 +4,7 @@
 //! for the bound operands, and the template's calls are then typed.
 
 use super::Binder;
+use crate::SqlType;
 use crate::syntax::unnested;
 use crate::typing::{self, Typed};
 use sqlparser::ast::{self, BinaryOperator::Arrow};
@@ -34,9 +35,21 @@ impl Binder<'_> {
             Expr::Cast { expr, to } => typing::cast(part(*expr)?, &to.into()),
             Expr::Case { when, otherwise } => {
                 let when = when.into_iter().map(|(c, then)| Ok((part(c)?, part(then)?)));
-                typing::case(when.collect::<Result<_>>()?, otherwise.map(|e| part(*e)).transpose()?)
+                let when = when.collect::<Result<_>>()?;
+                let otherwise = otherwise.map(|e| part(*e)).transpose()?;
+                self.case(when, otherwise)
             }
         }
+    }
+
+    fn case(&self, mut when: Vec<(Typed, Typed)>, mut otherwise: Option<Typed>) -> Result<Typed> {
+        let values: Vec<_> = when.iter().map(|(_, then)| then).chain(&otherwise).cloned().collect();
+        if self.unify_as_strings(&values) && typing::common_type(&values).is_err() {
+            for value in when.iter_mut().map(|(_, then)| then).chain(&mut otherwise) {
+                *value = typing::cast(value.clone(), &SqlType::String)?;
+            }
+        }
+        typing::case(when, otherwise)
     }
 }
 

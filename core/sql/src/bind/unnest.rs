@@ -1,9 +1,11 @@
 //! Binds UNNEST in FROM, and `unnest()` in a select list.
 
 use super::from::Input;
+use super::naming::function_name;
 use super::scope::{Binding, Clause, Visibility};
-use super::{Binder, Mode};
+use super::{Binder, Mode, clauses};
 use crate::plan::{Source, UnnestCall};
+use crate::syntax::arguments_of;
 use crate::typing::{self, Typed};
 use crate::{Position, SqlType};
 use sqlparser::ast;
@@ -43,12 +45,27 @@ impl Binder<'_> {
         let source = Source::Unnest { lists, ordinality, members };
         let mut input = self.input(name, (source, columns), false, position);
         for (member, _) in fields.iter().filter(|_| !expands) {
-            let path = typing::literal(format!("$[\"{}\"]", member.replace('"', "\"\"")).into());
-            let value = typing::call("json_get", vec![input.bindings[0].value.clone(), path])?;
+            let value = member_of(input.bindings[0].value.clone(), member)?;
             let binding = Binding::new(name, member, value);
             input.bindings.push(Binding { visibility: Visibility::Unlisted, ..binding });
         }
         Ok(input)
+    }
+
+    /// The select item `unnest(column)` of a struct stands for its members.
+    pub fn unnested_struct(&self, e: &ast::Expr) -> Option<Vec<Binding>> {
+        let ast::Expr::Function(f) = e else { return None };
+        let [column] = arguments_of(f).ok().filter(|_| function_name(f) == "unnest")?[..] else {
+            return None;
+        };
+        clauses::function(f).and(clauses::scalar_function(f)).ok()?;
+        let Binding { qualifier, name, value, .. } = self.whole_column(column)?;
+        let SqlType::Struct(members) = &value.ty else { return None };
+        let binding = |(member, _): &(String, SqlType)| {
+            let value = member_of(value.clone(), member).ok()?;
+            Some(Binding::new("", &format!("{qualifier}.{name}.{member}"), value))
+        };
+        members.iter().map(binding).collect()
     }
 
     pub fn unnest_call(&mut self, args: &[&ast::Expr], position: Position) -> Result<Typed> {
@@ -82,4 +99,9 @@ pub(super) fn list_of(value: Typed) -> Result<(Expr, SqlType)> {
             list.expr
         ))),
     }
+}
+
+fn member_of(value: Typed, member: &str) -> Result<Typed> {
+    let path = format!("$[\"{}\"]", member.replace('"', "\"\""));
+    typing::call("json_get", vec![value, typing::literal(path.into())])
 }
