@@ -278,6 +278,10 @@ impl Binder<'_> {
                 inputs[k].secondary |= collides && !is_kept;
             }
         }
+        for (_, right) in equated.iter().filter(|(left, _)| is_continuous && left.is_none()) {
+            let collides = sides.left.clone().any(|at| inputs[at].name == inputs[*right].name);
+            inputs[*right].secondary |= collides && !matches!(join.right.source, Source::Scan(_));
+        }
         let mut pairs = Vec::new();
         for (left, right) in equated.into_iter().filter_map(|(l, r)| Some((l?, r))) {
             let class = inputs[left].equal_to.clone().or(Some(inputs[left].value.expr.clone()));

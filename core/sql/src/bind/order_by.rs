@@ -103,7 +103,12 @@ impl Binder<'_> {
 
     pub fn limit_rows(&mut self, written: &ast::Query, query: &mut Query) -> Result<()> {
         let (limit, offset) = match &written.limit_clause {
-            None if written.fetch.is_none() => return Ok(()),
+            None if written.fetch.is_none() => {
+                if written.order_by.is_some() && query.limit.is_none() {
+                    query.limit_position = self.text.keyword(&["ORDER"], query.position);
+                }
+                return Ok(());
+            }
             None => (None, None),
             Some(LimitClause::OffsetCommaLimit { offset, limit }) => (Some(limit), Some(offset)),
             Some(LimitClause::LimitOffset { limit, offset, .. }) => {

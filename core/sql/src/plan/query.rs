@@ -31,7 +31,7 @@ pub struct Query {
     pub emit: Option<Emit>,
     pub state_ttl_ms: Option<(i64, Position)>,
     pub position: Position,
-    /// The position of LIMIT, OFFSET, FETCH or TOP.
+    /// The position of LIMIT, OFFSET, FETCH or TOP, or else of ORDER BY.
     pub limit_position: Position,
 }
 

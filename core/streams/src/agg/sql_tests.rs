@@ -159,7 +159,7 @@ fn variants_keep_the_names_of_earlier_releases() {
     ] {
         let [variant, released] = [variant, released].map(|call| plan("STREAM", call, "").unwrap());
         assert_eq!(store_name(&variant), store_name(&released));
-        assert_eq!(variant.json_for_naming(), released.to_json());
+        assert_eq!(variant.json_for_naming(), released.with_released_rules().to_json());
     }
 }
 

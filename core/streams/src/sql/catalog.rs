@@ -16,8 +16,8 @@ pub(super) use {
     views::{names_in, view_text},
 };
 
+use super::backend::{self, Context, Relation};
 use super::facade::{LogicalTypes, declared_types};
-use super::lower::{self, Context, Relation};
 use super::names;
 use super::options::OptionReader;
 use super::{Column, Kind, Options, Position, Query, Show, Statement};
@@ -30,7 +30,9 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_sql::parse::quoted;
+use wellhead_sql::rules::RuleVersion;
 use wellhead_sql::syntax::option;
+use wellhead_sql::with_large_stack;
 
 /// A serializable catalog entry for a stream or table: a plan node, a topic, or both.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -128,6 +130,8 @@ pub struct Catalog {
     /// The objects that got a source node from the current statement, for rollback.
     newly_read: Vec<usize>,
     last_select: (NodeId, LogicalTypes),
+    pub(super) rule_version: RuleVersion,
+    pub(super) plans_once: bool,
     /// The user-defined scalar functions.
     pub(super) functions: Vec<crate::expr::Signature>,
     /// The default schema registry URL, for formats without an inline schema.
@@ -219,7 +223,7 @@ impl Catalog {
         {
             return Ok((
                 node,
-                if lower::output(plan, node)?.1 { Kind::Table } else { Kind::Stream },
+                if backend::output(plan, node)?.1 { Kind::Table } else { Kind::Stream },
             ));
         }
         let r = self.relation(plan, name)?;
@@ -280,6 +284,19 @@ impl Catalog {
             Arc::make_mut(o).entry.grace_ms = 0;
         }
         copy
+    }
+
+    /// Declares that plans are stored, so that no state depends on what an earlier release made of
+    /// the same text.
+    #[doc(hidden)]
+    pub fn plan_once(&mut self) {
+        self.plans_once = true;
+    }
+
+    /// The version of the rules that planned the last query.
+    #[doc(hidden)]
+    pub fn rule_version(&self) -> u32 {
+        self.rule_version as u32
     }
 
     /// Applies a statement to the plan. On error, the plan and the catalog are unchanged.
@@ -502,7 +519,7 @@ impl Catalog {
         let grace_ms = o.duration("grace")?;
         let is_view = o.bool(option::MATERIALIZED)?.unwrap_or(false);
         o.finish()?;
-        let cx = Context { grace_ms, creates_table: kind == Kind::Table, ..Context::default() };
+        let cx = Context { grace_ms, target: Some(kind), ..Context::default() };
         let (mut r, types) = self.plan_query(plan, q, cx)?;
         let kind = if is_view && !r.table { Kind::Stream } else { kind };
         match (kind, r.table) {
@@ -515,7 +532,7 @@ impl Catalog {
             _ => {}
         }
         let sink = Sink { topic, format, key_format, columns: None, key: None, partitions };
-        plan.push(NodeOp::Sink(sink.clone()), vec![r.node]);
+        plan.push_standard(NodeOp::Sink(sink.clone()), vec![r.node]);
         plan.check()?;
         let entry = Entry {
             name: name.to_owned(),
@@ -541,18 +558,16 @@ impl Catalog {
         cx: Context,
     ) -> Result<(Relation, LogicalTypes)> {
         let bound = self.bind(q)?;
-        let output: Vec<_> =
-            bound.query.output.iter().map(|id| bound.columns[*id].ty.clone()).collect();
-        let _declared = crate::expr::udf::declare(&self.functions);
-        let rows = lower::query(plan, self, &super::parse::for_lowering(q)?, cx)
-            .map_err(|e| q.locate(e))?;
-        let fields = rows.columns().into_iter().map(|(_, field)| field);
+        let rows = with_large_stack(|| backend::query(plan, self, &bound, cx))
+            .map_err(|e| q.locate(bound.columns.name_in_error(&e)))?;
+        let output = bound.query.output.iter().map(|id| bound.columns[*id].ty.clone());
+        let fields = rows.outputs.iter().zip(output).filter_map(|(f, ty)| Some((f.clone()?, ty)));
         let mut types = LogicalTypes::new();
-        types.extend(fields.zip(output).filter(|(_, ty)| !ty.is_physical()));
+        types.extend(fields.filter(|(_, ty)| !ty.is_physical()));
         Ok((rows, types))
     }
     /// A stream or table as a node of the plan.
-    fn relation(&mut self, plan: &mut Plan, name: &str) -> Result<Relation> {
+    pub(super) fn relation(&mut self, plan: &mut Plan, name: &str) -> Result<Relation> {
         let at = self.object(name)?;
         if self.objects[at].entry.node.is_none() {
             let entry = &mut Arc::make_mut(&mut self.objects[at]).entry;
@@ -565,7 +580,7 @@ impl Catalog {
         let o = &self.objects[at];
         let node = o.with_inserted_rows(plan)?;
         let schema =
-            if o.entry.repeats_key() { lower::output(plan, node)?.0 } else { o.schema.clone() };
+            if o.entry.repeats_key() { backend::output(plan, node)?.0 } else { o.schema.clone() };
         Ok(Relation {
             table: o.kind != Kind::Stream,
             global: o.kind == Kind::GlobalTable,
@@ -584,7 +599,7 @@ impl Catalog {
                 .time
                 .clone()
                 .or_else(|| self.objects.iter().find(|o| o.entry.node == Some(node))?.time.clone()),
-            NodeOp::Join(_) if lower::output(plan, *n.inputs.get(1)?).ok()?.1 => input(),
+            NodeOp::Join(_) if backend::output(plan, *n.inputs.get(1)?).ok()?.1 => input(),
             NodeOp::Filter { .. }
             | NodeOp::Foreach { .. }
             | NodeOp::Repartition { .. }

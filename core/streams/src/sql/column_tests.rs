@@ -221,6 +221,7 @@ fn a_derived_stream_inherits_grace_and_event_time() {
     for (mut catalog, grace_ms) in [(prompt.without_inherited_grace(), 0), (prompt, 5000)] {
         let mut plan = Plan::default();
         catalog.execute(&mut plan, &parse_one(count).unwrap()).unwrap();
+        let plan = plan.with_released_rules();
         assert!(matches!(&plan.nodes[1].op, NodeOp::Aggregate(a) if a.grace_ms == grace_ms));
     }
     s.run(count).unwrap();
@@ -238,7 +239,7 @@ fn correct_statements_keep_their_released_plans() {
     for (hash, text) in
         cases.lines().filter(|l| !l.starts_with('#')).filter_map(|l| l.split_once(' '))
     {
-        let plan = session(text).plan().to_json();
+        let plan = session(text).plan().with_released_rules().to_json();
         let got = wellhead_base::fnv::hash(&[plan.as_bytes()]);
         assert_eq!(format!("{got:016x}"), hash, "{text}: {plan}");
     }

@@ -4,6 +4,7 @@
 //! In a parsed statement, a qualified column is one name, such as `b.price`. The qualifier is
 //! required if both sides of a join have the column.
 
+mod backend;
 mod catalog;
 #[cfg(test)]
 mod column_tests;
@@ -11,17 +12,18 @@ mod column_tests;
 mod debezium_tests;
 mod deprecated;
 mod display;
+#[allow(dead_code)]
 mod extensions;
 mod facade;
 #[cfg(test)]
 mod function_tests;
-mod lower;
 #[doc(hidden)]
 pub mod memory;
 #[cfg(test)]
 mod nested_tests;
 mod one_off;
 mod options;
+#[allow(dead_code)]
 mod parse;
 #[cfg(test)]
 mod registry_tests;
@@ -33,6 +35,7 @@ mod session_tests;
 #[cfg(test)]
 mod statement_tests;
 mod values;
+#[allow(dead_code)]
 mod window_call;
 #[cfg(test)]
 mod writers_tests;
@@ -56,7 +59,7 @@ pub use wellhead_sql::parse::is_complete;
 pub use wellhead_sql::syntax::{Kind, Options, Show};
 #[doc(hidden)]
 pub use {
-    catalog::Definition, lower::SYNONYMS, parse::table_position, wellhead_sql::parse::offset,
+    catalog::Definition, parse::table_position, wellhead_sql::SYNONYMS, wellhead_sql::parse::offset,
 };
 
 /// Deprecated: use [`QueryResult`].
@@ -168,9 +171,6 @@ impl PartialEq for QueryPositions {
 impl QueryPositions {
     fn text(&self) -> Option<&str> {
         self.parsed.as_ref()?.extended_text()
-    }
-    fn name(&self, name: &str) -> Position {
-        self.names.iter().find(|(n, _)| n == name).map(|(_, at)| *at).unwrap_or_default()
     }
 }
 

@@ -104,6 +104,7 @@ fn join_type_follows_the_inputs() {
         let a = s.run(text).unwrap_or_else(|e| panic!("{text}: {}", e.message()));
         let words: Vec<&str> = s
             .plan()
+            .with_released_rules()
             .nodes
             .iter()
             .map(|n| n.op.word())
@@ -209,7 +210,7 @@ fn plan_and_catalog_as_json() {
     )
     .unwrap();
     let first: serde_json::Value = serde_json::from_str(&first).unwrap();
-    assert_eq!(first["answers"][1], serde_json::json!({"query": 2, "kind": "stream"}));
+    assert_eq!(first["answers"][1], serde_json::json!({"query": 3, "kind": "stream"}));
     let (plan, catalog) = (first["plan"].to_string(), first["catalog"].to_string());
     let second = run_json(
         &plan,

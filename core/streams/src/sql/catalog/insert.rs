@@ -7,7 +7,7 @@ use super::{Catalog, CatalogObject, QueryResult, article, reject_limit};
 use crate::expr::col;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
 use crate::sql::names::find;
-use crate::sql::{Kind, Query, Statement, lower};
+use crate::sql::{Kind, Query, Statement, backend};
 use crate::types::{Field, Schema, Type};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
@@ -33,7 +33,8 @@ impl Catalog {
             )));
         }
         self.refuse_earlier_readers(&sink.topic, query)?;
-        let (mut r, _) = self.plan_query(plan, query, lower::Context::default())?;
+        let cx = backend::Context { target: Some(Kind::Stream), ..backend::Context::default() };
+        let (mut r, _) = self.plan_query(plan, query, cx)?;
         if r.table {
             r.node = plan.push(NodeOp::ToStream, vec![r.node]);
         }
@@ -121,7 +122,8 @@ impl CatalogObject {
         ] {
             node = plan.push(op, vec![node]);
         }
-        if lower::output(plan, node).is_ok_and(|(schema, table)| schema == self.schema && !table) {
+        if backend::output(plan, node).is_ok_and(|(schema, table)| schema == self.schema && !table)
+        {
             return Ok(node);
         }
         Err(Error::invalid_arg(format!(
@@ -143,7 +145,12 @@ pub(super) fn adds_readers(statement: &Statement) -> bool {
 
 /// Gives a query's rows the columns of `target`: by name or, if names are missing, by position.
 /// Numbers are converted as by an assignment.
-fn assign(plan: &mut Plan, rows: &mut lower::Relation, into: &str, target: &Schema) -> Result<()> {
+fn assign(
+    plan: &mut Plan,
+    rows: &mut backend::Relation,
+    into: &str,
+    target: &Schema,
+) -> Result<()> {
     let selected: Vec<String> = rows.columns().into_iter().map(|(_, field)| field).collect();
     let index =
         |schema: &Schema, name: &str| find(name, schema.fields().iter().map(|f| f.name.as_str()));

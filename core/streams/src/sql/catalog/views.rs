@@ -3,7 +3,7 @@
 use super::{Catalog, CatalogObject, Entry};
 use crate::expr::Scalar;
 use crate::plan::Plan;
-use crate::sql::lower::{Context, Names, Relation};
+use crate::sql::backend::{Context, Relation};
 use crate::sql::{Kind, Options, Query, Statement};
 use crate::types::Schema;
 use std::collections::BTreeSet;
@@ -81,7 +81,7 @@ impl Catalog {
 
     /// What a query would see of a view, or of a declaration with computed columns.
     pub(super) fn unread_columns(&self, plan: &Plan, name: &str) -> Result<Relation> {
-        let cx = Context { depth: 1, validates: true, ..Context::default() };
+        let cx = Context { nested: true, ..Context::default() };
         Ok(self.clone().plan_query(&mut plan.clone(), &Query::select_all(name), cx)?.0)
     }
 
@@ -94,20 +94,6 @@ impl Catalog {
             ))),
             None => Ok(()),
         }
-    }
-}
-
-impl Names for Catalog {
-    fn definition(&self, name: &str) -> Result<Option<Query>> {
-        let _declared = crate::expr::udf::declare(&self.functions);
-        self.definition_of(name)
-            .map(|d| crate::sql::parse::for_lowering(&Query::of(parse_query(d.text)?)))
-            .transpose()
-    }
-
-    fn stored(&mut self, plan: &mut Plan, name: &str) -> Result<Option<Relation>> {
-        let is_view = self.objects[self.object(name)?].is_view();
-        (!is_view).then(|| self.relation(plan, name)).transpose()
     }
 }
 

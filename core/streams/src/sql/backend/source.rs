@@ -1,11 +1,12 @@
 //! The columns of a stream or table in FROM or JOIN, with those of its records' metadata.
 
+use super::relation::checked;
 use super::scope::{Binding, Column, Scope, Step};
-use super::{Relation, checked, output};
-use crate::expr::{PSEUDO, col};
-use crate::headers;
+use super::{Relation, output};
+use crate::expr::col;
 use crate::plan::{Kind, NodeId, NodeKind, NodeOp, Plan, TimeAttribute};
 use wellhead_base::{Error, Result};
+use wellhead_sql::plan::FromItem;
 
 /// The metadata that a row loses in a store.
 pub(super) const ORIGIN_COLUMNS: [&str; 3] = ["_topic", "_partition", "_offset"];
@@ -13,30 +14,28 @@ pub(super) const ORIGIN_COLUMNS: [&str; 3] = ["_topic", "_partition", "_offset"]
 /// Adds the columns of `relation` to the scope, and copies the metadata that the query demands.
 pub(super) fn enter(
     plan: &mut Plan,
-    alias: &str,
+    item: &FromItem,
     mut relation: Relation,
     scope: &mut Scope<'_>,
 ) -> Result<Relation> {
     let (first, schema) = (scope.columns.is_empty(), relation.schema.clone());
     let times = relation.time_fields(plan, TimeAttribute::Event)?;
-    for (name, field) in relation.columns() {
-        scope.columns.push(Column {
-            time_lag_ms: times.contains(&field).then_some(0),
-            binding: Binding::Field(field),
-            ..Column::new(alias, &name)
-        });
+    let (alias, start) = (&item.qualifier, scope.columns.len());
+    let ids = item.columns.iter().chain(item.window.iter().flat_map(|window| &window.bounds));
+    for (id, field) in ids.zip(&relation.outputs) {
+        if let Some(field) = field {
+            scope.add(*id, alias, field).time_lag_ms = times.contains(field).then_some(0);
+        }
+    }
+    if item.window.is_none() {
+        restore_released_star(alias, &relation, start, scope);
     }
     let has_origin = has_origin(plan, relation.node)?;
     let mut copies = Vec::new();
-    let metadata = PSEUDO.iter().map(|(name, _)| *name).chain([headers::COLUMN]);
-    for name in metadata.filter(|name| schema.index(name).is_none()) {
+    for &(name, id) in &item.metadata {
         let (column, of_origin) = (scope.columns.len(), ORIGIN_COLUMNS.contains(&name));
-        scope.columns.push(Column {
-            metadata: true,
-            secondary: !first,
-            time_lag_ms: (name == "_timestamp").then_some(0),
-            ..Column::new(alias, name)
-        });
+        let added = scope.add(id, alias, name);
+        (added.metadata, added.time_lag_ms) = (true, (name == "_timestamp").then_some(0));
         match scope.drop_or_keep(column, Step::Source, &schema) {
             Some(_) if relation.global => {
                 return Err(Error::invalid_arg(format!(
@@ -64,10 +63,25 @@ pub(super) fn enter(
     let ops =
         if relation.table { vec![NodeOp::ToStream, copy, NodeOp::ToTable] } else { vec![copy] };
     for op in ops {
-        relation.node = plan.push(op, vec![relation.node]);
+        relation.node = plan.push_standard(op, vec![relation.node]);
     }
     relation.schema = output(plan, relation.node)?.0;
     Ok(relation)
+}
+
+/// Makes `*` list what a subquery's own `*` listed under rule version 1, where that differs from the
+/// binder's columns. Those begin at `start`.
+fn restore_released_star(alias: &str, relation: &Relation, start: usize, scope: &mut Scope<'_>) {
+    let Some(listed) = &relation.columns else { return };
+    let mut bound = scope.columns.split_off(start);
+    for (name, field) in listed {
+        let binding = Binding::Field(field.clone());
+        scope.columns.push(match bound.iter().position(|column| column.binding == binding) {
+            Some(at) => bound.remove(at),
+            None => Column { binding, ..Column::new(None, alias, name) },
+        });
+    }
+    scope.columns.extend(bound.into_iter().map(|column| Column { unlisted: true, ..column }));
 }
 
 /// Whether a node's rows still have the topic, partition and offset of their records.

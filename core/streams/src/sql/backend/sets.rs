@@ -1,11 +1,12 @@
-//! Lowers DISTINCT and UNION ALL.
+//! Plans DISTINCT and UNION ALL.
 
+use super::relation::unchanged;
 use super::{Context, Items, Relation, output};
-use crate::expr::{Expr, Scalar, call, col, lit};
-use crate::plan::{Aggregate, Emit, NodeOp, Over, Plan};
-use crate::sql::{Item, Query};
-use crate::types::{Field, Schema, Type};
-use wellhead_base::{Error, Result};
+use crate::expr::{Scalar, col, lit};
+use crate::plan::{Aggregate, Emit, NodeOp, Over, OverFunction, Plan};
+use crate::types::Type;
+use wellhead_base::Result;
+use wellhead_sql::plan::{SetOperation, rewrite};
 
 /// A table's rows differ in their key.
 pub(super) fn is_distinct(at: &Relation, items: &Items) -> bool {
@@ -19,14 +20,14 @@ pub(super) fn distinct(
     mut items: Items,
     cx: Context,
 ) -> Result<()> {
-    if (at.table || cx.creates_table) && cx.depth > 0 {
-        // An aggregate skips a key of only nulls.
+    if (at.table || cx.creates_table()) && cx.nested {
+        // In release 0.3.0 an aggregate skipped a key of only nulls.
         items.push(("_distinct".to_owned(), lit(true)));
     }
     at.reshape(plan, &items, &[])?;
     at.derived = true;
     let by = items.into_iter().map(|(name, _)| name).collect();
-    let op = if at.table || cx.creates_table {
+    let op = if at.table || cx.creates_table() {
         NodeOp::Aggregate(Aggregate {
             by,
             window: None,
@@ -40,32 +41,34 @@ pub(super) fn distinct(
     at.push(plan, op)
 }
 
-/// Merges the results of `queries` by the position of their columns.
+/// Merges the planned inputs of `set` by the position of their columns.
 pub(super) fn union_all(
     plan: &mut Plan,
-    queries: &[Query],
+    set: &SetOperation,
+    names: &[String],
     mut branches: Vec<Relation>,
 ) -> Result<Relation> {
     if branches.iter().all(|b| b.is_append_only(plan)) {
         branches.iter_mut().try_for_each(|b| b.stream_if_finalized(plan))?;
     }
-    let (table, mut rows) = (branches[0].table, aligned(queries, &branches)?);
-    let columns = rows[0].iter().map(|(name, _)| (name.clone(), name.clone())).collect();
+    let (table, mut rows) = (branches.iter().any(|b| b.table), aligned(set, names, &branches));
+    for (branch, row) in branches.iter_mut().zip(&mut rows).filter(|(b, _)| table && !b.table) {
+        identify_rows(plan, branch, row)?;
+    }
     let keys = if table { disjoint_keys(&branches) } else { common_key(&branches, &mut rows) };
     for ((branch, key), values) in branches.iter_mut().zip(&keys).zip(&rows) {
-        if table {
+        if branch.table {
             branch.push(plan, NodeOp::ToStream)?;
         }
         branch.reshape(plan, key, values)?;
     }
-    let node = plan.push(NodeOp::Merge, branches.iter().map(|b| b.node).collect());
+    let node = plan.push_standard(NodeOp::Merge, branches.iter().map(|b| b.node).collect());
     let mut merged = Relation {
         time: branches[0]
             .time
             .clone()
             .filter(|_| branches.iter().all(|b| b.time == branches[0].time)),
         grace_ms: branches.iter().map(|b| b.grace_ms).max().unwrap_or(0),
-        columns: Some(columns),
         derived: true,
         windowed: branches.iter().any(|b| b.windowed),
 
@@ -74,65 +77,33 @@ pub(super) fn union_all(
     if table {
         merged.push(plan, NodeOp::ToTable)?;
     }
-    Ok(merged)
+    Ok(merged.with_columns(names))
 }
 
-/// Each branch's columns, with the first one's names and cast to common types.
-fn aligned(queries: &[Query], branches: &[Relation]) -> Result<Vec<Items>> {
-    let names = branches[0].columns();
-    let mut types: Vec<Option<Type>> = vec![None; names.len()];
+/// Each branch's columns, with the union's names and types.
+fn aligned(set: &SetOperation, names: &[String], branches: &[Relation]) -> Vec<Items> {
     let mut rows = Vec::new();
-    for (q, branch) in queries.iter().zip(branches) {
-        let fail = |why: String| {
-            q.places.items.first().copied().unwrap_or_default().annotate(&Error::invalid_arg(why))
-        };
-        let columns = branch.columns();
-        if branch.table != branches[0].table {
-            return Err(fail(
-                "UNION of a stream and a table is not supported: turn the table's changes into a \
-                 stream with CREATE STREAM ... AS SELECT"
-                    .to_owned(),
-            ));
-        }
-        if columns.len() != names.len() {
-            return Err(fail(format!(
-                "the queries of a UNION have {} and {} columns",
-                names.len(),
-                columns.len()
-            )));
-        }
-        let mut row = Vec::new();
-        for (i, (_, field)) in columns.iter().enumerate() {
-            let name = &names[i].0;
-            if q.items.len() == names.len()
-                && let Item::Expr { expr: null @ Expr::Lit(Scalar::Null), .. } = &q.items[i]
-            {
-                row.push((null.clone(), None));
-                continue;
-            }
-            let own = col(field).ty(&branch.schema)?;
-            let so_far = types[i].as_ref().unwrap_or(&own);
-            let mismatch = |_| {
-                fail(format!("the column {name} of a UNION is both {so_far} and {own}: add a CAST"))
-            };
-            types[i] = Some(common_type(so_far, &own).map_err(mismatch)?);
-            row.push((col(field), Some(own)));
+    for ((query, values), branch) in set.inputs.iter().zip(branches) {
+        let mut row: Items = names.iter().cloned().zip(values.clone()).collect();
+        for (_, value) in &mut row {
+            rewrite(value, &mut |e| {
+                let at = query.output.iter().position(|id| id.expr() == *e)?;
+                branch.outputs[at].as_ref().map(col)
+            });
         }
         rows.push(row);
     }
-    let cast = |(i, (e, own)): (usize, (Expr, Option<Type>))| match &types[i] {
-        Some(ty) if own.as_ref() != Some(ty) => (names[i].0.clone(), e.cast(ty.clone())),
-        _ => (names[i].0.clone(), e),
-    };
-    Ok(rows.into_iter().map(|row| row.into_iter().enumerate().map(cast).collect()).collect())
+    rows
 }
 
-fn common_type(a: &Type, b: &Type) -> Result<Type> {
-    if a == b {
-        return Ok(a.clone());
-    }
-    let schema = Schema::new(vec![Field::new("a", a.clone()), Field::new("b", b.clone())], 0)?;
-    call("coalesce", [col("a"), col("b")]).ty(&schema)
+/// Keys a stream by all of `row` and a number among equal rows, so that a table can hold it.
+fn identify_rows(plan: &mut Plan, stream: &mut Relation, row: &mut Items) -> Result<()> {
+    stream.reshape(plan, row, &[])?;
+    *row = unchanged(stream.schema.fields());
+    let by = row.iter().map(|(name, _)| name.clone()).collect();
+    let columns = vec![(stream.unused("_copy"), OverFunction::RowNumber)];
+    stream.push(plan, NodeOp::Over(Over { by, columns, ..Over::default() }))?;
+    stream.push(plan, NodeOp::SelectKey { columns: unchanged(stream.schema.fields()) })
 }
 
 /// Streams keep their key if they all select it in the same columns, which leave `rows`.

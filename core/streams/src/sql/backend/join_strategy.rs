@@ -1,23 +1,36 @@
 //! Chooses the operator of a join, and splits its condition into keys, time bounds and a residual.
 
-use super::scope::{Demand, Scope, rewrite, unique, without_coalesce};
-use super::{Block, Relation, checked};
-use crate::expr::{Expr, Scalar, call, case, col};
-use crate::plan::{How, NodeOp, Plan, TimeAttribute};
-use crate::sql::extensions::{
-    JoinKind, PROCTIME, TableRef, arguments, calls, conjunction, conjuncts,
-};
+use super::Relation;
+use super::block::Block;
+use super::relation::checked;
+use super::scope::{Demand, Scope, without_coalesce};
+use crate::expr::{Expr, PROCTIME, call, case, col, lit};
+use crate::plan::{How, Matches, NodeOp, Plan, TimeAttribute};
 use crate::types::Schema;
 use std::ops::Range;
 use wellhead_base::{Error, Result};
+use wellhead_sql::plan::{Join, JoinKind, Located, arguments, conjuncts};
+use wellhead_sql::rules::{is_movable, null_safe_operands};
 
 /// The join number `nth` of a query.
 #[derive(Clone, Copy)]
 pub(super) struct JoinClause<'a> {
-    pub block: &'a Block,
+    pub block: &'a Block<'a>,
     pub nth: usize,
-    pub join: &'a crate::sql::Join,
-    pub table: &'a TableRef,
+    pub join: &'a Join,
+    /// What remains of WHERE.
+    pub filter: Option<&'a Located>,
+}
+
+impl JoinClause<'_> {
+    /// The operator's kind. A filter follows it for the kinds that it lacks.
+    pub fn how(self) -> How {
+        match self.join.kind {
+            JoinKind::Inner => How::Inner,
+            JoinKind::Left | JoinKind::Semi | JoinKind::Anti => How::Left,
+            JoinKind::Right | JoinKind::Full => How::Outer,
+        }
+    }
 }
 
 /// An input of a join, and its columns in the scope.
@@ -41,6 +54,8 @@ pub(super) struct JoinKey {
     /// The operands, over the fields of their sides.
     pub left: Expr,
     pub right: Expr,
+    /// A null matches a null.
+    pub null_safe: bool,
     written: Expr,
 }
 
@@ -55,11 +70,11 @@ pub(super) struct JoinPlanner<'a> {
 
 impl JoinPlanner<'_> {
     pub fn choose(&mut self, plan: &mut Plan, scope: &Scope<'_>) -> Result<Strategy> {
-        let JoinClause { join, table, .. } = self.clause;
-        let name = join.with.qualifier();
+        let join = self.clause.join;
+        let name = &join.right.qualifier;
         let filters = self.filters(scope);
         self.split_condition(&filters, scope)?;
-        let temporal = table.as_of.is_some()
+        let temporal = join.as_of.is_some()
             || self.right.rows.global
             || (join.grace_ms.is_some() && self.right.rows.table && !self.left.rows.table);
         if temporal || join.within.is_some() {
@@ -74,46 +89,114 @@ impl JoinPlanner<'_> {
                 "WITHIN is for two streams, and one side of the join with {name} is a table"
             )));
         }
+        let cx = self.clause.block.cx;
+        let is_timed = temporal || join.within.is_some();
+        if is_timed {
+            self.residual.extend(self.keys.extract_if(.., |k| k.null_safe).map(|k| k.written));
+        }
+        let must_store = join.nearest.is_some()
+            || (join.kind == JoinKind::Semi && !temporal)
+            || self.keys.iter().any(|k| k.null_safe);
+        if must_store && is_timed {
+            return Err(Error::invalid_arg(
+                "WITHIN, a lookup or a global table is not supported in an ASOF or SEMI JOIN: join \
+                 a stream or table, with any time bounds in ON",
+            ));
+        }
         let mut strategy = if temporal {
             self.temporal(plan, scope)?
+        } else if must_store || (cx.bounded && !is_timed) {
+            Strategy::Unbounded { ttl_ms: None }
         } else if streams {
             self.of_streams(plan, &filters, scope)?
-        } else if table.ttl_ms.is_none() && self.can_look_up(plan)? && self.use_table_key() {
+        } else if join.ttl_ms.is_none() && self.can_look_up(plan)? && self.use_table_key() {
             Strategy::Lookup { grace_ms: join.grace_ms }
         } else {
             Strategy::Unbounded { ttl_ms: None }
         };
         if let Strategy::Unbounded { ttl_ms } = &mut strategy {
-            *ttl_ms = table.ttl_ms.or(*ttl_ms).or(self.clause.block.cx.ttl_ms);
+            *ttl_ms = join.ttl_ms.or(*ttl_ms).or(self.clause.block.cx.ttl_ms);
             scope.demands.borrow_mut().insert(Demand::StandardNames);
             // What WHERE removes need not be stored.
             self.left.filter(plan, &mut filters.clone(), scope)?;
             self.right.filter(plan, &mut filters.clone(), scope)?;
-        } else if table.ttl_ms.is_some() {
+        } else if join.ttl_ms.is_some() {
             return Err(Error::invalid_arg(format!(
                 "TTL is for a join without time bounds, which the join with {name} is not"
             )));
         }
+        if cx.optimizes() && matches!(strategy, Strategy::Unbounded { .. }) {
+            self.demote_constant_keys();
+            self.filter_sides(plan, scope)?;
+        } else if cx.optimizes() && join.kind == JoinKind::Inner {
+            self.left.filter(plan, &mut self.residual, scope)?;
+        }
         Ok(strategy)
+    }
+
+    /// Which matches a regular join emits. For ASOF JOIN, adds the compared values as fields.
+    pub fn matches(&mut self, plan: &mut Plan, scope: &Scope<'_>) -> Result<Matches> {
+        let JoinClause { block, join, .. } = self.clause;
+        let Some(Expr::Call { name, args }) = &join.nearest else {
+            let marks =
+                block.cx.optimizes() && matches!(join.kind, JoinKind::Semi | JoinKind::Anti);
+            return Ok(if marks { Matches::Exists } else { Matches::All });
+        };
+        if !self.residual.is_empty() {
+            return Err(Error::invalid_arg(
+                "ASOF JOIN is only supported with equalities and one inequality: move further \
+                 conditions to WHERE or to a subquery",
+            ));
+        }
+        Ok(Matches::AsOf {
+            left: self.left.rows.add_field(plan, "_asof_left", scope.resolve(&args[0])?)?,
+            right: self.right.rows.add_field(plan, "_asof_right", scope.resolve(&args[1])?)?,
+            earlier: name.starts_with('>'),
+            strict: !name.ends_with('='),
+        })
+    }
+
+    fn demote_constant_keys(&mut self) {
+        let constant =
+            |k: &mut JoinKey| k.left.columns().is_empty() || k.right.columns().is_empty();
+        self.residual.extend(self.keys.extract_if(.., constant).map(|k| k.written));
+    }
+
+    /// A side whose unmatched rows are dropped can be filtered first.
+    fn filter_sides(&mut self, plan: &mut Plan, scope: &Scope<'_>) -> Result<()> {
+        if self.clause.how() != How::Outer {
+            self.right.filter(plan, &mut self.residual, scope)?;
+        }
+        if matches!(self.clause.join.kind, JoinKind::Inner | JoinKind::Right | JoinKind::Semi) {
+            self.left.filter(plan, &mut self.residual, scope)?;
+        }
+        Ok(())
     }
 
     /// The conjuncts of WHERE that can be applied at this join too.
     fn filters(&self, scope: &Scope<'_>) -> Vec<Expr> {
-        let JoinClause { block, nth, join, .. } = self.clause;
-        if join.how != How::Inner || block.q.joins[nth..].iter().any(|j| j.how == How::Outer) {
+        let JoinClause { block, nth, join, filter } = self.clause;
+        if join.kind != JoinKind::Inner || join.nearest.is_some() || block.pads_left_side(nth) {
             return Vec::new();
         }
-        let all = block.q.filter.iter().flat_map(conjuncts);
-        all.filter(|e| reads_only(e, &scope.all(), scope) && !calls(e, PROCTIME)).cloned().collect()
+        let all = filter.into_iter().flat_map(|filter| conjuncts(&filter.expr));
+        all.filter(|e| is_movable(e) && scope.reads_only(e, &scope.all())).cloned().collect()
     }
 
     fn split_condition(&mut self, filters: &[Expr], scope: &Scope<'_>) -> Result<()> {
-        let JoinClause { join, table, .. } = self.clause;
-        self.residual.clone_from(&table.residual);
-        for (a, b) in &join.on {
-            match self.key(a, b, scope)? {
+        let mut on: Vec<&Expr> = self.clause.join.on.iter().filter(|e| **e != lit(true)).collect();
+        on.sort_by_key(|e| arguments(e, "=").is_some());
+        for e in on {
+            let key = match (arguments(e, "="), null_safe_operands(e)) {
+                (Some([a, b]), _) => self.key(a, b, scope)?,
+                (_, Some([a, b])) if self.clause.block.cx.optimizes() => self
+                    .key(a, b, scope)?
+                    .map(|key| JoinKey { null_safe: true, written: e.clone(), ..key }),
+                _ => None,
+            };
+            match key {
                 Some(key) => self.keys.push(key),
-                None => self.residual.push(a.clone().eq(b.clone())),
+                None => self.residual.push(e.clone()),
             }
         }
         if self.keys.is_empty() {
@@ -132,32 +215,24 @@ impl JoinPlanner<'_> {
     /// None unless each operand reads one of the sides.
     fn key(&self, a: &Expr, b: &Expr, scope: &Scope<'_>) -> Result<Option<JoinKey>> {
         let (left, right) = (&self.left.columns, &self.right.columns);
-        let reads = |e: &Expr, side| e.columns().iter().all(|c| scope.find(c, side).is_ok());
+        let reads = |e: &Expr, side| scope.reads_only(e, side);
         let (l, r) = match (reads(a, left) && reads(b, right), reads(b, left) && reads(a, right)) {
             (true, swapped) if !swapped || b.columns().is_empty() => (a, b),
             (false, true) => (b, a),
             _ => return Ok(None),
         };
-        // USING leaves the left column unqualified.
-        let qualified = |e: &Expr, side| {
-            rewrite(e, &mut |e| {
-                let Expr::Col(name) = e else { return Ok(None) };
-                Ok(scope
-                    .find(name, side)?
-                    .map(|c| col(format!("{}.{}", scope.columns[c].stream, scope.columns[c].name))))
-            })
-        };
-        Ok(Some(JoinKey {
-            left: scope.resolve_among(l, left)?,
-            right: scope.resolve_among(r, right)?,
-            written: qualified(l, left)?.eq(qualified(r, right)?),
-        }))
+        let type_of = |e| scope.declared.type_of(e).ok();
+        if self.clause.block.cx.optimizes() && type_of(l) != type_of(r) {
+            return Ok(None);
+        }
+        let (left, right) = (scope.resolve(l)?, scope.resolve(r)?);
+        Ok(Some(JoinKey { left, right, null_safe: false, written: l.clone().eq(r.clone()) }))
     }
 
     /// A join that can only be a lookup.
     fn temporal(&mut self, plan: &Plan, scope: &Scope<'_>) -> Result<Strategy> {
-        let JoinClause { join, table, .. } = self.clause;
-        let (name, global) = (join.with.qualifier(), self.right.rows.global);
+        let join = self.clause.join;
+        let (name, global) = (&join.right.qualifier, self.right.rows.global);
         let fail = |why: String| Err(Error::invalid_arg(why));
         if self.left.rows.table && global {
             return fail(format!(
@@ -168,7 +243,7 @@ impl JoinPlanner<'_> {
                 "FOR SYSTEM_TIME AS OF needs a stream on the left, and {name} to be a table with a \
                  PRIMARY KEY"
             ));
-        } else if join.how == How::Outer {
+        } else if self.clause.how() == How::Outer {
             return fail(format!("a lookup in the table {name} must be JOIN or LEFT JOIN"));
         } else if !self.use_table_key() {
             return fail(format!(
@@ -176,11 +251,10 @@ impl JoinPlanner<'_> {
                 self.right.rows.schema
             ));
         }
-        let Some(time) = &table.as_of else {
+        let Some(time) = &join.as_of else {
             return Ok(Strategy::Lookup { grace_ms: join.grace_ms });
         };
-        let column =
-            if let Expr::Col(time) = time { scope.find(time, &self.left.columns)? } else { None };
+        let column = scope.column_of(time).filter(|column| self.left.columns.contains(column));
         let is_event_time =
             column.map_or(*time == col("_timestamp"), |c| scope.columns[c].time_lag_ms == Some(0));
         let clocks = self.left.rows.time_fields(plan, TimeAttribute::Processing)?;
@@ -194,6 +268,9 @@ impl JoinPlanner<'_> {
         } else if is_event_time && !global {
             Ok(Strategy::Lookup { grace_ms: Some(self.grace_ms()) })
         } else {
+            let qualified =
+                |c: usize| col(format!("{}.{}", scope.columns[c].stream, scope.columns[c].name));
+            let time = column.map_or_else(|| scope.declared.named(time), qualified);
             fail(format!(
                 "FOR SYSTEM_TIME AS OF {time} is not supported: use PROCTIME() without GRACE or, \
                  unless the table is global, the stream's event time"
@@ -207,22 +284,25 @@ impl JoinPlanner<'_> {
 
     /// Whether a join by the right table's key gives the result that the statement means.
     fn can_look_up(&self, plan: &Plan) -> Result<bool> {
-        let (left, right, how) = (&self.left.rows, &self.right.rows, self.clause.join.how);
+        let (left, right, how) = (&self.left.rows, &self.right.rows, self.clause.how());
         if !left.table || !right.table {
             // A stream's rows must also meet what a subquery computes after them.
             return Ok(right.table && !right.derived && how != How::Outer);
         }
+        let optimizes = self.clause.block.cx.optimizes();
         if how == How::Outer {
             let pairs = key_of(&left.schema).into_iter().zip(key_of(&right.schema));
             let matched = pairs.filter(|(l, r)| {
                 self.keys.iter().any(|k| without_coalesce(&k.left) == l && k.right == *r)
             });
             let counts = [matched.count(), left.schema.key_len(), right.schema.key_len()];
-            if !self.residual.is_empty() || counts != [self.keys.len(); 3] {
+            // Two null groups do not match, and would need two rows for one key.
+            let has_null_keys = optimizes && left.derived && right.derived;
+            if has_null_keys || !self.residual.is_empty() || counts != [self.keys.len(); 3] {
                 return Ok(false);
             }
         }
-        if !self.clause.block.reads_query() && !left.derived {
+        if !optimizes && !self.clause.block.reads_query() && !left.derived {
             return Ok(true);
         }
         // The table-table join keeps windows forever, and needs inputs that change one at a time.
@@ -260,21 +340,13 @@ impl JoinPlanner<'_> {
         filters: &[Expr],
         scope: &Scope<'_>,
     ) -> Result<Strategy> {
-        let JoinClause { join, table, .. } = self.clause;
+        let join = self.clause.join;
         if join.within.is_none() {
-            let constant =
-                |k: &mut JoinKey| k.left.columns().is_empty() || k.right.columns().is_empty();
-            self.residual.extend(self.keys.extract_if(.., constant).map(|k| k.written));
+            self.demote_constant_keys();
         }
-        // A side whose unmatched rows are dropped can be filtered first.
-        if join.how != How::Outer {
-            self.right.filter(plan, &mut self.residual, scope)?;
-        }
-        if join.how == How::Inner || table.kind == JoinKind::Right {
-            self.left.filter(plan, &mut self.residual, scope)?;
-        }
+        self.filter_sides(plan, scope)?;
         let fits = |residual: &[Expr]| {
-            !self.keys.is_empty() && (join.how == How::Inner || residual.is_empty())
+            !self.keys.is_empty() && (self.clause.how() == How::Inner || residual.is_empty())
         };
         if let Some((before_ms, after_ms)) = join.within {
             if fits(&self.residual) {
@@ -308,84 +380,26 @@ impl JoinPlanner<'_> {
         Ok(Strategy::Interval { before_ms, after_ms })
     }
 
-    /// The interval join would match a null with a null in a key of several columns.
+    /// The interval join of release 0.3.0 matched a null with a null in a key of several columns.
     fn separate_null_keys(&mut self, plan: &mut Plan) -> Result<()> {
         let has_null = |side: fn(&JoinKey) -> &Expr| {
             call("or", self.keys.iter().map(|k| side(k).clone().is_null()))
         };
         let (left, right) = (has_null(|k| &k.left), has_null(|k| &k.right));
-        if self.clause.join.how != How::Outer {
+        if self.clause.how() != How::Outer {
             return self.right.rows.push(plan, NodeOp::Filter { when: right.not() });
         }
         // Both sides keep such rows, so a further key column tells them apart.
         let marker = |null: Expr, side: i64| case().when(null, side).otherwise(0);
-        let field = unique("_null_key".to_owned(), |n| self.right.rows.schema.index(n).is_some());
-        self.right.rows.push(
-            plan,
-            NodeOp::Select { columns: vec![(field.clone(), marker(right, 2))], keep: true },
-        )?;
-        self.keys.push(JoinKey { left: marker(left, 1), right: col(field), written: true.into() });
+        let field = self.right.rows.add_field(plan, "_null_key", marker(right, 2))?;
+        self.keys.push(JoinKey {
+            left: marker(left, 1),
+            right: col(field),
+            null_safe: false,
+            written: true.into(),
+        });
         Ok(())
     }
-
-    /// What a condition implies for the right row's event time minus the left row's.
-    fn time_range(&self, e: &Expr, scope: &Scope<'_>) -> Option<TimeRange> {
-        let Expr::Call { name, args } = e else { return None };
-        let at_most = |a, b, margin_ms| self.at_most(a, b, margin_ms, scope);
-        match (name.as_str(), &args[..]) {
-            ("between", [e, low, high]) => {
-                let (a, b) = (at_most(low, e, 0)?, at_most(e, high, 0)?);
-                Some(TimeRange {
-                    low: a.low.max(b.low),
-                    high: a.high.min(b.high),
-                    exact: a.exact && b.exact,
-                })
-            }
-            ("<=", [a, b]) | (">=", [b, a]) => at_most(a, b, 0),
-            ("<", [a, b]) | (">", [b, a]) => at_most(a, b, 1),
-            _ => None,
-        }
-    }
-
-    /// The range of `a + margin_ms <= b`.
-    fn at_most(&self, a: &Expr, b: &Expr, margin_ms: i64, scope: &Scope<'_>) -> Option<TimeRange> {
-        let (mut open, mut columns, mut constant) = (vec![(a, 1), (b, -1)], Vec::new(), margin_ms);
-        while let Some((e, sign)) = open.pop() {
-            match e {
-                Expr::Lit(Scalar::Int(ms)) => {
-                    constant = constant.checked_add(ms.checked_mul(sign)?)?;
-                }
-                Expr::Call { name, args } if args.len() == 2 && (name == "+" || name == "-") => {
-                    open.extend([
-                        (&args[0], sign),
-                        (&args[1], if name == "+" { sign } else { -sign }),
-                    ]);
-                }
-                column => columns.push((scope.column_of(column)?, sign)),
-            }
-        }
-        columns.sort_unstable();
-        let [(left, left_sign), (right, sign)] = columns[..] else { return None };
-        let lag_ms = scope.columns[left].time_lag_ms?;
-        let spans_sides = self.left.columns.contains(&left) && self.right.columns.contains(&right);
-        if !spans_sides || left_sign == sign || scope.columns[right].time_lag_ms != Some(0) {
-            return None;
-        }
-        let (low, high) = if sign > 0 {
-            (i64::MIN, constant.checked_neg()?)
-        } else {
-            (constant.saturating_sub(lag_ms), i64::MAX)
-        };
-        Some(TimeRange { low, high, exact: lag_ms == 0 })
-    }
-}
-
-/// Inclusive bounds in milliseconds.
-struct TimeRange {
-    low: i64,
-    high: i64,
-    /// The range also implies its condition.
-    exact: bool,
 }
 
 impl Side {
@@ -396,15 +410,8 @@ impl Side {
         conditions: &mut Vec<Expr>,
         scope: &Scope<'_>,
     ) -> Result<()> {
-        let own = conditions
-            .extract_if(.., |e| !e.columns().is_empty() && reads_only(e, &self.columns, scope));
-        let Some(own) = conjunction(own.collect()) else { return Ok(()) };
-        self.rows.push(plan, NodeOp::Filter { when: scope.resolve(&own)? })
+        scope.filter(plan, &mut self.rows, &self.columns, conditions)
     }
-}
-
-fn reads_only(e: &Expr, columns: &Range<usize>, scope: &Scope<'_>) -> bool {
-    e.columns().iter().all(|c| scope.column_of(&col(*c)).is_some_and(|c| columns.contains(&c)))
 }
 
 pub(super) fn key_of(s: &Schema) -> Vec<Expr> {

@@ -1,45 +1,42 @@
-//! Lowers window functions and QUALIFY: one node per distinct PARTITION BY and ORDER BY.
+//! Plans window functions: one node per distinct PARTITION BY and ORDER BY.
 //!
 //! A stream in time order gets an `Over` node and stays a stream. Any other window gets a `Rank`
 //! node, whose result is a table. A bound on a rank in QUALIFY becomes the last node's limit.
 
-use super::scope::unique;
+use super::block::Results;
+use super::relation::{checked, unique};
 use super::source::ORIGIN_COLUMNS;
-use super::{Context, Relation, checked};
+use super::window_functions::WindowCall;
+use super::{Context, Relation};
 use crate::expr::{Expr, Scalar, col};
 use crate::plan::properties::{time_attribute, window_bound};
 use crate::plan::{
-    Agg, Emit, Frame, NodeOp, Over, OverFunction, Plan, Rank, RankFunction, TimeAttribute,
+    Emit, Frame, NodeOp, Over, OverFunction, Plan, Rank, RankFunction, TimeAttribute,
 };
-use crate::sql::window_call::{WindowCall, replace};
+use crate::sql::Kind;
 use wellhead_base::{Error, Result};
+use wellhead_sql::rules::RuleVersion;
 
-/// Adds the window functions of `items` and `qualify` as columns, makes `items` read them, and
-/// applies `qualify`.
-pub(super) fn lower(
+/// Adds the window functions as fields, and makes `results` read them.
+pub(super) fn plan(
     plan: &mut Plan,
     at: Relation,
-    items: &mut [(String, Expr)],
-    qualify: Option<Expr>,
+    results: &mut Results,
     cx: Context,
 ) -> Result<Relation> {
-    let mut lowering = Lowering { plan, at, items, qualify, cx };
-    lowering.project()?;
-    for stage in lowering.stages()? {
-        lowering.add(&stage)?;
+    let mut planner = OverPlanner { plan, at, results, cx };
+    planner.project()?;
+    for stage in planner.stages() {
+        planner.add(&stage)?;
     }
-    let Lowering { plan, mut at, qualify, .. } = lowering;
-    if let Some(when) = qualify {
-        at.push(plan, NodeOp::Filter { when })?;
-    }
-    Ok(at)
+    planner.results.windows.clear();
+    Ok(Relation { derived: true, ..planner.at })
 }
 
-struct Lowering<'a> {
+struct OverPlanner<'a> {
     plan: &'a mut Plan,
     at: Relation,
-    items: &'a mut [(String, Expr)],
-    qualify: Option<Expr>,
+    results: &'a mut Results,
     cx: Context,
 }
 
@@ -60,17 +57,7 @@ enum Strategy {
     Ranked,
 }
 
-impl Lowering<'_> {
-    fn exprs(&self) -> impl Iterator<Item = &Expr> {
-        self.items.iter().map(|(_, e)| e).chain(&self.qualify)
-    }
-
-    fn substitute(&mut self, old: &Expr, column: &str) {
-        for e in self.items.iter_mut().map(|(_, e)| e).chain(&mut self.qualify) {
-            replace(e, old, &col(column));
-        }
-    }
-
+impl OverPlanner<'_> {
     /// Drops the columns that need not be stored, and copies the metadata that a store would lose.
     fn project(&mut self) -> Result<()> {
         let schema = self.at.schema.clone();
@@ -79,54 +66,51 @@ impl Lowering<'_> {
         let metadata = ORIGIN_COLUMNS.into_iter().chain(time).filter(|n| schema.index(n).is_none());
         let mut columns = Vec::new();
         for name in names.chain(metadata) {
-            if self.exprs().any(|e| e.columns().contains(name)) {
+            if self.results.reads(name) {
                 let copy = schema.index(name).is_none().then(|| self.unused(format!("_row{name}")));
                 let copy = copy.unwrap_or_else(|| name.to_owned());
-                self.substitute(&col(name), &copy);
+                self.results.rename(name, &copy);
                 columns.push((copy, col(name)));
             }
         }
         self.at.push(self.plan, NodeOp::Select { columns, keep: false })
     }
 
-    fn stages(&self) -> Result<Vec<Stage>> {
-        let calls: Vec<WindowCall> = self.exprs().flat_map(WindowCall::all_in).collect();
+    fn stages(&self) -> Vec<Stage> {
+        let calls = self.results.windows.clone();
         let limited = calls.iter().filter(|call| rank_function(call).is_some()).find_map(|call| {
-            let bound = upper_bound(self.qualify.as_ref()?, &call.clone().into_expr())?;
+            let bound = upper_bound(self.results.qualify.as_ref()?, &col(&call.placeholder))?;
             let limit = u32::try_from(bound.max(1)).ok()?;
             Some(Stage { calls: vec![call.clone()], limit: Some(limit) })
         });
         let mut stages: Vec<Stage> = limited.into_iter().collect();
         for call in calls {
-            if WindowCall::all_in(&call.clone().into_expr()).len() > 1 {
-                return Err(Error::invalid_arg(
-                    "window functions cannot be nested: use a subquery",
-                ));
-            }
             // A function that reads later rows must also see those beyond the limit.
-            let reads_ahead = match function(&call) {
-                OverFunction::Lag { offset, .. } => offset < 0,
-                OverFunction::Aggregate { frame, .. } => !matches!(frame, Frame::Rows { .. }),
-                _ => false,
-            };
+            let reads_ahead = !call.is_streamable()
+                || matches!(
+                    call.function,
+                    OverFunction::Aggregate { frame: Frame::Range { .. }, .. }
+                );
             let fits = |stage: &&mut Stage| {
-                (&stage.calls[0].partition, &stage.calls[0].order) == (&call.partition, &call.order)
-                    && !(reads_ahead && stage.limit.is_some())
+                stage.calls[0].has_window_of(&call) && !(reads_ahead && stage.limit.is_some())
             };
             match stages.iter_mut().find(fits) {
-                Some(stage) if stage.calls.contains(&call) => {}
+                Some(stage) if stage.calls[0].placeholder == call.placeholder => {}
                 Some(stage) => stage.calls.push(call),
                 None => stages.push(Stage { calls: vec![call], limit: None }),
             }
         }
         stages.sort_by_cached_key(|stage| {
-            let in_order = matches!(self.strategy(&stage.calls[0]), Ok(Strategy::InOrder(_)));
+            let in_order = matches!(self.strategy(stage), Ok(Strategy::InOrder(_)));
             (stage.limit.is_some(), !in_order)
         });
-        Ok(stages)
+        stages
     }
 
-    fn strategy(&self, window: &WindowCall) -> Result<Strategy> {
+    fn strategy(&self, stage: &Stage) -> Result<Strategy> {
+        let window = &stage.calls[0];
+        let streams =
+            !self.at.table && !self.cx.bounded && stage.calls.iter().all(WindowCall::is_streamable);
         let (checked, at) = checked(self.plan, self.at.node)?;
         let nodes = &checked.nodes;
         let is_bound = |e: &Expr| matches!(e, Expr::Col(c) if window_bound(nodes, at, c).is_some());
@@ -134,7 +118,7 @@ impl Lowering<'_> {
         let time = first.filter(|k| !k.descending).and_then(|k| time_attribute(nodes, at, &k.expr));
         Ok(if window.partition.iter().any(is_bound) {
             Strategy::Windowed
-        } else if !self.at.table && (first.is_none() || time.is_some()) {
+        } else if streams && (first.is_none() || time.is_some()) {
             Strategy::InOrder(time)
         } else {
             Strategy::Ranked
@@ -143,27 +127,29 @@ impl Lowering<'_> {
 
     fn add(&mut self, stage: &Stage) -> Result<()> {
         let window = &stage.calls[0];
-        let strategy = self.strategy(window)?;
+        let strategy = self.strategy(stage)?;
         if strategy == Strategy::Ranked && !self.at.table && stage.limit.is_none() {
-            return Err(Error::invalid_arg(format!(
-                "OVER (ORDER BY {}) is not supported on a stream, because each row could change \
-                 all earlier results: order by the event time (_timestamp), bound the rank with \
-                 QUALIFY row_number() OVER (...) <= n, or partition by window_start",
-                window.order[0]
-            )));
+            self.cx.version.require(RuleVersion::V2)?;
+            if self.cx.target == Some(Kind::Stream) {
+                return Err(Error::invalid_arg(
+                    "this OVER is not supported in a stream, because it revises earlier results: \
+                     use CREATE TABLE, order by the event time with a frame that ends at the \
+                     current row, bound the rank with QUALIFY, or partition by window_start",
+                ));
+            }
         }
         let by = self.partition_columns(&window.partition)?;
         let mut columns = Vec::new();
         for call in &stage.calls {
-            let expr = call.clone().into_expr();
+            let expr = col(&call.placeholder);
             let name = self.name_for(&expr, format!("_window{}", columns.len()));
-            self.substitute(&expr, &name);
-            columns.push((name, function(call)));
+            self.results.rename(&call.placeholder, &name);
+            columns.push((name, call.function.clone()));
         }
         let (order, ttl_ms) = (window.order.clone(), self.cx.ttl_ms);
         let grace_ms = if self.at.table { 0 } else { self.at.grace_ms };
         let ranking = rank_function(window);
-        let wants_table = self.cx.creates_table && stage.limit.is_some();
+        let wants_table = self.cx.creates_table() && stage.limit.is_some();
         if let (Strategy::InOrder(time), false) = (strategy, wants_table) {
             let limit = stage.limit.filter(|_| ranking == Some(RankFunction::RowNumber));
             return self.add_over(Over { by, order, columns, limit, ttl_ms, grace_ms }, time);
@@ -173,6 +159,10 @@ impl Lowering<'_> {
             (None, windowed) => windowed && !self.at.table,
             (Some(emit), windowed) => emit == Emit::Final && (windowed || !self.at.table),
         };
+        columns
+            .iter_mut()
+            .zip(&stage.calls)
+            .for_each(|(column, call)| column.1 = call.for_ranking());
         let column = ranking.map(|_| columns.remove(0).0);
         let (function, limit) = (ranking.unwrap_or_default(), stage.limit);
         let rank =
@@ -207,13 +197,19 @@ impl Lowering<'_> {
         let mut by = Vec::new();
         for e in partition.iter().filter(|e| !matches!(e, Expr::Lit(_))) {
             let name = match e {
-                Expr::Col(name) if self.items.contains(&(name.clone(), e.clone())) => name.clone(),
+                Expr::Col(name) if self.results.items.contains(&(name.clone(), e.clone())) => {
+                    name.clone()
+                }
                 _ => self.name_for(e, format!("_by{}", by.len())),
             };
             if self.at.schema.index(&name).is_none() {
                 let columns = vec![(name.clone(), e.clone())];
                 self.at.push(self.plan, NodeOp::Select { columns, keep: true })?;
-                self.items.iter_mut().filter(|i| i.0 == name).for_each(|item| item.1 = col(&name));
+                self.results
+                    .items
+                    .iter_mut()
+                    .filter(|i| i.0 == name)
+                    .for_each(|item| item.1 = col(&name));
             }
             by.extend((!by.contains(&name)).then_some(name));
         }
@@ -222,44 +218,24 @@ impl Lowering<'_> {
 
     /// The name under which the query selects an expression, if it is free. Otherwise a hidden one.
     fn name_for(&self, e: &Expr, hidden: String) -> String {
-        let mut names = self.items.iter().filter(|item| item.1 == *e).map(|item| &item.0);
+        let mut names = self.results.items.iter().filter(|item| item.1 == *e).map(|item| &item.0);
         let free = names.find(|name| self.at.schema.index(name).is_none());
         free.cloned().unwrap_or_else(|| self.unused(hidden))
     }
 
     fn unused(&self, name: String) -> String {
-        unique(name, |n| self.at.schema.index(n).is_some() || self.items.iter().any(|i| i.0 == n))
+        unique(name, |n| {
+            self.at.schema.index(n).is_some() || self.results.items.iter().any(|i| i.0 == n)
+        })
     }
 }
 
 fn rank_function(call: &WindowCall) -> Option<RankFunction> {
-    match function(call) {
+    match call.function {
         OverFunction::RowNumber => Some(RankFunction::RowNumber),
         OverFunction::Rank => Some(RankFunction::Rank),
         OverFunction::DenseRank => Some(RankFunction::DenseRank),
         _ => None,
-    }
-}
-
-fn function(call: &WindowCall) -> OverFunction {
-    match (call.function.as_str(), &call.args[..]) {
-        ("row_number", _) => OverFunction::RowNumber,
-        ("rank", _) => OverFunction::Rank,
-        ("dense_rank", _) => OverFunction::DenseRank,
-        ("lag", [expr, Expr::Lit(Scalar::Int(offset)), default @ ..]) => OverFunction::Lag {
-            expr: expr.clone(),
-            offset: *offset,
-            default: default.first().cloned(),
-        },
-        (name, args) => {
-            let (param, reduce) = match (crate::agg::is_percentile(name), args.get(1)) {
-                (true, Some(Expr::Lit(Scalar::Float(x)))) => (Some(*x), None),
-                (true, Some(Expr::Lit(Scalar::Int(n)))) => (Some(*n as f64), None),
-                (_, second) => (None, second.cloned()),
-            };
-            let agg = Agg { function: name.to_owned(), arg: args.first().cloned(), param, reduce };
-            OverFunction::Aggregate { agg, frame: call.frame }
-        }
     }
 }
 

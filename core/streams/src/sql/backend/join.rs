@@ -1,15 +1,16 @@
-//! Lowers JOIN: re-keys the sides, joins them, and binds both sides' columns to the result.
+//! Plans JOIN: re-keys the sides, joins them, and binds both sides' columns to the result.
 
 use super::join_strategy::{JoinClause, JoinPlanner, Side, Strategy, key_of};
-use super::scope::{Binding, Column, Scope, Step, rewrite, unique, without_coalesce};
-use super::select::unchanged;
+use super::relation::{unchanged, unique};
+use super::scope::{Binding, Column, Scope, Step, try_rewrite, without_coalesce};
 use super::source::{self, ORIGIN_COLUMNS};
 use super::{Relation, output};
 use crate::expr::{Expr, call, col};
-use crate::plan::{HAS_SIDE, How, Join, NodeOp, Plan, UnboundedJoin};
-use crate::sql::extensions::{JoinKind, conjunction};
+use crate::plan::{HAS_SIDE, How, Join, JoinRules, Matches, NodeId, NodeOp, Plan, UnboundedJoin};
 use crate::types::Schema;
 use wellhead_base::Result;
+use wellhead_sql::plan::{ColumnId, JoinKind, conjunction};
+use wellhead_sql::rules::SUBQUERY;
 
 pub(super) fn join(
     plan: &mut Plan,
@@ -18,13 +19,16 @@ pub(super) fn join(
     right: Relation,
     scope: &mut Scope<'_>,
 ) -> Result<Relation> {
-    let JoinClause { nth, join: j, table, .. } = clause;
-    let (name, how) = (j.with.qualifier(), j.how);
+    let JoinClause { nth, join, .. } = clause;
+    let (name, how) = (&join.right.qualifier, clause.how());
     let left = Side { rows: left, columns: scope.all() };
-    let rows = source::enter(plan, name, right, scope)?;
+    let rows = source::enter(plan, &join.right, right, scope)?;
     let right = Side { rows, columns: left.columns.end..scope.columns.len() };
     let mut planner = JoinPlanner { clause, left, right, keys: Vec::new(), residual: Vec::new() };
     let (strategy, grace_ms) = (planner.choose(plan, scope)?, planner.grace_ms());
+    let null_safe = (0..planner.keys.len()).filter(|i| planner.keys[*i].null_safe).collect();
+    let rules = JoinRules { null_safe, matches: planner.matches(plan, scope)? };
+    planner.prune(plan, strategy, &rules.matches, scope)?;
     let JoinPlanner { mut left, mut right, keys, residual, .. } = planner;
     let (mut lookup, rights): (Vec<Expr>, Vec<Expr>) =
         keys.into_iter().map(|k| (k.left, k.right)).unzip();
@@ -50,7 +54,12 @@ pub(super) fn join(
             NodeOp::UnboundedJoin(UnboundedJoin { how, condition: None, ttl_ms, grace_ms, prefix })
         }
     };
-    let mut at = result(plan, op, strategy, [&left, &right], scope)?;
+    let inputs = [left.rows.node, right.rows.node];
+    let node = match op {
+        NodeOp::UnboundedJoin(op) => plan.push_join(op, rules, inputs),
+        op => plan.push_standard(op, inputs.into()),
+    };
+    let mut at = result(plan, node, strategy, [&left, &right], scope)?;
 
     let schema = at.schema.clone();
     let mut joined = Joined {
@@ -76,10 +85,10 @@ pub(super) fn join(
             *value = if_present(&joined.has_right, value);
         }
     }
-    if matches!(table.kind, JoinKind::Right | JoinKind::Anti) {
+    if matches!(join.kind, JoinKind::Right | JoinKind::Semi | JoinKind::Anti) {
         let matched = unique(format!("_matched{nth}"), |n| schema.index(n).is_some());
         filter =
-            Some(if table.kind == JoinKind::Anti { col(&matched).not() } else { col(&matched) });
+            Some(if join.kind == JoinKind::Anti { col(&matched).not() } else { col(&matched) });
         values.push((matched, joined.has_right.clone()));
     }
     values.extend(joined.bind());
@@ -89,22 +98,46 @@ pub(super) fn join(
     if let Some(when) = filter {
         at.push(plan, NodeOp::Filter { when })?;
     }
-    if matches!(table.kind, JoinKind::Semi | JoinKind::Anti) {
+    if name.starts_with(SUBQUERY) {
         scope.columns[right.columns].iter_mut().for_each(|column| column.unlisted = true);
     }
     Ok(at)
 }
 
-/// Adds the operator, and notes which times and metadata its rows keep.
+impl JoinPlanner<'_> {
+    /// Drops the fields that the join need not store or repartition.
+    fn prune(
+        &mut self,
+        plan: &mut Plan,
+        strategy: Strategy,
+        matches: &Matches,
+        scope: &mut Scope<'_>,
+    ) -> Result<()> {
+        let Some(live) = &mut scope.live else { return Ok(()) };
+        live.extend(self.residual.iter().flat_map(ColumnId::all_in));
+        let mut read: (Vec<_>, Vec<_>) =
+            self.keys.iter().map(|k| (k.left.clone(), k.right.clone())).unzip();
+        if let Matches::AsOf { left, right, .. } = matches {
+            read.extend([(col(left), col(right))]);
+        }
+        scope.prune(plan, &mut self.left.rows, &self.left.columns, &read.0)?;
+        if matches!(strategy, Strategy::Lookup { .. }) {
+            // A projection of the table would be a second store.
+            return Ok(());
+        }
+        scope.prune(plan, &mut self.right.rows, &self.right.columns, &read.1)
+    }
+}
+
+/// Notes which times and metadata the operator's rows keep.
 fn result(
     plan: &mut Plan,
-    op: NodeOp,
+    node: NodeId,
     strategy: Strategy,
     [left, right]: [&Side; 2],
     scope: &mut Scope<'_>,
 ) -> Result<Relation> {
     let (l, r) = (&left.rows, &right.rows);
-    let node = plan.push(op, vec![l.node, r.node]);
     let (schema, table) = output(plan, node)?;
     if !source::has_origin(plan, node)? {
         for name in ORIGIN_COLUMNS {
@@ -172,9 +205,9 @@ impl Side {
             }
         }
         if !copies.is_empty() {
-            *node = plan.push(NodeOp::Select { columns: copies, keep: true }, vec![*node]);
+            *node = plan.push_standard(NodeOp::Select { columns: copies, keep: true }, vec![*node]);
         }
-        *node = plan.push(NodeOp::SelectKey { columns: key }, vec![*node]);
+        *node = plan.push_standard(NodeOp::SelectKey { columns: key }, vec![*node]);
         *schema = output(plan, *node)?.0;
         Ok(())
     }
@@ -207,9 +240,8 @@ impl Joined<'_, '_> {
 
     /// Resolves a condition over a pair of rows with equal keys.
     fn resolve(&self, e: &Expr) -> Result<Expr> {
-        rewrite(e, &mut |e| {
-            let Expr::Col(name) = e else { return Ok(None) };
-            let Some(column) = self.scope.find(name, &self.scope.all())? else { return Ok(None) };
+        try_rewrite(e, &mut |e| {
+            let Some(column) = self.scope.column_of(e) else { return Ok(None) };
             Ok(Some(match self.scope.read(column)? {
                 Expr::Col(field) if self.right.columns.contains(&column) => {
                     self.right_value(&field)
@@ -228,9 +260,6 @@ impl Joined<'_, '_> {
             if collides {
                 column.label = format!("{}_{}", column.stream, column.name);
             }
-            // A key that the join replaced does not make the left column ambiguous.
-            let replaced = column.binding != Binding::Field(column.name.clone());
-            column.secondary |= collides && replaced;
             let Binding::Field(field) = column.binding.clone() else { continue };
             match self.right_value(&field) {
                 Expr::Col(value) if !right.rows.is_key(&field) => {
@@ -251,7 +280,6 @@ impl Joined<'_, '_> {
 
     fn right_key(&mut self, right: usize, value: &Expr) {
         let Expr::Col(field) = value else {
-            self.scope.columns[right].secondary = true;
             self.scope.columns[right].unlisted = !self.scope.separate_keys();
             return self.compute(right, if_present(&self.has_right, value));
         };
@@ -262,7 +290,6 @@ impl Joined<'_, '_> {
         let namesakes: Vec<_> =
             equal.iter().copied().filter(|c| columns[*c].name == name).collect();
         let shared = !namesakes.is_empty();
-        columns[right].secondary = shared;
         match namesakes.iter().chain(&equal).next().copied() {
             // The key is the value of a left expression, under the right column's name.
             None => columns[right].label = name,
@@ -271,10 +298,10 @@ impl Joined<'_, '_> {
                 columns.push(Column {
                     binding: Binding::Field(field.clone()),
                     merges: Some([left, right]),
-                    ..Column::new("", if shared { &name } else { "" })
+                    ..Column::new(None, "", if shared { &name } else { "" })
                 });
                 for column in namesakes.into_iter().chain(shared.then_some(right)) {
-                    (columns[column].secondary, columns[column].listed_as) = (true, Some(merged));
+                    columns[column].listed_as = Some(merged);
                 }
             }
             Some(left) => {

@@ -1,0 +1,62 @@
+//! The continuous back end: chooses the operators, keys and field names for a bound query.
+//!
+//! Store names are hashes of these choices, so those of a released rule version never change.
+
+mod aggregate;
+mod block;
+mod join;
+mod join_strategy;
+mod naming;
+mod over;
+mod project;
+mod queries;
+mod relation;
+mod scope;
+mod sets;
+mod source;
+mod time_bounds;
+mod unnest;
+mod versions;
+mod window;
+mod window_functions;
+
+pub(super) use relation::{Relation, output};
+pub(super) use versions::query;
+
+use super::Kind;
+use crate::expr::Expr;
+use crate::plan::Emit;
+use wellhead_sql::rules::RuleVersion;
+
+/// Expressions with their names.
+type Items = Vec<(String, Expr)>;
+
+/// What a SELECT inherits from the statement and the queries around it.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Context {
+    /// What the statement writes.
+    pub target: Option<Kind>,
+    /// The grace period of windows that specify none.
+    pub grace_ms: Option<i64>,
+    /// The input ends, and only the last result counts. No operator may depend on arrival order.
+    pub bounded: bool,
+    /// Another query reads the result, so fields need not have the names of their columns.
+    pub nested: bool,
+    /// The result reaches the target through a join, an aggregate or a union.
+    pub combined: bool,
+    pub emit: Option<Emit>,
+    pub ttl_ms: Option<i64>,
+    pub version: RuleVersion,
+}
+
+impl Context {
+    /// Whether the result has to be a table.
+    fn creates_table(self) -> bool {
+        self.target == Some(Kind::Table) && !self.combined
+    }
+
+    /// Whether filters and projections precede stateful operators wherever they can.
+    fn optimizes(self) -> bool {
+        self.version >= RuleVersion::V2
+    }
+}
