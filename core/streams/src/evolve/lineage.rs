@@ -400,7 +400,7 @@ impl Lineage {
     /// The origin of an aggregate over these rows.
     pub fn aggregated(&self, a: &Agg) -> String {
         let mut parts: Vec<String> = a.arg.iter().map(|e| self.expr(e)).collect();
-        parts.extend(a.param.map(|p| p.to_string()));
+        parts.extend(a.state_param().map(|p| p.to_string()));
         parts.extend(a.reduce.as_ref().map(ToString::to_string));
         parts.extend(agg::uses_event_time(a).then(|| self.time.clone()));
         let mut origin = format!("{}({})", a.function, parts.join(", "));

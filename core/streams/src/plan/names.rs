@@ -129,7 +129,17 @@ impl Agg {
         let arg = self.arg.as_ref().map(Modifiers::split).map(|(value, modifiers)| {
             Modifiers { ignore_nulls: false, ..modifiers }.wrap(value.clone())
         });
-        Agg { function: family(&self.function).to_owned(), arg, ..self.clone() }
+        Agg {
+            function: family(&self.function).to_owned(),
+            arg,
+            param: self.state_param(),
+            ..self.clone()
+        }
+    }
+
+    /// The parameter, unless it is the scale of a mean, on which no state depends.
+    pub(crate) fn state_param(&self) -> Option<f64> {
+        self.param.filter(|scale| !(self.function.starts_with("mean") && *scale >= 1.0))
     }
 }
 

@@ -69,7 +69,7 @@ fn of_aggregate(aggregate: &Aggregate) -> Vec<String> {
     }
     for (name, column) in &aggregate.columns {
         let function = column.function.as_str();
-        if !crate::agg::is_percentile(function) && column.param.is_some() {
+        if !crate::agg::is_percentile(function) && column.state_param().is_some() {
             found.push(format!("\"{name}\": {function}() ignores the parameter of quantile()"));
         }
         if !matches!(function, "reduce" | "string_agg") && column.reduce.is_some() {

@@ -221,9 +221,9 @@ fn plan_and_catalog_as_json() {
     let second: serde_json::Value = serde_json::from_str(&second).unwrap();
     assert_eq!(
         second["answers"][0],
-        serde_json::json!({"made": {"name": "t", "node": 4}, "kind": "table"})
+        serde_json::json!({"made": {"name": "t", "node": 6}, "kind": "table"})
     );
-    assert_eq!(second["plan"]["nodes"].as_array().map(Vec::len), Some(6));
+    assert_eq!(second["plan"]["nodes"].as_array().map(Vec::len), Some(8));
     for (catalog, part) in [
         (r#"[{"name":"x","node":9}]"#, "no node 9"),
         (r#"[{"name":"x"}]"#, "neither"),
