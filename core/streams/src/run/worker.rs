@@ -1,8 +1,10 @@
 //! The worker thread's loop: poll, process, produce, commit (Kafka Streams' `StreamThread`).
 
 mod audit;
+mod catch_up;
 mod commit;
 mod exactly_once;
+mod global_tables;
 mod idle_member;
 mod inputs;
 mod open_windows;
@@ -12,48 +14,44 @@ mod queries;
 mod rebalance;
 mod replicas;
 mod source_tables;
+mod startup;
+mod state;
 
-use super::commit_log::{self, CommitLog};
-use super::deploy::{Deployer, Deployment, StartOutcome};
+pub use state::WorkerState;
+
+use super::commit_log::CommitLog;
+use super::deploy::Deployer;
 use super::input::{decode_ahead, pause_waiting, with_input_batch};
 use super::lookup::Peers;
-use super::manifest::{CommittedOffsets, MisplacedRecord};
-use super::placement::{PlacementMonitor, without_self_joins};
-use super::port::{Cluster, Consumer, is_fatal};
-use super::ranges::{Connection, partitions_of};
-use super::restore::StoreToRestore;
+use super::manifest::MisplacedRecord;
+use super::placement::without_self_joins;
+use super::port::{Cluster, is_fatal};
+use super::ranges::Connection;
 use super::settings::Settings;
-use super::shutdown::stopped;
 use super::transactions::{is_group_error, is_permanent};
-use super::writer::RecordWriter;
-use super::{
-    Config, DroppedRecords, ExistingOutput, ExtendedMetrics, Metrics, SharedStatus, State,
-    WorkerRequest, sink_ownership, topics,
-};
-use crate::engine::{DecodedBatch, Engine, EngineOptions, TaskId};
+use super::{Config, SharedStatus, State, WorkerRequest, topics};
+use crate::engine::{DecodedBatch, EngineOptions};
 use crate::ops::{self, Functions};
-use crate::plan::{Checked, Kind, NodeKind};
+use crate::plan::Checked;
 use audit::AuditState;
-use crossbeam_channel::{Receiver, Sender};
+use catch_up::CatchUpWaiter;
+use crossbeam_channel::Receiver;
 use exactly_once::TransactionState;
-use outage::{OutageState, is_outage};
+use outage::OutageState;
 use replicas::ReplicaState;
-use source_tables::TableProgress;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
-use wellhead_client::{Event, OFFSET_BEGINNING, TopicPartition, TopicPartitionOffset};
+use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
 
 /// Bounds the delay of timers while no records arrive. Requests interrupt the poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(20);
-/// How long startup waits for the members of an earlier generation to leave, and how often it
-/// polls.
-const MEMBERS_WAIT_MS: i64 = 120_000;
+/// How often startup checks whether the members of an earlier generation have left.
 const MEMBERS_POLL: Duration = Duration::from_millis(200);
 /// The pause before a start after an outage.
 const RESTART_BACKOFF: Duration = Duration::from_millis(500);
@@ -94,172 +92,6 @@ pub struct Worker {
     pub snapshot_before_commit: bool,
     #[cfg(test)]
     pub standby_reads_past_commit: bool,
-}
-
-/// A pending `catch_up` call.
-struct CatchUpWaiter {
-    /// The stamp that the engine must complete. None until partitions are assigned.
-    stamp: Option<i64>,
-    /// The offsets that the group must commit, for a member without partitions.
-    ends: Option<BTreeMap<TopicPartition, i64>>,
-    reply: Sender<Result<()>>,
-}
-
-/// The state of a worker for one deployment.
-pub struct WorkerState {
-    pub engine: Engine,
-    consumer: Box<dyn Consumer>,
-    globals: Option<Box<dyn Consumer>>,
-    /// The next offsets of the global tables' partitions that were fetched since their load.
-    global_positions: BTreeMap<TopicPartition, i64>,
-    writer: RecordWriter,
-    /// Writes the plan topic if `writer` is transactional.
-    plan_writer: Option<RecordWriter>,
-    transaction: TransactionState,
-    /// The topics that the tasks read and write, and their ids.
-    topics: BTreeSet<String>,
-    topic_ids: topics::TopicIds,
-    /// The inputs that were fetched after the ids were checked, and when that last happened.
-    verified: BTreeSet<TopicPartition>,
-    verified_ms: i64,
-    /// By source partition.
-    tables: BTreeMap<TopicPartition, TableProgress>,
-    audit: AuditState,
-    windows_due_ms: i64,
-    /// The wall clock when `last_commit` was known to be the latest.
-    current_ms: i64,
-    assigned: BTreeSet<TopicPartition>,
-    /// The input partitions of all processes.
-    all_partitions: BTreeSet<TopicPartition>,
-    repartition_topics: BTreeSet<String>,
-    /// The next offset of each partition to be fed.
-    positions: BTreeMap<TopicPartition, i64>,
-    /// Repartition topics must be read to these offsets before switching to in-memory repartitions.
-    draining: Option<BTreeMap<TopicPartition, i64>>,
-    repair: Vec<(TaskId, String, Vec<u8>)>,
-    /// The successful commit at the last revocation, if any. A task that is reassigned here keeps
-    /// its in-memory state unless another member has committed for it.
-    commit_at_revoke: Option<CommittedOffsets>,
-    /// The last commit that succeeded.
-    last_commit: CommittedOffsets,
-    committed_ms: i64,
-    snapshot_ms: i64,
-    purged_ms: i64,
-    /// When records last came.
-    fed_ms: i64,
-    /// Partitions that are paused, since too many of their rows wait for others.
-    paused: BTreeSet<TopicPartition>,
-    /// The offsets up to which repartition topics were purged.
-    purged: BTreeMap<TopicPartition, i64>,
-    dirty: bool,
-    /// The last poll returned events, so the next one does not block.
-    eager: bool,
-    metrics: Metrics,
-    catch_up_waiters: Vec<CatchUpWaiter>,
-    /// See `sink_ownership`.
-    sink_ids: Option<String>,
-    deployment: Deployment,
-    monitors: BTreeMap<String, PlacementMonitor>,
-    /// Follows the plan topic.
-    plan_reader: Option<Box<dyn Consumer>>,
-    /// The deployment is outdated: the member leaves its group and starts again.
-    pub needs_restart: bool,
-    /// The tasks' new epochs are not committed yet, so nothing may be processed.
-    taking_over: bool,
-    /// Where each source partition was first read; -1 if that is not known.
-    first_offsets: BTreeMap<TopicPartition, i64>,
-    /// The inputs whose commits have `HISTORY_LOST`.
-    lost_histories: BTreeSet<TopicPartition>,
-    started_ms: i64,
-    idle_ms: i64,
-    probed_ms: i64,
-    probe_failed: bool,
-    /// The next assignment may be that of a predecessor with other topics or fewer partitions,
-    /// because replacing a static member causes no rebalance.
-    inherits_assignment: bool,
-    /// When a `catch_up` call last returned.
-    caught_up_ms: i64,
-    /// The group assigned no partitions to this member.
-    is_idle_member: bool,
-    replicas: ReplicaState,
-    /// When the group's committed offsets were last fetched.
-    offsets_fetched_ms: i64,
-    /// The dropped records that have been logged.
-    logged_drops: DroppedRecords,
-}
-
-impl WorkerState {
-    /// The offset of each input's first unprocessed record.
-    fn input_offsets(&self) -> Vec<TopicPartitionOffset> {
-        let mine = self.positions.iter().filter(|(tp, _)| self.assigned.contains(tp));
-        mine.map(|(tp, next)| {
-            tp.at(self.engine.first_waiting(&tp.topic, tp.partition).unwrap_or(*next))
-        })
-        .collect()
-    }
-    /// The assigned partitions of repartition topics, or of sources.
-    fn inputs(&self, repartitions: bool) -> Vec<TopicPartition> {
-        self.assigned
-            .iter()
-            .filter(|tp| self.repartition_topics.contains(&*tp.topic) == repartitions)
-            .cloned()
-            .collect()
-    }
-
-    #[cfg(test)]
-    pub fn is_idle_member(&self) -> bool {
-        self.is_idle_member
-    }
-    pub fn metrics(&mut self) -> ExtendedMetrics {
-        let mut m = self.metrics.clone();
-        m.counters = self.engine.counters();
-        m.tasks = self.engine.tasks().count();
-        m.watermarks = self.engine.watermarks();
-        m.state_bytes = self.engine.state_bytes();
-
-        let mut all = ExtendedMetrics {
-            base: m,
-            spilled_stores: self
-                .deployment
-                .options
-                .budget
-                .as_ref()
-                .map_or(0, |b| b.spilled_stores()),
-            standby_promotions: self.replicas.promotions,
-            ..ExtendedMetrics::default()
-        };
-        if let Some(standbys) = &mut self.replicas.tasks {
-            all.standby_tasks = standbys.engine.tasks().count();
-            all.standby_lag = standbys.engine.tasks().map(|id| standbys.lag(id)).sum();
-            all.standby_bytes = standbys.engine.state_bytes();
-        }
-        all
-    }
-    /// Leaves the group.
-    pub fn close(&self) -> Result<()> {
-        // The next owner would wait for an open transaction, so that is aborted first.
-        self.writer.close();
-        self.plan_writer.iter().for_each(RecordWriter::close);
-        self.consumer.close()
-    }
-    /// Writes a whole store to a changelog that ends at `end`, without a transaction.
-    fn copy_store(&mut self, store: &StoreToRestore, to: &TopicPartition, end: i64) -> Result<()> {
-        let writer = self.plan_writer.as_mut().unwrap_or(&mut self.writer);
-        writer.track_changelog(&to.topic, to.partition, end);
-        writer.write_store(&mut self.engine, store.task, &store.spec.name, &to.topic)?;
-        if let Some(writer) = &mut self.plan_writer {
-            writer.flush()?;
-            self.writer.take_changelogs(writer);
-        }
-        self.dirty = true;
-        Ok(())
-    }
-    fn close_tasks(&mut self, stays: impl Fn(TaskId) -> bool) {
-        let closing: Vec<TaskId> = self.engine.tasks().filter(|id| !stays(*id)).collect();
-        for id in closing {
-            self.engine.close(id);
-        }
-    }
 }
 
 impl Worker {
@@ -373,230 +205,9 @@ impl Worker {
         }
     }
 
-    /// None while other members use state that has to change.
-    fn deploy(&mut self, writer: &mut RecordWriter) -> Result<Option<(Deployment, Engine)>> {
-        let members = loop {
-            if self.status.shutdown.is_requested() {
-                return Err(stopped());
-            }
-            match self.deployer().start(writer, self.waiting_since.is_some())? {
-                StartOutcome::Ready(deployment, engine) => {
-                    (self.suspects, self.waiting_since) = (Vec::new(), None);
-                    return Ok(Some((deployment, engine)));
-                }
-                StartOutcome::Retry => self.waiting_since = None,
-                StartOutcome::Wait(members) => {
-                    if !self.cluster.remove_predecessor(&self.config.application)? {
-                        break members;
-                    }
-                }
-            }
-        };
-        let text = format!(
-            "{}: its state must be converted, but {members} process(es) still run the previous \
-             plan. They have to stop first",
-            self.config.application
-        );
-        match self.waiting_since {
-            Some(since) if self.clock.mono_ms() - since > MEMBERS_WAIT_MS => {
-                return Err(Error::new(Code::NON_EMPTY_GROUP, text));
-            }
-            Some(_) => {}
-            None => {
-                // After a new key placement the other members leave by themselves.
-                if self.restarted {
-                    tracing::info!("{text}");
-                } else {
-                    tracing::warn!("{text}");
-                }
-                self.waiting_since = Some(self.clock.mono_ms());
-            }
-        }
-        Ok(None)
-    }
-
     /// Whether the error only means that shutdown interrupted startup or a restore.
     pub fn ended_early(&self, e: &Error) -> bool {
         self.status.shutdown.is_requested() && e.code == Code::DESTROY
-    }
-
-    /// Prepares topics, state, clients and global tables. None: call it again later.
-    pub fn initialize(&mut self) -> Result<Option<WorkerState>> {
-        // First, because an open transaction would block the reads below.
-        self.cluster.fence_predecessor();
-        // Also finds the brokers, through which the clients below connect.
-        self.cluster.topics(None)?;
-        self.outage.has_connected = true;
-        self.remove_abandoned_member()?;
-        if self.config.former != ExistingOutput::Joined {
-            // A statement that cannot run replaces nothing.
-            topics::sources(&*self.cluster, &self.plan, &self.config)?;
-            sink_ownership::claim_sinks(self.connection(), &self.plan, &self.config)?;
-        }
-        let producer = self.cluster.producer(self.options.partitioner.name())?;
-        let mut writer =
-            RecordWriter::new(producer, self.clock.clone(), self.status.shutdown.clone());
-        let Some((deployment, mut engine)) = self.deploy(&mut writer)? else { return Ok(None) };
-        engine.set_threads(self.settings.threads());
-        (self.plan, self.options) = (deployment.plan.clone(), deployment.options.clone());
-        if self.settings.fixed_identity {
-            // Its supervisor has moved on by then, and a successor repeats the batch.
-            engine.cancel_on(self.status.abandoned.clone());
-        }
-        let mut plan_writer = None;
-        if self.config.is_exactly_once() {
-            plan_writer = Some(writer);
-            writer = self.deployer().transactional_writer()?;
-        }
-        let counts = deployment.counts.clone();
-        let mut topics: BTreeSet<String> = counts.keys().cloned().collect_btree();
-        topics.extend(deployment.manifest.topics(&self.config.application));
-        topics.extend(self.options.changelogs.values().cloned());
-        topics.extend(sink_ownership::sinks(&self.plan).into_iter().map(str::to_owned));
-        if self.commits.borrow().is_writable() {
-            topics.insert(format!("{}{}", self.config.application, commit_log::TOPIC_SUFFIX));
-        }
-        let topic_ids = topics::ids(&*self.cluster, topics.clone())?;
-        let into = sink_ownership::sinks(&self.plan)
-            .into_iter()
-            .filter(|_| self.config.former != ExistingOutput::Joined);
-        let sink_ids = sink_ownership::encode_sink_ids(
-            &into.filter_map(|t| topic_ids.get(t).cloned()).collect_btree(),
-        );
-        let mut all_partitions = BTreeSet::new();
-        let mut repartition_topics = BTreeSet::new();
-        for n in &self.plan.nodes {
-            let (topic, count) = match &n.kind {
-                NodeKind::Move { topic, .. } => {
-                    let topic = self.options.repartition_topic(topic);
-                    repartition_topics.insert(topic.clone());
-                    (topic, engine.partitions()[n.subtopology])
-                }
-                NodeKind::Plan(crate::plan::NodeOp::Source(s)) if n.shape != Kind::Global => {
-                    (s.topic.clone(), counts[&s.topic])
-                }
-                _ => continue,
-            };
-            all_partitions.extend(partitions_of(&topic, count));
-        }
-        let now = self.clock.mono_ms();
-        let stateful = self.plan.nodes.iter().any(|n| n.store.is_some() && n.shape != Kind::Global);
-        let replicas = ReplicaState::new(if stateful { self.settings.standby_replicas } else { 0 });
-        let mut running = WorkerState {
-            engine,
-            consumer: self.cluster.group_consumer(&self.config.application)?,
-            globals: None,
-            global_positions: BTreeMap::new(),
-            writer,
-            plan_writer,
-            transaction: TransactionState::default(),
-            topics,
-            topic_ids,
-            verified: BTreeSet::new(),
-            verified_ms: now,
-            tables: BTreeMap::new(),
-            audit: AuditState::default(),
-            current_ms: 0,
-            windows_due_ms: now,
-            assigned: BTreeSet::new(),
-            all_partitions,
-            repartition_topics,
-            positions: BTreeMap::new(),
-            draining: None,
-            repair: Vec::new(),
-            commit_at_revoke: None,
-            last_commit: CommittedOffsets::new(),
-            committed_ms: now,
-            snapshot_ms: now,
-            purged_ms: now,
-            fed_ms: now,
-            paused: BTreeSet::new(),
-            purged: BTreeMap::new(),
-            dirty: false,
-            eager: true,
-            metrics: Metrics::default(),
-            catch_up_waiters: Vec::new(),
-            sink_ids,
-            monitors: PlacementMonitor::all(&self.plan, &deployment.manifest.sources)?,
-            deployment,
-            plan_reader: None,
-            needs_restart: false,
-            taking_over: false,
-            first_offsets: BTreeMap::new(),
-            lost_histories: BTreeSet::new(),
-            started_ms: now,
-            idle_ms: now,
-            probed_ms: now,
-            probe_failed: false,
-            inherits_assignment: self.settings.fixed_identity,
-            caught_up_ms: i64::MIN,
-            is_idle_member: false,
-            replicas,
-            offsets_fetched_ms: now,
-            logged_drops: DroppedRecords::default(),
-        };
-        self.load_global_tables(&mut running, &counts)?;
-        let topics: BTreeSet<String> =
-            running.all_partitions.iter().map(|t| t.topic.to_string()).collect_btree();
-        let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
-        if let Some(assignor) = &running.replicas.assignor {
-            running.consumer.set_assignor(assignor.clone());
-        }
-        running.consumer.subscribe(&topics)?;
-        *self.status.waker.lock() = Some(running.consumer.waker());
-        Ok(Some(running))
-    }
-
-    /// Loads global tables completely before any lookup.
-    fn load_global_tables(
-        &self,
-        r: &mut WorkerState,
-        counts: &BTreeMap<String, i32>,
-    ) -> Result<()> {
-        let mut tps: Vec<TopicPartition> = Vec::new();
-        for (at, s) in self.plan.sources() {
-            if self.plan.nodes[at].shape == Kind::Global {
-                tps.extend((0..counts[&s.topic]).map(|p| TopicPartition::new(s.topic.as_str(), p)));
-            }
-        }
-        if tps.is_empty() {
-            return Ok(());
-        }
-        let stable = self.cluster.list_offsets(&tps, OffsetSpec::Latest, true)?;
-        let mut left: BTreeMap<TopicPartition, i64> =
-            tps.iter().cloned().zip(stable).collect_btree();
-        left.retain(|_, end| *end > 0);
-        let consumer = self.cluster.standalone_consumer()?;
-        consumer.assign(&tps.iter().map(|t| t.at(OFFSET_BEGINNING)).collect::<Vec<_>>())?;
-        while !left.is_empty() {
-            for e in consumer.poll(self.config.poll_records, POLL_TIMEOUT)? {
-                match e {
-                    Event::Records(set) => {
-                        let now = self.clock.wall_ms();
-                        with_input_batch(&set, set.len(), |i| {
-                            r.engine.feed(&set.topic, set.partition, i, now)
-                        })?;
-                        let tp = TopicPartition::new(set.topic.clone(), set.partition);
-                        if left.get(&tp).is_some_and(|end| set.last_offset() + 1 >= *end) {
-                            left.remove(&tp);
-                        }
-                    }
-                    Event::PartitionEof { topic, partition, .. } => {
-                        left.remove(&TopicPartition::new(topic, partition));
-                    }
-                    Event::Error(e) if self.fails_on(&e) => return Err(e),
-                    Event::Error(e) => {
-                        tracing::warn!("while loading global tables: {}", e.message());
-                    }
-                    _ => {}
-                }
-            }
-            if self.status.shutdown.is_requested() {
-                return Err(stopped());
-            }
-        }
-        r.globals = Some(consumer);
-        Ok(())
     }
 
     /// The partitions' high watermarks. Committed records may lie beyond the last stable offset.
@@ -802,57 +413,5 @@ impl Worker {
             tracing::warn!(target: "wellhead_streams::run::worker::dropped", "{application}: {e}");
         }
         r.logged_drops = dropped;
-    }
-
-    /// Replies to the `catch_up` calls whose input has been processed.
-    fn complete_catch_ups(&mut self, r: &mut WorkerState) -> Result<()> {
-        // During shutdown, waiters are released when the thread exits.
-        if r.is_idle_member
-            && !r.catch_up_waiters.is_empty()
-            && !self.status.shutdown.is_requested()
-        {
-            return self.complete_idle_catch_ups(r);
-        }
-        if r.catch_up_waiters.is_empty()
-            || r.assigned.is_empty()
-            || r.draining.is_some()
-            || r.taking_over
-            || r.needs_restart
-            || self.status.shutdown.is_requested()
-        {
-            return Ok(());
-        }
-        // The group notices new partitions only with its next metadata refresh.
-        if r.catch_up_waiters.iter().any(|b| b.stamp.is_none()) && self.topics_changed(r)? {
-            r.needs_restart = true;
-            return Ok(());
-        }
-        for waiter in r.catch_up_waiters.iter_mut().filter(|b| b.stamp.is_none()) {
-            waiter.stamp = Some(r.engine.request_progress(self.clock.wall_ms()));
-            r.eager = true;
-        }
-        let done = |b: &CatchUpWaiter| b.stamp.is_some_and(|stamp| r.engine.is_complete(stamp));
-        let (ready, rest): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut r.catch_up_waiters).into_iter().partition(done);
-        r.catch_up_waiters = rest;
-        if ready.is_empty() {
-            return Ok(());
-        }
-
-        let outcome = match self.audit_now(r).and_then(|done| Ok(done && self.commit(r)?.is_none()))
-        {
-            Ok(true) => Ok(()),
-            Err(e) if !is_outage(&e) => Err(e),
-            // Not committed. Keep waiting for the next assignment or the recovery.
-            pending => {
-                r.catch_up_waiters.extend(ready);
-                return pending.map(drop);
-            }
-        };
-        r.caught_up_ms = self.clock.mono_ms();
-        for b in ready {
-            let _ = b.reply.send(outcome.clone());
-        }
-        outcome
     }
 }

@@ -1,0 +1,189 @@
+//! Starts a deployment: waits for a conversion, and creates the clients and the worker's state.
+
+use super::{AuditState, ReplicaState, TransactionState, Worker, WorkerState};
+use crate::engine::Engine;
+use crate::plan::{Kind, NodeKind};
+use crate::run::deploy::{Deployment, StartOutcome};
+use crate::run::manifest::CommittedOffsets;
+use crate::run::placement::PlacementMonitor;
+use crate::run::ranges::partitions_of;
+use crate::run::shutdown::stopped;
+use crate::run::writer::RecordWriter;
+use crate::run::{DroppedRecords, ExistingOutput, Metrics, commit_log, sink_ownership, topics};
+use std::collections::{BTreeMap, BTreeSet};
+use wellhead_base::btree::CollectBTree;
+use wellhead_base::{Code, Error, Result};
+
+/// How long startup waits for the members of an earlier generation to leave.
+const MEMBERS_WAIT_MS: i64 = 120_000;
+
+impl Worker {
+    /// Prepares topics, state, clients and global tables. None: call it again later.
+    pub fn initialize(&mut self) -> Result<Option<WorkerState>> {
+        // First, because an open transaction would block the reads below.
+        self.cluster.fence_predecessor();
+        // Also finds the brokers, through which the clients below connect.
+        self.cluster.topics(None)?;
+        self.outage.has_connected = true;
+        self.remove_abandoned_member()?;
+        if self.config.former != ExistingOutput::Joined {
+            // A statement that cannot run replaces nothing.
+            topics::sources(&*self.cluster, &self.plan, &self.config)?;
+            sink_ownership::claim_sinks(self.connection(), &self.plan, &self.config)?;
+        }
+        let producer = self.cluster.producer(self.options.partitioner.name())?;
+        let mut writer =
+            RecordWriter::new(producer, self.clock.clone(), self.status.shutdown.clone());
+        let Some((deployment, mut engine)) = self.deploy(&mut writer)? else { return Ok(None) };
+        engine.set_threads(self.settings.threads());
+        (self.plan, self.options) = (deployment.plan.clone(), deployment.options.clone());
+        if self.settings.fixed_identity {
+            // Its supervisor has moved on by then, and a successor repeats the batch.
+            engine.cancel_on(self.status.abandoned.clone());
+        }
+        let mut plan_writer = None;
+        if self.config.is_exactly_once() {
+            plan_writer = Some(writer);
+            writer = self.deployer().transactional_writer()?;
+        }
+        let counts = deployment.counts.clone();
+        let mut topics: BTreeSet<String> = counts.keys().cloned().collect_btree();
+        topics.extend(deployment.manifest.topics(&self.config.application));
+        topics.extend(self.options.changelogs.values().cloned());
+        topics.extend(sink_ownership::sinks(&self.plan).into_iter().map(str::to_owned));
+        if self.commits.borrow().is_writable() {
+            topics.insert(format!("{}{}", self.config.application, commit_log::TOPIC_SUFFIX));
+        }
+        let topic_ids = topics::ids(&*self.cluster, topics.clone())?;
+        let into = sink_ownership::sinks(&self.plan)
+            .into_iter()
+            .filter(|_| self.config.former != ExistingOutput::Joined);
+        let sink_ids = sink_ownership::encode_sink_ids(
+            &into.filter_map(|t| topic_ids.get(t).cloned()).collect_btree(),
+        );
+        let mut all_partitions = BTreeSet::new();
+        let mut repartition_topics = BTreeSet::new();
+        for n in &self.plan.nodes {
+            let (topic, count) = match &n.kind {
+                NodeKind::Move { topic, .. } => {
+                    let topic = self.options.repartition_topic(topic);
+                    repartition_topics.insert(topic.clone());
+                    (topic, engine.partitions()[n.subtopology])
+                }
+                NodeKind::Plan(crate::plan::NodeOp::Source(s)) if n.shape != Kind::Global => {
+                    (s.topic.clone(), counts[&s.topic])
+                }
+                _ => continue,
+            };
+            all_partitions.extend(partitions_of(&topic, count));
+        }
+        let now = self.clock.mono_ms();
+        let stateful = self.plan.nodes.iter().any(|n| n.store.is_some() && n.shape != Kind::Global);
+        let replicas = ReplicaState::new(if stateful { self.settings.standby_replicas } else { 0 });
+        let mut running = WorkerState {
+            engine,
+            consumer: self.cluster.group_consumer(&self.config.application)?,
+            globals: None,
+            global_positions: BTreeMap::new(),
+            writer,
+            plan_writer,
+            transaction: TransactionState::default(),
+            topics,
+            topic_ids,
+            verified: BTreeSet::new(),
+            verified_ms: now,
+            tables: BTreeMap::new(),
+            audit: AuditState::default(),
+            current_ms: 0,
+            windows_due_ms: now,
+            assigned: BTreeSet::new(),
+            all_partitions,
+            repartition_topics,
+            positions: BTreeMap::new(),
+            draining: None,
+            repair: Vec::new(),
+            commit_at_revoke: None,
+            last_commit: CommittedOffsets::new(),
+            committed_ms: now,
+            snapshot_ms: now,
+            purged_ms: now,
+            fed_ms: now,
+            paused: BTreeSet::new(),
+            purged: BTreeMap::new(),
+            dirty: false,
+            eager: true,
+            metrics: Metrics::default(),
+            catch_up_waiters: Vec::new(),
+            sink_ids,
+            monitors: PlacementMonitor::all(&self.plan, &deployment.manifest.sources)?,
+            deployment,
+            plan_reader: None,
+            needs_restart: false,
+            taking_over: false,
+            first_offsets: BTreeMap::new(),
+            lost_histories: BTreeSet::new(),
+            started_ms: now,
+            idle_ms: now,
+            probed_ms: now,
+            probe_failed: false,
+            inherits_assignment: self.settings.fixed_identity,
+            caught_up_ms: i64::MIN,
+            is_idle_member: false,
+            replicas,
+            offsets_fetched_ms: now,
+            logged_drops: DroppedRecords::default(),
+        };
+        self.load_global_tables(&mut running, &counts)?;
+        let topics: BTreeSet<String> =
+            running.all_partitions.iter().map(|t| t.topic.to_string()).collect_btree();
+        let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
+        if let Some(assignor) = &running.replicas.assignor {
+            running.consumer.set_assignor(assignor.clone());
+        }
+        running.consumer.subscribe(&topics)?;
+        *self.status.waker.lock() = Some(running.consumer.waker());
+        Ok(Some(running))
+    }
+
+    /// None while other members use state that has to change.
+    fn deploy(&mut self, writer: &mut RecordWriter) -> Result<Option<(Deployment, Engine)>> {
+        let members = loop {
+            if self.status.shutdown.is_requested() {
+                return Err(stopped());
+            }
+            match self.deployer().start(writer, self.waiting_since.is_some())? {
+                StartOutcome::Ready(deployment, engine) => {
+                    (self.suspects, self.waiting_since) = (Vec::new(), None);
+                    return Ok(Some((deployment, engine)));
+                }
+                StartOutcome::Retry => self.waiting_since = None,
+                StartOutcome::Wait(members) => {
+                    if !self.cluster.remove_predecessor(&self.config.application)? {
+                        break members;
+                    }
+                }
+            }
+        };
+        let text = format!(
+            "{}: its state must be converted, but {members} process(es) still run the previous \
+             plan. They have to stop first",
+            self.config.application
+        );
+        match self.waiting_since {
+            Some(since) if self.clock.mono_ms() - since > MEMBERS_WAIT_MS => {
+                return Err(Error::new(Code::NON_EMPTY_GROUP, text));
+            }
+            Some(_) => {}
+            None => {
+                // After a new key placement the other members leave by themselves.
+                if self.restarted {
+                    tracing::info!("{text}");
+                } else {
+                    tracing::warn!("{text}");
+                }
+                self.waiting_since = Some(self.clock.mono_ms());
+            }
+        }
+        Ok(None)
+    }
+}
