@@ -406,6 +406,18 @@ impl LogReader {
         }
     }
 
+    /// The newest batch of any kind, without its leader epoch.
+    pub(crate) fn newest_with_markers(&self, view: &LogView) -> Result<TimestampMatch, LogError> {
+        let (disk, interval) =
+            (&*self.folder.store.disk, self.folder.config().index_interval_bytes);
+        let mut newest = None;
+        for (i, segment) in view.segments.iter().enumerate() {
+            newest =
+                newest.max(Some(segment.times(disk, interval, i + 1 < view.segments.len())?.max));
+        }
+        Ok(newest.map(|(timestamp, offset)| (offset, timestamp, -1)))
+    }
+
     /// The timestamp and last offset of the newest visible data batch of segment `i`.
     ///
     /// `upper_bound` is the newest of all batches. If that is a marker or invisible, an exponential

@@ -93,6 +93,12 @@ impl PartitionLog {
         self.lookup_with_retry(|view| self.reader.newest(view))
     }
 
+    /// The largest timestamp of any batch, including transaction markers; negative without one.
+    pub fn max_batch_timestamp(&self) -> Result<i64, LogError> {
+        let found = self.lookup_with_retry(|view| self.reader.newest_with_markers(view))?;
+        Ok(found.map_or(-1, |found| found.timestamp))
+    }
+
     /// The first offset that is on this disk; the log start, as nothing is tiered.
     pub fn earliest_local(&self) -> Result<TimestampOffset, LogError> {
         let offset = self.offsets()?.log_start;

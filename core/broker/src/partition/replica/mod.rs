@@ -285,7 +285,8 @@ impl Partition {
             return false;
         }
         self.replica_state.state.lock().may_be_stale = false;
-        let newest = self.log.max_timestamp_offset().ok().flatten().map_or(0, |t| t.timestamp);
+        // Markers count: in a backfill, only they have the time of writing.
+        let newest = self.log.max_batch_timestamp().unwrap_or(0);
         wall_ms.saturating_sub(newest) >= config.delete_retention_ms
     }
 

@@ -620,6 +620,15 @@ fn a_page_cache_transaction_is_synced_by_the_isr_and_survives_failover() {
 /// Redpanda's report of June 2026 on diverging Kafka replicas.
 #[test]
 fn a_new_replica_starts_over_if_its_next_leader_may_have_expired_a_marker() {
+    assert_eq!(distrusted_after_compaction(false), [None, None, Some(0)]);
+}
+
+#[test]
+fn a_recent_marker_proves_that_a_replica_of_old_records_is_current() {
+    assert_eq!(distrusted_after_compaction(true), [None; 3]);
+}
+
+fn distrusted_after_compaction(has_marker: bool) -> [Option<i64>; 3] {
     let mut c = Cluster::new(&[1, 2]);
     let cleanup = wellhead_log::CleanupPolicy { delete: false, compact: true };
     for b in &c.brokers {
@@ -629,6 +638,19 @@ fn a_new_replica_starts_over_if_its_next_leader_may_have_expired_a_marker() {
             delete_retention_ms: 10,
             ..LogConfig::default()
         });
+    }
+    if has_marker {
+        let abort = crate::partition::TxnMarker {
+            producer_id: 9,
+            producer_epoch: 1,
+            coordinator_epoch: 0,
+            commit: false,
+            v2: true,
+            only_if_open_at: None,
+        };
+        c.leader().p().append_marker(&abort, &*c.clock).unwrap();
+        assert!(c.fetch(2, 1) && c.fetch(3, 1));
+        c.brokers.iter().for_each(Broker::sync);
     }
     for _ in 0..4 {
         let mut batch = BatchBuilder::new(BuilderOptions::default());
@@ -647,7 +669,7 @@ fn a_new_replica_starts_over_if_its_next_leader_may_have_expired_a_marker() {
     c.elect(2);
     c.settle();
     let distrusted = |id| c.broker(id).p().log.defect().and_then(|d| d.distrust_from);
-    assert_eq!([1, 2, 3].map(distrusted), [None, None, Some(0)]);
+    [1, 2, 3].map(distrusted)
 }
 
 #[test]
