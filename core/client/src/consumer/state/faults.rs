@@ -23,6 +23,8 @@ pub(super) enum Fault {
     PauseSkips,
     /// Offsets are stored when records are queued.
     StoresWhatIsQueued,
+    /// An offset belongs to the topic that has its name now.
+    OffsetsByTopicName,
 }
 
 impl ConsumerState {

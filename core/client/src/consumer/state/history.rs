@@ -5,6 +5,7 @@
 //! has reached it. Committing it there cannot skip an undelivered record.
 
 use super::ConsumerState;
+use super::faults::Fault;
 use crate::cluster::MetadataCache;
 use crate::config::OffsetReset;
 use crate::consumer::cursor::{Cursor, FetchPosition, OffsetLookup, Progress};
@@ -46,7 +47,9 @@ impl ConsumerState {
     /// The topic that an offset belongs to; zero if it is unknown.
     pub(super) fn topic_id_of(&mut self, tp: &TopicPartition, offset: i64) -> TopicId {
         let current = self.cursors.get(tp).map_or(TopicId::ZERO, |c| c.topic_id);
-        if self.history.of(tp).iter().all(|p| p.topic_id == current) {
+        if self.history.of(tp).iter().all(|p| p.topic_id == current)
+            || self.has(Fault::OffsetsByTopicName)
+        {
             return current;
         }
         self.end_leases();

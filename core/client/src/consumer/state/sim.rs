@@ -1,6 +1,6 @@
 //! A seeded simulation of a consumer group, whose members join, leave, stall, pause, seek, commit
 //! and crash. Each runs the real state machine with a small driver (`member`) and an `application`;
-//! `broker` models the group and its log.
+//! `broker` models the group and its log. Every third seed also recreates topics.
 //!
 //! It checks that only processed records are committed; a graceful shutdown loses no progress;
 //! paused, unsubscribed and revoked partitions deliver nothing; records arrive in order without
@@ -81,6 +81,11 @@ fn run_with(seed: u64, fault: Option<Fault>, broker: &mut Broker) -> Result<(), 
             members.push(Member::new(made, fault, broker, &mut dice));
         }
         broker.passes(&mut dice, calm);
+        if !calm && seed % 3 == 2 && dice.one_in(50) {
+            let topic = dice.pick(&["t", "u"]);
+            broker.recreate(topic);
+            members.iter_mut().for_each(|member| member.forget(topic));
+        }
         let at = dice.below(members.len());
         let m = &mut members[at];
         let outcome = m
@@ -124,6 +129,7 @@ fn known_bugs_are_detected() {
         Fault::AssignmentKeepsPlace,
         Fault::PauseSkips,
         Fault::StoresWhatIsQueued,
+        Fault::OffsetsByTopicName,
     ];
     for fault in all {
         let found = (0..FAULT_SEEDS).find_map(|seed| run(seed, Some(fault)).err());

@@ -48,6 +48,13 @@ impl Member {
         for (tp, first, end) in hand.iter().chain(&std::mem::take(&mut self.void)) {
             broker.is_done(tp, *first, *end);
         }
+        for o in std::mem::take(&mut self.obsolete) {
+            match self.commits {
+                Commits::Store => drop(self.s.store(&o)),
+                Commits::Each if self.owns.contains(&o.tp()) => self.send(vec![o], false),
+                _ => {}
+            }
+        }
         match self.commits {
             Commits::Auto => {
                 for (tp, _, end) in &hand {
@@ -64,7 +71,8 @@ impl Member {
             Commits::Sync if dice.one_in(2) => {
                 self.s.mark_processed();
                 let stored = self.s.uncommitted();
-                for o in &stored {
+                let ids = self.s.topic_ids(&stored);
+                for o in stored.iter().filter(|o| !broker.is_deleted(&o.tp(), ids[&o.tp()])) {
                     self.owes(&o.tp(), o.offset);
                 }
                 self.send(stored, false);
@@ -165,6 +173,7 @@ impl Member {
                     &TopicPartition::new(records.topic.clone(), records.partition),
                     r.offset,
                     r.offset + 1,
+                    r.timestamp,
                 );
             }
             self.lease = None;
@@ -239,14 +248,26 @@ impl Member {
                 &TopicPartition::new(r.topic.clone(), r.partition),
                 r.first_offset(),
                 r.last_offset() + 1,
+                r.timestamps()[0],
             )?;
         }
         Ok(())
     }
 
     /// Records come to the program.
-    fn gets(&mut self, broker: &mut Broker, tp: &TopicPartition, first: i64, end: i64) -> Outcome {
+    fn gets(
+        &mut self,
+        broker: &mut Broker,
+        tp: &TopicPartition,
+        first: i64,
+        end: i64,
+        time: i64,
+    ) -> Outcome {
         broker.note(|| format!("{} gets {first}..{end} of {tp}", self.id));
+        if time != broker.record_time(tp) {
+            self.obsolete.push(tp.at(end));
+            return Ok(());
+        }
         let wrong = match () {
             () if !self.owns.contains(tp) => "its partition went",
             () if self.paused.contains(tp) => "its partition is paused",
@@ -324,8 +345,9 @@ impl Member {
             self.deliver(broker)?;
         }
         if self.s.auto_commit {
-            let last = self.s.uncommitted();
-            if !last.is_empty() && !broker.commit(self.id, self.generation, &last)? {
+            let mut last = self.s.uncommitted();
+            let ids = self.s.topic_ids(&last);
+            if !last.is_empty() && !broker.commit(self.id, self.generation, &mut last, &ids)? {
                 self.due.clear(); // The group is rebalancing.
             }
         }

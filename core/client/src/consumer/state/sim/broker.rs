@@ -2,6 +2,7 @@
 
 use super::{Dice, partitions};
 use crate::cluster::{MetadataCache, PartitionInfo, TopicInfo};
+use crate::topic_ids::TopicIds;
 use crate::types::{TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -82,6 +83,24 @@ impl Broker {
         for id in dead {
             self.leave(id);
         }
+    }
+
+    /// Replaces a topic with one that has other records and no committed offsets.
+    pub fn recreate(&mut self, name: &str) {
+        self.note(|| format!("{name} is recreated"));
+        let topic = self.cache.topics.get_mut(name).and_then(Arc::get_mut).expect("a topic");
+        topic.id.0[0] += 1;
+        self.committed.retain(|tp, _| *tp.topic != *name);
+        for (_, log) in self.log.iter_mut().filter(|(tp, _)| *tp.topic == *name) {
+            *log = vec![false; 5];
+        }
+    }
+    pub fn is_deleted(&self, tp: &TopicPartition, id: TopicId) -> bool {
+        !id.is_zero() && id != self.cache.topics[&tp.topic].id
+    }
+    /// The timestamp of a topic's records, which tells them from those of its predecessors.
+    pub fn record_time(&self, tp: &TopicPartition) -> i64 {
+        self.cache.topics[&tp.topic].id.0[0].into()
     }
 
     pub fn end(&self, tp: &TopicPartition) -> i64 {
@@ -171,20 +190,26 @@ impl Broker {
         &mut self,
         id: usize,
         generation: i32,
-        offsets: &[TopicPartitionOffset],
+        offsets: &mut [TopicPartitionOffset],
+        ids: &TopicIds,
     ) -> Result<bool, String> {
         if generation != self.generation || !self.group_members.contains_key(&id) {
             return Ok(false);
         }
         for o in offsets {
             let (tp, end) = (o.tp(), o.offset);
+            if self.is_deleted(&tp, ids[&tp]) {
+                o.error = Some(Code::UNKNOWN_TOPIC_ID.into());
+                continue;
+            }
             if self.settled
                 && self.group_members.iter().any(|(other, s)| *other != id && s.gets.contains(&tp))
             {
                 return Err(format!("{id} commits {end} of {tp}, which another member reads"));
             }
             let from = self.committed.get(&tp).copied().unwrap_or(0);
-            if let Some(at) = (from..end).find(|at| !self.log[&tp][*at as usize]) {
+            if let Some(at) = (from..end).find(|at| self.log[&tp].get(*at as usize) != Some(&true))
+            {
                 return Err(format!("{end} of {tp} is committed, and nobody is done with {at}"));
             }
             self.committed.insert(tp, end);

@@ -6,6 +6,7 @@ use crate::consumer::cursor::{FetchPosition, OffsetLookup};
 use crate::consumer::records::{AbortedTransactions, FetchedBatches, TransactionState};
 use crate::consumer::state::{ConsumerState, PartitionResponse, RevocationStep};
 use crate::consumer::{BorrowedBatch, Event};
+use crate::topic_ids::TopicIds;
 use crate::types::{TopicPartition, TopicPartitionOffset};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -73,6 +74,7 @@ struct Commit {
     awaited: bool,
     /// How the assignment stood when it was begun.
     ticket: u64,
+    ids: TopicIds,
 }
 
 pub struct Member {
@@ -99,6 +101,8 @@ pub struct Member {
     pub(super) hand: Vec<(TopicPartition, i64, i64)>,
     /// The same of partitions that went meanwhile.
     pub(super) void: Vec<(TopicPartition, i64, i64)>,
+    /// The ends of what it works on in deleted topics.
+    pub(super) obsolete: Vec<TopicPartitionOffset>,
     pub(super) paused: BTreeSet<TopicPartition>,
     pub(super) owns: BTreeSet<TopicPartition>,
     pub(super) next: BTreeMap<TopicPartition, i64>,
@@ -168,6 +172,7 @@ impl Member {
             lease: None,
             hand: Vec::new(),
             void: Vec::new(),
+            obsolete: Vec::new(),
             paused: BTreeSet::new(),
             owns: BTreeSet::new(),
             next: BTreeMap::new(),
@@ -176,6 +181,15 @@ impl Member {
     }
     pub fn is_gone(&self) -> bool {
         self.gone
+    }
+
+    /// Nothing is expected any more of a deleted topic, but the program may still commit for it.
+    pub fn forget(&mut self, topic: &str) {
+        let held = self.hand.extract_if(.., |(tp, ..)| *tp.topic == *topic);
+        self.obsolete.extend(held.map(|(tp, _, end)| tp.at(end)));
+        self.void.retain(|(tp, ..)| *tp.topic != *topic);
+        self.next.retain(|tp, _| *tp.topic != *topic);
+        self.due.retain(|tp, _| *tp.topic != *topic);
     }
 
     pub fn drive(&mut self, broker: &mut Broker, dice: &mut Dice) -> Outcome {
@@ -197,16 +211,17 @@ impl Member {
     pub(super) fn send(&mut self, offsets: Vec<TopicPartitionOffset>, awaited: bool) {
         if !offsets.is_empty() {
             let ticket = self.s.commit_begins(&offsets);
-            self.outbox.push_back(Commit { offsets, awaited, ticket });
+            let ids = self.s.topic_ids(&offsets);
+            self.outbox.push_back(Commit { offsets, awaited, ticket, ids });
         }
     }
 
     pub(super) fn deliver(&mut self, broker: &mut Broker) -> Outcome {
-        let Some(Commit { mut offsets, ticket, .. }) = self.outbox.pop_front() else {
+        let Some(Commit { mut offsets, ticket, ids, .. }) = self.outbox.pop_front() else {
             return Ok(());
         };
-        let taken =
-            self.s.may_commit(ticket) && broker.commit(self.id, self.generation, &offsets)?;
+        let taken = self.s.may_commit(ticket)
+            && broker.commit(self.id, self.generation, &mut offsets, &ids)?;
         broker.note(|| format!("{} commits {:?}: {taken}", self.id, ends(&offsets)));
         if !taken {
             for o in &mut offsets {
@@ -223,6 +238,10 @@ impl Member {
 
     fn fetch(&mut self, broker: &Broker, dice: &mut Dice) {
         for (tp, version, start) in self.s.lookups(broker.now_ms) {
+            let ids = self.s.bind_topic_ids(std::slice::from_ref(&tp), &broker.cache);
+            if broker.is_deleted(&tp, ids[&tp]) {
+                continue;
+            }
             let committed = broker.committed.get(&tp).copied();
             match (start, committed) {
                 (OffsetLookup::Committed, Some(o)) => {
@@ -252,7 +271,8 @@ impl Member {
                 ..BuilderOptions::default()
             });
             for _ in 0..n {
-                b.append(0, None, None, wellhead_record::NO_HEADERS).expect("a small record");
+                b.append(broker.record_time(&tp), None, None, wellhead_record::NO_HEADERS)
+                    .expect("a small record");
             }
             let fetched = FetchedBatches {
                 topic: tp.topic.clone(),
