@@ -9,6 +9,10 @@ const TRANSACTION_STRIDE: u64 = 8;
 /// Every n-th seed from the first one on lasts for months, with its own workload and faults.
 const MONTHS_STRIDE: u64 = 16;
 const MONTHS_FIRST: u64 = 4;
+/// These seeds have the clock check and the disk reserve. No regression seed is among them,
+/// because the additional frames and writes would change its course.
+const GUARDS_STRIDE: u64 = 9;
+const GUARDS_FIRST: u64 = 5;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -100,9 +104,12 @@ impl Plan {
             let properties = crate::months::properties();
             return Self { troubled_join: false, step_ms: 12, properties, ..plan };
         }
-        // Their frames and writes would change the course of the regression seeds.
-        plan.properties.push(("wellhead.clock.skew.max.ms".into(), "-1".into()));
-        plan.properties.push(("wellhead.disk.reserve.bytes".into(), "0".into()));
+        let has_guards = seed % GUARDS_STRIDE == GUARDS_FIRST;
+        if !has_guards {
+            plan.properties.push(("wellhead.clock.skew.max.ms".into(), "-1".into()));
+        }
+        let reserve_bytes = if has_guards { "131072" } else { "0" };
+        plan.properties.push(("wellhead.disk.reserve.bytes".into(), reserve_bytes.into()));
         plan.nodes += usize::from(rng.below(5) == 0);
         plan.producers += rng.below(4) as usize;
         plan.in_flight += rng.below(4) as usize;

@@ -8,6 +8,8 @@ use wellhead_base::env::Rng;
 pub const TRANSACTION_STRIDE: u64 = 4;
 /// Every n-th seed also runs a node for months.
 pub const MONTHS_STRIDE: u64 = 25;
+/// One in this many seeds has a disk reserve.
+const RESERVE_STRIDE: u64 = 9;
 
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
@@ -110,7 +112,9 @@ impl Plan {
         set("wellhead.journal.bytes", [0, 131_072, 4 << 20][rng.below(3) as usize]);
         set("num.recovery.threads.per.data.dir", 1);
         // Its writes would change the course of the regression seeds.
-        set("wellhead.disk.reserve.bytes", 0);
+        let is_regression = crate::regressions::SEEDS.iter().any(|known| known.1 == seed);
+        let has_reserve = seed % RESERVE_STRIDE == 1 && !is_regression;
+        set("wellhead.disk.reserve.bytes", if has_reserve { 131_072 } else { 0 });
         // Drawn last, so that existing seeds keep their behaviour.
         plan.log_rot = rng.below(100) < 20;
         if seed.is_multiple_of(TRANSACTION_STRIDE) {
