@@ -82,22 +82,6 @@ def test_the_commit_outlasts_the_group_and_the_source(
     heard(lambda: [t for t in admin.list_topics().topics if t.startswith(f"{group}-")], [].__eq__)
 
 
-def test_an_open_transaction_in_a_shared_sink_does_not_block_processing(
-    broker: wellhead.Broker, admin: AdminClient, topic: str, group: str
-) -> None:
-    address = broker.bootstrap_servers
-    admin.create_topics([NewTopic(topic, 1)])[topic].result(30)
-    config = {"transactional.id": group, "transaction.timeout.ms": 600_000}
-    other = wellhead.Producer({"bootstrap.servers": address, **config})
-    with other, census(address, group, topic) as app:
-        app.catch_up(60)
-        with other.transaction():
-            other.produce(f"{topic}.out", "{}", "other")
-            other.flush()
-            time.sleep(3)  # An audit is due every two seconds.
-            assert app.metrics(45)["tasks"] > 0
-
-
 def test_rows_that_no_commit_covers_are_repaired(
     broker: wellhead.Broker, admin: AdminClient, topic: str, group: str
 ) -> None:

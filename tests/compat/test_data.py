@@ -230,7 +230,8 @@ def lose_acknowledged(root: Path) -> None:
 
 def forget_state(root: Path) -> None:
     shutil.rmtree(root / "state-python")
-    delete(root, "group", "python-program")
+    with Server(root / "clean") as s:
+        kit.run(WELLHEAD, "streams", "reset", "-b", s.address, "python-program")
 
 
 @pytest.mark.parametrize(

@@ -138,3 +138,18 @@ fn a_query_of_release_2_keeps_its_constant_key() {
         assert_eq!(rows.trim(), r#"{"group0":1,"c":"EUR","n":3}"#);
     }
 }
+
+#[test]
+fn warnings_of_the_runtime_are_printed() {
+    let dir = tempfile::tempdir().unwrap();
+    let s = serve(dir.path());
+    let script = format!("{DECLARE} INSERT INTO out SELECT n FROM s;");
+    s.ok(&format!("{script}{ROWS}"));
+    s.as_release_2();
+    let admin = Admin::new([("bootstrap.servers", s.address.as_str())]).unwrap();
+    for group in admin.list_groups(&[], &[], WAIT).unwrap().0 {
+        admin.delete_groups(&[&group.group_id], WAIT).unwrap();
+    }
+    let warnings = String::from_utf8(s.sql(&script).stderr).unwrap();
+    assert!(warnings.contains("before its offsets expired, they are repeated"), "{warnings}");
+}

@@ -194,6 +194,7 @@ fn config(
         ("retry.backoff.max.ms", "200".to_owned()),
         ("fetch.error.backoff.ms", "100".to_owned()),
         ("fetch.wait.max.ms", fetch_wait_ms.to_owned()),
+        ("sink.exclusive", object.relation.as_ref().is_some_and(|r| !r.is_stream).to_string()),
         ("state.max.bytes", memory_bytes.max(1 << 20).to_string()),
     ];
     let own = own.map(|(name, value)| (name.to_owned(), value));

@@ -8,7 +8,7 @@ use crate::chunk::{Chunk, Op, Origin};
 use crate::expr::Bound;
 use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder, encode_null_key};
 use crate::headers::{self, Headers};
-use crate::plan::{self, CheckedNode};
+use crate::plan::{self, Checked};
 use crate::state::rows;
 use crate::types::{Schema, Type};
 use arrow_array::cast::AsArray;
@@ -227,7 +227,8 @@ pub(crate) struct SinkWriter {
 }
 
 impl SinkWriter {
-    pub fn new(sink: &plan::Sink, node: &CheckedNode, task: i32) -> Result<SinkWriter> {
+    pub fn new(sink: &plan::Sink, plan: &Checked, at: usize, task: i32) -> Result<SinkWriter> {
+        let (node, input) = (&plan.nodes[at], &plan.nodes[plan.sink_input(at)]);
         let schema = &node.schema;
         let (key, value) = plan::sink_columns(sink, schema)?;
         let picked =
@@ -250,7 +251,7 @@ impl SinkWriter {
             table_key,
             topic: sink.topic.as_str().into(),
             partition,
-            table_task: (node.shape == plan::Kind::Table).then_some(task),
+            table_task: (input.shape == plan::Kind::Table).then_some(task),
             key,
             value,
             key_encoder,

@@ -3,9 +3,10 @@
 use super::io::SinkWriter;
 use super::{Engine, InputBatch, OutputBatch, Outputs, TaskId};
 use crate::chunk::{Chunk, Op, Origin};
+use crate::expr::Expr;
 use crate::keys::Keys;
 use crate::ops::TableCodec;
-use crate::plan::{NodeKind, NodeOp};
+use crate::plan::{Checked, NodeKind, NodeOp};
 use crate::state::Store;
 use crate::state::sorted::SortedStore;
 use arrow_array::BooleanArray;
@@ -15,6 +16,31 @@ use wellhead_base::Result;
 /// Each page scans all keys that are in memory, so pages are large unless there is a budget.
 const PAGE_ROWS: usize = 1 << 18;
 const BUDGET_PAGE_ROWS: usize = 1024;
+const RECORD_METADATA: [&str; 4] = ["_topic", "_partition", "_offset", "_headers"];
+
+impl Checked {
+    /// The node whose rows a sink writes. `to_stream` does not change the records.
+    pub(crate) fn sink_input(&self, sink: usize) -> usize {
+        let input = self.nodes[sink].inputs[0].node;
+        match self.nodes[input].kind {
+            NodeKind::Plan(NodeOp::ToStream) => self.nodes[input].inputs[0].node,
+            _ => input,
+        }
+    }
+
+    /// Whether a table's rows depend on their records' metadata, which no store keeps.
+    fn reads_record_metadata(&self, table: usize) -> bool {
+        let node = &self.nodes[table];
+        let reads = |e: &Expr| RECORD_METADATA.iter().any(|name| e.columns().contains(*name));
+        let own = match &node.kind {
+            NodeKind::Plan(NodeOp::Filter { when }) => reads(when),
+            NodeKind::Plan(NodeOp::Select { columns, .. }) => columns.iter().any(|(_, e)| reads(e)),
+            _ => false,
+        };
+        own || node.store.is_none()
+            && node.inputs.iter().any(|i| self.reads_record_metadata(i.node))
+    }
+}
 
 impl Engine {
     /// Adds the keys of a source table's records to `keys`.
@@ -32,20 +58,27 @@ impl Engine {
     }
 
     /// Queues a deletion, as if read at `offset`, for each row of a source table not in `keys`.
+    /// Those with a time up to `expired_ms` stay, and their number is returned.
     pub(crate) fn delete_other_keys(
         &mut self,
         id: TaskId,
         topic: &str,
         keys: &SortedStore,
         offset: i64,
+        expired_ms: i64,
         now_ms: i64,
-    ) -> Result<()> {
+    ) -> Result<usize> {
+        let mut kept = 0;
         let node = self.node_of(topic)?;
         let (table, _) = self.shared.readers[node][0][0];
         self.each_page(id, table, &mut |engine, rows| {
             let encoded = TableCodec::new(&rows.schema).keys(rows.key_columns(), rows.len());
             let missing = encoded.iter().map(|key| Ok(Some(keys.get(key)?.is_none())));
             let rows = rows.filter(&missing.collect::<Result<BooleanArray>>()?)?;
+            let is_deleted: BooleanArray =
+                rows.times.iter().map(|t| Some(*t > expired_ms)).collect();
+            kept += is_deleted.false_count();
+            let rows = rows.filter(&is_deleted)?;
             if rows.is_empty() {
                 return Ok(());
             }
@@ -55,33 +88,39 @@ impl Engine {
             batch.rows.origin =
                 Some(Arc::new(Origin { topic: topic.into(), partition: id.partition, offsets }));
             engine.feed_decoded(topic, id.partition, batch, now_ms).map(drop)
-        })
+        })?;
+        Ok(kept)
     }
 
-    /// Encodes the rows that a sink's table has in one task.
+    /// Encodes the rows that a sink's table has in one task. False: they cannot be listed.
     pub(crate) fn scan_sink(
         &mut self,
         node: usize,
         partition: i32,
         each: &mut dyn FnMut(&OutputBatch) -> Result<()>,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let shared = self.shared.clone();
+        let table = shared.plan.sink_input(node);
+        if shared.plan.reads_record_metadata(table) {
+            return Ok(false);
+        }
         let n = &shared.plan.nodes[node];
         let NodeKind::Plan(NodeOp::Sink(sink)) = &n.kind else { unreachable!("not a sink") };
-        let (mut writer, mut outputs) = (SinkWriter::new(sink, n, partition)?, Outputs::default());
-        self.each_page(shared.task_of(node, partition), n.inputs[0].node, &mut |_, rows| {
+        let (mut writer, mut outputs) =
+            (SinkWriter::new(sink, &shared.plan, node, partition)?, Outputs::default());
+        self.each_page(shared.task_of(node, partition), table, &mut |_, rows| {
             writer.write(rows, &mut outputs)?;
             outputs.pop().map_or(Ok(()), |batch| each(&batch))
         })
     }
 
-    /// Visits nothing if the task is not open or the table is not queryable.
+    /// Returns false if the task is not open or the table is not queryable.
     fn each_page(
         &mut self,
         id: TaskId,
         table: usize,
         each: &mut dyn FnMut(&mut Engine, &Chunk) -> Result<()>,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let shared = self.shared.clone();
         let limit = if shared.budget.is_some() { BUDGET_PAGE_ROWS } else { PAGE_ROWS };
         let mut page = Keys::all().limit(limit).bind(&shared.plan.nodes[table].schema)?;
@@ -90,10 +129,10 @@ impl Engine {
         {
             each(self, &rows)?;
             if rows.len() < limit {
-                break;
+                return self.check_state().map(|()| true);
             }
             page.skip_page(&rows);
         }
-        self.check_state()
+        self.check_state().map(|()| false)
     }
 }

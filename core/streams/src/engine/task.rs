@@ -121,7 +121,7 @@ impl Task {
                 }
                 NodeKind::Move { .. } | NodeKind::Plan(NodeOp::ProcessingTime { .. }) => {}
                 NodeKind::Plan(NodeOp::Sink(s)) => {
-                    t.sinks.insert(at, SinkWriter::new(s, n, id.partition)?);
+                    t.sinks.insert(at, SinkWriter::new(s, &shared.plan, at, id.partition)?);
                 }
                 NodeKind::Materialize => {
                     t.operators.insert(at, Box::new(Materialize::of(&shared.plan, at)));

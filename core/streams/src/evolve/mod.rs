@@ -16,4 +16,5 @@ mod tests;
 
 pub use compare::{StoreChange, compare, compare_plans};
 pub use layout::{StoreLayout, describe, legacy_layouts};
+pub(crate) use lineage::trace;
 pub use migrate::Migration;

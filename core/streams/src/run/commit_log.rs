@@ -10,6 +10,7 @@
 
 use super::fragments::{self, FragmentAssembler, VALUE_BYTES_MAX};
 use super::manifest::{self, CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint};
+use super::port::TopicInfo;
 use super::ranges::Connection;
 use super::sink_audit::AuditPosition;
 use super::sink_ownership::{committed_sink_ids, encode_sink_ids, offset_with_metadata};
@@ -239,7 +240,12 @@ impl CommitLog {
             return Ok(committed);
         }
         let names = committed.values().chain(&outdated).map(|o| o.topic.to_string());
-        let ids = topics::ids(connection.cluster, names.collect_btree())?;
+        let names: BTreeSet<String> = names.collect_btree();
+        if names.is_empty() {
+            return Ok(committed);
+        }
+        let existing = connection.cluster.topics(Some(names.into_iter().collect()))?;
+        let ids: TopicIds = existing.iter().map(|t| (t.name.clone(), t.id.clone())).collect_btree();
         // They still show that their topic was deleted.
         outdated.retain(|o| ids.get(&*o.topic).map(|id| hash(id)) != checkpoint(o).get(TOPIC_ID));
         committed.extend(outdated.into_iter().map(|o| (o.tp(), o)));
@@ -259,7 +265,14 @@ impl CommitLog {
                 *offset = offset_with_metadata(tp, 0, &new, sinks.as_deref());
             }
         }
+        existing.iter().for_each(|topic| fold_vanished_partitions(&mut committed, topic));
         Ok(committed)
+    }
+
+    /// The end of the output in a sink partition, if the last commits know it.
+    pub fn output_end(&self, tp: &TopicPartition) -> Option<i64> {
+        let ends = self.records.values().filter_map(|record| record.outputs.get(&*tp.topic));
+        ends.filter_map(|ends| ends.get(&tp.partition).copied()).max()
     }
 
     fn read_ids(&mut self, connection: Connection<'_>) -> Result<()> {
@@ -484,6 +497,25 @@ impl CommitLog {
     fn send(&self, writer: &mut RecordWriter, key: &[u8], value: Option<&[u8]>) -> Result<()> {
         let record = ProducerRecord::to(&self.partition.topic);
         writer.send(&ProducerRecord { partition: 0, key: Some(key), value, ..record })
+    }
+}
+
+/// A topic may be recreated with fewer partitions. Until its first commit, partition 0 shows that
+/// records of the others were processed.
+fn fold_vanished_partitions(committed: &mut CommittedOffsets, topic: &TopicInfo) {
+    let [first, vanished, last] =
+        [0, topic.partitions.max(1), i32::MAX].map(|p| TopicPartition::new(topic.name.as_str(), p));
+    let vanished: Vec<_> =
+        committed.range(vanished..=last).map(|(tp, o)| (tp.clone(), checkpoint(o))).collect();
+    for (tp, old) in vanished.into_iter().filter(|(_, old)| old.get(RECREATED).is_some()) {
+        let Some(heir) = committed.get_mut(&first) else { return };
+        let own = checkpoint(heir);
+        if own.get(TOPIC_ID) == old.get(TOPIC_ID) && own.get(RECREATED).is_none() {
+            let sinks = encode_sink_ids(&committed_sink_ids([&*heir]));
+            let own = own.with(RECREATED, Some(0)).with(HISTORY_LOST, old.get(HISTORY_LOST));
+            *heir = offset_with_metadata(&first, 0, &own, sinks.as_deref());
+        }
+        committed.remove(&tp);
     }
 }
 

@@ -4,6 +4,7 @@
 //! once its tombstone has expired. Only the whole log is always right.
 
 use super::ranges::{Connection, OffsetRanges};
+use super::source_table::NEVER_SYNCED;
 use std::ops::Range;
 use wellhead_base::{Code, Result};
 use wellhead_client::TopicPartition;
@@ -62,6 +63,41 @@ impl Connection<'_> {
         }
     }
 
+    /// Whether tombstones from `position` on, all written after `synced_ms`, may have expired.
+    pub fn may_lack_tombstones(
+        self,
+        source: &TopicPartition,
+        position: i64,
+        synced_ms: i64,
+    ) -> Result<bool> {
+        let age_ms = self.clock.wall_ms().saturating_sub(synced_ms);
+        if synced_ms == NEVER_SYNCED {
+            return Ok(true);
+        }
+        if age_ms == 0 || self.cleanup_policy(&source.topic)?.keeps_tombstones(age_ms) {
+            return Ok(false);
+        }
+        // The cleaner stops at the last stable offset.
+        let extent = self.extents([source.clone()])?[source].clone();
+        // A trimmed topic with an unknown policy may not be compacted at all.
+        if extent.start > 0 {
+            match self.cluster.topic_configs(&source.topic) {
+                Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => return Ok(false),
+                configs => drop(configs?),
+            }
+        }
+        Ok(self.count(source, position.max(extent.start)..extent.end)? < extent.end - position)
+    }
+
+    fn count(self, tp: &TopicPartition, range: Range<i64>) -> Result<i64> {
+        let mut records = 0;
+        self.read([(tp.clone(), range)].into(), |set| {
+            records += set.len() as i64;
+            Ok(())
+        })?;
+        Ok(records)
+    }
+
     /// Whether no record from `boundary` on has replaced an earlier one. `is_changelog`: the
     /// timestamps are the times of writing.
     ///
@@ -90,7 +126,12 @@ impl Connection<'_> {
                 reader.finish(tp.clone())?;
             }
         }
-        let Some((offset, time, key)) = tail.first() else { return Ok(true) };
+        let Some((offset, time, key)) = tail.first() else {
+            // It has only markers and aborted records, or its tombstones have expired.
+            return Ok(is_changelog
+                || !self.cleanup_policy(&tp.topic)?.compacts
+                || self.count(tp, extent.start..boundary)? == boundary - extent.start);
+        };
         if *offset == boundary && tail.get(1).is_some_and(|r| (r.0, &r.2) == (offset + 1, key)) {
             return Ok(true);
         }

@@ -23,6 +23,10 @@ pub const FIRST_OFFSET: &str = "from";
 pub const EVENT_TIME_LAG: &str = "lag";
 /// In a proposal: the generation that it proposes.
 pub const NEW_GENERATION: i64 = -1;
+/// Replaces the definition of a sink that may have the rows of several.
+pub const OUTDATED: &str = "outdated";
+/// Replaces the partition in a suspect that names a sink to reconcile.
+pub const WHOLE_SINK: i32 = -1;
 
 pub type CommittedOffsets = BTreeMap<TopicPartition, TopicPartitionOffset>;
 
@@ -81,6 +85,9 @@ pub struct Manifest {
     /// The layout of a repartition is its columns.
     pub repartitions: BTreeMap<String, InternalTopic<String>>,
     pub sources: BTreeMap<String, Placement>,
+    /// By topic: the definition with which its tables' rows were written, or `OUTDATED`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sinks: BTreeMap<String, String>,
 }
 
 impl Manifest {
@@ -207,6 +214,18 @@ impl ManifestHistory {
                 ),
             )),
         }
+    }
+
+    /// The active manifest. A conversion that did not finish may have written to its sinks.
+    pub fn recorded(&self, active: &ActiveManifest) -> Manifest {
+        let mut recorded = active.manifest.clone();
+        let proposals = self.0.range(active.offset + 1..).filter(|(_, e)| e.amends.is_none());
+        for (topic, proposed) in proposals.flat_map(|(_, entry)| &entry.manifest.sinks) {
+            if let Some(definition) = recorded.sinks.get_mut(topic).filter(|d| *d != proposed) {
+                OUTDATED.clone_into(definition);
+            }
+        }
+        recorded
     }
 
     pub fn suspects_after(&self, offset: i64) -> impl Iterator<Item = &MisplacedRecord> {

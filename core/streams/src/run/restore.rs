@@ -12,7 +12,7 @@ use super::ranges::Connection;
 use super::shutdown::stopped;
 use super::snapshot;
 use super::source_table::SourceTable;
-use crate::engine::{Checkpoint, Engine, TaskId};
+use crate::engine::{Checkpoint, Engine, EngineOptions, TaskId};
 use crate::plan::StoreSpec;
 use crate::state::Store;
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,6 +77,37 @@ pub struct StoreToRestore {
 }
 
 impl StoreToRestore {
+    /// The stores of these tasks, not located yet.
+    pub fn all(
+        engine: &Engine,
+        options: &EngineOptions,
+        tables: &[SourceTable],
+        tasks: &mut dyn Iterator<Item = TaskId>,
+    ) -> Vec<StoreToRestore> {
+        let mut stores = Vec::new();
+        for id in tasks {
+            for spec in engine.stores(id) {
+                let topic: Arc<str> = match &spec.source {
+                    Some(s) => s.as_str().into(),
+                    None => options.changelog_topic(&spec.name).into(),
+                };
+                stores.push(StoreToRestore {
+                    task: id,
+                    table: tables.iter().find(|t| t.store == spec.name).cloned(),
+                    first_offset: 0,
+                    is_kept: false,
+                    spec,
+                    topic,
+                    committed: None,
+                    time: None,
+                    since: None,
+                    in_memory: false,
+                });
+            }
+        }
+        stores
+    }
+
     pub fn changelog(&self) -> TopicPartition {
         TopicPartition::new(self.topic.clone(), self.task.partition)
     }
@@ -115,8 +146,11 @@ pub struct RestoreOutcome {
     pub ends: Vec<(Arc<str>, i32, i64)>,
     /// Keys of stores that an unfinished commit wrote.
     pub repair: Vec<(TaskId, String, Vec<u8>)>,
-    /// Changelogs in which such a key may have replaced its committed value.
+    /// Changelogs in which such a key may have replaced its committed value, and those of source
+    /// tables that have lost records.
     pub compacted: Vec<TopicPartitionOffset>,
+    /// A changelog has lost committed records.
+    pub is_trimmed: bool,
 }
 
 pub struct StateRestorer<'a> {
@@ -154,10 +188,15 @@ impl StateRestorer<'_> {
             let committed = w.committed.unwrap_or(0).min(end);
             w.restore_time(engine)?;
             let trimmed = start > w.first_offset && committed > 0 && w.spec.retention_ms.is_none();
-            if !is_source && !w.in_memory && (trimmed || w.committed > Some(end)) {
+            let has_lost_records =
+                !is_source && !w.in_memory && (trimmed || w.committed > Some(end));
+            if has_lost_records && w.table.is_some() {
+                outcome.compacted.extend(w.committed.map(|offset| tps[i].at(offset)));
+            } else if has_lost_records {
+                outcome.is_trimmed = true;
                 tracing::warn!(
-                    "{} has lost records, so the store {} may be incomplete. Stop the \
-                     application and delete that topic to rebuild the store from its sources",
+                    "{} has lost records, so the store {} may be incomplete. It is rebuilt when \
+                     one process runs alone, if its sources have their history",
                     tps[i],
                     w.spec.name
                 );

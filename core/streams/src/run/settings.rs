@@ -1,6 +1,7 @@
 //! The streams properties that have no field in `Config`, whose fields are fixed by its releases.
 //! They travel in `Config::client`, and no client receives them.
 
+use super::{Config, ExistingOutput};
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -14,6 +15,7 @@ pub const NAMES: &[&str] = &[
     "num.standby.replicas",
     "num.stream.threads",
     "query.listener",
+    "sink.exclusive",
     "state.max.bytes",
     "thread.nice",
 ];
@@ -29,6 +31,8 @@ pub struct Settings {
     /// `transactional.id` is set. A successor with the same ids replaces this process, which must
     /// therefore fail where others recover: initializing again would fence that successor.
     pub fixed_identity: bool,
+    /// Nothing else writes to the sinks of tables.
+    exclusive_sinks: bool,
     /// The memory budget of all state stores.
     pub state_max_bytes: Option<usize>,
 }
@@ -41,6 +45,12 @@ impl Settings {
                 "num.standby.replicas" => settings.standby_replicas = number(name, value, 0..=100)?,
                 "num.stream.threads" => settings.stream_threads = number(name, value, 0..=256)?,
                 "query.listener" => settings.query_listener = QueryListener::parse(value)?,
+                "sink.exclusive" => {
+                    settings.exclusive_sinks =
+                        value.to_ascii_lowercase().parse().map_err(|_| {
+                            Error::invalid_arg(format!("{name}={value}: expected true or false"))
+                        })?;
+                }
                 "thread.nice" => settings.thread_nice = number(name, value, 0..=19)?,
                 "transactional.id" => settings.fixed_identity = !value.is_empty(),
                 "state.max.bytes" => {
@@ -62,6 +72,13 @@ impl Settings {
             }
             threads => threads,
         }
+    }
+}
+
+impl Config {
+    pub(super) fn has_exclusive_sinks(&self) -> bool {
+        self.former != ExistingOutput::Joined
+            || Settings::parse(&self.client).is_ok_and(|settings| settings.exclusive_sinks)
     }
 }
 

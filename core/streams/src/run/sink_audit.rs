@@ -9,18 +9,19 @@
 //! current row again for each key that ends with an uncovered record of that task.
 
 use super::ranges::{Connection, OffsetRanges, partition_of};
-use super::topics::{TopicIds, writes_table};
+use super::table_sinks::{evicts_rows, keeps_key, updating_sinks};
+use super::topics::TopicIds;
 use super::writer::RecordWriter;
 use crate::engine::{Engine, short_name};
-use crate::plan::properties::is_append_only;
-use crate::plan::{Checked, NodeKind, NodeOp, Sink};
+use crate::plan::Checked;
+use crate::state::Store;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
 use wellhead_client::{ProducerRecord, RecordRef, TopicPartition};
 
-/// Its value is `WRITER.PARTITION.SEQUENCE`.
+/// Its value is `WRITER.PARTITION.SEQUENCE`, or `WRITER.` if the record needs no audit.
 pub const COMMIT_HEADER: &str = "wh.commit";
 
 /// How far the sinks are free of one partition number's stale rows.
@@ -65,18 +66,13 @@ pub struct SinkAudit {
 struct StaleRow {
     task: i32,
     time: i64,
+    offset: i64,
 }
 
 type StaleRows = BTreeMap<TopicPartition, BTreeMap<Option<Vec<u8>>, StaleRow>>;
 
-/// The sinks whose records replace earlier ones, with their nodes.
-pub fn updating_sinks(plan: &Checked) -> impl Iterator<Item = (usize, &Sink)> {
-    plan.nodes.iter().enumerate().filter_map(|(at, n)| match &n.kind {
-        NodeKind::Plan(NodeOp::Sink(sink)) if !is_append_only(&plan.nodes, n.inputs[0].node) => {
-            Some((at, sink))
-        }
-        _ => None,
-    })
+pub fn commit_tag<'a>(record: &RecordRef<'a>) -> Option<&'a [u8]> {
+    record.headers().filter(|(name, _)| *name == COMMIT_HEADER).last()?.1
 }
 
 /// Identifies an application in each of its updating sinks. It depends on the topic, because other
@@ -143,7 +139,10 @@ impl SinkAudit {
             for record in set.iter() {
                 let key = || record.key.map(<[u8]>::to_vec);
                 if let Some(task) = self.uncovered_task(&tp, &record) {
-                    rows.insert(key(), StaleRow { task, time: record.timestamp });
+                    rows.insert(
+                        key(),
+                        StaleRow { task, time: record.timestamp, offset: record.offset },
+                    );
                 } else if !rows.is_empty() {
                     rows.remove(&key());
                 }
@@ -152,9 +151,9 @@ impl SinkAudit {
         })?;
         stale.retain(|_, rows| !rows.is_empty());
         let count = stale.values().map(BTreeMap::len).sum();
-        repair_from_state(engine, writer, &mut stale)?;
+        let unlisted = repair_from_state(engine, writer, &mut stale)?;
         stale.retain(|_, rows| !rows.is_empty());
-        self.repair_from_sink(connection, writer, &stale)?;
+        self.repair_from_sink(connection, engine, writer, &stale, &unlisted)?;
         let position = AuditPosition::at(ends, ids);
         self.positions.values_mut().for_each(|p| p.clone_from(&position));
         Ok(count)
@@ -162,8 +161,7 @@ impl SinkAudit {
 
     /// The task of a record, if it is assigned here and an earlier owner did not commit the record.
     fn uncovered_task(&self, tp: &TopicPartition, record: &RecordRef<'_>) -> Option<i32> {
-        let (_, value) = record.headers().filter(|(name, _)| *name == COMMIT_HEADER).last()?;
-        let rest = value?.strip_prefix(self.writers.get(&*tp.topic)?.as_bytes())?;
+        let rest = commit_tag(record)?.strip_prefix(self.writers.get(&*tp.topic)?.as_bytes())?;
         let (task, sequence) = str::from_utf8(rest).ok()?.split_once('.')?;
         let (task, sequence): (i32, i64) = (task.parse().ok()?, sequence.parse().ok()?);
         let position = self.positions.get(&task).filter(|_| sequence < self.epoch)?;
@@ -173,12 +171,14 @@ impl SinkAudit {
     }
 
     /// A row that is not in the state was deleted, never existed, or has expired there like a
-    /// closed window. The key's last covered record tells which.
+    /// closed window. The key's last covered record tells which, unless compaction has removed it.
     fn repair_from_sink(
         &self,
         connection: Connection<'_>,
+        engine: &Engine,
         writer: &mut RecordWriter,
         stale: &StaleRows,
+        unlisted: &BTreeSet<String>,
     ) -> Result<()> {
         for (tp, rows) in stale {
             let mut covered = BTreeMap::new();
@@ -191,7 +191,17 @@ impl SinkAudit {
                 }
                 Ok(())
             })?;
+            let in_doubt = unlisted.contains(&*tp.topic) && covered.len() < rows.len();
+            let compacted_end = if in_doubt { compacted_end(connection, engine, tp)? } else { 0 };
             for (key, row) in rows {
+                if row.offset < compacted_end && !covered.contains_key(key) {
+                    tracing::warn!(
+                        "{tp} keeps the uncommitted record at offset {}, because compaction may \
+                         have removed its key's committed value. Exactly-once avoids that",
+                        row.offset
+                    );
+                    continue;
+                }
                 let (value, time) = covered.remove(key).unwrap_or((None, row.time));
                 rewrite(writer, tp, StaleRow { time, ..*row }, key.as_deref(), value.as_deref())?;
             }
@@ -200,35 +210,63 @@ impl SinkAudit {
     }
 }
 
+/// An offset from which no record has replaced an earlier one. The cleaner works in offset order,
+/// so it has not passed the second version of any key. It also leaves gaps.
+fn compacted_end(connection: Connection<'_>, engine: &Engine, tp: &TopicPartition) -> Result<i64> {
+    if !connection.cleanup_policy(&tp.topic)?.compacts {
+        return Ok(0);
+    }
+    let mut keys = engine.scratch_store("of a sink's keys");
+    let (mut records, mut has_gaps, mut end) = (0, false, i64::MAX);
+    connection.read(connection.log_extents([tp.clone()])?, |set| {
+        for record in set.iter() {
+            let key = record.key.unwrap_or_default();
+            if record.offset > end || keys.get(key)?.is_some() {
+                end = end.min(record.offset);
+                break;
+            }
+            (has_gaps, records) = (record.offset > records, records + 1);
+            keys.apply(key, Some(&[]))?;
+        }
+        Ok(())
+    })?;
+    Ok(if has_gaps { end } else { 0 })
+}
+
 /// Rewrites the rows that their tables have, and removes them from `stale`. The sink itself may
-/// have lost their committed values to compaction.
+/// have lost their committed values to compaction. Returns the topics with rows beyond the state.
 fn repair_from_state(
     engine: &mut Engine,
     writer: &mut RecordWriter,
     stale: &mut StaleRows,
-) -> Result<()> {
-    let mut scans = BTreeSet::new();
-    for (at, sink) in updating_sinks(engine.plan()) {
+) -> Result<BTreeSet<String>> {
+    let (plan, mut scans, mut unlisted) = (engine.plan(), BTreeSet::new(), BTreeSet::new());
+    for (at, sink) in updating_sinks(plan) {
         let rows = stale.iter().filter(|(tp, _)| *tp.topic == sink.topic);
-        let node = &engine.plan().nodes[at];
-        if writes_table(node, sink) || node.schema.key_len() == 0 {
-            scans.extend(rows.flat_map(|(_, rows)| rows.values()).map(|row| (at, row.task)));
+        if keeps_key(plan, at, sink) {
+            let tasks = rows.flat_map(|(_, rows)| rows.values()).map(|row| row.task);
+            scans.extend(tasks.map(|task| (at, task, sink.topic.clone())));
+        }
+        if !keeps_key(plan, at, sink) || evicts_rows(plan, plan.sink_input(at)) {
+            unlisted.insert(sink.topic.clone());
         }
     }
-    for (node, task) in scans {
-        engine.scan_sink(node, task, &mut |batch| {
+    for (node, task, topic) in scans {
+        let is_listed = engine.scan_sink(node, task, &mut |batch| {
             for i in 0..batch.len() {
                 let (key, time) = (batch.key(i).map(<[u8]>::to_vec), batch.times[i]);
                 for (tp, rows) in stale.iter_mut().filter(|(tp, _)| tp.topic == batch.topic) {
-                    if rows.remove(&key).is_some() {
-                        rewrite(writer, tp, StaleRow { task, time }, batch.key(i), batch.value(i))?;
+                    if let Some(row) = rows.remove(&key) {
+                        let row = StaleRow { task, time, ..row };
+                        rewrite(writer, tp, row, batch.key(i), batch.value(i))?;
                     }
                 }
             }
             Ok(())
         })?;
+        unlisted.extend((!is_listed).then_some(topic));
     }
-    Ok(())
+    Ok(unlisted)
 }
 
 fn rewrite(

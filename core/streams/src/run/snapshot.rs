@@ -34,6 +34,12 @@ pub fn path(dir: &Path, application: &str, store: &str, partition: i32) -> PathB
     dir.join(application).join(format!("{store}-{partition}.snapshot"))
 }
 
+/// Whether the application has any snapshot in this directory.
+pub fn exists(dir: &Path, application: &str) -> bool {
+    let mut files = fs::read_dir(dir.join(application)).into_iter().flatten().flatten();
+    files.any(|file| file.path().extension().is_some_and(|extension| extension == "snapshot"))
+}
+
 fn io(what: &Path, e: std::io::Error) -> Error {
     Error::new(Code::FS, format!("{}: {e}", what.display()))
 }

@@ -15,6 +15,11 @@ use wellhead_client::TopicPartition;
 
 /// Follows the application id in the changelog's name.
 pub const NAME_PREFIX: &str = "source.";
+/// In the metadata of the changelog, or of a repartitioned source: the table has every deletion
+/// that was written to the source before this time.
+pub const SYNCED: &str = "synced";
+/// The table may have missed a deletion.
+pub const NEVER_SYNCED: i64 = -1;
 
 #[derive(Clone)]
 pub struct SourceTable {
@@ -44,6 +49,12 @@ impl SourceTable {
             Some(SourceTable { node, store: store.name.clone(), source: source.into(), changelog })
         });
         tables.collect()
+    }
+
+    /// Makes an engine write the table's changes to the changelog.
+    pub fn attach(&self, plan: &mut Checked, options: &mut EngineOptions) {
+        plan.nodes[self.node].store.iter_mut().for_each(|store| store.source = None);
+        options.changelogs.insert(self.store.clone(), self.changelog.to_string());
     }
 
     /// Whether the changelog has the table as of the source's committed offset.

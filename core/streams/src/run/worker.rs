@@ -21,7 +21,7 @@ pub use state::WorkerState;
 
 use super::commit_log::CommitLog;
 use super::deploy::Deployer;
-use super::input::{decode_ahead, pause_waiting, with_input_batch};
+use super::input::{decode_ahead, pause_waiting};
 use super::lookup::Peers;
 use super::manifest::MisplacedRecord;
 use super::placement::without_self_joins;
@@ -80,6 +80,8 @@ pub struct Worker {
     waiting_since: Option<i64>,
     /// An earlier deployment of this process became outdated.
     restarted: bool,
+    /// See `restarts_to_convert`.
+    has_left_to_convert: bool,
     /// Requests that were taken from `inbox` and are not served yet.
     deferred: VecDeque<WorkerRequest>,
     /// When the last interactive query arrived.
@@ -131,6 +133,7 @@ impl Worker {
             suspects,
             waiting_since,
             restarted: false,
+            has_left_to_convert: false,
             deferred: VecDeque::new(),
             queried_ms: None,
             damaged_files: 0,
@@ -202,6 +205,7 @@ impl Worker {
             config,
             suspects,
             commits: &self.commits,
+            is_operator_error: &self.outage.is_operator_error,
         }
     }
 
@@ -266,15 +270,7 @@ impl Worker {
         self.recover(r)?;
         self.watch_plan(r)?;
         self.take_over(r)?;
-        for e in global_events {
-            match e {
-                Event::Records(set) => with_input_batch(&set, set.len(), |i| {
-                    r.engine.feed(&set.topic, set.partition, i, self.clock.wall_ms())
-                })?,
-                Event::Error(e) if self.fails_on(&e) => return Err(e),
-                _ => {}
-            }
-        }
+        self.feed_global_tables(r, global_events)?;
         self.process(r)?;
         self.finish_draining(r)?;
         self.audit_if_due(r)?;
@@ -393,7 +389,7 @@ impl Worker {
         // A sink's schema registry reports its outage as TRANSPORT.
         r.engine
             .step(false, Some(now))
-            .inspect_err(|e| self.outage.is_operator_error = e.code != Code::TRANSPORT)?;
+            .inspect_err(|e| self.outage.is_operator_error.set(e.code != Code::TRANSPORT))?;
         r.dirty |= r.engine.take_progress();
         if r.draining.is_none() {
             pause_waiting(&r.engine, &*r.consumer, &r.assigned, &mut r.paused)?;

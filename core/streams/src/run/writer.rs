@@ -372,7 +372,8 @@ impl RecordWriter {
     }
     /// The value of `COMMIT_HEADER`, if the topic's records have one.
     pub fn commit_tag(&self, topic: &str, task: i32) -> Option<String> {
-        self.writer_ids.get(topic).map(|id| format!("{id}{task}.{}", self.sequence.next))
+        let (id, sequence) = (self.writer_ids.get(topic)?, self.sequence.next);
+        Some(if self.is_transactional() { id.clone() } else { format!("{id}{task}.{sequence}") })
     }
     /// It depends on the epoch, because reports of an earlier assignment may still arrive.
     pub fn output_token(&self) -> u64 {

@@ -1,16 +1,17 @@
 //! Rebuilds the stores whose committed state compaction or retention may have destroyed.
 
 use super::target::{ObservedState, TargetState};
-use super::{Deployer, history_sources};
+use super::{Deployer, consumed};
 use crate::plan::SourceKind;
 use crate::run::commit_log::RECREATED;
 use crate::run::manifest::{checkpoint, stall_ms};
 use crate::run::ranges::partitions_of;
-use crate::run::source_table::SourceTable;
+use crate::run::source_table::{SYNCED, SourceTable};
 use crate::run::topics::COMPACTION_LAG_MS;
 use crate::run::{Rebuild, snapshot};
+use std::collections::BTreeMap;
 use wellhead_base::Result;
-use wellhead_client::TopicPartition;
+use wellhead_client::{TopicPartition, TopicPartitionOffset};
 
 /// In a source's metadata: a conversion has checked or replayed it up to this commit. It is 0 if
 /// the topic was recreated since.
@@ -33,10 +34,11 @@ impl Deployer<'_> {
         for store in target.migrations.keys().cloned().collect::<Vec<_>>() {
             let topic = old.changelog_topic(target.migrations[&store].from());
             if !self.are_intact(observed, partitions(&topic).collect(), true)? {
-                target.rebuild(&store, &compacted_reason(&topic));
+                target.recover(&store, &compacted_reason(&topic));
             }
         }
         self.check_open_windows(observed, target)?;
+        self.check_trimmed_changelogs(observed, target)?;
         if target.rebuilds.len() > planned {
             target.include_related(observed);
         }
@@ -65,7 +67,9 @@ impl Deployer<'_> {
             });
             let reason = if is_recreated {
                 format!("{topic} was deleted and created again")
-            } else if stores.is_empty()
+            } else if !target.rebuilds_table(at) && self.has_missed_tombstones(observed, &topic)? {
+                format!("tombstones of {topic} may have expired before they were read")
+            } else if stores.is_empty() && target.downstream_sinks(&topic).is_empty()
                 || from_source.is_empty()
                 // Running members of an earlier release keep up with the source.
                 || !self.connection.cluster.members(application)?.is_empty()
@@ -77,20 +81,80 @@ impl Deployer<'_> {
             };
             let may_rebuild =
                 self.commits.borrow().is_writable() && self.config.rebuild != Rebuild::Never;
-            for store in stores {
-                // A store that is computed from a stream retracts no rows of the table.
-                if history_sources(&target.plan, &store).next().is_none() && may_rebuild {
-                    target.rebuild(&store, &reason);
-                    target.stale.insert(store);
-                } else {
-                    tracing::warn!(
-                        "{application}: the store {store} may miss changes, because {reason}. \
-                         `wellhead streams reset {application}` computes it again"
-                    );
-                }
+            if may_rebuild {
+                target.recompute_from_table(&topic, &reason);
+            }
+            for store in stores.iter().filter(|store| !target.rebuilds.contains_key(*store)) {
+                tracing::warn!(
+                    "{application}: the store {store} may miss changes, because {reason}. \
+                     `wellhead streams reset {application}` computes it again"
+                );
             }
         }
         Ok(())
+    }
+
+    /// Whether a repartitioned source table needs a rebuild, which must not lose expired rows.
+    fn has_missed_tombstones(&self, observed: &ObservedState, topic: &str) -> Result<bool> {
+        if !observed.recorded.sources.get(topic).is_some_and(|source| source.repartitioned) {
+            return Ok(false);
+        }
+        let (connection, mut has_missed) = (self.connection, false);
+        for (tp, extent) in connection.extents(partitions_of(topic, observed.counts[topic]))? {
+            let Some(commit) = observed.committed.get(&tp) else { continue };
+            if extent.start > consumed(commit).start {
+                return Ok(false);
+            }
+            if let Some(synced_ms) = checkpoint(commit).get(SYNCED).filter(|_| !has_missed) {
+                has_missed = connection.may_lack_tombstones(&tp, commit.offset, synced_ms)?;
+            }
+        }
+        Ok(has_missed && self.is_alone()?)
+    }
+
+    /// Finds changelogs that have lost committed records to a deletion or a truncation.
+    fn check_trimmed_changelogs(
+        &self,
+        observed: &ObservedState,
+        target: &mut TargetState,
+    ) -> Result<()> {
+        let options = observed.recorded.options(&self.config.application);
+        let mut stores = BTreeMap::new();
+        for store in target.plan.nodes.iter().filter_map(|n| n.store.as_ref()) {
+            let old = target.migrations.get(&store.name).map_or(&*store.name, |m| m.from());
+            if observed.recorded.stores.contains_key(old)
+                && !target.rebuilds.contains_key(&store.name)
+            {
+                stores.insert(options.changelog_topic(old), store.clone());
+            }
+        }
+        let written = observed.committed.values().filter(|o| {
+            o.offset > 0
+                && stores.contains_key(&*o.topic)
+                && observed.topics.get(&*o.topic).is_some_and(|count| o.partition < *count)
+        });
+        for (tp, extent) in self.connection.log_extents(written.map(TopicPartitionOffset::tp))? {
+            let store = &stores[&*tp.topic];
+            let is_trimmed = extent.start > 0 && store.retention_ms.is_none();
+            if (is_trimmed || extent.end < observed.committed[&tp].offset)
+                && self.can_recover(observed, target, &store.name)?
+                && self.is_alone()?
+            {
+                target.recover(&store.name, &format!("its changelog {tp} has lost records"));
+            }
+        }
+        Ok(())
+    }
+
+    fn can_recover(
+        &self,
+        observed: &ObservedState,
+        target: &TargetState,
+        store: &str,
+    ) -> Result<bool> {
+        Ok(self.config.rebuild != Rebuild::Never
+            && observed.active.is_some()
+            && self.missing_history(observed, &target.plan, store)?.is_none())
     }
 
     /// Retention deletes open windows while no process renews them.
@@ -120,16 +184,13 @@ impl Deployer<'_> {
             });
             if target.rebuilds.contains_key(&store.name)
                 || connection.log_extents(stalled)?.values().all(|extent| extent.start == 0)
-                || !connection.cluster.members(application)?.is_empty()
+                || !self.is_alone()?
             {
                 continue;
             }
             let reason = format!("the retention of {topic} may have deleted open windows");
-            if self.config.rebuild != Rebuild::Never
-                && observed.active.is_some()
-                && self.missing_history(observed, &target.plan, &store.name)?.is_none()
-            {
-                target.rebuild(&store.name, &reason);
+            if self.can_recover(observed, target, &store.name)? {
+                target.recover(&store.name, &reason);
             } else {
                 tracing::warn!(
                     "{application}: {reason}, and they cannot be rebuilt. Set state.dir, or raise \

@@ -1,33 +1,46 @@
 //! Fills the topics of a new generation, by migration and by replaying the sources, and commits it.
 
 use super::compacted::CONVERTED;
+use super::reconcile::Reconciler;
+use super::sink_diff::{SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
-use super::{Deployer, consumed, emits_events, history_sources, store_node};
-use crate::engine::{Checkpoint, Engine, EngineOptions, OutputBatch, RepartitionMode, TaskId};
+use super::{Deployer, consumed, history_sources, store_node};
+use crate::engine::{Checkpoint, Engine, EngineOptions, RepartitionMode, TaskId};
 use crate::plan::{Kind, NodeKind, NodeOp, SourceKind};
 use crate::run::fragments::FragmentAssembler;
 use crate::run::input::{pause_waiting, with_input_batch};
-use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint};
+use crate::run::manifest::{
+    CommittedOffsets, FIRST_OFFSET, GENERATION, ManifestEntry, WHOLE_SINK, checkpoint,
+};
 use crate::run::ranges::{OffsetRanges, partition_of, partitions_of};
 use crate::run::restore::{restore_error, store_checkpoint};
-use crate::run::sink_audit::updating_sinks;
-use crate::run::source_table::SourceTable;
+use crate::run::source_table::{SYNCED, SourceTable};
+use crate::run::table_sinks::sink_nodes;
 use crate::run::transactions::is_group_error;
 use crate::run::writer::RecordWriter;
 use crate::run::{Rebuild, sink_ownership, topics};
-use crate::state::sorted::SortedStore;
-use crate::state::{Store, rows};
+use crate::state::Store;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::{GroupMetadata, ProducerRecord, TopicPartition, TopicPartitionOffset};
+use wellhead_client::{GroupMetadata, TopicPartition, TopicPartitionOffset};
 
 /// How much of a store is converted at a time.
 const MIGRATION_BATCH_BYTES: usize = 32 << 10;
 
 /// The offsets to commit.
 type Offsets = BTreeMap<TopicPartition, (i64, Checkpoint)>;
+
+/// What a conversion processes again, and what becomes of the output.
+struct Replay<'a> {
+    nodes: &'a BTreeSet<usize>,
+    /// Stream sinks get their events again.
+    repeats: bool,
+    /// The sink topics whose final rows go to `result`, so that no partial total reaches them.
+    tables: BTreeSet<&'a str>,
+    result: &'a mut SinkRows,
+}
 
 impl Deployer<'_> {
     /// Returns false if another process has committed meanwhile. `repeats`: events are emitted
@@ -77,8 +90,14 @@ impl Deployer<'_> {
                 offsets.insert(tp, (offset, checkpoint.with(CONVERTED, is_table.then_some(1))));
             }
         }
-        let table_rows =
-            self.replay(&mut engine, writer, observed, target, repeats, &mut offsets)?;
+        let nodes =
+            &if repeats { (0..target.plan.nodes.len()).collect_btree() } else { target.replayed() };
+        let (sinks, mut result) =
+            (Reconciler::new(self, observed, target, nodes), SinkRows::new(&engine));
+        sinks.add_former_keys(&mut result)?;
+        let replay =
+            Replay { nodes, repeats, tables: sinks.replayed_topics(), result: &mut result };
+        self.replay(&mut engine, writer, observed, target, replay, &mut offsets)?;
         let mut changelogs = self.migrate(writer, observed, target, &engine, &options)?;
         for (store, topic) in &target.manifest.stores {
             let subtopology = target.plan.nodes[store_node(&target.plan, store)].subtopology;
@@ -88,7 +107,11 @@ impl Deployer<'_> {
                 if target.rebuilds.contains_key(store) {
                     let id = TaskId { subtopology, partition: tp.partition };
                     writer.write_store(&mut engine, id, store, &tp.topic)?;
-                    changelogs.insert(tp, store_checkpoint(&mut engine, id, store));
+                    let (new, old) = (
+                        store_checkpoint(&mut engine, id, store),
+                        observed.store_checkpoint(application, store, tp.partition),
+                    );
+                    changelogs.insert(tp, keep_windows_closed(target, store, new, &old));
                 }
             }
         }
@@ -105,6 +128,11 @@ impl Deployer<'_> {
             offsets.insert(tp.clone(), (writer.end_offset(&tp).unwrap_or(0), checkpoint));
         }
         writer.untrack_changelogs();
+        engine.tasks().collect::<Vec<_>>().into_iter().for_each(|task| engine.close(task));
+        let converted = offsets.iter().map(|(tp, (offset, checkpoint))| {
+            (tp.clone(), sink_ownership::offset_with_metadata(tp, *offset, checkpoint, None))
+        });
+        let changes = sinks.changes(&engine, result, &converted.collect_btree())?;
 
         if self.is_overtaken(&observed.group)? {
             return Ok(false);
@@ -129,13 +157,21 @@ impl Deployer<'_> {
         let offsets: Vec<TopicPartitionOffset> = offsets.collect();
         let committed = if self.config.is_exactly_once() {
             let mut writer = self.transactional_writer()?;
-            let committed = write_rows(&mut writer, &table_rows)
-                .and_then(|()| self.commit_transaction(&mut writer, observed, &offsets));
+            let committed = changes
+                .write(&mut writer)
+                .and_then(|_| self.commit_transaction(&mut writer, observed, &offsets));
             writer.close();
             committed
         } else {
-            write_rows(writer, &table_rows)?;
-            cluster.commit_idle(application, &offsets).map(|()| true)
+            let written = changes.write(writer)?;
+            let committed = cluster.commit_idle(application, &offsets);
+            if committed.is_err() && !written.is_empty() {
+                // A member has joined since the check above, and these rows may follow its own.
+                let sinks: Vec<_> =
+                    written.into_iter().map(|topic| (topic, WHOLE_SINK, 0)).collect();
+                self.append(writer, &ManifestEntry::proposal(&target.manifest, &sinks))?;
+            }
+            committed.map(|()| true)
         };
         if committed == Ok(true) {
             let record = log.new_record(&offsets, &ids, &log.audits(&observed.committed));
@@ -242,19 +278,17 @@ impl Deployer<'_> {
         Ok(written)
     }
 
-    /// Processes again what the rebuilt stores were computed from. Returns the rows that their
-    /// tables have in the end, so that no partial total reaches a sink.
+    /// Processes again what the rebuilt stores were computed from.
     fn replay(
         &self,
         engine: &mut Engine,
         writer: &mut RecordWriter,
         observed: &ObservedState,
         target: &TargetState,
-        repeats: bool,
+        Replay { nodes, repeats, tables, result }: Replay<'_>,
         offsets: &mut Offsets,
-    ) -> Result<SortedStore> {
+    ) -> Result<()> {
         let (plan, now_ms) = (&target.plan, self.connection.clock.wall_ms());
-        let nodes = if repeats { (0..plan.nodes.len()).collect_btree() } else { target.replayed() };
         let (mut ranges, mut rest) = (OffsetRanges::new(), OffsetRanges::new());
         for (at, source) in plan.sources().filter(|(at, _)| nodes.contains(at)) {
             let extents = self
@@ -274,6 +308,11 @@ impl Deployer<'_> {
                     range = extent.clone();
                     offsets.entry(tp.clone()).and_modify(|(offset, _)| *offset = extent.end);
                 }
+                if source.kind == SourceKind::Table && target.rebuilds_table(at) {
+                    offsets
+                        .entry(tp.clone())
+                        .and_modify(|(_, c)| *c = c.clone().with(SYNCED, Some(now_ms)));
+                }
                 rest.insert(tp.clone(), offsets[&tp].0.max(extent.start)..extent.end);
                 ranges.insert(tp, range.start.max(extent.start)..range.end.min(extent.end));
             }
@@ -290,12 +329,10 @@ impl Deployer<'_> {
             }
         }
 
-        let (mut tables, events) = sinks(target, &nodes, repeats);
-        // Results from a part of the input must not replace those from all of it.
-        tables.retain(|_| self.config.rebuild != Rebuild::Partial);
-        let (mut rows, mut paused, mut unread) =
-            (engine.scratch_store("of the rebuilt results"), BTreeSet::new(), ranges.clone());
-        self.delete_stale_rows(observed, target, &tables, &mut rows)?;
+        let events =
+            sink_nodes(plan).filter(|(at, _)| repeats && plan.nodes[*at].shape == Kind::Stream);
+        let events: BTreeSet<&str> = events.map(|(_, sink)| sink.topic.as_str()).collect_btree();
+        let (mut paused, mut unread) = (BTreeSet::new(), ranges.clone());
         let mut open: BTreeSet<TopicPartition> = ranges.keys().cloned().collect_btree();
         open.iter().try_for_each(|tp| engine.set_has_unread(&tp.topic, tp.partition, true))?;
         let mut reader = self.connection.open(ranges)?;
@@ -317,14 +354,16 @@ impl Deployer<'_> {
                 engine.set_has_unread(&tp.topic, tp.partition, stop.transpose()? == Some(true))?;
             }
             open.retain(|tp| reader.remaining.contains_key(tp));
-            engine.step(false, None)?;
+            engine
+                .step(false, None)
+                .inspect_err(|e| self.is_operator_error.set(e.code != Code::TRANSPORT))?;
             engine.drain(&mut |_, _, _, _| {});
             while let Some(batch) = engine.next_output() {
                 if events.contains(&*batch.topic) {
                     writer.write(&batch)?;
                 }
                 for i in (0..batch.len()).take_while(|_| tables.contains(&*batch.topic)) {
-                    keep_row(&mut rows, &batch, i, batch.value(i))?;
+                    result.put(SinkRow::of(&batch, i))?;
                 }
             }
             pause_waiting(engine, &*reader.consumer, &open, &mut paused)?;
@@ -347,59 +386,7 @@ impl Deployer<'_> {
         }
         unread.retain(|tp, range| !range.is_empty() && !paused.contains(tp));
         self.check_gaps(target, &unread)?;
-        engine.check_state().map(|()| rows)
-    }
-
-    /// Adds a tombstone for each key that the stale stores have in these sinks. The replay replaces
-    /// those of the keys that still exist.
-    fn delete_stale_rows(
-        &self,
-        observed: &ObservedState,
-        target: &TargetState,
-        sinks: &BTreeSet<&str>,
-        rows: &mut SortedStore,
-    ) -> Result<()> {
-        if target.stale.is_empty() || sinks.is_empty() {
-            return Ok(());
-        }
-        let (plan, options) = (&target.plan, observed.recorded.options(&self.config.application));
-        let mut engine = Engine::new(
-            Arc::new(plan.clone()),
-            self.functions.clone(),
-            self.options(&target.manifest),
-            &observed.counts,
-            RepartitionMode::Local,
-        )?;
-        engine.open_all()?;
-        for (name, old) in &observed.recorded.stores {
-            if !target.stale.contains(name) || target.manifest.stores[name].layout != old.layout {
-                continue;
-            }
-            let topic = options.changelog_topic(name);
-            let subtopology = plan.nodes[store_node(plan, name)].subtopology;
-            let count = observed.topics.get(&topic).copied().unwrap_or(0);
-            let partitions = partitions_of(&topic, count.min(engine.partitions()[subtopology]));
-            for (tp, extent) in self.connection.log_extents(partitions)? {
-                let end = observed.committed.get(&tp).map_or(0, |o| o.offset.min(extent.end));
-                let store = engine.store(TaskId { subtopology, partition: tp.partition }, name)?;
-                let mut assembler = FragmentAssembler::default();
-                self.connection.read([(tp, extent.start..end)].into(), |set| {
-                    set.iter().filter_map(|r| Some((r.key?, r.value))).try_for_each(
-                        |(key, value)| assembler.push(key, value, |value| store.apply(key, value)),
-                    )
-                })?;
-            }
-        }
-        for (at, sink) in updating_sinks(plan).filter(|(_, sink)| sinks.contains(&*sink.topic)) {
-            if topics::writes_table(&plan.nodes[at], sink) {
-                for partition in 0..engine.partitions()[plan.nodes[at].subtopology] {
-                    engine.scan_sink(at, partition, &mut |batch| {
-                        (0..batch.len()).try_for_each(|i| keep_row(rows, batch, i, None))
-                    })?;
-                }
-            }
-        }
-        Ok(())
+        engine.check_state()
     }
 
     /// Offsets without records are transaction markers, unless the topic is compacted.
@@ -422,57 +409,20 @@ impl Deployer<'_> {
     }
 }
 
-/// Keeps the last record per topic, partition and key of the tables' sinks.
-fn keep_row(
-    table_rows: &mut SortedStore,
-    batch: &OutputBatch,
-    i: usize,
-    row: Option<&[u8]>,
-) -> Result<()> {
-    let (mut key, mut value) = (Vec::new(), batch.times[i].to_be_bytes().to_vec());
-    rows::put_bytes(&mut key, batch.topic.as_bytes());
-    key.extend(i64::from(batch.partition_of(i)).to_be_bytes());
-    key.push(u8::from(batch.key(i).is_some()));
-    key.extend(batch.key(i).unwrap_or_default());
-    rows::put_optional(&mut value, row);
-    table_rows.apply(&key, Some(&value))
-}
-
-fn write_rows(writer: &mut RecordWriter, table_rows: &SortedStore) -> Result<()> {
-    table_rows.scan_from(&[], &[], &mut |mut key, mut value| {
-        writer.send(&ProducerRecord {
-            topic: &String::from_utf8_lossy(rows::take_bytes(&mut key)?),
-            partition: rows::take_u64(&mut key)? as i32,
-            key: key.strip_prefix(&[1]),
-            timestamp_ms: (rows::take_u64(&mut value)? as i64).max(1),
-            value: rows::take_optional(&mut value)?,
-            headers: &[],
-            token: 0,
-        })?;
-        Ok(true)
-    })?;
-    writer.flush()
-}
-
-/// The sink topics of the tables that a replay of `nodes` recomputes, and those whose events
-/// repeat.
-fn sinks<'a>(
-    target: &'a TargetState,
-    nodes: &BTreeSet<usize>,
-    repeats: bool,
-) -> (BTreeSet<&'a str>, BTreeSet<&'a str>) {
-    let (plan, mut tables, mut events) = (&target.plan, BTreeSet::new(), BTreeSet::new());
-    for (at, node) in plan.nodes.iter().enumerate() {
-        let NodeKind::Plan(NodeOp::Sink(sink)) = &node.kind else { continue };
-        let above = plan.ancestors([at]);
-        let rebuilt = target.rebuilds.keys().any(|store| above.contains(&store_node(plan, store)));
-        let whole =
-            plan.sources().all(|(source, _)| !above.contains(&source) || nodes.contains(&source));
-        if node.shape == Kind::Table && rebuilt && whole {
-            tables.insert(sink.topic.as_str());
-        } else if repeats && emits_events(plan, at) {
-            events.insert(sink.topic.as_str());
-        }
-    }
-    (tables, events)
+/// Idle partitions may have closed windows that the replay leaves open. A recovered aggregate
+/// keeps its stream time, so that it does not emit them again, unless a rebuilt store needs them.
+fn keep_windows_closed(
+    target: &TargetState,
+    store: &str,
+    new: Checkpoint,
+    old: &Checkpoint,
+) -> Checkpoint {
+    let (plan, at) = (&target.plan, store_node(&target.plan, store));
+    let others = target.rebuilds.keys().filter(|other| *other != store);
+    let keeps_time = target.recovered.contains(store)
+        && matches!(plan.nodes[at].kind, NodeKind::Plan(NodeOp::Aggregate(_)))
+        && !plan.ancestors(others.map(|other| store_node(plan, other))).contains(&at)
+        && old.get("grace") == new.get("grace");
+    let time = old.get("time").filter(|_| keeps_time).max(new.get("time"));
+    new.with("time", time)
 }

@@ -81,13 +81,15 @@ impl Deployer<'_> {
         let active = history.active(application, &committed)?;
         // An earlier release has converted the state since the last commit record.
         let generation = manifest::committed_generation(&committed).unwrap_or(0);
-        if group.is_empty() && active.as_ref().is_some_and(|active| active.generation > generation)
-        {
+        let was_rolled_back = group.is_empty()
+            && !committed.is_empty()
+            && active.as_ref().is_some_and(|active| active.generation > generation);
+        if was_rolled_back {
             committed.clear();
         }
         let mut suspects = self.suspects.to_vec();
         suspects.extend(active.iter().flat_map(|a| history.suspects_after(a.offset)).cloned());
-        let recorded = active.as_ref().map(|a| a.manifest.clone()).unwrap_or_default();
+        let recorded = active.as_ref().map(|a| history.recorded(a)).unwrap_or_default();
         self.await_topics(&mut topics, &recorded.topics(application))?;
         let mut observed = ObservedState {
             counts,
@@ -98,6 +100,7 @@ impl Deployer<'_> {
             active,
             recorded,
             suspects,
+            was_rolled_back,
         };
         if observed.active.is_none() {
             observed.recorded = self.legacy_manifest(&observed)?;

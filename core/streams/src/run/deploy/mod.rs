@@ -8,6 +8,9 @@
 mod compacted;
 mod convert;
 mod discover;
+mod expired;
+mod reconcile;
+mod sink_diff;
 mod target;
 
 pub use compacted::CONVERTED;
@@ -15,7 +18,8 @@ pub use discover::sample;
 
 use super::commit_log::{CommitLog, HISTORY_LOST};
 use super::manifest::{
-    self, FIRST_OFFSET, Manifest, ManifestEntry, MisplacedRecord, NEW_GENERATION, checkpoint,
+    self, FIRST_OFFSET, Manifest, ManifestEntry, MisplacedRecord, NEW_GENERATION, OUTDATED,
+    checkpoint,
 };
 use super::ranges::{Connection, partitions_of};
 use super::settings::Settings;
@@ -26,7 +30,7 @@ use crate::engine::{Engine, EngineOptions, RepartitionMode};
 use crate::ops::Functions;
 use crate::plan::{Checked, CheckedNode, Kind, NodeKind, NodeOp, Source, SourceKind};
 use crate::state::spill::MemoryBudget;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -65,6 +69,8 @@ pub struct Deployer<'a> {
     pub config: &'a Config,
     pub suspects: &'a [MisplacedRecord],
     pub commits: &'a RefCell<CommitLog>,
+    /// Set if an operator or a user function has failed, which no retry corrects.
+    pub is_operator_error: &'a Cell<bool>,
 }
 
 /// The offsets of a source partition that the application has processed.
@@ -102,7 +108,7 @@ fn history_sources<'a>(
 
 impl Deployer<'_> {
     fn target(&self, observed: &ObservedState) -> Result<TargetState> {
-        TargetState::new(self.program, &self.config.application, observed, &mut |group, at| {
+        TargetState::new(self.program, self.config, observed, &mut |group, at| {
             let partitions = observed.counts[&super::placement::source(self.program, at).topic];
             let source = (self.program, group, at);
             sample(self.connection, source, partitions, &observed.committed, &observed.suspects)
@@ -154,7 +160,8 @@ impl Deployer<'_> {
     pub fn refresh(&self, writer: &mut RecordWriter, running: &mut Deployment) -> Result<bool> {
         let observed = self.discover()?;
         let Some(active) = &observed.active else { return Ok(observed.counts == running.counts) };
-        let target = self.target(&observed)?;
+        let mut target = self.target(&observed)?;
+        target.manifest.sinks.clone_from(&observed.recorded.sinks);
         if Some(active.generation) != running.generation
             || observed.counts != running.counts
             || target.needs_new_generation(&observed.recorded)
@@ -176,10 +183,18 @@ impl Deployer<'_> {
         let application = &self.config.application;
         let observed = self.discover()?;
         let mut target = self.target(&observed)?;
+        self.check_expired_offsets(&observed, &target)?;
         self.check_offsets(&observed, &mut target)?;
         self.commits.borrow_mut().open(self.connection, self.config, writer)?;
         let is_optional = !target.needs_new_generation(&observed.recorded);
         self.check_compaction(&observed, &mut target)?;
+        let edited = target.edited_sinks(&observed);
+        // A rolling restart with such an edit must not wait for the other members.
+        if !edited.is_empty()
+            && (target.needs_new_generation(&observed.recorded) || self.is_alone()?)
+        {
+            target.outdated_sinks.extend(edited);
+        }
         if observed.group.is_empty() && !observed.committed.is_empty() {
             tracing::info!(
                 "{application} has no group offsets, and resumes from its commit record"
@@ -191,7 +206,7 @@ impl Deployer<'_> {
         // The second: the rebuilt tables do not fit into `transaction.timeout.ms`.
         let rejections = [Code::STATE, Code::INVALID_PRODUCER_EPOCH];
         match self.start_generation(writer, &observed, target, waiting) {
-            Err(e) if is_optional && rejections.contains(&e.code) => {
+            Err(e) if is_optional && (rejections.contains(&e.code) || topics::is_refusal(&e)) => {
                 tracing::warn!("{application} continues with state that may be incomplete: {e}");
                 writer.untrack_changelogs();
                 let observed = self.discover()?;
@@ -203,6 +218,13 @@ impl Deployer<'_> {
             }
             outcome => outcome,
         }
+    }
+
+    /// Whether the group has no members, apart from one that this process replaces.
+    fn is_alone(&self) -> Result<bool> {
+        let (cluster, application) = (self.connection.cluster, &self.config.application);
+        Ok(cluster.members(application)?.is_empty()
+            || cluster.remove_predecessor(application)? && cluster.members(application)?.is_empty())
     }
 
     /// Proposes the target, and converts the state once the group is empty.
@@ -247,14 +269,19 @@ impl Deployer<'_> {
         observed: ObservedState,
         target: TargetState,
     ) -> Result<StartOutcome> {
-        let TargetState { plan, manifest, .. } = target;
+        let edited = target.edited_sinks(&observed);
+        let TargetState { plan, mut manifest, .. } = target;
+        for topic in edited {
+            tracing::warn!(
+                "{}: {topic} keeps rows of the previous topology until one process runs alone",
+                self.config.application
+            );
+            manifest.sinks.insert(topic, OUTDATED.to_owned());
+        }
         let tables = self.create_table_changelogs(&plan, &observed)?;
         let (mut plan, mut options) = (plan, self.options(&manifest));
         options.sink_ahead_ms = topics::sink_ahead_ms(self.connection.cluster, &plan)?;
-        for table in &tables {
-            plan.nodes[table.node].store.iter_mut().for_each(|store| store.source = None);
-            options.changelogs.insert(table.store.clone(), table.changelog.to_string());
-        }
+        tables.iter().for_each(|table| table.attach(&mut plan, &mut options));
         let plan = Arc::new(plan);
         let engine = Engine::new(
             plan.clone(),
@@ -265,6 +292,7 @@ impl Deployer<'_> {
         )?;
         let records = observed.active.is_some()
             || !options.generations.is_empty()
+            || !manifest.sinks.is_empty()
             || manifest.sources.values().any(|source| source.partitions > 1);
         let mut generation = records.then(|| observed.active.as_ref().map_or(0, |a| a.generation));
         let entry = match &observed.active {
@@ -281,7 +309,7 @@ impl Deployer<'_> {
         match create(records).and_then(|()| entry.map(|e| self.append(writer, &e)).transpose()) {
             Ok(Some(offset)) if offset != plan_end => return Ok(StartOutcome::Retry),
             Ok(appended) => plan_end += i64::from(appended.is_some()),
-            Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED && observed.active.is_none() => {
+            Err(e) if topics::is_refusal(&e) && observed.active.is_none() => {
                 create(false)?;
                 generation = None;
                 tracing::warn!(
@@ -536,8 +564,7 @@ impl Deployer<'_> {
         {
             if observed.has_state() {
                 tracing::warn!(
-                    "{application}: the store {store} was rebuilt from its sources: {reason}. \
-                     Keys that only the previous topology wrote stay in the sink topics"
+                    "{application}: the store {store} was rebuilt from its sources: {reason}"
                 );
             } else {
                 tracing::warn!(

@@ -3,16 +3,18 @@
 
 use super::compacted::compacted_reason;
 use super::{consumed, history_sources, store_node};
-use crate::engine::{KeyGroup, key_groups};
+use crate::engine::{Checkpoint, KeyGroup, key_groups};
 use crate::evolve::{self, Migration, StoreChange, StoreLayout};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, SourceKind};
+use crate::run::Config;
 use crate::run::commit_log::{HISTORY_LOST, RECREATED};
 use crate::run::manifest::{
     ActiveManifest, CommittedOffsets, GENERATION, InternalTopic, Manifest, MisplacedRecord,
-    NEW_GENERATION, Partitioning, Placement, checkpoint,
+    NEW_GENERATION, Partitioning, Placement, WHOLE_SINK, checkpoint,
 };
 use crate::run::placement::{self, PlacementConstraints, SampledKey, SourceSample};
 use crate::run::source_table::SourceTable;
+use crate::run::table_sinks::{definitions, table_sinks};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
@@ -31,6 +33,8 @@ pub struct ObservedState {
     /// The active manifest, or what an earlier release left.
     pub recorded: Manifest,
     pub suspects: Vec<MisplacedRecord>,
+    /// An earlier release has made the commit record obsolete, and its own offsets are gone.
+    pub was_rolled_back: bool,
 }
 
 impl ObservedState {
@@ -55,6 +59,13 @@ impl ObservedState {
             let committed = self.committed.get(&TopicPartition::new(changelog, *partition));
             topic == changelog && committed.is_some_and(|o| o.offset == *offset)
         })
+    }
+
+    /// The metadata of a recorded store's last commit.
+    pub fn store_checkpoint(&self, application: &str, store: &str, partition: i32) -> Checkpoint {
+        let changelog = self.recorded.options(application).changelog_topic(store);
+        let commit = self.committed.get(&TopicPartition::new(changelog, partition));
+        commit.map(checkpoint).unwrap_or_default()
     }
 
     fn was_deleted(&self, changelog: &str) -> bool {
@@ -89,8 +100,10 @@ pub struct TargetState {
     pub migrations: BTreeMap<String, Migration>,
     /// By store, with the reason.
     pub rebuilds: BTreeMap<String, String>,
-    /// The rebuilt stores that have missed changes of a table, so their sinks may have stale keys.
-    pub stale: BTreeSet<String>,
+    /// The rebuilt stores that were right, and have only lost their changelogs' records.
+    pub recovered: BTreeSet<String>,
+    /// The topics to reconcile with their tables, besides those of the rebuilt stores.
+    pub outdated_sinks: BTreeSet<String>,
     /// Sources of which records were processed in the wrong partition.
     pub misplaced: Vec<String>,
 }
@@ -130,29 +143,32 @@ pub fn describe(
         topology: plan.describe(),
         stores: stores.collect_btree(),
         repartitions: repartitions.collect_btree(),
-        sources: BTreeMap::new(),
+        ..Manifest::default()
     }
 }
 
 impl TargetState {
     pub fn new(
         program: &Checked,
-        application: &str,
+        config: &Config,
         observed: &ObservedState,
         sample: &mut Sampler<'_>,
     ) -> Result<TargetState> {
         let mut target = TargetState::placed(program, observed, sample)?;
+        let application = &config.application;
+        target.manifest.sinks = definitions(program, config.has_exclusive_sinks());
         target.compare(application, observed);
         for table in SourceTable::all(&target.plan, application, &observed.counts) {
-            if observed.is_compacted(&table.changelog) {
-                for store in target.downstream_stores(&[table.source.to_string()]) {
-                    if history_sources(&target.plan, &store).next().is_none() {
-                        target.rebuild(&store, &compacted_reason(&table.changelog));
-                        target.stale.insert(store);
-                    }
-                }
+            // A conversion leaves the offset of an unused changelog in the group.
+            let mut inputs = observed.inputs().filter(|o| o.topic == table.source);
+            if observed.is_compacted(&table.changelog)
+                && inputs.any(|o| table.is_logged(&observed.committed, o.partition))
+            {
+                target.recompute_from_table(&table.source, &compacted_reason(&table.changelog));
             }
         }
+        let suspects = observed.suspects.iter().filter(|suspect| suspect.1 == WHOLE_SINK);
+        target.outdated_sinks.extend(suspects.map(|suspect| suspect.0.clone()));
         target.include_related(observed);
         Ok(target)
     }
@@ -249,7 +265,8 @@ impl TargetState {
             manifest,
             migrations: BTreeMap::new(),
             rebuilds: BTreeMap::new(),
-            stale: BTreeSet::new(),
+            recovered: BTreeSet::new(),
+            outdated_sinks: BTreeSet::new(),
             misplaced,
         })
     }
@@ -292,9 +309,9 @@ impl TargetState {
             if old.spread.partitions != new.partitions || new.partitions > 1 && !same_hash {
                 self.rebuild(&name, "its keys belong to other partitions now");
             } else if observed.was_deleted(&changelog) && observed.has_state() {
-                self.rebuild(&name, &format!("its changelog {changelog} was deleted"));
+                self.recover(&name, &format!("its changelog {changelog} was deleted"));
             } else if observed.is_compacted(&changelog) {
-                self.rebuild(&name, &compacted_reason(&changelog));
+                self.recover(&name, &compacted_reason(&changelog));
             } else {
                 let generation = if let StoreChange::Migrate(migration) = change {
                     self.migrations.insert(name.clone(), migration);
@@ -351,6 +368,12 @@ impl TargetState {
         matches!(self.plan.plan.nodes[origin].op, NodeOp::Source(_))
     }
 
+    /// Whether the store of a repartitioned table source is rebuilt.
+    pub fn rebuilds_table(&self, source: usize) -> bool {
+        let origin = |at: usize| self.plan.nodes[at].origin;
+        self.rebuilds.keys().any(|store| origin(store_node(&self.plan, store)) == origin(source))
+    }
+
     /// Whether a source is a table that an edit has added, and whose changes become no events. A
     /// rebuild reads it to its end, so that the replayed rows find it.
     pub fn is_added_table(&self, observed: &ObservedState, at: usize) -> bool {
@@ -396,12 +419,50 @@ impl TargetState {
     /// A store is rebuilt, with new topics for it and for the repartitions before it.
     pub fn rebuild(&mut self, store: &str, reason: &str) {
         self.migrations.remove(store);
+        self.recovered.remove(store);
         self.rebuilds.entry(store.to_owned()).or_insert_with(|| reason.to_owned());
         self.manifest.stores.entry(store.to_owned()).and_modify(|entry| {
             entry.generation = NEW_GENERATION;
             entry.layout.start_over(&self.plan, store_node(&self.plan, store));
         });
         self.renew_repartitions(store);
+    }
+
+    /// Rebuilds a store whose output so far was right.
+    pub fn recover(&mut self, store: &str, reason: &str) {
+        self.rebuild(store, reason);
+        self.recovered.insert(store.to_owned());
+    }
+
+    /// Corrects the stores and sinks that have missed changes of a source table.
+    pub fn recompute_from_table(&mut self, source: &str, reason: &str) {
+        for store in self.downstream_stores(&[source.to_owned()]) {
+            // A store that is computed from a stream retracts no rows of the table.
+            if history_sources(&self.plan, &store).next().is_none() {
+                self.rebuild(&store, reason);
+            }
+        }
+        self.outdated_sinks.extend(self.downstream_sinks(source));
+    }
+
+    /// The topics of the tables that rows of this source reach.
+    pub fn downstream_sinks(&self, source: &str) -> Vec<String> {
+        let reached = table_sinks(&self.plan).filter(|(sink, _)| {
+            let above = self.plan.ancestors([*sink]);
+            self.plan.sources().any(|(at, s)| above.contains(&at) && s.topic == source)
+        });
+        reached.map(|(_, sink)| sink.topic.clone()).collect()
+    }
+
+    /// The topics whose rows were written with another definition. Earlier releases recorded only
+    /// the topology's description.
+    pub fn edited_sinks(&self, observed: &ObservedState) -> Vec<String> {
+        let Manifest { sinks, topology, .. } = &observed.recorded;
+        let is_edited = !topology.is_empty() && *topology != self.manifest.topology;
+        let edited = self.manifest.sinks.iter().filter(|(topic, definition)| {
+            observed.has_state() && sinks.get(*topic).map_or(is_edited, |old| old != *definition)
+        });
+        edited.map(|(topic, _)| topic.clone()).collect()
     }
 
     fn renew_repartitions(&mut self, store: &str) {
@@ -430,6 +491,7 @@ impl TargetState {
     pub fn needs_new_generation(&self, recorded: &Manifest) -> bool {
         let new = self.manifest.options("").generations;
         new.values().any(|generation| *generation == NEW_GENERATION)
+            || !self.outdated_sinks.is_empty()
             || recorded.options("").generations.keys().any(|name| !new.contains_key(name))
     }
 }

@@ -24,13 +24,13 @@ use wellhead_record::partitioner::Partitioner::Consistent;
 
 const SEEDS: u64 = 6;
 const HOUR_MS: i64 = 3_600_000;
-const DAY_MS: i64 = 24 * HOUR_MS;
+pub(super) const DAY_MS: i64 = 24 * HOUR_MS;
 const OFFSETS_RETENTION_DAYS: i64 = 7;
-const COMMITS: &str = "program-streams-commits";
+pub(super) const COMMITS: &str = "program-streams-commits";
 
 impl SimApplication {
     /// Days without input. Processes that are alive keep running.
-    fn idle(&self, days: i64) {
+    pub(super) fn idle(&self, days: i64) {
         let world = &self.world;
         world.faults.set(NONE);
         world.deliver_late();
@@ -82,7 +82,7 @@ impl SimApplication {
     }
 
     /// Deletes topics with the group's offsets, and returns empty successors.
-    fn delete_topics(&self, suffix: &str) -> BTreeMap<TopicPartition, Log> {
+    pub(super) fn delete_topics(&self, suffix: &str) -> BTreeMap<TopicPartition, Log> {
         self.world.end_transactions();
         let (mut deleted, kept): (BTreeMap<_, _>, _) =
             self.world.topics.take().into_iter().partition(|(tp, _)| tp.topic.ends_with(suffix));
@@ -92,18 +92,18 @@ impl SimApplication {
         deleted
     }
 
-    fn was_rebuilt(&self) -> bool {
+    pub(super) fn was_rebuilt(&self) -> bool {
         committed_generation(&self.world.group.borrow().offsets) > Some(0)
     }
 
-    fn check_counts(&self) {
+    pub(super) fn check_counts(&self) {
         self.settle();
         assert_eq!(self.counts_in(self.table), *self.want.borrow(), "the state");
         assert_eq!(self.sink_counts(), *self.want.borrow(), "the sink");
     }
 
     /// Leaves what an earlier release has after its next commit.
-    fn roll_back(&self) {
+    pub(super) fn roll_back(&self) {
         self.stop_all();
         for (tp, offset) in &mut self.world.group.borrow_mut().offsets {
             let is_known = |entry: &&str| entry.starts_with("plan=") || entry.starts_with("sent.");
@@ -115,24 +115,29 @@ impl SimApplication {
     }
 }
 
-fn application(seed: u64, b: &Builder, table: usize, scenario: Scenario) -> Rc<SimApplication> {
+pub(super) fn application(
+    seed: u64,
+    b: &Builder,
+    table: usize,
+    scenario: Scenario,
+) -> Rc<SimApplication> {
     let plan = Arc::new(b.plan().unwrap().check().unwrap());
     SimApplication::new(Rc::new(World::new(seed, NONE)), plan, table, scenario, None)
 }
 
-fn counting(seed: u64, scenario: Scenario) -> Rc<SimApplication> {
+pub(super) fn counting(seed: u64, scenario: Scenario) -> Rc<SimApplication> {
     let ((plan, table), world) = (plan(scenario.rows), Rc::new(World::new(seed, NONE)));
     SimApplication::new(world, Arc::new(plan.check().unwrap()), table, scenario, None)
 }
 
 /// Counts the users of each city in a compacted table.
-struct Census {
-    program: Rc<SimApplication>,
-    cities: RefCell<BTreeMap<String, String>>,
+pub(super) struct Census {
+    pub(super) program: Rc<SimApplication>,
+    pub(super) cities: RefCell<BTreeMap<String, String>>,
 }
 
 impl Census {
-    fn new(seed: u64, scenario: Scenario) -> Census {
+    pub(super) fn new(seed: u64, scenario: Scenario) -> Census {
         let b = Builder::new();
         let users = b.table(Source::text("in").key("k", Type::String));
         let counts = users.group_by(&["value"]).agg(&[count("n")]);
@@ -142,7 +147,7 @@ impl Census {
         Census { program, cities: RefCell::default() }
     }
 
-    fn write(&self, user: u64, city: Option<u64>) {
+    pub(super) fn write(&self, user: u64, city: Option<u64>) {
         let (user, city) = (format!("user-{user}"), city.map(|city| format!("city-{city}")));
         let (world, mut cities) = (&self.program.world, self.cities.borrow_mut());
         cities.remove(&user);
@@ -155,7 +160,7 @@ impl Census {
         cities.values().for_each(|city| *want.entry(city.clone()).or_default() += 1);
     }
 
-    fn produce(&self) {
+    pub(super) fn produce(&self) {
         let world = &self.program.world;
         for _ in 0..=world.below(12) {
             // Most cities are used once, so that no later update hides a wrong row.
@@ -258,9 +263,9 @@ fn the_simulation_finds_the_faults_of_time_and_reuse() {
     }
 }
 
-const ALONE: Scenario = Scenario { processes: 1, faults: NONE, ..SCENARIO };
+pub(super) const ALONE: Scenario = Scenario { processes: 1, faults: NONE, ..SCENARIO };
 
-fn counted() -> Rc<SimApplication> {
+pub(super) fn counted() -> Rc<SimApplication> {
     let program = counting(1, ALONE);
     program.produce(50);
     program.settle();

@@ -12,7 +12,9 @@ mod failover;
 mod group;
 mod log;
 mod panics;
+mod recovery;
 mod relational;
+mod sinks;
 #[cfg(feature = "spill")]
 mod spilling;
 mod standard;
@@ -89,6 +91,7 @@ struct SimApplication {
     plan: RefCell<Arc<Checked>>,
     table: usize,
     config: RefCell<Config>,
+    functions: RefCell<Functions>,
     kind: Scenario,
     /// None while it has its turn, and once it is gone.
     processes: RefCell<BTreeMap<Id, Option<Process>>>,
@@ -168,6 +171,7 @@ impl SimApplication {
             plan,
             table,
             config,
+            functions: RefCell::default(),
             kind,
             processes,
             started,
@@ -200,7 +204,7 @@ impl SimApplication {
             Box::new(SimCluster { world: self.world.clone(), id }),
             self.world.clock.clone(),
             self.plan.borrow().clone(),
-            Functions::default(),
+            self.functions.borrow().clone(),
             config,
             inbox,
             SharedStatus::new(signal),

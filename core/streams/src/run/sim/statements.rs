@@ -25,14 +25,19 @@ const ROWS: usize = 60;
 
 pub(super) type Input = Vec<(TopicPartition, SimRecord)>;
 
-fn checked(sql: &str) -> Arc<Checked> {
+pub(super) fn checked(sql: &str) -> Arc<Checked> {
     let builder = Builder::new();
     builder.sql(sql).expect("valid SQL");
     Arc::new(builder.plan().and_then(|plan| plan.check()).expect("a valid plan"))
 }
 
 /// The guarantee changes every four seeds, beginning with at-least-once. Every eighth seed spills.
-fn program(seed: u64, sql: &str, processes: usize, faults: Faults) -> Rc<SimApplication> {
+pub(super) fn program(
+    seed: u64,
+    sql: &str,
+    processes: usize,
+    faults: Faults,
+) -> Rc<SimApplication> {
     let guarantee = [Guarantee::AtLeastOnce, Guarantee::ExactlyOnce][seed as usize / 4 % 2];
     let state_max_bytes = (cfg!(feature = "spill") && seed % 8 == 7).then_some(2000);
     let kind = Scenario { processes, faults, guarantee, state_max_bytes, ..SCENARIO };

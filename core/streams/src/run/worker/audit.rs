@@ -3,7 +3,8 @@
 use super::{Worker, WorkerState};
 use crate::run::manifest::CommittedOffsets;
 use crate::run::ranges::partitions_of;
-use crate::run::sink_audit::{SinkAudit, updating_sinks, writer_ids};
+use crate::run::sink_audit::{SinkAudit, writer_ids};
+use crate::run::table_sinks::{table_sinks, updating_sinks};
 use crate::run::topics;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
@@ -37,7 +38,13 @@ impl Worker {
         let (sequence, mut inherited) = (log.new_epoch(committed), log.audits(committed));
         let position = |p| Some((p, inherited.remove(&p).or_else(|| tags.then(Default::default))?));
         let positions: BTreeMap<_, _> = numbers.into_iter().filter_map(position).collect_btree();
-        r.writer.start_epoch(sequence, if tags { writers.clone() } else { BTreeMap::new() });
+        // In a transaction, the tag only tells a later reconciliation whose row it is.
+        let names_writer = r.writer.is_transactional() && !self.config.has_exclusive_sinks();
+        let mut tagged = writers.clone();
+        tagged.retain(|topic, _| {
+            tags || names_writer && table_sinks(&self.plan).any(|(_, sink)| sink.topic == *topic)
+        });
+        r.writer.start_epoch(sequence, tagged);
         let due_ms = self.clock.mono_ms() + AUDIT_INTERVAL_MS;
         r.audit = AuditState { due_ms, ..AuditState::default() };
         if positions.is_empty() || writers.is_empty() {

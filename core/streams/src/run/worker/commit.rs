@@ -8,6 +8,7 @@ use crate::run::manifest::{FIRST_OFFSET, GENERATION};
 use crate::run::port::{TIMEOUT, is_fatal};
 use crate::run::restore::store_checkpoint;
 use crate::run::shutdown::{COMMIT_GRACE, unanswered};
+use crate::run::source_table::SYNCED;
 use crate::run::transactions::is_group_error;
 use crate::run::{sink_ownership, snapshot};
 use std::collections::{BTreeMap, BTreeSet};
@@ -212,6 +213,7 @@ impl Worker {
                 .engine
                 .checkpoint(&tp.topic, tp.partition, offset)
                 .with(FIRST_OFFSET, r.first_offsets.get(&tp).copied())
+                .with(SYNCED, r.input_synced_ms(&tp))
                 .with(HISTORY_LOST, r.lost_histories.contains(&tp).then_some(1));
             offsets.push(position(r, &tp, offset, checkpoint, true));
         }

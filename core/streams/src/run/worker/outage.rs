@@ -2,7 +2,9 @@
 //! and starts again from the last commit.
 
 use super::{Worker, WorkerState};
-use crate::run::State;
+use crate::run::commit_log::CommitLog;
+use crate::run::{State, snapshot, topics};
+use std::cell::Cell;
 use wellhead_base::{Code, Error, Result};
 
 /// The shortest time between two warnings about one outage.
@@ -12,10 +14,13 @@ const WARNING_INTERVAL_MS: i64 = 30_000;
 pub struct OutageState {
     /// Until a broker has responded, a wrong address is more likely than an outage.
     pub has_connected: bool,
+    /// Likewise, a wrong name is more likely than a deleted source.
+    pub has_started: bool,
     /// The error came from an operator or a user function, whatever its code.
-    pub is_operator_error: bool,
+    pub is_operator_error: Cell<bool>,
     /// The id under which this process last had an assignment.
     pub member_id: Option<String>,
+    lacks_source: Cell<bool>,
     warned_ms: Option<i64>,
 }
 
@@ -36,14 +41,24 @@ impl Worker {
         if crate::run::sim::Bug::OutagesAreFatal.is_planted() {
             return false;
         }
-        if !self.outage.has_connected
-            || self.outage.is_operator_error
+        let has_run_here = || {
+            self.config
+                .state_dir
+                .as_ref()
+                .is_some_and(|dir| snapshot::exists(dir, &self.config.application))
+        };
+        if !self.outage.has_connected && !has_run_here()
+            || self.outage.is_operator_error.get()
             || self.settings.fixed_identity
             || self.status.shutdown.is_requested()
         {
             return false;
         }
         if e.code == Code::UNKNOWN_TOPIC_OR_PART {
+            if self.awaits_source().unwrap_or_else(|e| is_outage(&e)) {
+                self.report_outage(e);
+                return true;
+            }
             let restarts =
                 running.is_some_and(|r| r.needs_restart || self.topics_changed(r) != Ok(false));
             if restarts {
@@ -55,6 +70,21 @@ impl Worker {
             self.report_outage(e);
         }
         is_outage(e)
+    }
+
+    /// Whether sources are missing, all of which the application has had before.
+    fn awaits_source(&self) -> Result<bool> {
+        let mut missing: Vec<&String> = self.plan.sources().map(|(_, s)| &s.topic).collect();
+        let existing = topics::existing_among(&*self.cluster, missing.iter().copied())?;
+        missing.retain(|topic| !existing.contains_key(*topic));
+        if missing.is_empty() {
+            // It may have been created since the last attempt.
+            return Ok(self.outage.lacks_source.take());
+        }
+        let committed = CommitLog::load(self.connection(), &self.config.application)?;
+        let is_known = |topic: &&String| committed.keys().any(|tp| *tp.topic == **topic);
+        self.outage.lacks_source.set(self.outage.has_started || missing.iter().all(is_known));
+        Ok(self.outage.lacks_source.get())
     }
 
     fn report_outage(&mut self, cause: &Error) {

@@ -7,11 +7,10 @@ use crate::run::client_config::MARKER_PROTOCOL_TAG;
 use crate::run::commit_log::{HISTORY_LOST, RECREATED, recover_positions, version_of};
 use crate::run::deploy::Deployment;
 use crate::run::manifest::{
-    CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint, committed_generation,
+    CommittedOffsets, FIRST_OFFSET, GENERATION, OUTDATED, checkpoint, committed_generation,
 };
 use crate::run::restore::{StateRestorer, StoreToRestore};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Error, Result};
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
@@ -144,6 +143,10 @@ impl Worker {
         r.metrics.restored_snapshot = restored.from_snapshot;
         r.metrics.restored_changelog = restored.from_changelog + replayed;
         self.resume(r, &committed)?;
+        let needs_conversion = self.open_repartitioned_tables(r, &committed)?
+            || restored.is_trimmed
+            || r.deployment.manifest.sinks.values().any(|sink| sink == OUTDATED);
+        r.needs_restart |= self.restarts_to_convert(r, needs_conversion)?;
         if r.needs_restart {
             r.assigned.clear();
             return Ok(());
@@ -160,6 +163,18 @@ impl Worker {
         self.publish_ownership(r);
         self.status.set(State::Running);
         Ok(())
+    }
+
+    /// A conversion needs an empty group, so the only member leaves it. It tries that once.
+    fn restarts_to_convert(&mut self, r: &WorkerState, is_needed: bool) -> Result<bool> {
+        self.has_left_to_convert &= is_needed;
+        let restarts = is_needed
+            && !self.has_left_to_convert
+            && !self.settings.fixed_identity
+            && r.assigned == r.all_partitions
+            && self.cluster.members(&self.config.application)?.len() == 1;
+        self.has_left_to_convert |= restarts;
+        Ok(restarts)
     }
 
     /// The group's offsets, with those that have expired. `stores` are not located yet.
@@ -316,28 +331,12 @@ impl Worker {
         deployment: &Deployment,
         tasks: impl IntoIterator<Item = &'a TaskId>,
     ) -> Vec<StoreToRestore> {
-        let mut stores = Vec::new();
-        for id in tasks {
-            for spec in engine.stores(*id) {
-                let topic: Arc<str> = match &spec.source {
-                    Some(s) => s.as_str().into(),
-                    None => self.options.changelog_topic(&spec.name).into(),
-                };
-                stores.push(StoreToRestore {
-                    task: *id,
-                    table: deployment.tables.iter().find(|t| t.store == spec.name).cloned(),
-                    first_offset: 0,
-                    is_kept: false,
-                    spec,
-                    topic,
-                    committed: None,
-                    time: None,
-                    since: None,
-                    in_memory: false,
-                });
-            }
-        }
-        stores
+        StoreToRestore::all(
+            engine,
+            &self.options,
+            &deployment.tables,
+            &mut tasks.into_iter().copied(),
+        )
     }
     /// Fetches the stable offsets of the changelogs and of the inputs in one request.
     fn fetch_committed(r: &WorkerState, stores: &[StoreToRestore]) -> Result<CommittedOffsets> {

@@ -1,17 +1,15 @@
-//! Keeps the changelog of a source table consistent with its source.
+//! Keeps source tables consistent with their sources, whose tombstones expire.
 
 use super::{Worker, WorkerState};
 use crate::engine::Checkpoint;
+use crate::plan::SourceKind;
 use crate::run::commit_log::RECREATED;
 use crate::run::input::with_input_batch;
 use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, checkpoint};
 use crate::run::restore::StoreToRestore;
-use wellhead_base::{Code, Result};
+use crate::run::source_table::{NEVER_SYNCED, SYNCED};
+use wellhead_base::Result;
 use wellhead_client::TopicPartition;
-
-/// In the changelog's metadata: see `TableProgress::synced_ms`.
-const SYNCED: &str = "synced";
-const NEVER_SYNCED: i64 = -1;
 
 /// One partition of a source table.
 pub struct TableProgress {
@@ -54,57 +52,118 @@ impl Worker {
             } else {
                 synced_ms = metadata(&changelog, SYNCED).unwrap_or(now);
             }
-            let age_ms = now.saturating_sub(synced_ms);
-            if synced_ms == NEVER_SYNCED
-                || age_ms != 0
-                    && !connection.cleanup_policy(&source.topic)?.keeps_tombstones(age_ms)
-                    && self.may_have_missed_tombstones(&source, position)?
-            {
-                self.delete_vanished_rows(r, store, &source, position)?;
+            if connection.may_lack_tombstones(&source, position, synced_ms)? {
+                self.delete_vanished_rows(r, store, &source, position, synced_ms == NEVER_SYNCED)?;
             }
             r.tables.insert(source, TableProgress { first_offset, synced_ms, fetched_ms: None });
         }
         Ok(())
     }
 
-    /// Whether compaction may have removed records from `position` on.
-    fn may_have_missed_tombstones(&self, source: &TopicPartition, position: i64) -> Result<bool> {
-        let connection = self.connection();
-        let extent = connection.log_extents([source.clone()])?[source].clone();
-        // A trimmed topic with an unknown policy may not be compacted at all.
-        if extent.start > 0 {
-            match self.cluster.topic_configs(&source.topic) {
-                Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => return Ok(false),
-                configs => drop(configs?),
+    /// Returns whether a repartitioned table has missed tombstones. Its rows are in other tasks
+    /// than their source partition, so only a rebuild corrects it.
+    pub(super) fn open_repartitioned_tables(
+        &self,
+        r: &mut WorkerState,
+        committed: &CommittedOffsets,
+    ) -> Result<bool> {
+        let mut has_missed = false;
+        for (source, &position) in &r.positions {
+            let is_table = self
+                .plan
+                .sources()
+                .any(|(_, s)| s.kind == SourceKind::Table && s.topic == *source.topic);
+            if !is_table || !r.is_repartitioned(&source.topic) {
+                continue;
             }
+            let synced_ms = committed.get(source).and_then(|o| checkpoint(o).get(SYNCED));
+            let mut synced_ms = synced_ms.unwrap_or(self.clock.wall_ms());
+            if self.connection().may_lack_tombstones(source, position, synced_ms)? {
+                (synced_ms, has_missed) = (NEVER_SYNCED, true);
+                tracing::warn!(
+                    "{0}: tombstones of {source} may have expired unread. Its table is rebuilt \
+                     when one process runs alone, or else by `wellhead streams reset {0}`",
+                    self.config.application
+                );
+            }
+            r.tables.insert(
+                source.clone(),
+                TableProgress { first_offset: 0, synced_ms, fetched_ms: None },
+            );
         }
-        let (unread, mut records) = (position.max(extent.start)..extent.end, 0);
-        connection.read([(source.clone(), unread)].into(), |set| {
-            records += set.len() as i64;
-            Ok(())
-        })?;
-        Ok(records < extent.end - position)
+        Ok(has_missed)
     }
 
-    /// Reads the whole source, and deletes the rows whose keys it no longer has.
+    /// Reads the whole source, and deletes the rows whose keys it no longer has. Rows that
+    /// retention may have removed from it stay.
     fn delete_vanished_rows(
         &self,
         r: &mut WorkerState,
         store: &StoreToRestore,
         source: &TopicPartition,
         position: i64,
+        is_recreated: bool,
     ) -> Result<()> {
         let (connection, mut keys) = (self.connection(), r.engine.scratch_store(&store.spec.name));
-        connection.read(connection.log_extents([source.clone()])?, |set| {
+        let (extents, now) = (connection.log_extents([source.clone()])?, self.clock.wall_ms());
+        let (is_trimmed, mut first_ms) = (extents[source].start > 0 && !is_recreated, None);
+        connection.read(extents, |set| {
+            first_ms = first_ms.or(set.timestamps().first().copied());
             with_input_batch(set, set.len(), |input| {
                 r.engine.collect_keys(store.task, &source.topic, input, &mut keys)
             })
         })?;
-        r.engine.delete_other_keys(store.task, &source.topic, &keys, position, self.clock.wall_ms())
+        let has_record_time =
+            self.plan.sources().any(|(_, s)| s.topic == *source.topic && s.time.is_none());
+        let expired_ms = match first_ms {
+            _ if !is_trimmed => i64::MIN,
+            Some(first_ms) if has_record_time => {
+                let retention_ms = connection.cleanup_policy(&source.topic)?.retention_ms;
+                retention_ms.map_or(first_ms, |ms| first_ms.max(now - ms))
+            }
+            _ => i64::MAX,
+        };
+        let kept = r.engine.delete_other_keys(
+            store.task,
+            &source.topic,
+            &keys,
+            position,
+            expired_ms,
+            now,
+        )?;
+        if kept > 0 {
+            tracing::warn!(
+                "{}: {kept} rows stay in their table although {source} no longer has them. Some \
+                 may have had a tombstone that expired unread: raise delete.retention.ms",
+                self.config.application
+            );
+        }
+        Ok(())
     }
 }
 
 impl WorkerState {
+    fn is_repartitioned(&self, source: &str) -> bool {
+        self.deployment.manifest.sources.get(source).is_some_and(|source| source.repartitioned)
+    }
+
+    /// The value of `SYNCED` for an input, if it is a repartitioned table.
+    pub(super) fn input_synced_ms(&mut self, input: &TopicPartition) -> Option<i64> {
+        let known = self.tables.get(input).filter(|_| self.is_repartitioned(&input.topic))?;
+        if known.synced_ms == NEVER_SYNCED {
+            return Some(NEVER_SYNCED);
+        }
+        self.table_progress(input).map(|progress| progress.synced_ms)
+    }
+
+    fn table_progress(&mut self, source: &TopicPartition) -> Option<&TableProgress> {
+        let progress = self.tables.get_mut(source)?;
+        if self.engine.first_waiting(&source.topic, source.partition).is_none() {
+            progress.synced_ms = progress.fetched_ms.unwrap_or(progress.synced_ms);
+        }
+        Some(progress)
+    }
+
     /// Completes a changelog's metadata if its store is a source table.
     pub(super) fn table_checkpoint(
         &mut self,
@@ -114,10 +173,7 @@ impl WorkerState {
         let table = self.deployment.tables.iter().find(|t| t.changelog == changelog.topic);
         let Some(table) = table else { return checkpoint };
         let source = TopicPartition::new(table.source.clone(), changelog.partition);
-        let Some(progress) = self.tables.get_mut(&source) else { return checkpoint };
-        if self.engine.first_waiting(&source.topic, source.partition).is_none() {
-            progress.synced_ms = progress.fetched_ms.unwrap_or(progress.synced_ms);
-        }
+        let Some(progress) = self.table_progress(&source) else { return checkpoint };
         checkpoint
             .with(FIRST_OFFSET, Some(progress.first_offset))
             .with(SYNCED, Some(progress.synced_ms))

@@ -1,5 +1,6 @@
 //! Starts a deployment: waits for a conversion, and creates the clients and the worker's state.
 
+use super::global_tables::GlobalProgress;
 use super::{AuditState, ReplicaState, TransactionState, Worker, WorkerState};
 use crate::engine::Engine;
 use crate::plan::{Kind, NodeKind};
@@ -84,6 +85,7 @@ impl Worker {
             engine,
             consumer: self.cluster.group_consumer(&self.config.application)?,
             globals: None,
+            global_progress: GlobalProgress::default(),
             global_positions: BTreeMap::new(),
             writer,
             plan_writer,
@@ -142,6 +144,7 @@ impl Worker {
         }
         running.consumer.subscribe(&topics)?;
         *self.status.waker.lock() = Some(running.consumer.waker());
+        self.outage.has_started = true;
         Ok(Some(running))
     }
 

@@ -1,5 +1,6 @@
 //! What a worker holds for one deployment: its engine, clients, positions and timers.
 
+use super::global_tables::GlobalProgress;
 use super::source_tables::TableProgress;
 use super::{AuditState, CatchUpWaiter, ReplicaState, TransactionState};
 use crate::engine::{Engine, TaskId};
@@ -20,6 +21,7 @@ pub struct WorkerState {
     pub(super) globals: Option<Box<dyn Consumer>>,
     /// The next offsets of the global tables' partitions that were fetched since their load.
     pub(super) global_positions: BTreeMap<TopicPartition, i64>,
+    pub(super) global_progress: GlobalProgress,
     pub(super) writer: RecordWriter,
     /// Writes the plan topic if `writer` is transactional.
     pub(super) plan_writer: Option<RecordWriter>,
