@@ -152,12 +152,10 @@ pub fn _registered(
     format: String,
     declared: bool,
     name: String,
-    ids: Vec<u32>,
 ) -> PyResult<String> {
     log::install_subscriber();
-    let found = wait::run(py, move || {
-        wellhead::streams::format::read_json(&format, declared, &name, &ids)
-    })?;
+    let found =
+        wait::run(py, move || wellhead::streams::format::read_json(&format, declared, &name, &[]))?;
     found.map_err(|e| raise(&e))
 }
 

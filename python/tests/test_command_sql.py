@@ -118,9 +118,39 @@ def test_without_an_engine(data):
     none = "sys.modules['datafusion'] = None"
     rows, _ = ask(data, CREATED + "SELECT who, sum(price) AS s FROM orders GROUP BY who", none)
     assert rows == [{"who": "ann", "s": 14}, {"who": "bob", "s": 7}]
-    done = run(data, CREATED + "SELECT DISTINCT who FROM orders", none)
+    done = run(data, CREATED + "COPY (SELECT who FROM orders) TO 'who.csv'", none)
     assert done.returncode != 0 and "pip install" in done.stderr, done.stderr
     assert "wellhead[sql]" in done.stderr
+
+
+def test_the_streams_engine_gives_the_rows_of_datafusion(tmp_path):
+    script = """
+        CREATE STREAM s (k string KEY, g string, n int, at timestamp, paid timestamp)
+          WITH (timestamp = 'at', partitions = 1);
+        CREATE TABLE t (k string KEY, name string) WITH (partitions = 2);
+        INSERT INTO s VALUES ('b', 'x', 1, 90000, -5), ('a', NULL, 2, 1000, 70000),
+          ('a', 'x', 4, 3000, NULL);
+        INSERT INTO t VALUES ('b', 'Bob'), ('a', 'Ann');
+        SELECT 1;
+        SELECT x FROM (VALUES (1), (2)) v (x) ORDER BY x DESC;
+        SELECT n FROM s LIMIT 1 OFFSET 1;
+        SELECT name FROM t;
+        SELECT DISTINCT g FROM s ORDER BY g;
+        SELECT DISTINCT ON (k) k, n FROM s ORDER BY k, n DESC;
+        SELECT count(*) FROM s WHERE n > 9;
+        SELECT g, approx_quantile(n, 0.5), first(n) FROM s GROUP BY g;
+        SELECT n, lag(n) OVER (ORDER BY at) AS before FROM s ORDER BY -n LIMIT 2;
+        SELECT name, n FROM s JOIN t ON s.k = t.k ORDER BY n;
+        SELECT a.n, b.n FROM s a LEFT JOIN s b WITHIN '1s' ON a.g = b.g ORDER BY 1, 2;
+        SELECT sum(n) FROM s GROUP BY TUMBLE(paid, '10s');
+        SELECT sum(n) FROM s GROUP BY k, HOP('4s', '2s');
+        SELECT sum(n) FROM s GROUP BY k, SESSION('5s');
+        SELECT window_end, sum(n) FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(at), INTERVAL '1' MINUTE))
+          GROUP BY window_start, window_end;
+        SELECT n FROM s WHERE n > (SELECT avg(n) FROM s) AND at < now();
+        DESCRIBE SELECT CAST(at AS date) AS day FROM s"""
+    plain, _ = ask(tmp_path / "plain", script, "sys.modules['datafusion'] = None")
+    assert plain == ask(tmp_path / "full", script)[0]
 
 
 def test_without_an_engine_the_queries_of_the_first_release_are_answered(data):
@@ -138,4 +168,4 @@ def test_without_an_engine_the_queries_of_the_first_release_are_answered(data):
         EXPLAIN SELECT n FROM sales"""
     (first, second, joined, counted, *plan), said = ask(data, script, none)
     assert (first["s"], second["s"], joined["name"], counted["c"]) == (7, 5, "Ann", 2)
-    assert "sales" in str(plan) and "wellhead[sql]" in said
+    assert "sales" in str(plan) and "late" not in said

@@ -33,8 +33,8 @@ def test_sql_with_and_without_datafusion(tmp_path, monkeypatch, has_datafusion):
     with wellhead.Broker(tmp_path) as broker:
         url = broker.console(write=True).url
         call(url, "sql/apply", sql=SCRIPT)
-        result = call(url, "sql/run", sql="SELECT sum(n) FROM orders")
-        assert (result["rows"], not result["warnings"]) == ([["5"]], has_datafusion)
+        result = call(url, "sql/run", sql="SELECT sum(n) FROM orders WHERE n > ?", params=[0])
+        assert (result["rows"], result["warnings"]) == ([["5"]], [])
         # A declaration must not make a file of the same name readable.
         sql = """CREATE STREAM "a.csv" (n int); SELECT * FROM read_csv('a.csv')"""
         assert "opens no files" in call(url, "sql/run", sql=sql)["error"]

@@ -84,11 +84,18 @@ def test_a_subject_of_another_name(broker: wellhead.Broker) -> None:
     assert named.columns == ["id", "item"]
 
 
-def test_a_warning_says_how_to_read_them(
-    broker: wellhead.Broker, orders: List[int], caplog: pytest.LogCaptureFixture, monkeypatch: Any
+def test_the_clusters_registry_is_the_default(
+    broker: wellhead.Broker, orders: List[int], monkeypatch: Any
 ) -> None:
     monkeypatch.setattr("wellhead._table.registry_of", lambda _: None)
-    assert "value" in wellhead.table("orders", bootstrap=broker).schema
+    assert "item" in wellhead.table("orders", bootstrap=broker).schema
+
+
+def test_a_warning_says_how_to_read_them(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    with wellhead.Broker(tmp_path) as broker:
+        with wellhead.Producer({"bootstrap.servers": broker.bootstrap_servers}) as producer:
+            producer.produce("orders", order(1, 1, "tea"))
+        assert "value" in wellhead.table("orders", bootstrap=broker).schema
     assert "schema_registry_url=" in caplog.text
 
 

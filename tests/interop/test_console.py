@@ -234,12 +234,11 @@ def test_lag_and_a_reset_with_a_preview(tab, node, flights):
 def test_sql_tables_charts_and_downloads(tab, node, flights):
     tab.open(node.url, "topic", name="flights")
     tab.follow("Query with SQL")
-    expect(tab.field("SQL")).to_have_value(re.compile("dep_delay int"))
-    declaration = tab.field("SQL").input_value().partition("SELECT")[0]
+    expect(tab.field("SQL")).to_have_value("SELECT * FROM flights LIMIT 100;")
     tab.press("Run")
     expect(tab.rows("Result")).to_have_count(100)
     tab.shot("sql")
-    tab.run(f"{declaration}SELECT carrier, count(*) AS n FROM flights GROUP BY 1 ORDER BY 1")
+    tab.run("SELECT carrier, count(*) AS n FROM flights GROUP BY 1 ORDER BY 1")
     counts = sorted(Counter(flight["carrier"] for flight in flights).items())
     expect(tab.rows("Result")).to_have_text([f"{carrier}{n}" for carrier, n in counts])
     for label, read in {
@@ -255,7 +254,7 @@ def test_sql_tables_charts_and_downloads(tab, node, flights):
     chart.hover(position={"x": 70, "y": 50})
     expect(chart).to_contain_text(str(counts[0][1]))
     tab.shot("bars")
-    tab.run(f"{declaration}SELECT carier FROM flights")
+    tab.run("SELECT carier FROM flights")
     expect(tab.page.get_by_role("alert")).to_contain_text("carrier")
 
 
@@ -381,7 +380,7 @@ def test_markup_and_large_numbers_stay_as_they_are(tab, node):
     tab.press("Close")
     tab.follow("Query with SQL")
     tab.press("Run")
-    expect(tab.rows("Result")).to_have_text([f"{2**62 + 1}{MARKUP}"])
+    expect(tab.rows("Result")).to_have_text([f"{MARKUP}{2**62 + 1}{MARKUP}"])
     tab.press("Chart")
     expect(tab.page.get_by_role("figure")).to_contain_text(MARKUP)
     expect(injected).to_have_count(0)

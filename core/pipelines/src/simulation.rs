@@ -115,7 +115,13 @@ impl World {
             uses: BTreeSet::new(),
             created_topics: BTreeSet::new(),
             relation: None,
-            job: Some(Job { work: Work::Query { plan }, reads, writes, memory_bytes: 1 }),
+            job: Some(Job {
+                work: Work::Query { plan },
+                reads,
+                writes,
+                memory_bytes: 1,
+                rule_version: None,
+            }),
             desired,
         };
         let ignores_base = self.bug == Some(Bug::VersionNotCompared);

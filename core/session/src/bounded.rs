@@ -1,83 +1,167 @@
-//! Runs one-off queries on the streams engine, where DataFusion is not installed.
+//! Runs one-off queries on the streams engine, where DataFusion is not installed. It gives the same
+//! rows, or an error that names what to install.
 
 use crate::engine::{Engine, ResultStream};
-use crate::push::PushQuery;
+use sqlparser::ast;
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_base::{Error, Result};
-use wellhead_streams::array::ArrayRef;
-use wellhead_streams::run::Until;
-use wellhead_streams::sql::memory::MemoryLimit;
-use wellhead_streams::sql::{self, Catalog, OneOffQuery, QueryResult, Statement};
-use wellhead_streams::{Chunk, Plan, Schema};
+use wellhead_base::env::{Clock, SystemClock};
+use wellhead_base::{Code, Error, Result};
+use wellhead_streams::arrow::arrow_array::{ArrayRef, UInt64Array};
+use wellhead_streams::arrow::arrow_ord::sort::{SortColumn, SortOptions, lexsort_to_indices};
+use wellhead_streams::arrow::arrow_select::take::take_arrays;
+use wellhead_streams::chunk::kernel;
+use wellhead_streams::dropped::{DropReason, DroppedRecords, Entry};
+use wellhead_streams::expr::{Bound, call, col, lit};
+use wellhead_streams::logical::SqlType;
+use wellhead_streams::ops::Functions;
+use wellhead_streams::run::{Query, Until};
+use wellhead_streams::sql::{BoundedPlan, Catalog, OneOffQuery};
+use wellhead_streams::{Chunk, Field, Schema, TestDriver, Type};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const INSTALL: &str = "DataFusion: `pip install wellhead[sql]`, or Rust's feature `sql`";
 
 pub struct StreamsEngine {
-    properties: Vec<(String, String)>,
-    timeout: Duration,
-}
-
-impl StreamsEngine {
-    pub fn new(
-        properties: Vec<(String, String)>,
-        timeout: Duration,
-        _: Option<MemoryLimit>,
-    ) -> Self {
-        StreamsEngine { properties, timeout }
-    }
-}
-
-fn needs_extra() -> Error {
-    Error::invalid_arg("this query needs DataFusion: `pip install wellhead[sql]` installs it")
+    pub properties: Vec<(String, String)>,
+    pub timeout: Duration,
+    pub has_memory_limit: bool,
 }
 
 impl Engine for StreamsEngine {
-    fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String> {
-        let explain = sql::parse_one(&q.text).map_err(|_| needs_extra())?;
-        match catalog.clone().execute(&mut Plan::default(), &explain)? {
-            QueryResult::Text(text) => Ok(text),
-            _ => Err(needs_extra()),
-        }
+    fn explain(&self, query: &OneOffQuery, catalog: &Catalog) -> Result<String> {
+        Ok(plan(query, catalog)?.plan.check()?.explain())
     }
 
     fn execute<'a>(
         &'a self,
-        q: &'a OneOffQuery,
+        query: &'a OneOffQuery,
         catalog: &Catalog,
     ) -> Result<Box<dyn ResultStream + 'a>> {
-        match sql::parse_one(&q.text) {
-            Ok(Statement::Select(q)) if q.is_basic() => Ok(Box::new(PushQuery::open(
-                &q,
-                catalog,
-                &self.properties,
-                Until::Now,
-                self.timeout,
-            )?)),
-            _ => Err(needs_extra()),
-        }
+        let plan = plan(query, catalog)?;
+        let fields = plan.columns.iter().map(|(name, ty, _)| Field::new(name, ty.physical()));
+        let schema = Schema::new(fields.collect(), 0)?;
+        let open =
+            || Query::open(&plan.plan, plan.node, &self.properties, Until::Now, self.timeout);
+        let query = plan.reads_topics.then(open).transpose()?;
+        let has_budget = self.properties.iter().any(|(name, _)| name == "state.max.bytes");
+        let warning = (self.has_memory_limit && !has_budget)
+            .then(|| format!("--memory-limit has no effect without {INSTALL}"));
+        Ok(Box::new(BoundedRows {
+            plan,
+            schema,
+            query,
+            dropped: DroppedRecords::default(),
+            warning,
+        }))
     }
 }
 
-impl ResultStream for PushQuery {
-    fn schema(&self) -> Arc<Schema> {
-        self.schema().clone()
+fn plan(query: &OneOffQuery, catalog: &Catalog) -> Result<BoundedPlan> {
+    let needs = |what: &str| Error::invalid_arg(format!("{what} needs {INSTALL}"));
+    if matches!(*query.tree, ast::Statement::Copy { .. }) {
+        return Err(needs("COPY"));
     }
-    fn next(&mut self, keep_waiting: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>> {
-        let Some(chunks) = self.next(Duration::from_millis(100), keep_waiting)? else {
-            return Ok(None);
+    if let Some(file) = query.relations().iter().find(|r| catalog.name_of(&r.name).is_none()) {
+        return Err(file.position.annotate(&needs(&format!("the file {}", file.name))));
+    }
+    catalog.plan_bounded(query, SystemClock::default().wall_ms()).map_err(|e| match e.message() {
+        why if e.code == Code::NOT_IMPLEMENTED => needs(&format!("{why}. This query")),
+        why if why.contains("function") || why.contains("not supported") => {
+            Error::invalid_arg(format!("{why}. More functions come with {INSTALL}"))
+        }
+        _ => e,
+    })
+}
+
+struct BoundedRows {
+    /// Its offset and limit count down.
+    plan: BoundedPlan,
+    schema: Arc<Schema>,
+    /// None for a query of constants.
+    query: Option<Query>,
+    dropped: DroppedRecords,
+    warning: Option<String>,
+}
+
+impl BoundedRows {
+    /// The next rows of the plan's node, and whether they are the last.
+    fn read(&mut self, keep_waiting: &mut dyn FnMut() -> bool) -> Result<Option<(Chunk, bool)>> {
+        let Some(query) = &mut self.query else {
+            let mut driver = TestDriver::new(&self.plan.plan, Functions::default())?;
+            driver.advance_wall(0)?;
+            self.dropped = driver.dropped_records();
+            return Ok(Some((driver.table(self.plan.node)?, true)));
         };
-        Ok(Some(
-            Chunk::concat(&chunks)?
-                .unwrap_or_else(|| Chunk::empty(PushQuery::schema(self)))
-                .columns,
-        ))
+        let is_whole = query.is_table() || !self.plan.order_by.is_empty();
+        let rows = if is_whole {
+            query.finish(usize::MAX, keep_waiting)?
+        } else {
+            let rows =
+                query.next(POLL_INTERVAL)?.map(|chunks| Chunk::concat(&chunks)).transpose()?;
+            rows.map(|rows| rows.unwrap_or_else(|| Chunk::empty(query.schema())))
+        };
+        self.dropped = query.dropped_records();
+        // DataFusion keeps the rows whose event time is null or before 1970.
+        let by_time =
+            |e: &&Entry| e.fate == DropReason::Late || e.first.reason.contains(" event time ");
+        match self.dropped.entries().iter().find(by_time) {
+            Some(late) => Err(Error::invalid_arg(format!("{late}. This query needs {INSTALL}"))),
+            None => Ok(rows.map(|rows| (rows, is_whole))),
+        }
     }
+
+    /// The result columns, in a stable order.
+    fn sorted(&self, rows: &Chunk) -> Result<Vec<ArrayRef>> {
+        let evaluate = |e| Bound::new(&e, &rows.schema)?.eval(rows);
+        let columns =
+            self.plan.columns.iter().map(|(_, ty, f)| evaluate(col(f).cast(ty.physical())));
+        let columns = columns.collect::<Result<Vec<_>>>()?;
+        if self.plan.order_by.is_empty() {
+            return Ok(columns);
+        }
+        let mut keys = Vec::new();
+        for key in &self.plan.order_by {
+            let values = evaluate(match key.expr.ty(&rows.schema)? {
+                Type::Json => call("json_sort_key", [key.expr.clone()]),
+                // Arrow sorts a negative zero before a positive one.
+                Type::Float => call("+", [key.expr.clone(), lit(0.0)]),
+                _ => key.expr.clone(),
+            })?;
+            let options = SortOptions { descending: key.descending, nulls_first: key.nulls_first };
+            keys.push(SortColumn { values, options: Some(options) });
+        }
+        let values = Arc::new(UInt64Array::from_iter_values(0..rows.len() as u64));
+        keys.push(SortColumn { values, options: None });
+        take_arrays(&columns, &lexsort_to_indices(&keys, None).map_err(kernel)?, None)
+            .map_err(kernel)
+    }
+}
+
+impl ResultStream for BoundedRows {
+    fn schema(&self) -> Arc<Schema> {
+        self.schema.clone()
+    }
+
+    fn types(&self) -> Vec<SqlType> {
+        self.plan.columns.iter().map(|(_, ty, _)| ty.clone()).collect()
+    }
+
+    fn next(&mut self, keep_waiting: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>> {
+        if self.plan.limit == Some(0) {
+            return Ok(None);
+        }
+        let Some((rows, is_last)) = self.read(keep_waiting)? else { return Ok(None) };
+        let BoundedPlan { offset, limit, .. } = &mut self.plan;
+        let skipped = (rows.len() as u64).min(*offset);
+        let taken = (rows.len() as u64 - skipped).min(limit.unwrap_or(u64::MAX));
+        *offset -= skipped;
+        *limit = if is_last { Some(0) } else { limit.map(|limit| limit - taken) };
+        let slice = |column: &ArrayRef| column.slice(skipped as usize, taken as usize);
+        Ok(Some(self.sorted(&rows)?.iter().map(slice).collect()))
+    }
+
     fn warnings(&self) -> Vec<String> {
-        let note = "the streams engine follows event time: wellhead[sql] gives standard results";
-        self.dropped_records()
-            .entries()
-            .iter()
-            .map(ToString::to_string)
-            .chain([note.into()])
-            .collect()
+        self.dropped.entries().iter().map(ToString::to_string).chain(self.warning.clone()).collect()
     }
 }

@@ -27,6 +27,7 @@ impl PushQuery {
         let remaining = select.limit.and_then(|n| n.try_into().ok()).unwrap_or(usize::MAX);
         let unlimited = Statement::Select(sql::Query { limit: None, ..select.clone() });
         let (mut plan, mut catalog) = (Plan::default(), catalog.clone());
+        catalog.plan_once();
         let QueryResult::Query(node) = catalog.execute(&mut plan, &unlimited)? else {
             unreachable!("a SELECT has a node");
         };

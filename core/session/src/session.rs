@@ -192,7 +192,11 @@ impl Session {
             None => engine::start(&topics.properties, topics.timeout, *memory_limit, *cache)?
                 .unwrap_or_else(|| {
                     let properties = self.streams_properties();
-                    Box::new(StreamsEngine::new(properties, topics.timeout, *memory_limit))
+                    Box::new(StreamsEngine {
+                        properties,
+                        timeout: topics.timeout,
+                        has_memory_limit: memory_limit.is_some(),
+                    })
                 }),
         };
         Ok(&**self.engine.insert(engine))

@@ -123,7 +123,7 @@ impl Topics {
         // The subject may precede the first record.
         let Some(url) = registry.filter(|_| value_id.is_some() || inference.records() == 0) else {
             let remedy =
-                ". To decode them, set schema.registry.url (schema_registry_url in Python)";
+                ". To decode them, set schema.registry.url (schema_registry_url= in Python)";
             return Ok(Discovered { schema, origin, warning: undecoded(remedy) });
         };
         match registered(Registered::value(url, name), "value", value_id) {

@@ -82,7 +82,7 @@ class Session:
             return None, tables | {name: self._fallback(name, e) for name in names}
         for relation in json.loads(executed["relations"]):
             if relation["source"] is not None:
-                relation["source"]["strict"] = self.strict or relation["source"].get("strict", False)
+                relation["source"] |= {"strict": True} if self.strict else {}
                 topic = _Topic(self.cluster, relation.copy, self.logs)
                 tables[relation["name"]] = TopicTable(topic, ["*"], self.timeout)
         for name, why in executed["missing"]:

@@ -1,10 +1,8 @@
-"""`table`: a topic as a table of DuckDB, polars, pandas, pyarrow or datafusion, without a running
-program."""
+"""`TopicTable`: a topic as a table of DuckDB, polars, pandas, pyarrow or datafusion."""
 
 import json
-import logging
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Callable, Dict, List, Mapping, Optional, Sequence, Tuple
+from typing import Any, Callable, Dict, List, Mapping, Optional, Sequence, Tuple
 
 from ._broker import (
     Bootstrap,
@@ -19,21 +17,14 @@ from ._conf import _text, resolve_paths
 from ._deprecated import warn_renamed
 from ._told import DroppedRecords, left_out
 from ._wellhead import (
-    KafkaError,
     KafkaException,
     TopicPartition,
     _configure_registry,
     _plan_check,
-    _Script,
     _Table,
     _Told,
 )
 from .admin import AdminClient, OffsetSpec
-
-if TYPE_CHECKING:
-    from .streams._formats import FormatLike
-    from .streams._source import KeyLike
-    from .streams._types import SchemaLike
 
 #: What every record has beside its own columns. A declared column hides one of that name.
 OF_EVERY_RECORD = {
@@ -42,7 +33,6 @@ OF_EVERY_RECORD = {
     "_partition": "int",
     "_offset": "int",
 }
-_PARTS = ("key", "fields")
 
 
 class _Cluster:
@@ -291,11 +281,7 @@ class TopicTable:
         return _Table(source, columns, pandas, client, self._timeout, self._topic.told)
 
     def _view(self) -> Any:
-        from ._sql import sql
-
-        (_, bootstrap), *config = self._topic.cluster.properties()
-        query = f"SELECT {', '.join(map(quoted, self.columns))} FROM {quoted(self.name)}"
-        return sql(query, bootstrap=bootstrap, config=dict(config), timeout=self._timeout)
+        return self._topic.relation["select"](self.columns)
 
     def __repr__(self) -> str:
         text = ", ".join(f"{n} {t}" for n, t in self.schema.items())
@@ -306,96 +292,8 @@ def quoted(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
 
 
-def _resolve(cluster: _Cluster, name: str, timeout: float) -> Dict[str, Any]:
-    # A stored schema has the column `key` only for a query that names it.
-    script = _Script(f"SELECT key FROM {quoted(name)}", "null")
-    executed = script.execute(cluster.properties(), timeout, None, None, [])
-    for warning in executed["warnings"]:
-        logging.getLogger("wellhead").warning(warning)
-    if executed["missing"]:
-        with AdminClient({**dict(cluster.client()), "allow.auto.create.topics": False}) as admin:
-            error = admin.list_topics(name, timeout).topics[name].error
-        code = KafkaError.UNKNOWN_TOPIC_OR_PART if error is None else error.code()
-        raise KafkaException(KafkaError(code, f"topic {name} does not exist"))
-    return dict(json.loads(executed["relations"])[0])
-
-
 def declared(source: Dict[str, Any], client: List[Tuple[str, str]], timeout: float) -> TopicTable:
     """A topic as a plan has it, for whoever tells himself what was left out."""
     cluster = _Cluster(dict(client)["bootstrap.servers"], {})
     cluster._config = [(k, v) for k, v in client if k != "bootstrap.servers"]
     return TopicTable(_Topic(cluster, lambda: {"source": source}, aloud=False), ["*"], timeout)
-
-
-def table(
-    topic: str,
-    schema: "Optional[SchemaLike]" = None,
-    *,
-    bootstrap: Optional[Bootstrap] = None,
-    key: "KeyLike" = None,
-    format: "Optional[FormatLike]" = None,
-    key_format: "Optional[FormatLike]" = None,
-    time: Optional[str] = None,
-    latest: Optional[bool] = None,
-    strict: bool = False,
-    timeout: float = 30.0,
-    config: Optional[Mapping[str, Any]] = None,
-    **properties: Any,
-) -> TopicTable:
-    """Returns a topic as a table for DuckDB, Polars, pandas, pyarrow or DataFusion.
-
-        orders = wellhead.table("orders", bootstrap="localhost:9092")
-        duckdb.sql("SELECT item, sum(price) FROM orders GROUP BY item")
-        polars.DataFrame(orders)
-
-    `bootstrap`: `host:port`, a `Broker`, or `embedded://./data`, which opens a broker on that
-        directory if necessary. Defaults to this process's only broker, then $WELLHEAD_BOOTSTRAP,
-        then localhost:9092.
-    `schema`, `key`, `format`, `key_format`, `time`: as in `streams.App.stream`. Without a schema,
-        the name resolves as in SQL: by the catalog, a stored schema, the registry or inference.
-    `latest`: keep only the latest record per key, like `streams.App.table`. The default is True
-        if the resolved schema is that of a table.
-    `strict`: fail on an unreadable record. By default it is skipped, logged, and reported by
-        `dropped_records()`. Also fail, instead of warning, if an open transaction hides records.
-    `timeout`: seconds to wait for the cluster.
-
-    Records with a schema ID are decoded using `schema_registry_url`, or the embedded broker's
-    registry. Other keywords are client properties.
-    """
-    from .streams._source import source_json
-
-    def declare(name: str, columns: Any, keys: Any, written: Any) -> Dict[str, Any]:
-        return source_json(name, "stream", columns, keys, written, key_format, cluster.registry)
-
-    def resolve() -> Dict[str, Any]:
-        if schema is not None or format not in (None, "json"):
-            relation: Dict[str, Any] = {"source": declare(topic, schema, key, format or "json")}
-        else:
-            relation = _resolve(cluster, topic, timeout)
-        source = relation["source"]
-        if source is None:
-            if key or key_format or time or latest or strict:
-                raise ValueError(f"{topic} is a view, which takes no key, time, latest or strict")
-            return relation
-        if "columns" in relation and (key is not None or key_format is not None):
-            old, values = ({f["name"]: f["type"] for f in source.get(p, ())} for p in _PARTS)
-            keys = key or (None if key_format == "registry" else old)
-            rekeyed = declare(source["topic"], {**old, **values}, keys, "json")
-            source["key"] = rekeyed.get("key", [])
-            source["key_format"] = rekeyed.get("key_format", "text")
-            source["fields"] = [f for f in rekeyed["fields"] if f["name"] in values]
-            new = {f["name"]: f["type"] for f in source["key"]}
-            relation["columns"] = [*new.items(), *(c for c in relation["columns"] if c[0] not in new)]
-        if latest is not None or source["kind"] == "global":
-            source["kind"] = "table" if latest or latest is None else "stream"
-        if time is not None:
-            source["time"] = time
-        if strict:
-            source["strict"] = True
-        return relation
-
-    given = dict(config or {})
-    for name, value in properties.items():
-        given[name if "." in name else name.replace("_", ".")] = value
-    cluster = _Cluster(bootstrap, given)
-    return TopicTable(_Topic(cluster, resolve), ["*"], timeout)

@@ -35,8 +35,10 @@ fn check_options(command: &Command) -> Result<()> {
 /// Accepts only a statement whose inputs are all in the cluster. The engines take other names for
 /// files.
 pub fn resolve(request: &Request<'_>, names: &Namespace, statement: &Statement) -> Result<Scope> {
-    if matches!(statement, Statement::Ask(query) if !is_select(&query.tree)) {
-        return Err(refused("COPY"));
+    if let Statement::Ask(query) = statement
+        && let Some(feature) = query.file_reader().or((!is_select(&query.tree)).then_some("COPY"))
+    {
+        return Err(refused(feature));
     }
     let scope = names.resolve(statement, &|_| false)?;
     if let Some((name, _)) = scope.missing.first().filter(|(name, _)| name.contains(['.', '/'])) {

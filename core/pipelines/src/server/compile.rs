@@ -127,6 +127,7 @@ impl Compiler<'_> {
             reads: BTreeSet::from([source.topic.clone()]),
             writes: BTreeSet::new(),
             memory_bytes,
+            rule_version: None,
         });
         self.check_replacement(&object, None)?;
         Ok(Compiled::New { object, partitions: None, warning: self.warning })
@@ -198,6 +199,7 @@ impl Compiler<'_> {
     /// Executes the statement in the SQL catalog, and records what it uses.
     fn plan(&mut self, statement: &Statement, object: &mut Object) -> Result<Plan> {
         let mut plan = Plan::default();
+        self.catalog.plan_once();
         self.catalog.execute(&mut plan, statement).map_err(|e| {
             // That message recommends the option `registry`, which the server refuses.
             let needs_registry = e.message().contains("registry = '");
@@ -227,7 +229,8 @@ impl Compiler<'_> {
             }
         }
         let memory_bytes = self.memory_bytes(memory)?;
-        Ok(Job { work: Work::Query { plan: stored }, reads, writes, memory_bytes })
+        let rule_version = Some(self.catalog.rule_version()).filter(|version| *version > 1);
+        Ok(Job { work: Work::Query { plan: stored }, reads, writes, memory_bytes, rule_version })
     }
 
     fn memory_bytes(&self, option: Option<String>) -> Result<u64> {

@@ -81,7 +81,10 @@ pub fn explain(session: &Session<'_>, object: &Object) -> Result<Executed> {
         lines.extend(session.catalog.node_of(object.id).map(|node| format!("Node: {node}")));
         lines.extend(status.error.map(|error| format!("Error: {error}")));
         lines.push(format!("Memory: {} bytes", job.memory_bytes));
-        lines.extend((!object.is_sink()).then(|| format!("Group: {}", object.id.application())));
+        if !object.is_sink() {
+            lines.push(format!("Group: {}", object.id.application()));
+            lines.push(format!("Rule version: {}", job.rule_version.unwrap_or(1)));
+        }
     }
     lines.push(topology(object)?);
     Ok(Executed::message(lines.join("\n")))

@@ -104,7 +104,7 @@ fn parameters_stay_values() {
         ("SELECT * FROM ?", json!(["t"]), "cannot be a name or a file (line 1, column 15)"),
         ("SELECT * FROM t a JOIN t b ON true, (?)", json!(["t"]), "cannot be a name"),
         ("SELECT n AS ? FROM t", json!(["x"]), "cannot be a name"),
-        ("SELECT s, count(*) FROM t GROUP BY ?", json!([1]), "GROUP BY"),
+        ("SELECT s, count(*) FROM t GROUP BY ?", json!([1]), "neither grouped by"),
         ("SELECT $a FROM t", json!({}), "$a has no value (line 1, column 8)"),
         ("SELECT ? FROM t", json!([1, 2]), "$2 has a value, but no placeholder"),
         ("SELECT ?, $1 FROM t", json!([1]), "cannot mix"),
@@ -114,4 +114,14 @@ fn parameters_stay_values() {
         let found = user.read(script, &parameters).expect_err(script);
         assert!(found.message().contains(error), "{script}: {found}");
     }
+}
+
+#[test]
+fn a_stored_query_keeps_its_rule_version() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&format!("{ORDERS} {TOTALS}"));
+    user.run("CREATE TABLE best AS SELECT * FROM totals WHERE n = (SELECT max(n) FROM totals)");
+    assert!(user.run("EXPLAIN totals").message.contains("Rule version: 1"));
+    assert!(user.run("EXPLAIN best").message.contains("Rule version: 2"));
 }

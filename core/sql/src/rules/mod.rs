@@ -4,6 +4,7 @@
 //! start. So the output of a released [`RuleVersion`] must never change: add a version instead.
 
 mod blocks;
+mod bounded;
 mod decorrelate;
 mod grouping_sets;
 mod join_order;
@@ -11,10 +12,13 @@ mod limits;
 mod predicates;
 mod prune;
 mod references;
+mod row_order;
 mod set_operations;
 mod subqueries;
 
+pub use bounded::bounded;
 pub use predicates::{is_movable, null_safe_operands};
+pub use row_order::choose_order;
 pub use subqueries::SUBQUERY;
 
 use crate::Position;

@@ -13,6 +13,7 @@ pub(crate) use nodes::{
     to_position,
 };
 pub use query::{Annotations, JoinClauses, Part, Query, WindowClause};
+pub use relations::READERS;
 pub use relations::RelationName;
 pub(crate) use relations::relations;
 pub use statement::{Column, CreateSink, Kind, Options, Parsed, Show, Statement, option};

@@ -9,7 +9,7 @@ use wellhead_base::{Error, Result};
 
 /// The file-reading functions of other dialects.
 #[rustfmt::skip]
-const READERS: [&str; 8] = [
+pub const READERS: [&str; 8] = [
     "read_csv", "read_csv_auto", "read_parquet", "parquet_scan", "read_json", "read_json_auto",
     "read_ndjson", "read_ndjson_auto",
 ];

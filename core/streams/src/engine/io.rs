@@ -103,17 +103,21 @@ impl SourceReader {
         let n = input.len();
         let mut columns: Vec<ArrayRef> = Vec::with_capacity(self.schema.len());
         let mut bad: BTreeMap<usize, String> = BTreeMap::new();
+        let locate = |e: Error, cause: Option<&(usize, String)>| {
+            let Some(at) = cause.map(|(i, _)| input.offsets[*i]) else { return e };
+            Error::new(e.code, format!("{topic}-{partition} at offset {at}: {}", e.message()))
+        };
         if let Some(d) = &mut self.key {
             let decoded = d.decode(input.keys);
             if let Some(e) = decoded.stop {
-                return Err(e);
+                return Err(locate(e, decoded.bad.first()));
             }
             columns.extend(decoded.columns);
             bad.extend(decoded.bad.into_iter().map(|(i, reason)| (i, format!("key: {reason}"))));
         }
         let decoded = self.value.decode(input.values);
         if let Some(e) = decoded.stop {
-            return Err(e);
+            return Err(locate(e, decoded.bad.first()));
         }
         columns.extend(decoded.columns);
         for (i, reason) in decoded.bad {

@@ -3,12 +3,14 @@
 //! The caller owns the plan, which may come from a builder in any language. A topic becomes a
 //! source node when a query first reads it, and an identical existing source is reused.
 
+mod bounded;
 mod columns;
 mod functions;
 mod insert;
 mod saved;
 mod views;
 
+pub use bounded::BoundedPlan;
 pub use views::Definition;
 pub(super) use {
     columns::type_of,

@@ -59,7 +59,10 @@ pub use wellhead_sql::parse::is_complete;
 pub use wellhead_sql::syntax::{Kind, Options, Show};
 #[doc(hidden)]
 pub use {
-    catalog::Definition, parse::table_position, wellhead_sql::SYNONYMS, wellhead_sql::parse::offset,
+    catalog::{BoundedPlan, Definition},
+    parse::table_position,
+    wellhead_sql::SYNONYMS,
+    wellhead_sql::parse::offset,
 };
 
 /// Deprecated: use [`QueryResult`].

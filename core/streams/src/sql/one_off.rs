@@ -87,6 +87,11 @@ impl OneOffQuery {
     pub fn mentions(&self, word: &str) -> usize {
         self.annotations.mentions(word)
     }
+    /// A function like `read_csv` that the query mentions.
+    #[doc(hidden)]
+    pub fn file_reader(&self) -> Option<&'static str> {
+        syntax::READERS.into_iter().find(|name| self.mentions(name) > 0)
+    }
     /// Whether the statement is an EXPLAIN.
     pub fn explains(&self) -> bool {
         matches!(*self.tree, ast::Statement::Explain { .. })

@@ -200,7 +200,8 @@ class App:
             names["params"], params = params, None
         for n, rows in names.items():
             self._mine(n, rows)
-        answers = self._plan.sql(text, {n: rows._node for n, rows in names.items()}, encode(params))
+        nodes = {n: rows._node for n, rows in names.items()}
+        answers = self._plan.sql(text, nodes, encode(params))
         for at, node in enumerate(self._plan.nodes):
             op = node["op"]
             if isinstance(op, dict) and "sink" in op and op["sink"]["topic"] not in self._sinks:

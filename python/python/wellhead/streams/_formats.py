@@ -1,7 +1,7 @@
 """How the bytes of keys and values are written. A plain text names those that need nothing else."""
 
 import json
-from typing import Any, Callable, Dict, List, Mapping, Optional, Sequence, Tuple, Union
+from typing import Any, Callable, Dict, List, Mapping, Optional, Tuple, Union
 
 from .._wellhead import _registered
 
@@ -103,12 +103,9 @@ def of_registry(written: Any, topic: str, part: str, where: Where) -> Optional[D
     return {"registered": {"registry": url, "subject": subject, **options}}
 
 
-def look_up(
-    written: Dict[str, Any], declared: bool, name: str, ids: Sequence[int] = ()
-) -> Tuple[Any, Dict[str, str]]:
-    """With what the registry has, and the columns. `ids` are those of records, for a registry that
-    has no such subject."""
-    found = json.loads(_registered(json.dumps(written), declared, name, list(ids)))
+def look_up(written: Dict[str, Any], declared: bool, name: str) -> Tuple[Any, Dict[str, str]]:
+    """With what the registry has, and the columns."""
+    found = json.loads(_registered(json.dumps(written), declared, name))
     fields: List[Dict[str, str]] = found["fields"] or []
     return found["format"], {f["name"]: f["type"] for f in fields}
 

@@ -28,6 +28,9 @@ use crate::expr::Expr;
 use crate::plan::Emit;
 use wellhead_sql::rules::RuleVersion;
 
+/// The stream without records that gives a bounded query of constants its task.
+pub(super) const NO_INPUT: &str = "__no_input";
+
 /// Expressions with their names.
 type Items = Vec<(String, Expr)>;
 

@@ -2,7 +2,7 @@
 
 use super::block::{Block, Input};
 use super::relation::unique;
-use super::{Context, Relation, output, sets, window};
+use super::{Context, NO_INPUT, Relation, output, sets, window};
 use crate::expr::Expr;
 use crate::plan::{Emit, NodeOp, Plan};
 use crate::sql::{Catalog, Kind};
@@ -131,7 +131,8 @@ impl<'a> QueryPlanner<'a> {
 
     fn values(&mut self, q: &Query, rows: &[Vec<Expr>]) -> Result<Relation> {
         self.catalog.rule_version.require(RuleVersion::V2)?;
-        let anchor = self.any_source(&self.bound.query).ok_or_else(|| {
+        let placeholder = self.catalog.contains(NO_INPUT).then_some(NO_INPUT);
+        let anchor = self.any_source(&self.bound.query).or(placeholder).ok_or_else(|| {
             Error::invalid_arg("expected FROM: a continuous query reads a stream or table")
         })?;
         let (anchor, names) = (self.catalog.relation(self.plan, anchor)?.node, self.names(q));

@@ -1,0 +1,117 @@
+//! Prepares a one-off query for the streams engine. Clauses that follow event time there become
+//! plain joins and groups, whose final result does not depend on the order of the input.
+
+use crate::SqlType;
+use crate::plan::{
+    AggregateCall, Body, BoundQuery, ColumnId, Columns, FromItem, GroupKey, Join, JoinKind,
+    Located, Query, Select, Source, TimeWindow, WindowFunction, conjunction,
+};
+use wellhead_expr::Type;
+use wellhead_expr::expr::{Expr, call, col, lit};
+
+const EVENT_TIME: &str = "_timestamp";
+
+/// Returns whether the query still depends on the event time of its inputs.
+pub fn bounded(bound: &mut BoundQuery) -> bool {
+    let mut uses_time = query(&mut bound.query, &mut bound.columns);
+    bound.query.visit_expressions(&mut |e| {
+        uses_time |= bound.columns.named(e).columns().contains(EVENT_TIME);
+    });
+    uses_time
+}
+
+fn query(q: &mut Query, columns: &mut Columns) -> bool {
+    (q.emit, q.state_ttl_ms) = (None, None);
+    let mut uses_time = false;
+    for child in q.children_mut() {
+        uses_time |= query(child, columns);
+    }
+    let Body::Select(select) = &mut q.body else { return uses_time };
+    select.partition_by = None;
+    let time = join_by_conditions(select);
+    for e in select.expressions_mut() {
+        crate::plan::rewrite(e, &mut |part| (*part == col(EVENT_TIME)).then(|| time.clone()));
+    }
+    group_by_bounds(select, time, columns);
+    for window in &mut select.windows {
+        if let WindowFunction::Aggregate(call) = &mut window.function {
+            make_exact(call);
+        }
+    }
+    if let Some(group_by) = &mut select.group_by {
+        uses_time |= group_by.window.is_some();
+        for aggregate in &mut group_by.aggregates {
+            make_exact(&mut aggregate.call);
+            uses_time |= matches!(&*aggregate.call.function, "first" | "last");
+        }
+    }
+    uses_time || select.inputs().any(|item| item.window.is_some())
+}
+
+/// Turns WITHIN into conditions. Returns the event time of the joined rows.
+fn join_by_conditions(select: &mut Select) -> Expr {
+    let time_of = |item: &FromItem| {
+        let found = item.metadata.iter().find(|(name, _)| *name == EVENT_TIME);
+        found.map_or(col(EVENT_TIME), |(_, id)| id.expr())
+    };
+    let mut time = select.from.as_ref().map_or(col(EVENT_TIME), time_of);
+    for join in &mut select.joins {
+        (join.grace_ms, join.ttl_ms, join.as_of) = (None, None, None);
+        if let Some((before_ms, after_ms)) = join.within.take() {
+            let right = time_of(&join.right);
+            let lead_ms = call("-", [right.clone(), time.clone()]);
+            join.on.push(call("between", [lead_ms, lit(-before_ms), lit(after_ms)]));
+            time = call("greatest", [time, right]);
+        }
+    }
+    time
+}
+
+/// Replaces a tumbling or hopping window by two more group keys.
+fn group_by_bounds(select: &mut Select, event_time: Expr, columns: &mut Columns) {
+    let Some(group_by) = &mut select.group_by else { return };
+    let Some(mut window) = group_by.window.take() else { return };
+    let (size_ms, advance_ms) = match window.window {
+        TimeWindow::Tumbling { size_ms } => (size_ms, size_ms),
+        TimeWindow::Hopping { size_ms, advance_ms } => (size_ms, advance_ms),
+        TimeWindow::Sliding { .. } | TimeWindow::Session { .. } => {
+            window.grace_ms = None;
+            group_by.window = Some(window);
+            return;
+        }
+    };
+    let (time_ms, position) = (window.time.unwrap_or(event_time).cast(Type::Int), window.position);
+    let remainder = |of: Expr| call("%", [of, lit(advance_ms)]);
+    let mut start =
+        call("-", [time_ms.clone(), remainder(remainder(time_ms.clone()) + advance_ms)]);
+    if size_ms != advance_ms {
+        let starts =
+            call("generate_series", [start, time_ms.clone() - (size_ms - 1), lit(-advance_ms)]);
+        let source = Source::Unnest { lists: vec![starts], ordinality: false, members: Vec::new() };
+        let id: ColumnId = columns.add("hop_start", SqlType::Int);
+        let (qualifier, metadata) = ("hop".to_owned(), Vec::new());
+        let item =
+            FromItem { source, qualifier, columns: vec![id], metadata, window: None, position };
+        select.joins.push(Join::new(JoinKind::Inner, item, Vec::new()));
+        start = id.expr();
+    }
+    for (id, bound) in [(window.start, start.clone()), (window.end, start + size_ms)] {
+        let index = group_by.keys.len();
+        group_by.sets.iter_mut().flatten().for_each(|set| set.push(index));
+        group_by.keys.push(GroupKey { id, expr: bound.cast(Type::Timestamp), index, position });
+    }
+    let conditions =
+        select.filter.take().map(|f| f.expr).into_iter().chain([time_ms.is_not_null()]);
+    select.filter = conjunction(conditions.collect()).map(|expr| Located { expr, position });
+}
+
+fn make_exact(aggregate: &mut AggregateCall) {
+    match &*aggregate.function {
+        "approx_count_distinct" => "count_distinct".clone_into(&mut aggregate.function),
+        "approx_quantile" | "approx_percentile_cont" => {
+            "quantile".clone_into(&mut aggregate.function);
+            aggregate.args[0] = aggregate.args[0].clone().cast(Type::Float);
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,102 @@
+//! Plans a one-off query for the streams engine, where DataFusion is not installed.
+
+use super::Catalog;
+use crate::expr::{Expr, PROCTIME, Scalar, col};
+use crate::limits::WINDOW_MS_MAX;
+use crate::plan::{Emit, NodeId, NodeOp, Plan, SourceKind};
+use crate::sql::backend::{self, Context, NO_INPUT};
+use crate::sql::{Kind, OneOffQuery, parse_one};
+use std::sync::Arc;
+use wellhead_base::{Code, Error, Result};
+use wellhead_sql::plan::{
+    Body, BoundQuery, ColumnId, Distinct, Naming, SortKey, arguments, rewrite,
+};
+use wellhead_sql::{SqlType, rules, with_large_stack};
+
+/// A plan whose final rows, once sorted, sliced and projected, are a one-off query's result.
+pub struct BoundedPlan {
+    pub plan: Plan,
+    pub node: NodeId,
+    /// False if its only source is a placeholder without records.
+    pub reads_topics: bool,
+    /// The name, type and field of each result column.
+    pub columns: Vec<(String, SqlType, String)>,
+    pub order_by: Vec<SortKey>,
+    pub offset: u64,
+    pub limit: Option<u64>,
+}
+
+impl Catalog {
+    /// Fails with `NOT_IMPLEMENTED` for a valid query that the streams engine cannot answer.
+    #[doc(hidden)]
+    pub fn plan_bounded(&self, query: &OneOffQuery, now_ms: i64) -> Result<BoundedPlan> {
+        with_large_stack(|| {
+            let mut bound = query.bind(self)?;
+            let now =
+                |e: &Expr| arguments(e, PROCTIME).map(|_| Expr::Lit(Scalar::Timestamp(now_ms)));
+            bound.query.visit_expressions(&mut |e| rewrite(e, &mut |part| now(part)));
+            rules::choose_order(&mut bound);
+            let mut catalog = self.for_bounded_reads(rules::bounded(&mut bound))?;
+            catalog.plan_unordered(&mut bound).map_err(|e| {
+                Error::new(Code::NOT_IMPLEMENTED, bound.columns.name_in_error(&e).message())
+            })
+        })
+    }
+
+    fn for_bounded_reads(&self, uses_time: bool) -> Result<Catalog> {
+        let mut catalog = self.clone();
+        let placeholder = parse_one(&format!("CREATE STREAM \"{NO_INPUT}\" (unused int)"))?;
+        catalog.execute(&mut Plan::default(), &placeholder)?;
+        for object in catalog.objects.iter_mut().map(Arc::make_mut) {
+            let Some(source) = &mut object.entry.source else { continue };
+            // A source drops the rows that lack their event time.
+            source.time.take_if(|_| !uses_time);
+            if source.kind == SourceKind::Global {
+                (source.kind, object.kind) = (SourceKind::Table, Kind::Table);
+            }
+        }
+        Ok(catalog)
+    }
+
+    fn plan_unordered(&mut self, bound: &mut BoundQuery) -> Result<BoundedPlan> {
+        let query = &mut bound.query;
+        let (visible, mut order_by) = (query.output.clone(), query.order_by.clone());
+        let (offset, limit) = (std::mem::take(&mut query.offset), query.limit.take());
+        if let Body::Select(select) = &mut query.body {
+            query.order_by.retain(|_| matches!(select.distinct, Distinct::On(_)));
+            for item in select.items.iter_mut().filter(|item| item.naming == Naming::Hidden) {
+                (item.naming, bound.columns[item.id].name) =
+                    (Naming::Alias, format!("_sort{}", item.id.0));
+                query.output.push(item.id);
+            }
+        }
+        let (mut plan, grace_ms, emit) =
+            (Plan::default(), Some(WINDOW_MS_MAX), Some(Emit::Changes));
+        let cx = Context { bounded: true, nested: true, grace_ms, emit, ..Context::default() };
+        let rows = backend::query(&mut plan, self, bound, cx)?;
+        let mut operators = plan.nodes.iter().map(|node| &node.op);
+        // Its last windows would never close.
+        if operators.clone().any(|op| matches!(op, NodeOp::Aggregate(a) if a.emit == Emit::Final)) {
+            return Err(Error::invalid_arg("a window over windows is not supported"));
+        }
+        let field = |id: ColumnId| {
+            let at = bound.query.output.iter().position(|column| *column == id);
+            at.and_then(|at| rows.outputs[at].clone()).expect("a nested query has all its columns")
+        };
+        for key in &mut order_by {
+            rewrite(&mut key.expr, &mut |e| ColumnId::of(e).map(|id| col(field(id))));
+        }
+        let column = |id| (bound.columns[id].name.clone(), bound.columns[id].ty.clone(), field(id));
+        let columns = visible.into_iter().map(column).collect();
+        let reads_topics =
+            operators.any(|op| matches!(op, NodeOp::Source(s) if s.topic != NO_INPUT));
+        let mut node = rows.node;
+        if !reads_topics {
+            // The caller looks the rows up, so they need a store.
+            for op in [NodeOp::ToStream, NodeOp::ToTable] {
+                node = plan.push_standard(op, vec![node]);
+            }
+        }
+        Ok(BoundedPlan { plan, node, reads_topics, columns, order_by, offset, limit })
+    }
+}

@@ -1,0 +1,117 @@
+"""`table`: opens a topic with the caller's schema, or with that of the SQL session."""
+
+import json
+import logging
+from typing import TYPE_CHECKING, Any, Dict, List, Mapping, Optional
+
+from ._broker import Bootstrap
+from ._sql import sql
+from ._table import TopicTable, _Cluster, _Topic, quoted
+from ._wellhead import KafkaError, KafkaException, _Script
+from .admin import AdminClient
+
+if TYPE_CHECKING:
+    from .streams._formats import FormatLike
+    from .streams._source import KeyLike
+    from .streams._types import SchemaLike
+
+
+def table(
+    topic: str,
+    schema: "Optional[SchemaLike]" = None,
+    *,
+    bootstrap: Optional[Bootstrap] = None,
+    key: "KeyLike" = None,
+    format: "Optional[FormatLike]" = None,
+    key_format: "Optional[FormatLike]" = None,
+    time: Optional[str] = None,
+    latest: Optional[bool] = None,
+    strict: bool = False,
+    timeout: float = 30.0,
+    config: Optional[Mapping[str, Any]] = None,
+    **properties: Any,
+) -> TopicTable:
+    """Returns a topic as a table for DuckDB, Polars, pandas, pyarrow or DataFusion.
+
+        orders = wellhead.table("orders", bootstrap="localhost:9092")
+        duckdb.sql("SELECT item, sum(price) FROM orders GROUP BY item")
+        polars.DataFrame(orders)
+
+    `bootstrap`: `host:port`, a `Broker`, or `embedded://./data`, which opens a broker on that
+        directory if necessary. Defaults to this process's only broker, then $WELLHEAD_BOOTSTRAP,
+        then localhost:9092.
+    `schema`, `key`, `format`, `key_format`, `time`: as in `streams.App.stream`. Without a schema,
+        the name resolves as in SQL: by the catalog, a stored schema, the registry or inference.
+    `latest`: keep only the latest record per key, like `streams.App.table`. The default is True
+        if the resolved schema is that of a table.
+    `strict`: fail on an unreadable record. By default it is skipped, logged, and reported by
+        `dropped_records()`. Also fail, instead of warning, if an open transaction hides records.
+    `timeout`: seconds to wait for the cluster.
+
+    Records with a schema ID are decoded using `schema_registry_url`, or the embedded broker's
+    registry. Other keywords are client properties.
+    """
+    from .streams._source import source_json
+
+    def declare(name: str, columns: Any, keys: Any, written: Any) -> Dict[str, Any]:
+        return source_json(name, "stream", columns, keys, written, key_format, cluster.registry)
+
+    def resolve() -> Dict[str, Any]:
+        if schema is not None or format not in (None, "json"):
+            relation: Dict[str, Any] = {"source": declare(topic, schema, key, format or "json")}
+        else:
+            relation = _resolve(cluster, topic, timeout)
+        source = relation["source"]
+        if source is None:
+            if key or key_format or time or latest or strict:
+                raise ValueError(f"{topic} is a view, which takes no key, time, latest or strict")
+            return relation
+        if "columns" in relation and (key is not None or key_format is not None):
+            old, values = _types(source.get("key", [])), _types(source["fields"])
+            keys = key or (None if key_format == "registry" else old)
+            _replace_key(relation, declare(source["topic"], {**old, **values}, keys, "json"))
+        if latest is not None or source["kind"] == "global":
+            source["kind"] = "table" if latest or latest is None else "stream"
+        if time is not None:
+            source["time"] = time
+        if strict:
+            source["strict"] = True
+        return relation
+
+    given = dict(config or {})
+    for name, value in properties.items():
+        given[name if "." in name else name.replace("_", ".")] = value
+    cluster = _Cluster(bootstrap, given)
+    return TopicTable(_Topic(cluster, resolve), ["*"], timeout)
+
+
+def _resolve(cluster: _Cluster, name: str, timeout: float) -> Dict[str, Any]:
+    # A stored schema has the column `key` only for a query that names it.
+    script = _Script(f"SELECT key FROM {quoted(name)}", "null")
+    executed = script.execute(cluster.properties(), timeout, None, None, [])
+    for warning in executed["warnings"]:
+        logging.getLogger("wellhead").warning(warning)
+    if executed["missing"]:
+        with AdminClient({**dict(cluster.client()), "allow.auto.create.topics": False}) as admin:
+            error = admin.list_topics(name, timeout).topics[name].error
+        code = KafkaError.UNKNOWN_TOPIC_OR_PART if error is None else error.code()
+        raise KafkaException(KafkaError(code, f"topic {name} does not exist"))
+
+    def select(columns: List[str]) -> Any:
+        (_, bootstrap), *config = cluster.properties()
+        query = f"SELECT {', '.join(map(quoted, columns))} FROM {quoted(name)}"
+        return sql(query, bootstrap=bootstrap, config=dict(config), timeout=timeout)
+
+    return {**json.loads(executed["relations"])[0], "select": select}
+
+
+def _replace_key(relation: Dict[str, Any], declared: Dict[str, Any]) -> None:
+    source = relation["source"]
+    source.update(key=declared.get("key", []), key_format=declared.get("key_format", "text"))
+    key = _types(source["key"])
+    source["fields"] = [f for f in source["fields"] if f["name"] not in key]
+    relation["columns"] = [*key.items(), *(c for c in relation["columns"] if c[0] not in key)]
+
+
+def _types(fields: List[Dict[str, str]]) -> Dict[str, str]:
+    return {f["name"]: f["type"] for f in fields}
