@@ -16,8 +16,8 @@ pub fn values(
     columns: Option<&[String]>,
     rows: &[Vec<Expr>],
 ) -> Outcome<String> {
-    let (entry, _, schema) = catalog.find(into)?;
-    let records = sql::encode_rows(entry, schema, columns, rows)?;
+    let (entry, ..) = catalog.find(into)?;
+    let records = catalog.encode_rows(into, columns, rows)?;
     let topic = entry.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
     let producer =
         Producer::new(cluster.properties(&[("message.timeout.ms", "30000"), ("linger.ms", "1")]))?;

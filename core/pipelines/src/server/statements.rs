@@ -69,7 +69,12 @@ impl Execution<'_> {
                 Statement::Terminate(name) => self.drop(name, &["query", "sink"], false, false),
                 Statement::Drop { kind, name, if_exists, delete_topic } => {
                     let kind = if *kind == Kind::Stream { "stream" } else { "table" };
-                    self.drop(name, &[kind, "view"], *if_exists, *delete_topic)
+                    let kinds: &[&str] = if session.sql_catalog().is_materialized_view(name) {
+                        &["stream", "table"]
+                    } else {
+                        &[kind, "view"]
+                    };
+                    self.drop(name, kinds, *if_exists, *delete_topic)
                 }
                 Statement::Create { .. }
                 | Statement::CreateAs { .. }

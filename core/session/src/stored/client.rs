@@ -176,14 +176,13 @@ impl Client {
         deadline: Deadline,
     ) -> Result<StatementResult> {
         let catalog = self.catalog(None, deadline.remaining())?;
-        let (entry, _, schema) = catalog.find(into)?;
-        let records = sql::encode_rows(entry, schema, columns, rows)?.into_iter().map(|record| {
-            InsertedRecord {
+        let (entry, ..) = catalog.find(into)?;
+        let records =
+            catalog.encode_rows(into, columns, rows)?.into_iter().map(|record| InsertedRecord {
                 key: record.key.map(|bytes| BASE64_STANDARD.encode(bytes)),
                 value: record.value.map(|bytes| BASE64_STANDARD.encode(bytes)),
                 timestamp_ms: record.timestamp,
-            }
-        });
+            });
         let topic = entry.sink.as_ref().map_or(into, |sink| &sink.topic).to_owned();
         let body = protocol::encode(&ClientRequest::Produce { topic, records: records.collect() });
         self.admin.extension_request(&body, deadline.remaining())?;

@@ -33,7 +33,7 @@ pub fn result_type(function: &str, argument: &Type, mean_scale: Option<u8>) -> R
         // The scale grows by four digits, as far as the maximum precision allows.
         ("mean", Type::Decimal { precision, scale }) => {
             match (mean_scale, 4.min(DIGITS_MAX - precision)) {
-                (Some(scale), _) => Type::decimal(DIGITS_MAX, scale)?,
+                (Some(wanted), _) => Type::decimal(DIGITS_MAX, wanted.clamp(scale, DIGITS_MAX))?,
                 (None, more) => Type::decimal(precision + more, scale + more)?,
             }
         }

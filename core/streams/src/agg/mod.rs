@@ -13,7 +13,7 @@ pub(crate) mod journal;
 mod lists;
 pub(crate) mod migrate;
 mod multiset;
-mod names;
+
 mod ordered;
 mod percentile;
 mod percentile_value;
@@ -29,13 +29,15 @@ mod top_k;
 mod variance;
 
 pub use argument::{Argument, Modifiers, SortKey};
-pub use names::{FUNCTIONS, arg_extreme, arity, family, is_percentile, resolve_name, skips_nulls};
 pub use percentile::RANK_TOLERANCE;
 pub use percentile_value::interpolate;
 #[doc(hidden)]
 pub use top_k::expand_top_k;
+pub use wellhead_sql::aggregate::{
+    FUNCTIONS, arg_extreme, arity, family, is_percentile, resolve_name, skips_nulls,
+};
 
-use crate::decimal::{self, DIGITS_MAX};
+use crate::decimal;
 use crate::expr::{Bound, Expr, Scalar};
 use crate::state::rows::{self, Layout, Rows, corrupt_row, take_len};
 use crate::types::{Schema, Type, nearest};
@@ -114,128 +116,46 @@ fn arg_type(a: &Agg, schema: &Schema) -> Result<Option<Type>> {
 /// The result type of an aggregate. `table`: the input may retract rows.
 pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
     let arg = arg_type(a, schema)?;
-    let need = |what: &str| {
-        arg.clone().ok_or_else(|| Error::invalid_arg(format!("{}() needs {what}", a.function)))
+    let name = a.function.as_str();
+    if !FUNCTIONS.contains(&name) {
+        let near = nearest(name, FUNCTIONS).map(|n| format!("; did you mean {n}?"));
+        return Err(Error::invalid_arg(format!(
+            "unknown aggregate function \"{name}\"; the functions are {}{}",
+            FUNCTIONS.join(", "),
+            near.unwrap_or_default()
+        )));
+    }
+    let arg = match arg {
+        Some(arg) => arg,
+        None if name == "count" => return Ok(Type::Int),
+        None => return Err(Error::invalid_arg(format!("{name}() needs a column"))),
     };
-    Ok(match family(&a.function) {
-        "count" => Type::Int,
-        "sum" => match need("a number")? {
-            // The precision grows by ten digits, as in DataFusion.
-            Type::Decimal { precision, scale } => {
-                Type::decimal((precision + 10).min(DIGITS_MAX), scale)?
-            }
-            t if t.numeric() => t,
-            t => return Err(Error::invalid_arg(format!("sum() needs a number, not {t}"))),
-        },
-        "mean" => match need("a number")? {
-            // The scale grows by four digits, as far as the maximum precision allows.
-            Type::Decimal { precision, scale } => {
-                let more = 4.min(DIGITS_MAX - precision);
-                Type::decimal(precision + more, scale + more)?
-            }
-            t if t.numeric() => Type::Float,
-            t => return Err(Error::invalid_arg(format!("mean() needs a number, not {t}"))),
-        },
-        "min" | "max" => match need("a column")? {
-            t @ (Type::Int
-            | Type::Float
-            | Type::Decimal { .. }
-            | Type::String
-            | Type::Timestamp
-            | Type::Bool
-            | Type::Json
-            | Type::Bytes) => t,
-            t => return Err(Error::invalid_arg(format!("{}() cannot order {t}", a.function))),
-        },
-        "stddev" | "stddev_pop" | "variance" | "var_pop" => match need("a number")? {
-            t if t.numeric() => Type::Float,
-            t => {
-                return Err(Error::invalid_arg(format!(
-                    "{}() needs a number, not {t}",
-                    a.function
-                )));
-            }
-        },
-        "bool_and" | "bool_or" => match need("a condition")? {
-            Type::Bool => Type::Bool,
-            t => {
-                return Err(Error::invalid_arg(format!(
-                    "{}() needs a boolean, not {t}",
-                    a.function
-                )));
-            }
-        },
-        "string_agg" => match need("a string")? {
-            Type::String if matches!(a.reduce, None | Some(Expr::Lit(Scalar::String(_)))) => {
-                Type::String
-            }
-            Type::String => {
-                return Err(Error::invalid_arg(
-                    "the separator of string_agg() must be a string literal, as in \
-                     string_agg(name, ', ')",
-                ));
-            }
-            t => {
-                return Err(Error::invalid_arg(format!(
-                    "string_agg() needs a string, not {t}: write CAST(... AS string)"
-                )));
-            }
-        },
-        "first" | "last" | "mode" | "single_value" => need("a column")?,
-        "bit_and" | "bit_or" | "bit_xor" => match need("an int")? {
-            Type::Int => Type::Int,
-            t => return Err(Error::invalid_arg(format!("{}() needs an int, not {t}", a.function))),
-        },
-        "histogram" => Type::map(need("a column")?, Type::Int)?,
-        "sum_distinct" | "mean_distinct" => result_type(&without_distinct(a), schema, table)?,
-        "collect" | "collect_set" => Type::List(Box::new(need("a column")?)),
-        "count_distinct" => {
-            need("a column")?;
-            Type::Int
+    check_parameters(a, &arg, table)?;
+    let mean_scale = a.param.filter(|_| a.state_param().is_none()).map(|scale| scale as u8);
+    wellhead_sql::aggregate::result_type(name, &arg, mean_scale)
+}
+
+fn check_parameters(a: &Agg, arg: &Type, table: bool) -> Result<()> {
+    let is_fraction = a.param.is_some_and(|p| (0.0..=1.0).contains(&p));
+    let why = match (a.function.as_str(), &a.reduce) {
+        (name, _) if is_percentile(name) && !is_fraction => format!(
+            "{name}() needs a number and a parameter from 0 to 1, as in {name}(delay, 0.99)"
+        ),
+        ("string_agg", Some(e)) if !matches!(e, Expr::Lit(Scalar::String(_))) => {
+            "the separator of string_agg() must be a string literal, as in string_agg(name, ', ')"
+                .to_owned()
         }
-        "median" => match need("a number")? {
-            t @ Type::Decimal { .. } => t,
-            t if t.numeric() => Type::Float,
-            t => return Err(Error::invalid_arg(format!("median() needs a number, not {t}"))),
+        ("reduce", None) => "reduce() needs an expression over acc and value".to_owned(),
+        ("reduce", Some(r)) => match r.ty(&*reduce_schema(arg)?)? {
+            got if got != *arg => {
+                format!("reduce() over {arg} must return {arg}, but \"{r}\" returns {got}")
+            }
+            _ if table => "reduce() cannot retract rows, so it cannot aggregate a table".to_owned(),
+            _ => return Ok(()),
         },
-        "quantile" | "quantile_disc" => {
-            let t = need("a number")?;
-            if !t.numeric() || !a.param.is_some_and(|p| (0.0..=1.0).contains(&p)) {
-                return Err(Error::invalid_arg(format!(
-                    "{0}() needs a number and a parameter from 0 to 1, as in {0}(delay, 0.99)",
-                    a.function
-                )));
-            }
-            if a.function == "quantile_disc" { t } else { Type::Float }
-        }
-        "reduce" => {
-            let t = need("a column")?;
-            let Some(r) = &a.reduce else {
-                return Err(Error::invalid_arg("reduce() needs an expression over acc and value"));
-            };
-            let got = Bound::new(r, &*reduce_schema(&t)?)?.ty().clone();
-            if got != t {
-                return Err(Error::invalid_arg(format!(
-                    "reduce() over {t} must return {t}, but \"{r}\" returns {got}"
-                )));
-            }
-            if table {
-                return Err(Error::invalid_arg(
-                    "reduce() cannot retract rows, so it cannot aggregate a table",
-                ));
-            }
-            t
-        }
-        other => {
-            let near = nearest(other, FUNCTIONS)
-                .map(|n| format!("; did you mean {n}?"))
-                .unwrap_or_default();
-            return Err(Error::invalid_arg(format!(
-                "unknown aggregate function \"{other}\"; the functions are {}{near}",
-                FUNCTIONS.join(", ")
-            )));
-        }
-    })
+        _ => return Ok(()),
+    };
+    Err(Error::invalid_arg(why))
 }
 
 fn without_distinct(a: &Agg) -> Agg {

@@ -14,7 +14,7 @@ pub use bounded::BoundedPlan;
 pub use views::Definition;
 pub(super) use {
     columns::type_of,
-    saved::SavedColumns,
+    saved::EntryDetails,
     views::{names_in, view_text},
 };
 
@@ -93,6 +93,8 @@ struct CatalogObject {
     time: Option<String>,
     /// For CREATE ... AS: its grace period is that of its sources.
     inherits_grace: bool,
+    /// DROP accepts it as a table, also if it is a stream.
+    materialized: bool,
     /// The query of a view, or the one that adds computed columns.
     definition: Option<String>,
     types: LogicalTypes,
@@ -108,6 +110,7 @@ impl CatalogObject {
             queried: false,
             time: None,
             inherits_grace: false,
+            materialized: false,
             definition: None,
             types: LogicalTypes::new(),
             listed: None,
@@ -148,17 +151,17 @@ impl Catalog {
     pub fn load(plan: &Plan, entries: Vec<Entry>) -> Result<Catalog> {
         Catalog::restore(
             plan,
-            entries.into_iter().map(|entry| (entry, SavedColumns::default())).collect(),
+            entries.into_iter().map(|entry| (entry, EntryDetails::default())).collect(),
         )
     }
     /// Like [`Self::load`], with each entry's definition and types.
-    pub(super) fn restore(plan: &Plan, entries: Vec<(Entry, SavedColumns)>) -> Result<Catalog> {
+    pub(super) fn restore(plan: &Plan, entries: Vec<(Entry, EntryDetails)>) -> Result<Catalog> {
         let checked =
             if entries.iter().any(|(e, _)| e.node.is_some()) { Some(plan.check()?) } else { None };
         let mut c = Catalog::new();
-        for (e, columns) in entries {
+        for (e, details) in entries {
             c.check_name(&e.name, false)?;
-            c.add(defined(plan, checked.as_ref(), e, columns)?);
+            c.add(defined(plan, checked.as_ref(), e, details)?);
         }
         Ok(c)
     }
@@ -433,7 +436,9 @@ impl Catalog {
     }
     fn drop_object(&mut self, kind: Kind, name: &str) -> Result<QueryResult> {
         let at = self.object(name)?;
-        if (self.objects[at].kind == Kind::Stream) != (kind == Kind::Stream) {
+        if (self.objects[at].kind == Kind::Stream) != (kind == Kind::Stream)
+            && !self.is_materialized_view(name)
+        {
             let is = self.objects[at].kind;
             return Err(Error::invalid_arg(format!(
                 "{name} is {}: DROP {} {name}",
@@ -548,6 +553,7 @@ impl Catalog {
             time,
             inherits_grace,
             types,
+            materialized: is_view,
             ..CatalogObject::new(entry, kind, r.schema)
         })
     }
@@ -562,10 +568,7 @@ impl Catalog {
         let bound = self.bind(q)?;
         let rows = with_large_stack(|| backend::query(plan, self, &bound, cx))
             .map_err(|e| q.locate(bound.columns.name_in_error(&e)))?;
-        let output = bound.query.output.iter().map(|id| bound.columns[*id].ty.clone());
-        let fields = rows.outputs.iter().zip(output).filter_map(|(f, ty)| Some((f.clone()?, ty)));
-        let mut types = LogicalTypes::new();
-        types.extend(fields.filter(|(_, ty)| !ty.is_physical()));
+        let types = columns::result_types(&bound, &rows);
         Ok((rows, types))
     }
     /// A stream or table as a node of the plan.
@@ -660,13 +663,17 @@ fn defined(
     plan: &Plan,
     checked: Option<&Checked>,
     entry: Entry,
-    SavedColumns { definition, types, listed }: SavedColumns,
+    EntryDetails { definition, types, listed, materialized }: EntryDetails,
 ) -> Result<CatalogObject> {
     match definition {
         Some(text) if entry.source.is_none() => CatalogObject::view(&entry.name, &text),
-        definition => {
-            Ok(CatalogObject { definition, types, listed, ..object(plan, checked, entry)? })
-        }
+        definition => Ok(CatalogObject {
+            materialized,
+            definition,
+            types,
+            listed,
+            ..object(plan, checked, entry)?
+        }),
     }
 }
 
@@ -812,7 +819,7 @@ fn source(
         grace_ms,
     };
     types.retain(|_, ty| !ty.is_physical());
-    defined(&alone, None, entry, SavedColumns { definition, types, listed: None })
+    defined(&alone, None, entry, EntryDetails { definition, types, ..EntryDetails::default() })
 }
 
 #[cfg(test)]

@@ -74,7 +74,7 @@ struct SavedEntry {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     queried: bool,
     #[serde(flatten)]
-    columns: super::catalog::SavedColumns,
+    details: super::catalog::EntryDetails,
 }
 
 #[derive(Deserialize)]
@@ -119,7 +119,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     };
     let mut c = Catalog::restore(
         &plan,
-        entries.iter().map(|e| (e.entry.clone(), e.columns.clone())).collect(),
+        entries.iter().map(|e| (e.entry.clone(), e.details.clone())).collect(),
     )?;
     entries.iter().filter(|e| e.queried).for_each(|e| c.mark_queried(&e.entry.name));
     c.registry = registry;
@@ -144,7 +144,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     let saved = |e: &Entry| SavedEntry {
         entry: e.clone(),
         queried: c.is_queried(&e.name),
-        columns: c.saved_columns(e),
+        details: c.entry_details(e),
     };
     let output = RunOutput {
         plan: &plan,

@@ -3,6 +3,8 @@
 //! Each row must read back unchanged under the stream's or table's own definition. Otherwise the
 //! statement fails.
 
+use super::catalog::type_of;
+use super::facade::LogicalTypes;
 use super::{Entry, names};
 use crate::chunk::{Chunk, kernel};
 use crate::engine::{InputBatch, SourceReader};
@@ -16,6 +18,9 @@ use arrow_array::{
 };
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+use wellhead_expr::failures::FailureScope;
+use wellhead_sql::SqlType;
+use wellhead_sql::typing::{self, Typed};
 
 /// An encoded record with its optional event time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +34,16 @@ pub struct EncodedRecord {
 pub fn encode_rows(
     entry: &Entry,
     schema: &Arc<Schema>,
+    columns: Option<&[String]>,
+    rows: &[Vec<Expr>],
+) -> Result<Vec<EncodedRecord>> {
+    encode(entry, schema, &LogicalTypes::new(), columns, rows)
+}
+
+pub(super) fn encode(
+    entry: &Entry,
+    schema: &Arc<Schema>,
+    types: &LogicalTypes,
     columns: Option<&[String]>,
     rows: &[Vec<Expr>],
 ) -> Result<Vec<EncodedRecord>> {
@@ -48,7 +63,7 @@ pub fn encode_rows(
             row.len()
         )));
     }
-    let cells = cells(schema, &at, rows)?;
+    let cells = cells(schema, types, &at, rows)?;
     let (key, value) = plan::sink_columns(sink, schema)?;
     let key: Vec<usize> = if sink.key.is_none() { (0..schema.key_len()).collect() } else { key };
     // Key columns are repeated in the value only if a query's sink does the same.
@@ -113,8 +128,20 @@ fn column(schema: &Schema, name: &str) -> Result<usize> {
     }
 }
 
+/// Converts a value for a column of times or intervals. A number is milliseconds.
+pub(super) fn to_time_or_interval(e: &Expr, from: &Type, to: &SqlType) -> Result<Option<Expr>> {
+    let from = if *from == Type::Int { SqlType::Duration } else { from.into() };
+    let applies = matches!(to, SqlType::Time | SqlType::Duration | SqlType::Interval);
+    applies.then(|| Ok(typing::cast(Typed::new(e.clone(), from), to)?.expr)).transpose()
+}
+
 /// The values as columns.
-fn cells(schema: &Arc<Schema>, at: &[usize], rows: &[Vec<Expr>]) -> Result<Vec<ArrayRef>> {
+fn cells(
+    schema: &Arc<Schema>,
+    types: &LogicalTypes,
+    at: &[usize],
+    rows: &[Vec<Expr>],
+) -> Result<Vec<ArrayRef>> {
     let nothing = Schema::new(Vec::new(), 0)?;
     let one = Chunk::new(nothing.clone(), Vec::new(), vec![0]);
     let cell = |f: &Field, e: &Expr| -> Result<ArrayRef> {
@@ -130,15 +157,16 @@ fn cells(schema: &Arc<Schema>, at: &[usize], rows: &[Vec<Expr>]) -> Result<Vec<A
                 f.name, f.ty
             )));
         }
-        let mut bound = Bound::new(e, &nothing)?;
-        if *bound.ty() != f.ty {
-            bound = Bound::new(&e.clone().cast(f.ty.clone()), &nothing)?;
-        }
-        let value = bound.eval(&one)?;
-        if value.is_null(0) {
+        let (failures, to) = (FailureScope::enter(), type_of(types, f));
+        let given = Bound::new(e, &nothing)?;
+        let is_null = given.eval(&one)?.is_null(0);
+        let converted = to_time_or_interval(e, given.ty(), &to)?
+            .unwrap_or_else(|| e.clone().cast(f.ty.clone()));
+        let value = Bound::new(&converted, &nothing)?.eval(&one)?;
+        if (value.is_null(0) && !is_null) || !failures.take().is_empty() {
             return Err(Error::invalid_arg(format!(
-                "{e} is not a valid value for the column {}, which is {}",
-                f.name, f.ty
+                "{e} is not a valid value for the column {}, which is {to}",
+                f.name
             )));
         }
         Ok(value)

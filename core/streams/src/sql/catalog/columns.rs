@@ -1,13 +1,13 @@
 //! The SQL types of the catalog's columns, and the catalog as the binder sees it.
 
 use super::{Catalog, CatalogObject, Entry, object};
-use crate::expr::Signature;
+use crate::expr::{Expr, Signature};
 use crate::plan::{NodeId, Plan, Source};
 use crate::sql::facade::LogicalTypes;
-use crate::sql::{Kind, Query};
+use crate::sql::{EncodedRecord, Kind, Query, backend, values};
 use crate::types::Field;
 use wellhead_base::Result;
-use wellhead_sql::plan::TableOptions;
+use wellhead_sql::plan::{Body, BoundQuery, TableOptions};
 use wellhead_sql::{Relation, RelationKind, SqlType};
 
 impl Catalog {
@@ -39,6 +39,17 @@ impl Catalog {
         let plan = self.bind(&Query::select_all(name))?;
         let columns = plan.query.output.iter().map(|id| plan.columns[*id].clone());
         Ok(columns.map(|column| (column.name, column.ty)).collect())
+    }
+
+    /// Like [`crate::sql::encode_rows`], and converts the values of times and intervals.
+    pub fn encode_rows(
+        &self,
+        into: &str,
+        columns: Option<&[String]>,
+        rows: &[Vec<Expr>],
+    ) -> Result<Vec<EncodedRecord>> {
+        let o = &self.objects[self.object(into)?];
+        values::encode(&o.entry, &o.schema, &o.types, columns, rows)
     }
 
     /// The SQL type of a field of the node that the last SELECT returned.
@@ -74,6 +85,20 @@ impl wellhead_sql::Catalog for Catalog {
     fn user_function(&self, name: &str) -> Option<Signature> {
         self.functions.iter().find(|f| f.name.eq_ignore_ascii_case(name)).cloned()
     }
+}
+
+/// The logical types of a query's fields. Its key has the groups that it does not select too.
+pub(super) fn result_types(bound: &BoundQuery, rows: &backend::Relation) -> LogicalTypes {
+    let mut types = LogicalTypes::new();
+    if let Body::Select(select) = &bound.query.body {
+        let keys = select.group_by.iter().flat_map(|group_by| &group_by.keys);
+        types.extend(keys.map(|key| bound.columns[key.id].clone()).map(|c| (c.name, c.ty)));
+    }
+    for (field, id) in rows.outputs.iter().zip(&bound.query.output) {
+        types.extend(field.clone().map(|field| (field, bound.columns[*id].ty.clone())));
+    }
+    types.retain(|name, ty| !ty.is_physical() && rows.schema.index(name).is_some());
+    types
 }
 
 /// A logical type does not apply once a program has changed the physical one.

@@ -7,6 +7,7 @@ use super::{Catalog, CatalogObject, QueryResult, article, reject_limit};
 use crate::expr::col;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
 use crate::sql::names::find;
+use crate::sql::values::to_time_or_interval;
 use crate::sql::{Kind, Query, Statement, backend};
 use crate::types::{Field, Schema, Type};
 use std::sync::Arc;
@@ -38,7 +39,7 @@ impl Catalog {
         if r.table {
             r.node = plan.push(NodeOp::ToStream, vec![r.node]);
         }
-        assign(plan, &mut r, into, &o.schema)?;
+        assign(plan, &mut r, into, &o)?;
         let mut columns = names(o.schema.value_fields());
         if o.entry.repeats_key() {
             columns = names(o.schema.fields());
@@ -149,8 +150,9 @@ fn assign(
     plan: &mut Plan,
     rows: &mut backend::Relation,
     into: &str,
-    target: &Schema,
+    object: &CatalogObject,
 ) -> Result<()> {
+    let target = &object.schema;
     let selected: Vec<String> = rows.columns().into_iter().map(|(_, field)| field).collect();
     let index =
         |schema: &Schema, name: &str| find(name, schema.fields().iter().map(|f| f.name.as_str()));
@@ -166,6 +168,11 @@ fn assign(
         let name = if positional { &selected[i] } else { &f.name };
         let from = &rows.schema.fields()
             [index(&rows.schema, name).map_or_else(|| rows.schema.find(name), Ok)?];
+        let to = super::type_of(&object.types, f);
+        if let Some(value) = to_time_or_interval(&col(&from.name), &from.ty, &to)? {
+            columns.push((f.name.clone(), value));
+            continue;
+        }
         let converts = from.ty.numeric() && f.ty.numeric() && f.ty != Type::Int;
         if from.ty != f.ty && !converts {
             return Err(Error::invalid_arg(format!(

@@ -9,13 +9,15 @@ use wellhead_base::{Error, Result};
 
 /// What an object has beside its [`Entry`], which cannot gain fields.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(in crate::sql) struct SavedColumns {
+pub(in crate::sql) struct EntryDetails {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) definition: Option<String>,
     #[serde(default, skip_serializing_if = "LogicalTypes::is_empty")]
     pub(super) types: LogicalTypes,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) listed: Option<Vec<String>>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) materialized: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -24,16 +26,17 @@ struct SavedObject {
     #[serde(default)]
     time: Option<String>,
     #[serde(flatten)]
-    columns: SavedColumns,
+    details: EntryDetails,
 }
 
 impl Catalog {
-    pub(in crate::sql) fn saved_columns(&self, entry: &Entry) -> SavedColumns {
+    pub(in crate::sql) fn entry_details(&self, entry: &Entry) -> EntryDetails {
         let o = &self.objects[self.indexes[&entry.name]];
-        SavedColumns {
+        EntryDetails {
             definition: o.definition.clone(),
             types: o.types.clone(),
             listed: o.listed.clone(),
+            materialized: o.materialized,
         }
     }
 
@@ -44,7 +47,7 @@ impl Catalog {
         serde_json::to_value(SavedObject {
             entry: o.entry.clone(),
             time: o.time.clone(),
-            columns: self.saved_columns(&o.entry),
+            details: self.entry_details(&o.entry),
         })
         .map_err(|e| Error::invalid_arg(format!("{name} cannot be stored: {e}")))
     }
@@ -52,10 +55,10 @@ impl Catalog {
     /// Adds an exported object. It does no I/O.
     #[doc(hidden)]
     pub fn import(&mut self, exported: Value) -> Result<()> {
-        let SavedObject { entry, time, columns } = serde_json::from_value(exported)
+        let SavedObject { entry, time, details } = serde_json::from_value(exported)
             .map_err(|e| Error::invalid_arg(format!("the definition cannot be read: {e}")))?;
         self.check_name(&entry.name, false)?;
-        self.add(CatalogObject { time, ..defined(&Plan::default(), None, entry, columns)? });
+        self.add(CatalogObject { time, ..defined(&Plan::default(), None, entry, details)? });
         Ok(())
     }
 }

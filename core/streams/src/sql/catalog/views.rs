@@ -37,6 +37,11 @@ impl Catalog {
         Some(columns.into_iter().map(|(name, _)| name).collect())
     }
 
+    #[doc(hidden)]
+    pub fn is_materialized_view(&self, name: &str) -> bool {
+        self.index_of(name).is_some_and(|at| self.objects[at].materialized)
+    }
+
     /// The declared names that a statement reads, including views and what those read.
     #[doc(hidden)]
     pub fn reads(&self, statement: &Statement) -> BTreeSet<String> {

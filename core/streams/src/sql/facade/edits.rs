@@ -125,6 +125,6 @@ fn replace_clause(clauses: &mut Vec<(Part, String)>, part: Part, mut text: Strin
             text = text.replacen("SELECT", "SELECT DISTINCT", 1);
         }
     }
-    let later = (1..clauses.len()).find(|at| clauses[*at].0 > part);
-    clauses.insert(later.unwrap_or(clauses.len()), (part, text));
+    let earlier = clauses.iter().rposition(|(own, _)| *own < part);
+    clauses.insert(earlier.unwrap_or(0) + 1, (part, text));
 }

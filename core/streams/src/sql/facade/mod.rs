@@ -1,6 +1,8 @@
 //! Converts between the syntax tree of `wellhead_sql` and the public one, which programs can
 //! construct, edit and execute.
 
+#[cfg(test)]
+mod edit_tests;
 mod edits;
 mod query;
 mod statement;
