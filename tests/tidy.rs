@@ -71,7 +71,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("core/sinks", &["base", "client", "net", "expr", "formats"]),
     ("core/session", &["base", "client", "sql", "streams"]),
     ("core/pipelines", &["base", "broker", "client", "net", "session", "sinks", "streams"]),
-    ("core/console", &["base", "auth", "client", "net", "streams", "query", "session"]),
+    (
+        "core/console",
+        &["base", "auth", "client", "net", "expr", "sql", "streams", "query", "session"],
+    ),
     (
         "core/wellhead",
         &[

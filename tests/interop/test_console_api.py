@@ -84,6 +84,35 @@ def test_filters_and_starting_points(api):
     assert "field m" in typo["warnings"][0]
 
 
+def test_filters_have_the_types_of_sql_and_of_the_registry(node, api):
+    def warnings(topic, condition):
+        return str(api("records", topic=topic, filter=condition, **{"from": "latest"})["warnings"])
+
+    rows = [{"n": n, "id": 2**62 + n, "ok": n == 1, "tags": [f"t{n}"]} for n in range(3)]
+    produce(node, "ids", [{"value": json.dumps(row)} for row in rows])
+    for condition in [
+        f"id = {2**62 + 1}",
+        "ok",
+        "array_contains(tags, 't1')",
+        "ok AND _timestamp < now() + INTERVAL '1 month'",
+    ]:
+        assert numbers(api.search("ids", filter=condition)) == [1], condition
+    assert "division by zero" in warnings("ids", "1 / n > 0")
+    assert "field user.nmae" in warnings("numbers", "user.nmae = 'u7'")
+
+    def record(name, **types):
+        fields = [{"name": field, "type": of} for field, of in types.items()]
+        return {"type": "record", "name": name, "fields": fields}
+
+    sent = record("Sent", at={"type": "long", "logicalType": "timestamp-millis"})
+    avro = record("Dated", n="long", day={"type": "int", "logicalType": "date"}, sent=sent)
+    frame = node.register("dated", json.dumps(avro)).to_bytes(5, "big")
+    values = [frame + bytes([2 * n] * 3) for n in range(3)] + ['{"n": 3}']
+    produce(node, "dated", [{"value": value} for value in values])
+    for condition in ["day + 1 = DATE '1970-01-04'", "sent.at > '1970-01-01 00:00:00.001'"]:
+        assert numbers(api.search("dated", filter=condition)) == [2], condition
+
+
 def test_bad_input_gets_an_error(api):
     for condition in ["n >", "nothing(n)", "(" * 9000, "1 + " * 9000 + "1", "_offset"]:
         with pytest.raises(Refused, match="^400"):

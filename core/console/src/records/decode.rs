@@ -5,6 +5,7 @@ use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use wellhead_base::Result;
+use wellhead_sql::SqlType;
 use wellhead_streams::format::{JsonRenderer, check_json};
 
 /// Binary data can look like Confluent's wire format, with another schema id in each record.
@@ -35,7 +36,7 @@ pub struct Decoder {
 pub struct Payload<'a> {
     pub text: Cow<'a, str>,
     format: &'static str,
-    schema_id: Option<u32>,
+    pub schema_id: Option<u32>,
     bytes: usize,
     truncated: bool,
 }
@@ -55,6 +56,11 @@ impl Decoder {
             }
             None => Payload::plain(bytes, self.format),
         }
+    }
+
+    /// The columns of a schema that decoded a payload.
+    pub fn columns(&self, schema_id: u32) -> Result<Vec<(String, SqlType)>> {
+        self.renderer.as_ref().map_or(Ok(Vec::new()), |r| r.columns(&self.subject, schema_id))
     }
 
     fn by_registry(&mut self, bytes: &[u8]) -> Option<(u32, String)> {

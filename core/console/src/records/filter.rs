@@ -1,17 +1,22 @@
 //! Evaluates a SQL condition on a batch of records.
 //!
 //! `_key`, `_value` and `_headers` are the decoded parts of a record. Any other column, apart from
-//! record metadata such as `_offset`, is a field of the JSON value.
+//! record metadata such as `_offset`, is a field of the value's JSON. A field has the type that the
+//! record's registered schema gives it, so the condition is bound once for each schema.
 
-use super::decode::{Format, Payload};
+use super::decode::{self, Format, Payload};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_client::RecordSet;
-use wellhead_streams::arrow::arrow_array::{Array, BooleanArray, StringArray};
+use wellhead_expr::failures::{FailureScope, Failures};
+use wellhead_expr::types::nested::DEPTH_MAX;
+use wellhead_sql::plan::rewrite;
+use wellhead_sql::{SqlType, bind_expression, typing, with_large_stack};
+use wellhead_streams::arrow::arrow_array::{Array, StringArray};
 use wellhead_streams::chunk::Origin;
-use wellhead_streams::expr::{Bound, PSEUDO};
+use wellhead_streams::expr::{Bound, PROCTIME, PSEUDO, Scalar, lit};
 use wellhead_streams::format::Decoder;
 use wellhead_streams::{Chunk, Expr, Field, Schema, Type};
 
@@ -19,45 +24,107 @@ const PARTS: [(&str, Type); 3] =
     [("_key", Type::String), ("_value", Type::String), ("_headers", Type::Json)];
 
 pub struct Filter {
-    condition: Bound,
+    text: String,
+    /// The value of `now()`.
+    started_ms: i64,
+    /// For records without a schema, or with one that the condition does not fit.
+    untyped: Bound,
+    by_schema_id: BTreeMap<u32, Result<Bound>>,
     /// The JSON fields that the condition uses, then the parts that it uses.
     schema: Arc<Schema>,
     fields: Option<Box<dyn Decoder>>,
-    /// The fields that were null in every record so far, which suggests a typo.
-    pub unseen: BTreeSet<String>,
+    failures: Failures,
+    /// The fields, also nested ones, that were null in every record so far, which suggests a typo.
+    unseen: BTreeMap<String, Bound>,
 }
 
 impl Filter {
-    pub fn parse(text: &str) -> Result<Filter> {
-        let expr = Expr::parse(text)?;
+    pub fn parse(text: &str, started_ms: i64) -> Result<Filter> {
+        let expr = condition(text, &[], started_ms)?;
         let mut names = expr.columns();
         let parts: Vec<_> = PARTS.into_iter().filter(|(name, _)| names.remove(name)).collect();
-        names.retain(|name| PSEUDO.iter().all(|(pseudo, _)| pseudo != name));
+        names.retain(|name| built_in(name).is_none());
         let mut columns: Vec<_> = names.iter().map(|name| Field::new(*name, Type::Json)).collect();
         let decoder = || wellhead_streams::Format::Json.decoder(&columns);
         let fields = (!columns.is_empty()).then(decoder).transpose()?;
         columns.extend(parts.into_iter().map(|(name, ty)| Field::new(name, ty)));
         let schema = Schema::new(columns, 0)?;
-        let unseen = names.into_iter().map(str::to_owned).collect();
-        Ok(Filter { condition: Bound::condition(&expr, &schema)?, schema, fields, unseen })
+        let mut unseen = BTreeMap::new();
+        expr.walk(&mut |e| {
+            unseen
+                .extend(field_path(e).and_then(|path| Some((path, Bound::new(e, &schema).ok()?))));
+        });
+        let (text, untyped) = (text.to_owned(), Bound::condition(&expr, &schema)?);
+        let (by_schema_id, failures) = Default::default();
+        Ok(Filter { text, started_ms, untyped, by_schema_id, schema, fields, failures, unseen })
     }
 
+    /// Whether each record matches. `decoder` has decoded the values.
     pub fn evaluate(
         &mut self,
         records: &RecordSet,
         keys: &[Option<Payload<'_>>],
         values: &[Option<Payload<'_>>],
-    ) -> Result<BooleanArray> {
+        decoder: &decode::Decoder,
+    ) -> Result<Vec<bool>> {
+        let chunk = self.chunk(records, keys, values)?;
+        self.unseen.retain(|_, field| field.eval(&chunk).is_ok_and(|c| c.null_count() == c.len()));
+        let mut groups = BTreeMap::<_, Vec<u32>>::new();
+        for (value, row) in values.iter().zip(0..) {
+            groups.entry(value.as_ref().and_then(|v| v.schema_id)).or_default().push(row);
+        }
+        let (scope, mut matches) = (FailureScope::enter(), vec![false; chunk.len()]);
+        for (schema_id, rows) in groups {
+            let group = if rows.len() == chunk.len() { &chunk } else { &chunk.take(&rows)? };
+            let verdicts = self.bound(schema_id, decoder).filter(group)?;
+            for (row, verdict) in rows.into_iter().zip(&verdicts) {
+                matches[row as usize] = verdict == Some(true);
+            }
+        }
+        self.failures.merge(scope.take());
+        Ok(matches)
+    }
+
+    pub fn unseen_fields(&self) -> impl Iterator<Item = &String> {
+        self.unseen.keys()
+    }
+
+    /// Why records may have been missed.
+    pub fn warnings(&self) -> Vec<String> {
+        let misfits = self.by_schema_id.iter().filter_map(|(id, bound)| {
+            let why = bound.as_ref().err()?.message();
+            Some(format!("The filter reads the records of schema {id} as plain JSON: {why}"))
+        });
+        let failures = self.failures.iter().map(|failure| {
+            format!(
+                "The filter has no value for some records: {} in {}",
+                failure.kind.name(),
+                failure.example
+            )
+        });
+        misfits.chain(failures).collect()
+    }
+
+    fn bound(&mut self, schema_id: Option<u32>, decoder: &decode::Decoder) -> &Bound {
+        let Some(id) = schema_id else { return &self.untyped };
+        let typed = self.by_schema_id.entry(id).or_insert_with(|| {
+            let expr = condition(&self.text, &decoder.columns(id)?, self.started_ms)?;
+            Bound::condition(&expr, &self.schema)
+        });
+        typed.as_ref().unwrap_or(&self.untyped)
+    }
+
+    fn chunk(
+        &mut self,
+        records: &RecordSet,
+        keys: &[Option<Payload<'_>>],
+        values: &[Option<Payload<'_>>],
+    ) -> Result<Chunk> {
         let mut columns = Vec::new();
         if let Some(decoder) = &mut self.fields {
             let payloads: Vec<_> = texts(values).map(|text| text.map(str::as_bytes)).collect();
             let decoded = decoder.decode(&payloads);
             columns = decoded.stop.map_or(Ok(decoded.columns), Err)?;
-        }
-        for (field, column) in self.schema.fields().iter().zip(&columns) {
-            if column.null_count() < column.len() {
-                self.unseen.remove(&field.name);
-            }
         }
         for part in &self.schema.fields()[columns.len()..] {
             columns.push(Arc::new(match part.name.as_str() {
@@ -72,7 +139,49 @@ impl Filter {
             partition: records.partition,
             offsets: records.offsets().to_vec().into(),
         }));
-        self.condition.filter(&chunk)
+        Ok(chunk)
+    }
+}
+
+/// Binds the filter to json fields, each of which is cast to its type among `columns`.
+fn condition(text: &str, columns: &[(String, SqlType)], now_ms: i64) -> Result<Expr> {
+    let type_of = |name: &str| built_in(name).unwrap_or_else(|| field_type(columns, name));
+    let mut expr = with_large_stack(|| typing::condition(bind_expression(text, &type_of)?))?.expr;
+    rewrite(&mut expr, &mut |e| match e {
+        Expr::Col(name) if !columns.is_empty() => Some(e.clone().cast(type_of(name).physical())),
+        Expr::Call { name, .. } if name == PROCTIME => Some(lit(Scalar::Timestamp(now_ms))),
+        _ => None,
+    });
+    Ok(expr)
+}
+
+fn built_in(name: &str) -> Option<SqlType> {
+    PARTS.iter().chain(&PSEUDO).find(|(known, _)| *known == name).map(|(_, ty)| ty.into())
+}
+
+/// The columns whose dotted names continue `path` form a struct.
+fn field_type(columns: &[(String, SqlType)], path: &str) -> SqlType {
+    let rests = columns.iter().filter_map(|(name, _)| name.strip_prefix(path)?.strip_prefix('.'));
+    let members: BTreeSet<_> = rests.filter_map(|rest| rest.split('.').next()).collect();
+    let member = |name: &str| (name.to_owned(), field_type(columns, &format!("{path}.{name}")));
+    match columns.iter().find(|(name, _)| name == path) {
+        // Bytes are displayed, and so filtered, as base64.
+        Some((_, SqlType::Bytes)) => SqlType::String,
+        Some((_, ty)) => ty.clone(),
+        None if members.is_empty() || path.split('.').count() >= DEPTH_MAX => SqlType::Json,
+        None => SqlType::Struct(members.into_iter().map(member).collect()),
+    }
+}
+
+/// The name of the field that the expression reads, such as `customer.name`.
+fn field_path(e: &Expr) -> Option<String> {
+    match e {
+        Expr::Col(name) if built_in(name).is_none() => Some(name.clone()),
+        Expr::Call { name, args } if name == "json_get" => {
+            let [of, Expr::Lit(Scalar::String(path))] = &args[..] else { return None };
+            Some(field_path(of)? + path.strip_prefix('$')?)
+        }
+        _ => None,
     }
 }
 

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
+use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Consumer, Event, RecordSet, TopicPartition};
 
@@ -44,7 +45,11 @@ struct Args {
 
 pub fn search(request: &Request<'_>) -> Result<()> {
     let args: Args = request.args()?;
-    let filter = args.filter.as_deref().map(Filter::parse).transpose()?;
+    let filter = args
+        .filter
+        .as_deref()
+        .map(|text| Filter::parse(text, SystemClock::default().wall_ms()))
+        .transpose()?;
     request.check_readable(&args.topic)?;
     let unread = ranges(request, &args)?;
     let isolation = if args.uncommitted { "read_uncommitted" } else { "read_committed" };
@@ -128,7 +133,8 @@ impl Search<'_> {
             self.read(windows)?;
             size = size.saturating_mul(4);
         }
-        for field in self.filter.iter().flat_map(|f| &f.unseen).filter(|_| self.scanned > 0) {
+        for field in self.filter.iter().flat_map(Filter::unseen_fields).filter(|_| self.scanned > 0)
+        {
             self.request.warn(format!(
                 "No scanned record has the JSON field {field}. The whole key and value are _key \
                  and _value, and text needs 'single quotes'"
@@ -209,8 +215,8 @@ impl Search<'_> {
         }
         if let Some(filter) = self.filter.as_mut().filter(|_| !matches.is_empty()) {
             let values: Vec<_> = set.values().map(|v| Some(self.values.decode(v?))).collect();
-            let verdicts: Vec<_> = filter.evaluate(set, &keys, &values)?.iter().collect();
-            matches.retain(|i| verdicts[*i] == Some(true));
+            let verdicts = filter.evaluate(set, &keys, &values, &self.values)?;
+            matches.retain(|i| verdicts[*i]);
         }
         self.matched += matches.len();
         if self.args.is_newest_first() {
@@ -238,6 +244,7 @@ impl Search<'_> {
         for problem in self.keys.problem.iter().chain(&self.values.problem) {
             self.request.warn(problem.clone());
         }
+        self.filter.iter().flat_map(Filter::warnings).for_each(|text| self.request.warn(text));
         json!({
             "records": self.page.rows(),
             "scanned": self.scanned,
