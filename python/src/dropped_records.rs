@@ -11,7 +11,7 @@ use wellhead::streams::run;
 
 #[pyclass(name = "_Told", module = "wellhead._wellhead", frozen)]
 pub struct ScanReport {
-    log_warnings: bool,
+    pub log_warnings: bool,
     last: Mutex<run::DroppedRecords>,
     /// The warnings of the current query, which may scan its table several times.
     logged: Mutex<HashSet<String>>,

@@ -16,17 +16,11 @@ mod command;
 #[cfg(feature = "full")]
 mod console;
 mod consumer;
-#[cfg(feature = "full")]
-mod copy;
 mod dropped_records;
 mod errors;
 mod exit;
-#[cfg(feature = "full")]
-mod files;
 mod frame;
 mod handle;
-#[cfg(feature = "full")]
-mod in_subquery;
 #[cfg(feature = "full")]
 mod load;
 mod log;
@@ -74,9 +68,6 @@ mod _wellhead {
     use super::dropped_records::ScanReport;
     #[pymodule_export]
     use super::exit::_leaving;
-    #[cfg(feature = "full")]
-    #[pymodule_export]
-    use super::files::Files;
     #[pymodule_export]
     use super::frame::Frame;
     #[cfg(feature = "full")]
@@ -103,7 +94,7 @@ mod _wellhead {
     use super::shutdown::_end_clients;
     #[cfg(feature = "full")]
     #[pymodule_export]
-    use super::sql::{_compute, _panes, _sql_limits, _sql_names, _sql_ready};
+    use super::sql::{_sql_names, SqlProgram, SqlScan};
     #[pymodule_export]
     use super::streams::{
         _configure_registry, _parse_expr, _plan_check, _plan_describe, _plan_diff, _plan_sql,

@@ -150,9 +150,9 @@ def test_an_answer(orders):
 
 def test_mistakes(orders):
     for text, says, at in [
-        ("SELECT item,\n  SUMM(n)\nFROM orders", "'summ'", "  ^"),
+        ("SELECT item,\n  SUMM(n)\nFROM orders", "no function summ", "  ^"),
         ("SELECT item\nFROM orders ORDER item", "line 2, column 13", " " * 12 + "^"),
-        ("SELECT item, itm\nFROM orders", "No field named itm", " " * 13 + "^"),
+        ("SELECT item, itm\nFROM orders", 'no column "itm"', " " * 13 + "^"),
     ]:
         said = orders.mistake(f"%%wellhead\n{text}")
         assert says in said and said.splitlines()[-1] == at, said

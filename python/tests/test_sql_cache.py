@@ -42,7 +42,9 @@ def test_the_cache_changes_no_result(broker, producer, topic, cache, last):
     assert run() == want and file.stat().st_ino == inode
     producer.produce(topic, last, partition=0)
     producer.flush()
-    assert run() == run() == run(cache=False) != want
+    assert run() == run() == run(cache=False)
+    # A stream's tombstone is no row.
+    assert (run() == want) == (last is None)
 
 
 def test_the_command_has_a_flag(broker, topic, cache):

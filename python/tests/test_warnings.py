@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 
 import wellhead
-from wellhead._files import FileTable
 
 pyarrow = pytest.importorskip("pyarrow")
 pytest.importorskip("datafusion")
@@ -186,7 +185,7 @@ def test_a_column_that_only_later_records_have(query, fill, topic):
 def test_an_unfinished_scan_reports_dropped_records(broker, fill, topic, damaged_file):
     fill(topic, 2, value=["junk", '{"price": 3}'].__getitem__)
     table = wellhead.table(topic, {"price": int}, bootstrap=broker)
-    for source in (table, FileTable(str(damaged_file))):
+    for source in (table, wellhead.sql(f"FROM '{damaged_file}'", bootstrap=broker)):
         with pyarrow.RecordBatchReader.from_stream(source) as reader:
             reader.read_next_batch()
             assert [d.count for d in source.dropped_records()] == [1]

@@ -1,8 +1,9 @@
 //! Sizes DataFusion's batches in bytes. It counts rows, so each source reports the width of its
 //! rows during planning, and the widest decides the batch size.
 
-use datafusion::arrow::array::{RecordBatch, UInt32Array};
-use datafusion::arrow::compute::take_record_batch;
+use crate::errors::external;
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
 use datafusion::prelude::SessionConfig;
 use std::sync::Arc;
@@ -24,16 +25,11 @@ impl RowWidth {
     }
 }
 
-/// Splits a batch that is well above the batch size. The parts are copies, because the memory pool
-/// would charge every slice for the whole batch.
-pub fn split(batch: RecordBatch, batch_rows: usize) -> impl Iterator<Item = Result<RecordBatch>> {
-    let rows = batch.num_rows();
-    let step = if rows <= 2 * batch_rows || batch.num_columns() == 0 { rows } else { batch_rows };
-    (0..rows).step_by(step.max(1)).map(move |start| {
-        if step == rows {
-            return Ok(batch.clone());
-        }
-        let indices = UInt32Array::from_iter_values(start as u32..rows.min(start + step) as u32);
-        Ok(take_record_batch(&batch, &indices)?)
-    })
+/// Splits a decoded batch to the batch size of the session.
+pub fn split(
+    batch: RecordBatch,
+    schema: SchemaRef,
+    batch_rows: usize,
+) -> impl Iterator<Item = Result<RecordBatch>> {
+    wellhead_query::input::split(batch, schema, batch_rows).map(|part| part.map_err(external))
 }

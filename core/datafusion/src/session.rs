@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::Result;
 use wellhead_query::cache::ScanCache;
+use wellhead_query::output::SqlType;
 use wellhead_session::{Engine, ResultStream};
 use wellhead_streams::Schema;
 use wellhead_streams::array::ArrayRef;
@@ -67,6 +68,9 @@ struct RunningQuery<'a>(crate::QueryResult, &'a OneOffQuery);
 impl ResultStream for RunningQuery<'_> {
     fn schema(&self) -> Arc<Schema> {
         self.0.schema().clone()
+    }
+    fn types(&self) -> Vec<SqlType> {
+        self.0.types().to_vec()
     }
     fn next(&mut self, keep_waiting: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>> {
         self.0.next(self.1, keep_waiting)

@@ -5,15 +5,12 @@ use crate::batches::{RowWidth, split};
 use crate::errors::external;
 use crate::estimates::EstimatedScan;
 use async_trait::async_trait;
-use datafusion::arrow::array::{AsArray, RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::tree_node::TreeNode;
-use datafusion::common::{DFSchema, DataFusionError, Result, ScalarValue};
+use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::logical_expr::utils::conjunction;
-use datafusion::logical_expr::{Expr, Operator, TableProviderFilterPushDown, TableType};
+use datafusion::logical_expr::{Expr, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::stream::{
     RecordBatchReceiverStreamBuilder, RecordBatchStreamAdapter,
@@ -23,13 +20,14 @@ use futures::{StreamExt, stream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use wellhead_client::RecordSet;
+use wellhead_query::Program;
 use wellhead_query::cache::{CachedScan, ChunkReader, ScanCache};
 use wellhead_query::decode::{EarlyFilter, RecordDecoder};
+use wellhead_query::input::TopicScan;
 use wellhead_query::latest::LatestByKey;
 use wellhead_query::limits::MemoryLimit;
-use wellhead_query::scan::{Cluster, PartitionRange, Range, Reader, Topic, normal, schema};
+use wellhead_query::scan::{Cluster, PartitionRange, Range, Reader, Topic};
 use wellhead_query::warnings::QueryWarnings;
-use wellhead_streams::chunk::kernel;
 use wellhead_streams::plan::SourceKind;
 
 /// The backpressure limit of each reader thread.
@@ -44,7 +42,8 @@ pub struct TopicTable {
     cluster: Cluster,
     topic: Arc<Topic>,
     warnings: QueryWarnings,
-    /// The columns that every record has are among the table's.
+    range: Range,
+    filter: Option<EarlyFilter>,
     schema: SchemaRef,
     memory: MemoryLimit,
     cache: Option<ScanCache>,
@@ -52,169 +51,26 @@ pub struct TopicTable {
     row_bytes: OnceLock<usize>,
 }
 impl TopicTable {
-    /// `pseudo`: `_timestamp`, `_topic`, `_partition` and `_offset` are columns too. `in_order`:
-    /// rows come as they lie in their partition.
     pub fn new(
         cluster: Cluster,
-        topic: Arc<Topic>,
-        pseudo: bool,
-        in_order: bool,
-        warnings: QueryWarnings,
-        memory: MemoryLimit,
         cache: Option<ScanCache>,
+        scan: TopicScan,
+        schema: SchemaRef,
+        program: &Program,
     ) -> TopicTable {
-        let n = if pseudo { topic.fields().len() } else { topic.declared() };
         TopicTable {
-            schema: schema(topic.fields()[..n].iter()),
             cluster,
-            topic,
-            warnings,
-            memory,
+            topic: scan.topic,
+            warnings: program.warnings.clone(),
+            range: scan.range,
+            filter: scan.filter,
+            schema,
+            memory: program.memory,
             cache,
-            in_order,
+            in_order: program.in_order,
             row_bytes: OnceLock::new(),
         }
     }
-    /// Whether a filter can be evaluated before the record's value is parsed.
-    fn is_early_filter(&self, e: &Expr) -> bool {
-        let alone = |e: &Expr| {
-            let other = matches!(
-                e,
-                Expr::ScalarSubquery(_)
-                    | Expr::InSubquery(_)
-                    | Expr::Exists(_)
-                    | Expr::OuterReferenceColumn(..)
-            );
-            Ok::<bool, DataFusionError>(other || e.is_volatile_node())
-        };
-        let known = |name: &str| {
-            self.topic.find(name).is_some_and(|at| self.topic.is_known_before_parsing(at))
-        };
-        !e.exists(alone).unwrap_or(true) && e.column_refs().iter().all(|c| known(&c.name))
-    }
-    /// These filters as one test.
-    fn test(&self, session: &dyn Session, filters: &[Expr]) -> Option<EarlyFilter> {
-        let e = conjunction(filters.iter().filter(|e| self.is_early_filter(e)).cloned())?;
-        let mut columns: Vec<usize> =
-            e.column_refs().iter().filter_map(|c| self.topic.find(&c.name)).collect();
-        columns.sort_unstable();
-        let schema =
-            DFSchema::try_from(schema(columns.iter().map(|c| &self.topic.fields()[*c]))).ok()?;
-        // The engine reapplies the filter to the remaining rows, so skipping it here only costs
-        // time.
-        let test = session.create_physical_expr(e, &schema).ok()?;
-        let wanted = move |batch: &RecordBatch| {
-            let no = |e: DataFusionError| wellhead_base::Error::invalid_arg(e.strip_backtrace());
-            let rows =
-                test.evaluate(batch).and_then(|v| v.into_array(batch.num_rows())).map_err(no)?;
-            rows.as_boolean_opt().cloned().ok_or_else(|| {
-                kernel(datafusion::arrow::error::ArrowError::CastError(
-                    "a filter must be boolean".to_owned(),
-                ))
-            })
-        };
-        Some(EarlyFilter { columns, wanted: Arc::new(wanted) })
-    }
-    /// The bounds on log positions that a filter implies.
-    fn bounds(&self, e: &Expr) -> Vec<Bound> {
-        // A declared column of that name is not a log position. In a table, only the partition is
-        // the same for all rows of a key.
-        let ours = |name: &str| {
-            self.topic.find(name).is_some_and(|at| {
-                at >= self.topic.declared() && self.topic.is_known_before_parsing(at)
-            })
-        };
-        match e {
-            Expr::BinaryExpr(b) if b.op == Operator::And => {
-                [self.bounds(&b.left), self.bounds(&b.right)].concat()
-            }
-            Expr::BinaryExpr(b) => {
-                let (column, op, value) = match (&*b.left, &*b.right) {
-                    (Expr::Column(c), Expr::Literal(v, _)) => (c, Some(b.op), v),
-                    (Expr::Literal(v, _), Expr::Column(c)) => (c, b.op.swap(), v),
-                    _ => return Vec::new(),
-                };
-                let (Some(n), Some(op), true) = (number(value), op, ours(&column.name)) else {
-                    return Vec::new();
-                };
-                bound(&column.name, op, n).into_iter().collect()
-            }
-            Expr::Between(b) if !b.negated => match (&*b.expr, &*b.low, &*b.high) {
-                (Expr::Column(c), Expr::Literal(low, _), Expr::Literal(high, _))
-                    if ours(&c.name) =>
-                {
-                    let one = |op, v| number(v).and_then(|n| bound(&c.name, op, n));
-                    one(Operator::GtEq, low).into_iter().chain(one(Operator::LtEq, high)).collect()
-                }
-                _ => Vec::new(),
-            },
-            Expr::InList(l) if !l.negated => {
-                let partition = |e: &Expr| {
-                    if let Expr::Literal(v, _) = e { i32::try_from(number(v)?).ok() } else { None }
-                };
-                match &*l.expr {
-                    Expr::Column(c) if c.name == "_partition" && ours(&c.name) => l
-                        .list
-                        .iter()
-                        .map(partition)
-                        .collect::<Option<Vec<i32>>>()
-                        .map(Bound::Partitions)
-                        .into_iter()
-                        .collect(),
-                    _ => Vec::new(),
-                }
-            }
-            _ => Vec::new(),
-        }
-    }
-    fn range(&self, filters: &[Expr]) -> Range {
-        let mut range = Range::default();
-        for b in filters.iter().flat_map(|e| self.bounds(e)) {
-            match b {
-                Bound::Partitions(some) => {
-                    let kept =
-                        |p: &i32| range.partitions.as_ref().is_none_or(|all| all.contains(p));
-                    range.partitions = Some(some.into_iter().filter(kept).collect());
-                }
-                Bound::Offsets(from, to) => {
-                    range.offsets = (range.offsets.0.max(from), range.offsets.1.min(to));
-                }
-                Bound::Since(ms) => range.since_ms = Some(range.since_ms.map_or(ms, |s| s.max(ms))),
-            }
-        }
-        range
-    }
-}
-
-/// A bound on a log position, derived from a filter.
-#[derive(Clone, Debug)]
-enum Bound {
-    Partitions(Vec<i32>),
-    /// The start offset and the exclusive end offset.
-    Offsets(i64, i64),
-    /// By the record's own timestamp.
-    Since(i64),
-}
-fn number(v: &ScalarValue) -> Option<i64> {
-    match v {
-        ScalarValue::Int64(n) | ScalarValue::TimestampMillisecond(n, _) => *n,
-        _ => None,
-    }
-}
-/// A time has no upper bound in a log: a later record may be older.
-fn bound(column: &str, op: Operator, n: i64) -> Option<Bound> {
-    let next = n.saturating_add(1);
-    Some(match (column, op) {
-        ("_partition", Operator::Eq) => Bound::Partitions(i32::try_from(n).into_iter().collect()),
-        ("_offset", Operator::Eq) => Bound::Offsets(n, next),
-        ("_offset", Operator::Gt) => Bound::Offsets(next, i64::MAX),
-        ("_offset", Operator::GtEq) => Bound::Offsets(n, i64::MAX),
-        ("_offset", Operator::Lt) => Bound::Offsets(0, n),
-        ("_offset", Operator::LtEq) => Bound::Offsets(0, next),
-        ("_timestamp", Operator::Eq | Operator::GtEq) => Bound::Since(n),
-        ("_timestamp", Operator::Gt) => Bound::Since(next),
-        _ => return None,
-    })
 }
 
 #[async_trait]
@@ -225,34 +81,21 @@ impl TableProvider for TopicTable {
     fn table_type(&self) -> TableType {
         TableType::Base
     }
-    fn supports_filters_pushdown(
-        &self,
-        filters: &[&Expr],
-    ) -> Result<Vec<TableProviderFilterPushDown>> {
-        let one = |e: &&Expr| {
-            if self.is_early_filter(e) {
-                TableProviderFilterPushDown::Inexact
-            } else {
-                TableProviderFilterPushDown::Unsupported
-            }
-        };
-        Ok(filters.iter().map(one).collect())
-    }
     async fn scan(
         &self,
         session: &dyn Session,
         projection: Option<&[usize]>,
-        filters: &[Expr],
+        _: &[Expr],
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let columns: Vec<usize> =
             projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
-        let test = self.test(session, filters);
+        let test = &self.filter;
         let schema = Arc::new(self.schema.project(&columns)?);
         let needs_width = self.row_bytes.get().is_none()
             && schema.fields().iter().any(|f| !f.data_type().is_primitive());
         let (cluster, topic, range) =
-            (self.cluster.clone(), self.topic.clone(), self.range(filters));
+            (self.cluster.clone(), self.topic.clone(), self.range.clone());
         // A scan with a limit usually ends within its first fetch.
         let (cache, projection) = (self.cache.clone().filter(|_| limit.is_none()), columns.clone());
         let (warnings, notes) = (self.warnings.for_scan(), self.warnings.clone());
@@ -299,7 +142,8 @@ impl TableProvider for TopicTable {
                 })
             };
             scan.shares(threads, self.in_order).into_iter().map(lane).collect()
-        } else if parts.is_empty() {
+        } else if parts.is_empty() || self.topic.source.kind != SourceKind::Stream {
+            // A key's rows may be in several partitions.
             vec![lane(ReadMode::Exclusive(parts))]
         } else if apart {
             let mut of: Vec<Vec<PartitionRange>> = vec![Vec::new(); parts.len().min(threads)];
@@ -423,7 +267,7 @@ impl PartitionStream for TopicPartitionStream {
     fn execute(&self, ctx: Arc<TaskContext>) -> SendableRecordBatchStream {
         let mut stream =
             RecordBatchReceiverStreamBuilder::new(self.schema.clone(), QUEUED_BATCHES_MAX);
-        let tx = stream.tx();
+        let (tx, schema) = (stream.tx(), self.schema.clone());
         let batch_rows = ctx.session_config().batch_size();
         let (cluster, topic, limit) = (self.cluster.clone(), self.topic.clone(), self.limit);
         let (parts, source) = self.source();
@@ -439,7 +283,9 @@ impl PartitionStream for TopicPartitionStream {
                 let mut source = source.lock().unwrap_or_else(PoisonError::into_inner);
                 source.next(&cluster, &topic, &parts, || !tx.is_closed())
             };
-            let send = |batch| split(batch, batch_rows).all(|part| tx.blocking_send(part).is_ok());
+            let send = |batch| {
+                split(batch, schema.clone(), batch_rows).all(|part| tx.blocking_send(part).is_ok())
+            };
             if topic.source.kind != SourceKind::Stream {
                 let held =
                     MemoryConsumer::new(format!("the latest rows of {}", topic.source.topic))
@@ -508,7 +354,7 @@ impl PartitionStream for CachedPartitionStream {
                     .then(|| read_on_thread(reader, schema.clone(), batch_rows).boxed());
             };
             state = Some(Ok(reader));
-            Some(stream::iter(normalized(batch, batch_rows)).boxed())
+            Some(stream::iter(split(batch, schema.clone(), batch_rows)).boxed())
         });
         Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), stream::iter(steps).flatten()))
     }
@@ -519,28 +365,16 @@ fn read_on_thread(
     schema: SchemaRef,
     batch_rows: usize,
 ) -> SendableRecordBatchStream {
-    let mut stream = RecordBatchReceiverStreamBuilder::new(schema, QUEUED_BATCHES_MAX);
+    let mut stream = RecordBatchReceiverStreamBuilder::new(schema.clone(), QUEUED_BATCHES_MAX);
     let tx = stream.tx();
     stream.spawn_blocking(move || {
         while let Some(batch) = reader.next(&|| !tx.is_closed()).map_err(external)? {
-            if !normalized(batch, batch_rows).all(|part| tx.blocking_send(part).is_ok()) {
+            if !split(batch, schema.clone(), batch_rows).all(|part| tx.blocking_send(part).is_ok())
+            {
                 break;
             }
         }
         Ok(())
     });
     stream.build()
-}
-
-/// Splits a batch and normalizes its floats.
-fn normalized(batch: RecordBatch, batch_rows: usize) -> impl Iterator<Item = Result<RecordBatch>> {
-    split(batch, batch_rows).map(|part| {
-        let (schema, columns, rows) = part?.into_parts();
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        Ok(RecordBatch::try_new_with_options(
-            schema,
-            columns.iter().map(normal).collect(),
-            &options,
-        )?)
-    })
 }

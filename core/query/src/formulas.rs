@@ -25,7 +25,6 @@ pub fn escape(mut line: &[u8], delimiter: char) -> Vec<u8> {
     }
 }
 
-/// The Python package has the same rule as two patterns, in `_export.py`.
 fn is_formula(value: &str) -> bool {
     const STARTS: [char; 8] = ['=', '+', '-', '@', '\u{ff1d}', '\u{ff0b}', '\u{ff0d}', '\u{ff20}'];
     let negative_number = value.starts_with('-') && value.parse().is_ok_and(f64::is_finite);

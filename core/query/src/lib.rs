@@ -1,20 +1,27 @@
 //! One-off queries over the current contents of topics, tables and files.
 //!
-//! `scan`, `decode` and `latest` read topics as columns. `tree` rewrites a query to standard SQL,
-//! `window_bounds` assigns windows, and `warnings` collects unreadable rows. `cache` keeps
-//! decoded columns on disk. Two engines use these: `wellhead-datafusion`, and the DataFusion that
-//! is installed beside the Python package.
+//! [`Program::new`] binds a query, and `translate` turns its plan into SQL for DataFusion. Two
+//! executors run a program: `wellhead-datafusion`, and the DataFusion that is installed beside the
+//! Python package. They register its `input` tables and its functions, and pass the rows to
+//! `output` or `export`.
+//!
+//! `scan`, `decode` and `latest` read topics as columns, and `cache` keeps those on disk.
 
 pub mod cache;
+mod catalog;
 pub mod decode;
-mod dialects;
+pub mod executor;
+pub mod export;
 pub mod formulas;
+pub mod function;
+pub mod input;
 pub mod latest;
 pub mod limits;
-pub mod nodes;
+pub mod output;
+mod program;
 pub mod scan;
-pub mod tree;
-mod using;
-pub mod walk;
+mod translate;
 pub mod warnings;
-pub mod window_bounds;
+mod window_bounds;
+
+pub use program::{Program, Request};

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use wellhead_expr::failures::Failures;
 use wellhead_streams::format::InputCheck;
 
 /// Records of a topic that could not be read, with one of them.
@@ -21,6 +22,7 @@ pub struct QueryWarnings {
     /// By scan and topic.
     unreadable: Arc<Mutex<Vec<(usize, Unreadable)>>>,
     notes: Arc<Mutex<Vec<String>>>,
+    failures: Arc<Mutex<Failures>>,
     input_check: InputCheck,
     scan: usize,
 }
@@ -56,6 +58,17 @@ impl QueryWarnings {
             notes.push(text);
         }
     }
+    #[doc(hidden)]
+    pub fn add_failures(&self, failures: Failures) {
+        if !failures.is_empty() {
+            self.failures.lock().unwrap_or_else(PoisonError::into_inner).merge(failures);
+        }
+    }
+    /// The overflows and failed conversions that gave null.
+    #[doc(hidden)]
+    pub fn failures(&self) -> Failures {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
     /// A sentence for each.
     pub fn lines(&self) -> Vec<String> {
         let one = |u: &Unreadable| {
@@ -76,6 +89,7 @@ impl QueryWarnings {
             .into_iter()
             .chain(self.input_check.warnings())
             .chain(self.all().iter().map(one))
+            .chain(self.failures().iter().map(ToString::to_string))
             .collect()
     }
     pub fn notes(&self) -> Vec<String> {

@@ -4,7 +4,7 @@ Loaded by `TopicTable.dataset` alone, as it wants pyarrow.
 """
 
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, Iterator, List, Optional, Union
+from typing import TYPE_CHECKING, Any, Iterator, List, Optional
 
 from ._large import pyarrow as pa
 from ._large import pyarrow_compute as pc
@@ -12,7 +12,6 @@ from ._large import pyarrow_dataset as ds
 from ._progress import counted
 
 if TYPE_CHECKING:
-    from ._files import FileTable
     from ._table import TopicTable
 
 
@@ -26,7 +25,7 @@ class TopicDataset(ds.Dataset):  # type: ignore[misc,unused-ignore]
     """A pyarrow dataset that rereads its source for each query, decoding only the needed columns.
     """
 
-    def __init__(self, table: "Union[TopicTable, FileTable]") -> None:  # the base class cannot be constructed
+    def __init__(self, table: "TopicTable") -> None:  # the base class cannot be constructed
         self._table = table
         self._is_fragment = False
 

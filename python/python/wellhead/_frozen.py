@@ -10,3 +10,4 @@ import traceback as traceback
 
 from . import _engine as _engine
 from . import _errors as _errors
+from . import _executor as _executor

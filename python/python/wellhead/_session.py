@@ -50,15 +50,14 @@ class Session:
         self, script: _Script, memory_limit: int | str | None = None, cache: bool | None = None
     ) -> "SqlResult":
         """Plans a script's one-off query."""
-        from ._engine import ask
-        from ._files import FileTable
+        from ._engine import FileTable, ask
 
         catalog, tables = self._resolve(script)
 
         def find(name: str, options: Sequence[tuple[str, str]] = ()) -> Any:
             table = _lookup(tables, name)
             if table is None:
-                return FileTable(name, options=options, log_dropped=self.logs)
+                return FileTable(self.logs)
             is_view = isinstance(table, TopicTable) and table._topic.is_view
             return table._view() if is_view else table
 

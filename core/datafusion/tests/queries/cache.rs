@@ -74,7 +74,7 @@ impl Fixture {
     fn reader(&self) -> ChunkReader {
         let client = [("bootstrap.servers".to_owned(), self.session.broker.bootstrap_servers())];
         let cluster = Cluster::new(&client, WAIT).unwrap();
-        let (_, source) = wellhead_query::tree::named(&self.session.catalog, "t").unwrap();
+        let source = self.session.catalog.find("t").unwrap().0.source.clone().unwrap();
         let topic = Arc::new(Topic::new(source));
         let (id, parts) = cluster
             .parts(&topic.source, &scan::Range::default(), &QueryWarnings::default())

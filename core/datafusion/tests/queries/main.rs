@@ -11,4 +11,5 @@ mod files;
 mod nested;
 mod pushed_down;
 mod results;
+mod semantics;
 mod transactions;

@@ -32,8 +32,8 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["date_add"], 2..=2, |a| dates::add("+", a)),
     (&["date_sub"], 2..=2, |a| dates::add("-", a)),
     (&["time_bucket", "date_bin"], 2..=3, dates::time_bucket),
-    (&["sha256"], 1..=1, |a| physical::call("_sha256", a)),
-    (&["sha512"], 1..=1, |a| physical::call("_sha512", a)),
+    (&["sha256"], 1..=1, |a| call("unhex", vec![physical::call("_sha256", a)?])),
+    (&["sha512"], 1..=1, |a| call("unhex", vec![physical::call("_sha512", a)?])),
     (&["isnan"], 1..=1, |mut a| call("=", vec![a.remove(0), literal(Scalar::Float(f64::NAN))])),
     (&["nvl2"], 3..=3, |mut a| {
         case(vec![(call("is_not_null", vec![a.remove(0)])?, a.remove(0))], a.pop())

@@ -6,7 +6,7 @@ say, and that a mistake is told in a few lines and not by a page of calls.
 
 import os
 import re
-from typing import Any, Dict, List, Optional, Tuple
+from typing import Any, Dict, List, Optional
 
 from IPython.core.error import UsageError  # type: ignore[import-not-found,unused-ignore]
 from IPython.core.magic import (  # type: ignore[import-not-found,unused-ignore]
@@ -45,7 +45,6 @@ _PREFIX = re.compile(
     r"\A((DataFusion|Schema|SQL|Execution) error|Error during planning"
     r"|type_coercion|caused by|\s|:)+"
 )
-_UNKNOWN = re.compile(r"(?:No field named|Invalid function) [\"']*([\w-]+(?:\.[\w-]+)*)")
 
 USAGE = """\
 %wellhead ADDRESS-or-DIRECTORY      connect to localhost:9092, ./data, or a Broker
@@ -216,7 +215,7 @@ def _run(script: _Script, session: Session) -> Optional[QueryResult]:
     except ImportError as e:
         raise ImportError(f'{e}: pip install "wellhead[notebook]"') from e
     rows = result.to_arrow_table()
-    return QueryResult(rows, result.dropped_records(), session.warnings + result.warnings())
+    return QueryResult(rows, result.dropped_records(), session.warnings)
 
 
 def _words(e: BaseException, text: str) -> str:
@@ -226,17 +225,7 @@ def _words(e: BaseException, text: str) -> str:
     said = _PREFIX.sub("", said)
     lines = text.splitlines()
     place = _PLACE.search(said)
-    at = (int(place[1]) - 1, int(place[2]) - 1) if place else _word(said, lines)
+    at = (int(place[1]) - 1, int(place[2]) - 1) if place else None
     if at is None or not 0 <= at[0] < len(lines):
         return said
     return f"{said}\n{lines[at[0]]}\n{' ' * at[1]}^"
-
-
-def _word(said: str, lines: List[str]) -> Optional[Tuple[int, int]]:
-    """Where the name stands that the engine does not know."""
-    unknown = _UNKNOWN.search(said)
-    if unknown is None:
-        return None
-    word = re.compile(rf"(?<!\w){re.escape(unknown[1])}(?!\w)", re.I)
-    found = ((i, word.search(line)) for i, line in enumerate(lines))
-    return next(((i, m.start()) for i, m in found if m), None)

@@ -87,7 +87,7 @@ The streams APIs lack these. A user-defined function of the same name takes prec
 | `epoch(value)`, `to_unixtime(value)` | `EXTRACT(epoch FROM value)` |
 | `date_add(date, n)`, `date_sub(date, n)` | adds or subtracts days, or an interval |
 | `time_bucket(width, time[, origin])` | the origin, or an offset from it, aligns the buckets; it defaults to Monday 2000-01-03 for a constant width of whole weeks, to 2000-01-01 for months, and otherwise to 1970-01-01 |
-| `sha256(text or bytes)`, `sha512(text or bytes)` | the hash in hexadecimal |
+| `sha256(text or bytes)`, `sha512(text or bytes)` | the hash as bytes, which `hex` prints |
 | `isnan(a)` | whether a is NaN |
 | `nvl2(a, b, c)` | b if a is not null, otherwise c |
 | `array_has(list, value)` | `array_contains`; both also take a JSON array |

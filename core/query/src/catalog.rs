@@ -1,0 +1,77 @@
+//! Extends the binder's catalog with files, the caller's tables and DataFusion's functions.
+
+use crate::Request;
+use crate::input::Table;
+use crate::translate::foreign;
+use crate::warnings::QueryWarnings;
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::Scalar;
+use wellhead_sql::plan::{Scan, TableOptions};
+use wellhead_sql::{Catalog, FunctionKind, Relation, RelationKind, SqlType};
+
+type Tables = HashMap<(String, TableOptions), Table>;
+
+pub struct QueryCatalog<'a> {
+    pub request: &'a Request<'a>,
+    pub warnings: QueryWarnings,
+    resolved: Mutex<Tables>,
+}
+
+impl<'a> QueryCatalog<'a> {
+    pub fn new(request: &'a Request<'a>) -> QueryCatalog<'a> {
+        QueryCatalog { request, warnings: QueryWarnings::default(), resolved: Mutex::default() }
+    }
+
+    pub fn table(&self, scan: &Scan) -> Result<Table> {
+        let found = self.resolved().get(&(scan.name.clone(), scan.options.clone())).cloned();
+        found.ok_or_else(|| Error::invalid_arg(format!("{} is not a readable topic", scan.name)))
+    }
+
+    fn resolved(&self) -> MutexGuard<'_, Tables> {
+        self.resolved.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn declared(&self, name: &str, options: &TableOptions) -> Result<Relation> {
+        let relation = Catalog::relation(self.request.catalog, name, options)?;
+        if relation.kind != RelationKind::View
+            && let Some(source) = &self.request.catalog.find(&relation.name)?.0.source
+        {
+            let table = Table::topic(source.clone(), relation.columns.clone());
+            self.resolved().insert((relation.name.clone(), options.clone()), table);
+        }
+        Ok(relation)
+    }
+}
+
+impl Catalog for QueryCatalog<'_> {
+    fn relation(&self, name: &str, options: &TableOptions) -> Result<Relation> {
+        let (declared, key) = (self.request.catalog, (name.to_owned(), options.clone()));
+        let passed = self.request.tables.iter().find(|(passed, _)| passed == name);
+        let table = match passed {
+            Some((_, table)) => table.clone(),
+            None if declared.name_of(name).is_none() && name.contains(['.', '/']) => {
+                let open = self.resolved().get(&key).cloned();
+                open.map_or_else(|| Table::open(name, options, &self.warnings), Ok)?
+            }
+            None => return self.declared(name, options),
+        };
+        let relation = table.relation(name);
+        self.resolved().insert(key, table);
+        Ok(relation)
+    }
+
+    fn foreign_kind(&self, name: &str) -> Option<FunctionKind> {
+        foreign::kind(self.request.executor, name)
+    }
+
+    fn foreign_type(
+        &self,
+        kind: FunctionKind,
+        name: &str,
+        args: &[(SqlType, Option<Scalar>)],
+    ) -> Result<SqlType> {
+        foreign::sql_type(self.request.executor, kind, name, args)
+    }
+}

@@ -1,0 +1,66 @@
+//! What the translation asks of a DataFusion, and how its errors are worded.
+
+use crate::limits::MemoryLimit;
+use arrow_schema::{DataType, SchemaRef};
+use wellhead_base::{Code, Error, Result};
+pub use wellhead_sql::FunctionKind;
+use wellhead_streams::sql::OneOffQuery;
+
+/// The table that [`Executor::type_of`] reads.
+pub const ARGUMENTS: &str = "arguments";
+
+/// The settings with which an executor reads generated SQL.
+pub const SETTINGS: [(&str, &str); 5] = [
+    ("datafusion.sql_parser.enable_ident_normalization", "false"),
+    ("datafusion.sql_parser.map_string_types_to_utf8view", "false"),
+    // The binder limits the nesting.
+    ("datafusion.sql_parser.recursion_limit", "100000"),
+    ("datafusion.execution.parquet.schema_force_view_types", "false"),
+    // Nanoseconds overflow before 1677 and after 2262.
+    ("datafusion.execution.parquet.coerce_int96", "us"),
+];
+
+/// Types the functions that only DataFusion has.
+pub trait Executor: Sync {
+    fn function_kind(&self, name: &str) -> Option<FunctionKind>;
+
+    /// Plans a query over the table [`ARGUMENTS`], and returns the type of its only column.
+    fn type_of(&self, query: &str, arguments: SchemaRef) -> Result<DataType>;
+}
+
+/// DataFusion's message, without the prefixes of the layers that it has passed.
+pub fn plain_error(message: &str) -> Error {
+    const PREFIXES: [&str; 8] = [
+        "DataFusion error: ",
+        "Error during planning: ",
+        "This feature is not implemented: ",
+        "Schema error: ",
+        "Execution error: ",
+        "External error: ",
+        "SQL error: ",
+        "caused by\n",
+    ];
+    let cause = PREFIXES
+        .iter()
+        .fold(message, |text, prefix| text.rsplit_once(prefix).map_or(text, |(_, rest)| rest));
+    Error::invalid_arg(cause.replace('\n', " "))
+}
+
+/// The error of a query that has started. `ours` is its cause, if a scan or function failed.
+pub fn execution_error(
+    ours: Option<Error>,
+    message: &str,
+    query: &OneOffQuery,
+    limit: MemoryLimit,
+) -> Error {
+    let (None, Some((_, why))) = (&ours, message.split_once("Resources exhausted: ")) else {
+        let error = ours.unwrap_or_else(|| plain_error(message));
+        return if error.code == Code::INVALID_ARG { query.place.annotate(&error) } else { error };
+    };
+    if why.contains("disk space") {
+        return Error::new(Code::FAIL, format!("the query cannot spill more to disk: {why}"));
+    }
+    tracing::debug!("{why}");
+    let consumer = if why.contains("Join") { "a join" } else { "the query" };
+    Error::new(Code::FAIL, limit.exceeded(consumer))
+}

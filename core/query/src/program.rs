@@ -1,0 +1,69 @@
+//! A one-off query in the form that an executor runs.
+
+use crate::catalog::QueryCatalog;
+use crate::executor::{Executor, SETTINGS};
+use crate::export::Export;
+use crate::function::Function;
+use crate::input::{Input, Table};
+use crate::limits::MemoryLimit;
+use crate::output::Output;
+use crate::translate::translate;
+use crate::warnings::QueryWarnings;
+use std::sync::Arc;
+use wellhead_base::Result;
+use wellhead_streams::sql::{Catalog, OneOffQuery};
+
+pub struct Request<'a> {
+    pub query: &'a OneOffQuery,
+    pub catalog: &'a Catalog,
+    /// The caller's own tables, by their names in FROM.
+    pub tables: Vec<(String, Table)>,
+    pub executor: &'a dyn Executor,
+    pub memory: MemoryLimit,
+    /// The user gets the executor's Arrow columns as they are, instead of through [`Output`].
+    pub is_data_frame: bool,
+}
+
+pub struct Program {
+    /// A SELECT over `inputs` that calls `functions`.
+    pub sql: String,
+    pub inputs: Vec<Input>,
+    pub functions: Vec<Arc<Function>>,
+    pub output: Output,
+    /// Where COPY writes the rows.
+    pub export: Option<Export>,
+    /// Rows must stay in log order, so they cannot be spread across threads.
+    pub in_order: bool,
+    /// The estimated size of a row of the widest file.
+    pub row_bytes: usize,
+    pub memory: MemoryLimit,
+    /// Guesses about files, and the failures of constant expressions.
+    pub warnings: QueryWarnings,
+}
+
+impl Program {
+    pub fn new(request: &Request<'_>) -> Result<Program> {
+        let plan = || {
+            let export = Export::of(request.query)?;
+            let catalog = QueryCatalog::new(request);
+            translate(request.query.bind(&catalog)?, &catalog, export)
+        };
+        wellhead_sql::with_large_stack(plan).map_err(|e| request.query.place.annotate(&e))
+    }
+
+    /// DataFusion's settings for this query.
+    pub fn settings(&self) -> Vec<(&'static str, String)> {
+        let mut all = SETTINGS.map(|(name, value)| (name, value.to_owned())).to_vec();
+        all.extend(self.memory.settings(self.row_bytes).map(|(name, n)| (name, n.to_string())));
+        let spread = (!self.in_order).to_string();
+        all.push(("datafusion.optimizer.enable_round_robin_repartition", spread));
+        all
+    }
+
+    /// The text of EXPLAIN: the executor's plan, and what the functions in it compute.
+    pub fn explain(&self, plan: &str) -> String {
+        let called = self.functions.iter().filter(|f| plan.contains(&format!("{}(", f.name)));
+        let lines: Vec<_> = called.map(|f| format!("{}: {}\n", f.name, f.description)).collect();
+        format!("{}\n{}", plan.trim_end(), lines.concat())
+    }
+}

@@ -1,0 +1,99 @@
+//! Translates a bound plan to SQL whose meaning does not depend on DataFusion's version.
+//!
+//! Every column gets a unique name, and both operands of a comparison have one Arrow type, so
+//! DataFusion resolves and coerces nothing. It runs the scans, joins, sorts, comparisons and plain
+//! aggregates. Any other expression becomes a [`Function`] that `wellhead-expr` evaluates.
+
+mod aggregate;
+mod asof;
+mod compile;
+mod condition;
+mod fold;
+pub mod foreign;
+mod from;
+mod group;
+mod over;
+mod pushdown;
+mod result;
+mod rows;
+mod scalar;
+mod scan;
+mod select;
+mod sets;
+mod time_windows;
+mod value;
+
+use crate::Program;
+use crate::catalog::QueryCatalog;
+use crate::export::Export;
+use crate::function::Function;
+use crate::input::Input;
+use crate::output::Output;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use value::Value;
+use wellhead_base::Result;
+use wellhead_base::env::{Clock, SystemClock};
+use wellhead_expr::expr::{Expr, PROCTIME, Scalar};
+use wellhead_sql::plan::{BoundQuery, ColumnId, Columns, arguments, rewrite};
+
+pub fn translate(
+    mut bound: BoundQuery,
+    catalog: &QueryCatalog<'_>,
+    export: Option<Export>,
+) -> Result<Program> {
+    let in_order = wellhead_sql::rules::choose_order(&mut bound);
+    if in_order {
+        result::keep_scan_order(&mut bound);
+    }
+    let now = Expr::Lit(Scalar::Timestamp(SystemClock::default().wall_ms()));
+    bound.query.visit_expressions(&mut |e| {
+        rewrite(e, &mut |part| arguments(part, PROCTIME).map(|_| now.clone()));
+    });
+    let output = bound.query.output.iter().map(|id| &bound.columns[*id]);
+    let mut output: Vec<_> = output.map(|c| (c.name.clone(), c.ty.clone())).collect();
+    wellhead_sql::rules::one_off(&mut bound)?;
+    let mut read = HashSet::new();
+    bound.query.visit_expressions(&mut |e| read.extend(ColumnId::all_in(e)));
+    let mut translator = Translator {
+        catalog,
+        columns: bound.columns,
+        read,
+        values: HashMap::new(),
+        event_time: None,
+        work_tables: HashMap::new(),
+        names: 0,
+        inputs: Vec::new(),
+        functions: Vec::new(),
+        row_bytes: 0,
+        has_arrow_dates: catalog.request.query.text.to_ascii_lowercase().contains("to_date("),
+    };
+    let sql = translator.result(&bound.query, &mut output, export.as_ref())?;
+    tracing::debug!("{sql}");
+    let Translator { inputs, functions, row_bytes, has_arrow_dates, .. } = translator;
+    let output = Output::new(output, has_arrow_dates || export.is_some())?;
+    let (memory, warnings) = (catalog.request.memory, catalog.warnings.clone());
+    let functions = functions.into_iter().map(|(_, function)| function).collect();
+    Ok(Program { sql, inputs, functions, output, export, in_order, row_bytes, memory, warnings })
+}
+
+struct Translator<'a> {
+    catalog: &'a QueryCatalog<'a>,
+    columns: Columns,
+    /// The columns that an expression reads.
+    read: HashSet<ColumnId>,
+    /// The columns that have been translated.
+    values: HashMap<ColumnId, Value>,
+    /// The unqualified `_timestamp` of the current block.
+    event_time: Option<Value>,
+    /// The name and the columns of each recursive query.
+    work_tables: HashMap<usize, (String, Vec<Value>)>,
+    /// How many names have been generated.
+    names: usize,
+    inputs: Vec<Input>,
+    /// Each with what identifies its kernel, if calls can share it.
+    functions: Vec<(Option<String>, Arc<Function>)>,
+    row_bytes: usize,
+    /// It has dates of Parquet, `to_date` or a foreign call, which released programs get as text.
+    has_arrow_dates: bool,
+}

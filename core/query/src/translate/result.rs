@@ -1,0 +1,69 @@
+//! The outermost SELECT: its row order, its column names, and its form in a data frame.
+
+use super::Translator;
+use super::value::{Origin, Value, identifier};
+
+use super::scalar::ascending;
+use super::scan::ROW_NUMBER;
+use crate::export::Export;
+use arrow_schema::DataType;
+use wellhead_base::Result;
+use wellhead_expr::Type;
+use wellhead_sql::SqlType;
+use wellhead_sql::plan::{Body, BoundQuery, Item, Naming, Query, Source};
+
+/// Subqueries become joins, which reorder rows. This restores the order of the scan, unless the
+/// sort would keep a LIMIT from ending it.
+pub fn keep_scan_order(bound: &mut BoundQuery) {
+    if let Query { body: Body::Select(select), order_by, limit: None, .. } = &mut bound.query
+        && (order_by.is_empty() && !select.subqueries.is_empty() && select.unnests.is_empty())
+        && let Some(item) = &mut select.from
+        && let Source::Scan(_) = item.source
+    {
+        let [number, id] = [(); 2].map(|()| bound.columns.add(ROW_NUMBER, SqlType::Int));
+        item.metadata.push((ROW_NUMBER, number));
+        let position = select.position;
+        select.items.push(Item { id, expr: number.expr(), naming: Naming::Hidden, position });
+        order_by.push(ascending(id.expr()));
+    }
+}
+
+impl Translator<'_> {
+    pub fn result(
+        &mut self,
+        query: &Query,
+        output: &mut [(String, SqlType)],
+        export: Option<&Export>,
+    ) -> Result<String> {
+        let block = self.query(query, Vec::new())?;
+        let mut list = Vec::new();
+        let data_frame = self.catalog.request.is_data_frame && export.is_none();
+        let is_arrow = data_frame || export.is_some_and(Export::is_parquet);
+        for (value, (name, ty)) in block.output.into_iter().zip(output) {
+            // Released programs get the dates of a text file as timestamps.
+            if is_arrow && *ty == SqlType::Date && value.origin == Origin::File {
+                *ty = SqlType::Timestamp;
+            }
+            let value = if data_frame { self.for_data_frame(value, ty.clone())? } else { value };
+            list.push(format!("{} AS {}", value.sql, identifier(name)));
+        }
+        Ok(block.rows.select(&list.join(", "), &block.tail))
+    }
+
+    fn for_data_frame(&mut self, value: Value, ty: SqlType) -> Result<Value> {
+        match (&ty, &value.ty, value.origin) {
+            // A member that is a JSON string loses its quotes.
+            (SqlType::Json, _, Origin::Computed) => {
+                let json = self.define(value, ty);
+                self.scalar(&json.cast(Type::String))
+            }
+            (SqlType::Null, ..) => Ok(Value::new("NULL", DataType::Null)),
+            (SqlType::Timestamp, DataType::Timestamp(_, None), Origin::Frame) => Ok(value),
+            (SqlType::Timestamp, DataType::Timestamp(unit, _), _) => {
+                let utc = DataType::Timestamp(*unit, Some("UTC".into()));
+                Ok(value.cast(&DataType::Int64).cast(&utc))
+            }
+            _ => self.exported(&value, &ty),
+        }
+    }
+}

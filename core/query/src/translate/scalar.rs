@@ -1,0 +1,245 @@
+//! Scalar expressions. Each largest subtree that DataFusion does not evaluate is one function.
+
+use super::Translator;
+use super::compile::Compiled;
+use super::value::{Definition, Value, has_microseconds};
+use arrow_schema::DataType;
+use wellhead_base::{Error, Result};
+use wellhead_expr::Type;
+use wellhead_expr::expr::{Expr, Scalar, call, col, lambda, lit};
+use wellhead_expr::failures::FailureScope;
+use wellhead_sql::SqlType;
+use wellhead_sql::plan::{ColumnId, ForeignCall, SortKey, arguments, rewrite};
+
+/// Below this many of DataFusion's operators, the rest of an expression is a function.
+pub const NATIVE_DEPTH_MAX: usize = 12;
+/// EXPLAIN shortens the text of a function to this.
+const DESCRIPTION_CHARS_MAX: usize = 200;
+
+impl Translator<'_> {
+    pub fn scalar(&mut self, e: &Expr) -> Result<Value> {
+        self.operand(e, 0)
+    }
+
+    pub fn scalars(&mut self, all: &[Expr]) -> Result<Vec<Value>> {
+        all.iter().map(|e| self.scalar(e)).collect()
+    }
+
+    /// An expression below `depth` of DataFusion's operators.
+    pub fn operand(&mut self, e: &Expr, depth: usize) -> Result<Value> {
+        self.native(e, depth)?.map_or_else(|| self.evaluated(e, depth), Ok)
+    }
+
+    /// Makes a value readable by expressions.
+    pub fn define(&mut self, value: Value, ty: SqlType) -> Expr {
+        let id = self.columns.add("value", ty);
+        self.values.insert(id, value);
+        id.expr()
+    }
+
+    pub fn type_of(&self, e: &Expr) -> Result<Type> {
+        Ok(self.compile(e)?.ty().clone())
+    }
+
+    /// Its parameters are `e.columns()`.
+    pub fn compile(&self, e: &Expr) -> Result<Compiled> {
+        let parameter = |name: &str| (name.to_owned(), self.column_type(name));
+        Compiled::new(e, e.columns().into_iter().map(parameter).collect())
+    }
+
+    /// The value by which a key sorts.
+    pub fn sort_value(&mut self, key: &SortKey) -> Result<Value> {
+        match self.type_of(&key.expr)? {
+            Type::Json => self.scalar(&call("json_sort_key", [key.expr.clone()])),
+            _ => self.scalar(&key.expr),
+        }
+    }
+
+    fn column_type(&self, name: &str) -> SqlType {
+        match ColumnId::parse(name) {
+            Some(id) => self.columns[id].ty.clone(),
+            None if name == "_timestamp" => SqlType::Timestamp,
+            None => SqlType::Json,
+        }
+    }
+
+    fn column(&self, name: &str) -> Result<Value> {
+        let (name, value) = match ColumnId::parse(name) {
+            Some(id) => (self.columns[id].name.as_str(), self.values.get(&id)),
+            None => (name, self.event_time.as_ref().filter(|_| name == "_timestamp")),
+        };
+        value.cloned().ok_or_else(|| {
+            let advice = match name {
+                "_headers" => "only a continuous query reads headers",
+                _ => "select it with an alias where the topic is read",
+            };
+            Error::invalid_arg(format!("there is no column \"{name}\" in these rows: {advice}"))
+        })
+    }
+
+    /// None if DataFusion cannot evaluate the outermost operator with our semantics.
+    fn native(&mut self, e: &Expr, depth: usize) -> Result<Option<Value>> {
+        if let Some(call) = self.as_foreign(e) {
+            return self.foreign_scalar(&call).map(Some);
+        }
+        match e {
+            Expr::Col(name) => self.column(name).map(Some),
+            _ if depth >= NATIVE_DEPTH_MAX || e.columns().is_empty() => Ok(None),
+            Expr::Call { name, args } if name == "json_get" => self.member(args, depth + 1),
+            Expr::Call { name, args } => self.predicate(name, args, depth + 1),
+            Expr::Case { when, otherwise } if self.reads_microseconds(e) => {
+                self.case(when, otherwise.as_deref(), &self.type_of(e)?, depth + 1)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn as_foreign(&self, e: &Expr) -> Option<ForeignCall> {
+        // Ours is null beyond a million elements; here only the memory limits the list.
+        let is_int = |arg: &Expr| self.type_of(arg).is_ok_and(|ty| ty == Type::Int);
+        match arguments(e, "generate_series") {
+            Some(args) if args.iter().all(is_int) => Some(ForeignCall {
+                name: "generate_series".to_owned(),
+                args: args.iter().map(|arg| (arg.clone(), SqlType::Int)).collect(),
+                returns: SqlType::List(Box::new(SqlType::Int)),
+            }),
+            _ => ForeignCall::of(e),
+        }
+    }
+
+    /// Our functions would round such a column to milliseconds.
+    fn reads_microseconds(&self, e: &Expr) -> bool {
+        let is_finer = |id| self.values.get(id).is_some_and(|value| has_microseconds(&value.ty));
+        ColumnId::all_in(e).iter().any(is_finer)
+    }
+
+    fn case(
+        &mut self,
+        when: &[(Expr, Expr)],
+        otherwise: Option<&Expr>,
+        ty: &Type,
+        depth: usize,
+    ) -> Result<Option<Value>> {
+        if *ty != Type::Timestamp {
+            return Ok(None);
+        }
+        let mut results: Vec<_> = when.iter().map(|(_, then)| then.clone()).collect();
+        results.push(otherwise.cloned().unwrap_or(Expr::Lit(Scalar::Null)));
+        let (results, mut branches) = (self.coerced(&results, ty, depth)?, Vec::new());
+        for ((condition, _), then) in when.iter().zip(&results) {
+            branches.push(format!("WHEN {} THEN {}", self.condition(condition, depth)?, then.sql));
+        }
+        let last = &results[when.len()];
+        Ok(Some(last.with_sql(format!("(CASE {} ELSE {} END)", branches.join(" "), last.sql))))
+    }
+
+    /// DataFusion's access to a struct lets it skip the other members in Parquet.
+    fn member(&mut self, args: &[Expr], depth: usize) -> Result<Option<Value>> {
+        let [of, Expr::Lit(Scalar::String(path))] = args else { return Ok(None) };
+        let (Some(names), Ok(Type::Struct(_))) = (member_names(path), self.type_of(of)) else {
+            return Ok(None);
+        };
+        let Some(mut value) = self.native(of, depth)? else { return Ok(None) };
+        for name in names {
+            let DataType::Struct(members) = &value.ty else { return Ok(None) };
+            let Some((_, member)) = members.find(name) else { return Ok(None) };
+            let sql = format!("get_field({}, {})", value.sql, self.scalar(&lit(name))?.sql);
+            value = Value::new(sql, member.data_type().clone());
+            self.has_arrow_dates |= value.ty == DataType::Date32;
+        }
+        Ok(Some(value))
+    }
+
+    fn evaluated(&mut self, whole: &Expr, depth: usize) -> Result<Value> {
+        let (mut e, mut is_root, mut error) = (whole.clone(), true, None);
+        let (mut args, mut parameters) = (Vec::<Value>::new(), Vec::<(String, SqlType)>::new());
+        let has_microseconds = self.reads_microseconds(whole);
+        rewrite(&mut e, &mut |part| {
+            if std::mem::take(&mut is_root) || error.is_some() {
+                return None;
+            }
+            let argument = self.argument(part, has_microseconds, depth);
+            let (value, ty) = argument.map_err(|e| error = Some(e)).ok()??;
+            let is_same = |at: &usize| args[*at].sql == value.sql && parameters[*at].1 == ty;
+            // Two calls of a volatile function are different arguments.
+            let known = (0..args.len()).find(is_same).filter(|_| matches!(part, Expr::Col(_)));
+            let at = known.unwrap_or_else(|| {
+                parameters.push((format!("arg{}", args.len() + 1), ty));
+                args.push(value);
+                args.len() - 1
+            });
+            Some(col(&parameters[at].0))
+        });
+        error.map_or(Ok(()), Err)?;
+        let identity = Some(format!("{e:?} {parameters:?}"));
+        let folding = FailureScope::enter();
+        let compiled = Compiled::new(&e, parameters)?;
+        self.catalog.warnings.add_failures(folding.take());
+        drop(folding);
+        let definition = Definition {
+            description: e.to_string().chars().take(DESCRIPTION_CHARS_MAX).collect(),
+            identity,
+            returns: compiled.ty().arrow(),
+            kernel: Box::new(move |args| compiled.eval(args)),
+        };
+        self.apply(definition, &args)
+    }
+
+    /// The value of a part that DataFusion passes to a function, if it is one.
+    fn argument(
+        &mut self,
+        part: &Expr,
+        has_microseconds: bool,
+        depth: usize,
+    ) -> Result<Option<(Value, SqlType)>> {
+        if let Expr::Col(name) = part {
+            return Ok(Some((self.column(name)?, self.column_type(name))));
+        }
+        if let Some(call) = self.as_foreign(part) {
+            if self.type_of(part).is_err() {
+                let why = format!("{} cannot read the parameter of a lambda", call.name);
+                return Err(Error::invalid_arg(why));
+            }
+            return Ok(Some((self.foreign_scalar(&call)?, call.returns)));
+        }
+        let is_better_native = arguments(part, "json_get").is_some()
+            || has_microseconds && self.reads_microseconds(part);
+        // A part that reads the parameter of a lambda has no type by itself.
+        if is_better_native
+            && arguments(part, lambda::LAMBDA).is_none()
+            && let Ok(ty) = self.type_of(part)
+        {
+            return Ok(self.native(part, depth + 1)?.map(|value| (value, ty.into())));
+        }
+        Ok(None)
+    }
+}
+
+/// The steps of `$.a["b"]`. None if the path has an index or an escape.
+fn member_names(path: &str) -> Option<Vec<&str>> {
+    let (mut rest, mut names) = (path.strip_prefix('$')?, Vec::new());
+    while !rest.is_empty() {
+        let (name, tail) = match rest.strip_prefix('.') {
+            Some(step) => step.split_at(step.find(['.', '[']).unwrap_or(step.len())),
+            None => rest.strip_prefix("[\"")?.split_once("\"]")?,
+        };
+        names.push(Some(name).filter(|name| !name.contains(['"', '\\']))?);
+        rest = tail;
+    }
+    Some(names)
+}
+
+/// ` ORDER BY ...` for the values of these keys, or nothing.
+pub fn order_by(keys: &[SortKey], values: &[Value]) -> String {
+    let spell = |(key, value): (&SortKey, &Value)| {
+        let direction = if key.descending { "DESC" } else { "ASC" };
+        let nulls = if key.nulls_first { "FIRST" } else { "LAST" };
+        format!("{} {direction} NULLS {nulls}", value.sql)
+    };
+    let varying = keys.iter().zip(values).filter(|(_, value)| value.constant.is_none());
+    super::rows::clause("ORDER BY", &varying.map(spell).collect::<Vec<_>>().join(", "))
+}
+
+pub fn ascending(expr: Expr) -> SortKey {
+    SortKey { expr, descending: false, nulls_first: false }
+}
