@@ -1,4 +1,4 @@
-//! SQL scripts: parsed, bound and planned.
+//! SQL scripts: parsed, bound and planned, as continuous and as one-off queries.
 
 use wellhead::streams::Plan;
 use wellhead::streams::sql::{Catalog, Statement, parse_script};
@@ -13,12 +13,19 @@ const OFFLINE_OPTIONS: [&str; 5] = ["topic", "format", "key_format", "timestamp"
 
 /// An accepted statement leaves a valid plan that can be stored. A refused one changes nothing.
 pub fn sql(data: &[u8]) {
-    let Ok(script) = parse_script(&String::from_utf8_lossy(data)) else { return };
+    let text = String::from_utf8_lossy(data);
+    let Ok(mut script) = parse_script(&text) else { return };
+    script.extend(parse_script(&text.replace("EMIT CHANGES", "")).unwrap_or_default());
     let (mut catalog, mut plan) = (Catalog::new(), Plan::default());
     for (declaration, _) in parse_script(DECLARATIONS).unwrap() {
         catalog.execute(&mut plan, &declaration).unwrap();
     }
     for (statement, _) in script.iter().filter(|(statement, _)| is_offline(statement)) {
+        if let Statement::Ask(query) = statement
+            && let Ok(bound) = query.bind(&catalog)
+        {
+            assert!(!bound.to_string().is_empty());
+        }
         let before = (plan.nodes.len(), catalog.entries().count());
         if catalog.execute(&mut plan, statement).is_err() {
             assert_eq!((plan.nodes.len(), catalog.entries().count()), before);
