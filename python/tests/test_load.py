@@ -196,3 +196,24 @@ def test_a_named_range_index_is_data(broker):
         with warnings.catch_warnings(record=True):
             wellhead.load(source, topic, broker)
         assert [row["id"] for _, row, _ in values(broker, topic, 2)] == [101, 102], topic
+
+
+@pytest.mark.parametrize("format", ["json", "csv"])
+def test_a_table_comes_back_with_its_types(broker, format):
+    pyarrow = pytest.importorskip("pyarrow")
+    day, price = datetime.date(1990, 1, 2), decimal.Decimal("1.10")
+    row = {
+        "text": "2024-01-31",
+        "id": 2**62 + 1,
+        "day": day,
+        "time": datetime.time(10, 30),
+        "blob": b"\0\xff",
+        "days": [day],
+        "grid": [[1], []],
+        "items": [{"unit price": price, "blob": b"x", "day": day}],
+    }
+    rows = [row, dict.fromkeys(row)]
+    table = pyarrow.Table.from_pylist(rows)
+    with pytest.warns(UserWarning, match="time of loading"):
+        wellhead.load(table, "t", broker, key="id", time="day", format=format, partitions=1)
+    assert pyarrow.table(wellhead.table("t", bootstrap=broker)).to_pylist() == rows
