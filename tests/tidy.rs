@@ -90,7 +90,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "session",
         ],
     ),
-    ("core/commands", &["base", "wellhead", "files", "session", "console"]),
+    ("core/commands", &["base", "wellhead", "files", "query", "session", "console"]),
     ("core/cli", &["wellhead", "commands", "datafusion"]),
     ("ffi", &["base", "wellhead"]),
     ("python", &["base", "wellhead", "files", "query", "session", "commands"]),

@@ -15,7 +15,7 @@ from common import BUILD, REPO, Wellhead, machine, run, section, spread, table, 
 
 COPIES = int(os.environ.get("WELLHEAD_COMPARE_SQL_COPIES", "1"))
 STARTUP = "SELECT 1 AS n"
-SIDES = ("wellhead, first", "wellhead, second", "duckdb")
+SIDES = ("wellhead", "wellhead, cached", "duckdb")
 FILES = ("flights", "weather", "planes", "airlines")
 QUERIES = {
     "count": "SELECT count(*) AS n FROM flights",
@@ -93,11 +93,11 @@ def same(a, b):
     return len(a) == len(b) and all(len(x) == len(y) and all(near(p, q) for p, q in zip(x.values(), y.values())) for x, y in zip(a, b))
 
 
-def run_wellhead(broker, script):
+def run_wellhead(broker, script, mode="off"):
     """The rows, and the CPU seconds of the command and the broker."""
     broker_clock = (~broker.process.pid << 3) | 2  # clock_getcpuclockid; /proc counts only ticks
     cache = {"WELLHEAD_SQL_CACHE_DIR": str(broker.folder / "cache"), "WELLHEAD_SQL_CACHE_SIZE": ""}
-    command = [broker.binary, "sql", "--json", "--cache", "on", "-b", broker.address, "-e", script]
+    command = [broker.binary, "sql", "--json", "--cache", mode, "-b", broker.address, "-e", script]
     before = time.clock_gettime(broker_clock)
     out, _, cpu = timed(command, env={**os.environ, **cache})
     return rows(out), cpu + time.clock_gettime(broker_clock) - before
@@ -107,7 +107,8 @@ def measure_query(f, broker, data, declarations, name):
     """One run of each side."""
     query = QUERIES[name]
     shutil.rmtree(broker.folder / "cache", ignore_errors=True)
-    runs = [run_wellhead(broker, declarations + query) for _ in ("first", "second")]
+    run_wellhead(broker, declarations + query, "on")
+    runs = [run_wellhead(broker, declarations + query, mode) for mode in ("off", "on")]
     startup = statistics.median(run_wellhead(broker, declarations + STARTUP)[1] for _ in range(3))
     *want, times = rows(run([sys.executable, "-c", DUCKDB, data, STARTUP, query]))
     f.note(f"sql: {name}", "duckdb", **times)
@@ -146,10 +147,10 @@ def report(f, names):
     text = (
         f"The flights of 2013 ({336_776 * COPIES:,} rows, with planes, airlines and weather): "
         "`wellhead sql` reads topics of JSON, and DuckDB reads Parquet. Each run is a new process. "
-        "The first query starts with an empty [scan cache](reference/sql.md#the-scan-cache), and "
-        "the second follows it. Figures are CPU milliseconds, including the broker's, without "
+        "The [scan cache](reference/sql.md#the-scan-cache) is off by default; a cached query "
+        "is repeated with it on. Figures are CPU milliseconds, including the broker's, without "
         "start-up: declaring the tables and running SELECT 1, and for DuckDB loading Python. "
-        f"Medians of {f.rounds} alternating runs, with the range in brackets. The second queries "
+        f"Medians of {f.rounds} alternating runs, with the range in brackets. The cached queries "
         f"take {ratio:.2f} times DuckDB's CPU. {machine()}."
     )
     section("sql", "One-off queries", [text, "", *table(["query", *SIDES], body)])

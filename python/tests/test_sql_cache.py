@@ -15,7 +15,7 @@ pytest.importorskip("datafusion")
 @pytest.fixture
 def cache(tmp_path, monkeypatch, producer, topic):
     """The cache's directory, and a topic that is long enough for it."""
-    monkeypatch.setenv("WELLHEAD_SQL_CACHE", "auto")
+    monkeypatch.setenv("WELLHEAD_SQL_CACHE", "on")
     monkeypatch.setenv("WELLHEAD_SQL_CACHE_DIR", str(tmp_path / "cache"))
     monkeypatch.setenv("WELLHEAD_SQL_CACHE_SIZE", "16MB")
     for n in range(1100):
@@ -37,9 +37,8 @@ def test_the_cache_changes_no_result(broker, producer, topic, cache, last):
     want = run(cache=False)
     assert not cache.exists()
     assert run() == want
-    (file,) = cache.iterdir()
-    inode = file.stat().st_ino
-    assert run() == want and file.stat().st_ino == inode
+    inodes = {file.stat().st_ino for file in cache.iterdir()}
+    assert inodes and run() == want and {file.stat().st_ino for file in cache.iterdir()} == inodes
     producer.produce(topic, last, partition=0)
     producer.flush()
     assert run() == run() == run(cache=False)

@@ -36,6 +36,7 @@ impl Desk {
         let mut c = Command::new(BIN);
         c.args(args)
             .env("WELLHEAD_BOOTSTRAP", &self.server.address)
+            .env("WELLHEAD_SQL_CACHE_DIR", self.dir.path().join("cache"))
             .current_dir(self.dir.path())
             .stdin(Stdio::null());
         c.output().expect("it ends")
@@ -270,5 +271,24 @@ fn the_printed_statement_gives_rows_the_times_of_the_load() {
         let sql = format!("{create} SELECT count(*) AS n FROM {topic} GROUP BY TUMBLE('10s')");
         let rows = desk.ok(&["sql", "--json", "-e", &sql]).0;
         assert!(rows.contains("1700000010000") && rows.contains(r#""n":2"#), "{create}{rows}");
+    }
+}
+
+#[test]
+fn a_loaded_topic_needs_no_declaration_and_its_deletion_purges_the_scan_cache() {
+    let desk = Desk::new();
+    desk.file("t.csv", format!("day\n{}", "2024-03-31\n".repeat(1100)).as_bytes());
+    let cached_files = || std::fs::read_dir(desk.dir.path().join("cache")).unwrap().count();
+    let query = "SELECT max(month(day)) AS n FROM t";
+    for deletion in [
+        &["load", "t.csv", "--replace"][..],
+        &["topic", "delete", "t"],
+        &["sql", "-e", "CREATE STREAM t (day date); DROP STREAM t DELETE TOPIC"],
+    ] {
+        desk.ok(&["load", "t.csv", "-p", "1"]);
+        assert_eq!(desk.ok(&["sql", "--cache", "on", "-e", query]).0, "{\"n\":3}\n");
+        assert_eq!(cached_files(), 1);
+        desk.ok(deletion);
+        assert_eq!(cached_files(), 0, "{deletion:?}");
     }
 }

@@ -493,7 +493,7 @@ pub struct Sql {
     #[arg(long, value_name = "SIZE")]
     pub memory_limit: Option<String>,
     /// Keep decoded topic data on this machine's disk, for faster one-off queries [default:
-    /// $WELLHEAD_SQL_CACHE, or on unless the connection uses TLS or SASL]
+    /// $WELLHEAD_SQL_CACHE, or off]
     #[arg(long, value_name = "MODE", value_parser = ["on", "off"])]
     pub cache: Option<String>,
     /// Use an embedded broker on this directory instead of --bootstrap

@@ -446,6 +446,7 @@ pub fn protect_registry(topic: &str) -> CommandResult {
 fn delete(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -> CommandResult {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let outcomes = admin.delete_topics(&names, cluster.timeout).map_err(|e| cluster.failure(&e))?;
+    wellhead_query::cache::purge(admin, cluster.timeout);
     let (mut failures, mut offers) = (Vec::new(), NameSuggester::default());
     for (name, outcome) in outcomes {
         match outcome {

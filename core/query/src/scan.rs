@@ -104,8 +104,8 @@ pub struct PartitionRange {
 #[derive(Clone)]
 pub struct Cluster {
     properties: Vec<(String, String)>,
-    admin: Admin,
-    timeout: Duration,
+    pub(crate) admin: Admin,
+    pub(crate) timeout: Duration,
 }
 impl std::fmt::Debug for Cluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -48,6 +48,7 @@ impl Replacement {
     /// Leaves only the records and the schemas of the loaded files. Returns the notices.
     pub fn finish(self, admin: &Admin, job: &Job, schemas: &[TopicSchema]) -> Result<Vec<String>> {
         delete_before(admin, job, &self.end_offsets)?;
+        wellhead_query::cache::purge(admin, job.timeout);
         let Some((first, others)) = schemas.split_first() else { return Ok(Vec::new()) };
         Ok(match topic_schema::replace(admin, &job.topic, first, job.timeout) {
             Ok(()) => others.iter().flat_map(|schema| store(admin, job, schema)).collect(),

@@ -94,6 +94,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     };
     // Queries are always stopped, and the first error is returned.
     let stopped = session.queries.stop();
+    session.purge_cache();
     drop(session);
     let closed = embedded.map_or(Ok(()), |b| b.close().map_err(Failure::from));
     done.and(stopped).and(closed)

@@ -70,6 +70,12 @@ impl Session {
         }
         Ok(())
     }
+    /// Deletes the scan cache's copies of what the cluster has deleted.
+    pub fn purge_cache(&self) {
+        if self.reached {
+            wellhead_query::cache::purge(&self.admin, self.cluster.timeout);
+        }
+    }
     pub fn bootstrap(&self) -> &str {
         &self.cluster.bootstrap
     }

@@ -106,13 +106,14 @@ fn send(producer: &Producer, partition: i32, values: impl IntoIterator<Item = St
 }
 
 #[test]
-fn one_query_caches_all_columns_and_follows_appends_and_deletions() {
+fn an_entry_serves_any_of_its_columns_and_follows_appends_and_deletions() {
     let mut f = Fixture::new(&format!("{STREAM} WITH (partitions = 2)"));
     f.produce(0..34_000);
     send(&f.session.producer, 1, (34_000..34_100).map(row));
     // An ordered scan reads both chunks of the first partition with one consumer.
     f.session
         .is("SELECT n FROM t WHERE n IN (32767, 32768)", &[r#"{"n":32767}"#, r#"{"n":32768}"#]);
+    f.session.run("SELECT max(n), max(s), max(_offset) FROM t").unwrap();
     let fetched = f.fetched_bytes();
     f.check_total(0..34_100);
     f.session.is("SELECT s, _offset FROM t WHERE n = 34001", &[r#"{"s":"s2","_offset":1}"#]);
@@ -130,7 +131,7 @@ fn one_query_caches_all_columns_and_follows_appends_and_deletions() {
     f.delete_before(30_001);
     f.check_total(30_001..34_200);
     let mode = |path: &PathBuf| fs::metadata(path).unwrap().mode() & 0o777;
-    assert_eq!(f.files().iter().map(mode).collect::<Vec<_>>(), [0o600; 3]);
+    assert_eq!(f.files().iter().map(mode).collect::<Vec<_>>(), [0o600; 4]);
     assert_eq!(mode(&f.path()), 0o700);
 }
 
@@ -155,6 +156,25 @@ fn a_recreated_topic_is_read_again() {
     let servers = f.session.broker.bootstrap_servers();
     send(&Producer::new([("bootstrap.servers", servers)]).unwrap(), 0, (1..1101).map(row));
     f.check_total(1..1101);
+    assert_eq!(f.files().len(), 1);
+}
+
+#[test]
+fn only_columns_that_were_read_are_stored_until_their_records_are_deleted() {
+    let mut f = Fixture::new(&format!("{STREAM}; CREATE STREAM other (n int)"));
+    let has_copy_after = |f: &mut Fixture, query: &str| {
+        f.session.run(query).unwrap();
+        let has_copy = |file| String::from_utf8_lossy(&fs::read(file).unwrap()).contains("s0s1s2");
+        f.files().into_iter().any(has_copy)
+    };
+    f.produce(0..1100);
+    assert!(!has_copy_after(&mut f, TOTAL));
+    assert!(has_copy_after(&mut f, "SELECT max(s) FROM t"));
+    f.delete_before(1);
+    assert!(!has_copy_after(&mut f, "SELECT count(*) FROM other"));
+    assert!(has_copy_after(&mut f, "SELECT max(s) FROM t"));
+    f.session.admin.delete_topics(&["t"], WAIT).unwrap();
+    assert!(!has_copy_after(&mut f, "SELECT count(*) FROM other"));
 }
 
 /// apache/doris#66133. The ids, the epoch, the offsets, the size and the last batch stay the same.
@@ -201,8 +221,10 @@ fn compaction_within_unchanged_offsets_is_noticed() {
     f.session.producer.send(&record).unwrap();
     assert_eq!(f.session.producer.flush(WAIT), 0);
     f.check_total((0..1101).chain(500..510));
+    f.session.run("SELECT max(s) FROM t").unwrap();
     f.session.broker.node().partition("t", 0).unwrap().log.compact(timestamp_ms).unwrap();
     f.check_total(0..1101);
+    assert_eq!(f.files().len(), 1, "another column still has the removed records");
 }
 
 #[test]
@@ -261,7 +283,7 @@ fn unreadable_records_and_warnings_depend_on_the_projection() {
     let queries = "SELECT count(n) FROM t; SELECT count(s) FROM t; SELECT count(*) FROM t; \
                    SELECT count(n) FROM t WHERE _offset % 2 = 0";
     let cached = [f.session.run(queries).unwrap(), f.session.run(queries).unwrap()];
-    assert_eq!(f.files().len(), 4);
+    assert_eq!(f.files().len(), 3);
     f.session.engine = f.session.engine.with_cache(None);
     let want = f.session.run(queries).unwrap();
     assert!(want[1].starts_with("2 of t at 0-1100") && want[3].starts_with("1 of t"), "{want:?}");

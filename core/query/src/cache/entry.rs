@@ -33,8 +33,6 @@ pub(super) struct Summary {
     pub unreadable: Vec<Unreadable>,
     /// From `InputCheck::export`.
     pub findings: Vec<(String, u8, Option<String>)>,
-    /// The latest event time, if every record is a row with all columns and a valid event time.
-    pub regular_until_ms: Option<i64>,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -1,9 +1,11 @@
 //! Divides a scan into chunks, and finds the cache entry that matches a chunk's digest.
 
 use super::entry::Entry;
+use super::name::{EntryName, short_hash};
 use super::store::{ScanCache, Store};
 use crate::scan::{Cluster, PartitionRange, Topic};
 use sha2::{Digest, Sha256};
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -13,7 +15,7 @@ use wellhead_streams::plan::SourceKind;
 
 /// Entries of other releases are never read. Within a release, increase the number when the file
 /// format or a decoder's output changes.
-const FORMAT: (&str, u32) = (env!("CARGO_PKG_VERSION"), 1);
+const FORMAT: (&str, u32) = (env!("CARGO_PKG_VERSION"), 2);
 /// Chunks end at multiples of this, so that appends and retention change only the outer ones.
 const CHUNK_OFFSETS: i64 = 32_768;
 /// Bounds the list of chunks. A longer scan is not cached.
@@ -31,12 +33,12 @@ pub struct CachedScan {
     pub(super) store: Store,
     pub(super) chunks: Vec<PartitionRange>,
     pub(super) projection: Vec<usize>,
-    /// The columns of an entry that serves all queries.
-    pub(super) all_columns: Vec<usize>,
-    /// Whether a miss stores `all_columns` instead of the projection.
-    pub(super) stores_all: AtomicBool,
+    cluster_hash: u64,
+    topic_id: TopicId,
     /// A hash of the topic's id and declaration.
-    declaration: Sha256,
+    declaration: String,
+    /// The topic's files when the scan began, by partition and chunk number.
+    stored: HashMap<(i32, i64), Vec<EntryName>>,
     pub(super) first_digests: Vec<Option<RangeDigest>>,
     digests_failed: AtomicBool,
 }
@@ -50,6 +52,7 @@ impl CachedScan {
         (topic_id, parts): (TopicId, &[PartitionRange]),
         projection: &[usize],
     ) -> Option<Arc<CachedScan>> {
+        let (cluster_hash, entries) = cache.purge(&cluster.admin, cluster.timeout).ok()?;
         let source = &topic.source;
         let offsets = parts.iter().map(|p| p.end - p.from).fold(0, i64::saturating_add);
         let offsets_min = MEAN_PARTITION_OFFSETS_MIN * parts.len().max(1) as i64;
@@ -65,30 +68,28 @@ impl CachedScan {
         {
             return None;
         }
-        let excluded = [computed_time, metadata_column("_topic")];
+        let mut stored: HashMap<_, Vec<_>> = HashMap::new();
+        for name in entries.into_iter().filter(|name| name.topic == topic_id) {
+            stored
+                .entry((name.partition, name.first_offset / CHUNK_OFFSETS))
+                .or_default()
+                .push(name);
+        }
         let mut scan = CachedScan {
             cluster: cluster.clone(),
             topic: topic.clone(),
             store: Store::new(cache),
             chunks: parts.iter().flat_map(|part| chunks(*part)).collect(),
             projection: projection.to_vec(),
-            all_columns: (0..topic.fields().len())
-                .filter(|i| !excluded.contains(&Some(*i)))
-                .collect(),
-            stores_all: AtomicBool::new(false),
-            declaration: Sha256::new_with_prefix(format!("{FORMAT:?} {topic_id:?} {source:?}")),
+            cluster_hash,
+            topic_id,
+            declaration: hash(&format!("{FORMAT:?} {topic_id:?} {source:?}")),
+            stored,
             first_digests: Vec::new(),
             digests_failed: AtomicBool::new(false),
         };
         scan.first_digests = scan.digests_from(0);
-        let sample = scan.chunks.iter().zip(&scan.first_digests);
-        let (sample_bytes, sample_offsets) = sample
-            .filter_map(|(c, digest)| Some(((*digest)?.stored_bytes as f64, c.end - c.from)))
-            .reduce(|a, b| (a.0 + b.0, a.1 + b.1))?;
-        let bytes = (sample_bytes * offsets as f64 / sample_offsets as f64) as u64;
-        let is_covered = projection.iter().all(|c| scan.all_columns.contains(c));
-        scan.stores_all.store(is_covered && bytes <= scan.store.scan_bytes_max(), Relaxed);
-        Some(Arc::new(scan))
+        scan.first_digests.iter().any(Option::is_some).then(|| Arc::new(scan))
     }
 
     pub fn chunk_count(&self) -> usize {
@@ -137,34 +138,57 @@ impl CachedScan {
         vec![None; chunks.len()]
     }
 
-    /// The current entries of a chunk: that of all columns, then that of the projection.
+    /// The current entries of a chunk that have the projected columns. Deletes the entries of its
+    /// earlier contents, such as records that compaction has removed.
     pub(super) fn entries(
         &self,
         chunk: PartitionRange,
         digest: RangeDigest,
     ) -> impl Iterator<Item = Entry> {
-        [&self.all_columns, &self.projection].into_iter().filter_map(move |columns| {
-            let (name, version) = self.identify(chunk, digest, columns);
-            let (file, bytes) = self.store.open(&name)?;
+        let (own, version) = self.identify(chunk, digest);
+        let mut names = vec![own];
+        for name in
+            self.stored.get(&(chunk.partition, chunk.from / CHUNK_OFFSETS)).into_iter().flatten()
+        {
+            if name.records != own.records {
+                self.store.cache.remove(&name.to_string());
+            } else if *name != own {
+                names.push(*name);
+            }
+        }
+        names.into_iter().filter_map(move |name| {
+            let (file, bytes) = self.store.open(&name.to_string())?;
             let entry = Entry::open(file, bytes)?;
+            let summary = entry.summary();
             // A record that is unreadable in one projection may be readable in another.
-            let applies = entry.summary().unreadable.is_empty() || *columns == self.projection;
-            (applies && entry.summary().version == version).then_some(entry)
+            let applies = summary.columns == self.projection
+                || summary.unreadable.is_empty()
+                    && self.projection.iter().all(|c| summary.columns.contains(c));
+            (applies && summary.version == version).then_some(entry)
         })
     }
 
-    /// An entry's file name and version. A chunk that grows or changes replaces its file.
+    /// The file name and version of the projection's entry.
     pub(super) fn identify(
         &self,
         chunk: PartitionRange,
         digest: RangeDigest,
-        columns: &[usize],
-    ) -> (String, String) {
-        let slot = (chunk.partition, chunk.from / CHUNK_OFFSETS, columns);
-        let name = self.declaration.clone().chain_update(format!("{slot:?}"));
-        let version = name.clone().chain_update(format!("{chunk:?}")).chain_update(digest.hash);
-        (format!("{:x}", name.finalize()), format!("{:x}", version.finalize()))
+    ) -> (EntryName, String) {
+        let records = format!("{chunk:?} {:?}", digest.hash);
+        let name = EntryName {
+            cluster: self.cluster_hash,
+            topic: self.topic_id,
+            partition: chunk.partition,
+            first_offset: chunk.from,
+            records: short_hash(&records),
+            columns: short_hash(&format!("{} {:?}", self.declaration, self.projection)),
+        };
+        (name, hash(&format!("{} {records}", self.declaration)))
     }
+}
+
+fn hash(text: &str) -> String {
+    format!("{:x}", Sha256::digest(text))
 }
 
 fn chunks(mut rest: PartitionRange) -> impl Iterator<Item = PartitionRange> {

@@ -9,7 +9,6 @@ use crate::warnings::QueryWarnings;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::Result;
 use wellhead_client::RecordSet;
 use wellhead_client::admin::RangeDigest;
@@ -106,28 +105,6 @@ impl ChunkReader {
 
     pub fn is_finished(&self) -> bool {
         self.remaining.is_empty() && self.ready.is_empty() && self.miss.is_none()
-    }
-
-    /// Caches the chunks, and returns whether every record is a row that is readable in all columns
-    /// and has an event time from 0 to `time_max_ms`. Only then does the streams engine, which
-    /// drops other records by its own rules, read the same rows. Stops at the first exception.
-    pub fn is_regular(mut self, time_max_ms: i64, keep_waiting: &dyn Fn() -> bool) -> Result<bool> {
-        let scan = self.scan.clone();
-        while let Some((chunk, digest)) = self.next_chunk() {
-            let Some(digest) = digest else { return Ok(false) };
-            let mut entry = scan.entries(chunk, digest).next();
-            if let Some(entry) = &entry {
-                scan.store.count_hit(entry.file_bytes);
-            } else if scan.stores_all.load(Relaxed) && self.is_writable() {
-                self.start_miss(chunk, Some(digest))?;
-                while self.continue_miss(keep_waiting)?.is_some() {}
-                entry = scan.entries(chunk, digest).next();
-            }
-            if entry.and_then(|e| e.summary().regular_until_ms).is_none_or(|ms| ms > time_max_ms) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
     }
 
     fn next_chunk(&mut self) -> Option<(PartitionRange, Option<RangeDigest>)> {
@@ -229,8 +206,8 @@ impl ChunkReader {
         if self.scan.digests(&[chunk]) != [Some(digest)] {
             return Ok(());
         }
-        let (name, version) = self.scan.identify(chunk, digest, &summary.columns);
+        let (name, version) = self.scan.identify(chunk, digest);
         summary.version = version;
-        self.scan.store.write(&name, &entry::encode(summary, &batches).map_err(kernel)?)
+        self.scan.store.write(&name.to_string(), &entry::encode(summary, &batches).map_err(kernel)?)
     }
 }

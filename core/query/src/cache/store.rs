@@ -3,6 +3,7 @@
 //! Processes share the directory without locks: a file is renamed into place when it is complete,
 //! and stays readable through an open descriptor after its eviction.
 
+use super::name::EntryName;
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, Metadata};
 use std::io::{self, Write};
@@ -17,6 +18,8 @@ use wellhead_streams::sql::memory::parse_size;
 const BYTES_DEFAULT: u64 = 2 << 30;
 /// Only files with this suffix are ever deleted.
 const SUFFIX: &str = ".wellhead-scan";
+/// Marks a file that is still being written.
+const PARTIAL_PREFIX: &str = "partial-";
 /// The least that a file counts, which bounds the number of files.
 const FILE_BYTES_MIN: u64 = 32 << 10;
 /// Eviction frees this part of the limit, so that the directory is rarely listed.
@@ -39,54 +42,79 @@ impl ScanCache {
     }
 
     /// The cache that the `WELLHEAD_SQL_CACHE*` variables configure, if any. `enabled` overrides
-    /// `WELLHEAD_SQL_CACHE`. By default, a client whose `properties` select TLS or SASL has none.
+    /// `WELLHEAD_SQL_CACHE`, which is off by default. Expired files are deleted in either case.
     pub fn detect(
         enabled: Option<bool>,
-        properties: &[(String, String)],
+        _properties: &[(String, String)],
     ) -> Result<Option<ScanCache>> {
-        Self::resolve(enabled, properties, &|name| std::env::var_os(name).filter(|v| !v.is_empty()))
+        Self::resolve(enabled, &|name| std::env::var_os(name).filter(|v| !v.is_empty()))
     }
 
     fn resolve(
         enabled: Option<bool>,
-        properties: &[(String, String)],
         variable: &dyn Fn(&str) -> Option<OsString>,
     ) -> Result<Option<ScanCache>> {
         let text = |name| variable(name).map(|value| value.to_string_lossy().into_owned());
         let enabled = match (enabled, text("WELLHEAD_SQL_CACHE").as_deref()) {
-            (Some(_), _) | (_, None | Some("auto")) => enabled,
-            (_, Some("on")) => Some(true),
-            (_, Some("off")) => Some(false),
+            (Some(enabled), _) => enabled,
+            (_, Some("on")) => true,
+            (_, None | Some("off" | "auto")) => false,
             (_, Some(other)) => {
-                let reason = format!("WELLHEAD_SQL_CACHE must be auto, on or off, not {other:?}");
+                let reason = format!("WELLHEAD_SQL_CACHE must be on or off, not {other:?}");
                 return Err(Error::invalid_arg(reason));
             }
         };
-        let is_protected = properties.iter().any(|(name, value)| {
-            name == "security.protocol" && !value.eq_ignore_ascii_case("plaintext")
-        });
-        if !enabled.unwrap_or(!is_protected) {
+        let absolute = |name| variable(name).map(PathBuf::from).filter(|path| path.is_absolute());
+        let base = absolute("XDG_CACHE_HOME").or_else(|| Some(absolute("HOME")?.join(".cache")));
+        let directory = variable("WELLHEAD_SQL_CACHE_DIR").map(PathBuf::from);
+        let directory = directory.or_else(|| Some(base?.join("wellhead/sql")));
+        if let Some(directory) = &directory {
+            ScanCache::new(directory, 0).sweep();
+        }
+        if !enabled {
             return Ok(None);
         }
         let bytes_max = text("WELLHEAD_SQL_CACHE_SIZE").map_or(Ok(BYTES_DEFAULT), |size| {
             parse_size("WELLHEAD_SQL_CACHE_SIZE", &size).map(|bytes| bytes as u64)
         })?;
-        let absolute = |name| variable(name).map(PathBuf::from).filter(|path| path.is_absolute());
-        let base = absolute("XDG_CACHE_HOME").or_else(|| Some(absolute("HOME")?.join(".cache")));
-        let directory = variable("WELLHEAD_SQL_CACHE_DIR").map(PathBuf::from);
-        match directory.or_else(|| Some(base?.join("wellhead/sql"))) {
-            None if enabled.is_some() => Err(Error::invalid_arg(
+        let directory = directory.ok_or_else(|| {
+            Error::invalid_arg(
                 "the scan cache has no directory: set WELLHEAD_SQL_CACHE_DIR or HOME",
-            )),
-            directory => Ok(directory.map(|directory| ScanCache::new(directory, bytes_max))),
+            )
+        })?;
+        Ok(Some(ScanCache::new(directory, bytes_max)))
+    }
+
+    /// Deletes expired files and those of release 0.3.0, and returns the other entries.
+    pub(super) fn sweep(&self) -> Vec<EntryName> {
+        let (mut entries, expiry) = (Vec::new(), now_seconds() - UNUSED_SECONDS_MAX);
+        for file in fs::read_dir(&self.directory).into_iter().flatten().flatten() {
+            let name = file.file_name();
+            let Some(name) = name.to_str().and_then(|n| n.strip_suffix(SUFFIX)) else { continue };
+            match EntryName::parse(name) {
+                _ if file.metadata().is_ok_and(|m| m.mtime() < expiry) => self.remove(name),
+                Some(entry) => entries.push(entry),
+                None if name.starts_with(PARTIAL_PREFIX) => {}
+                None => self.remove(name),
+            }
         }
+        entries
+    }
+
+    /// Another process may have been first, or the disk may be read-only.
+    pub(super) fn remove(&self, name: &str) {
+        let _ = fs::remove_file(self.path(name));
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.join(format!("{name}{SUFFIX}"))
     }
 }
 
 /// One scan's access to the cache.
 #[derive(Debug)]
 pub(super) struct Store {
-    cache: ScanCache,
+    pub cache: ScanCache,
     usage: Mutex<Usage>,
 }
 
@@ -106,13 +134,13 @@ impl Store {
 
     /// A scan stops writing at this size. Under plain LRU, a larger one would evict each of its
     /// files before reading it again.
-    pub fn scan_bytes_max(&self) -> u64 {
+    fn scan_bytes_max(&self) -> u64 {
         self.cache.bytes_max - 2 * (self.cache.bytes_max / HEADROOM_DIVISOR)
     }
 
     /// Opens a file and returns its size. Files that another user could have written are ignored.
     pub fn open(&self, name: &str) -> Option<(File, u64)> {
-        let file = File::open(self.path(name)).ok()?;
+        let file = File::open(self.cache.path(name)).ok()?;
         let metadata = file.metadata().ok().filter(is_trusted)?;
         let now = now_seconds();
         if now.saturating_sub(metadata.mtime()) > TOUCH_INTERVAL_SECONDS {
@@ -137,10 +165,12 @@ impl Store {
             let bytes = parts.iter().map(Vec::len).sum::<usize>() as u64;
             if self.reserve(bytes.max(FILE_BYTES_MIN))? {
                 // The mode is 0600. After a crash, the file is evicted like any other.
-                let mut file =
-                    tempfile::Builder::new().suffix(SUFFIX).tempfile_in(&self.cache.directory)?;
+                let mut file = tempfile::Builder::new()
+                    .prefix(PARTIAL_PREFIX)
+                    .suffix(SUFFIX)
+                    .tempfile_in(&self.cache.directory)?;
                 parts.iter().try_for_each(|part| file.write_all(part))?;
-                file.persist(self.path(name))?;
+                file.persist(self.cache.path(name))?;
             }
             io::Result::Ok(())
         };
@@ -184,10 +214,6 @@ impl Store {
     fn usage(&self) -> std::sync::MutexGuard<'_, Usage> {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.cache.directory.join(format!("{name}{SUFFIX}"))
-    }
 }
 
 /// Deletes expired files, and the least recently used ones beyond `kept_bytes_max`.
@@ -228,26 +254,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn protected_data_is_cached_only_on_request() {
-        let resolve = |enabled, protocol: &str, mode: &str| {
-            let properties = [("security.protocol".to_owned(), protocol.to_owned())];
+    fn the_cache_is_opt_in_and_files_of_release_3_are_deleted() {
+        let home = tempfile::tempdir().unwrap();
+        let resolve = |enabled, mode: Option<&str>| {
             let variable = |name: &str| match name {
-                "HOME" => Some("/home/ann".into()),
-                "WELLHEAD_SQL_CACHE" => Some(mode.into()),
+                "HOME" => Some(home.path().into()),
+                "WELLHEAD_SQL_CACHE" => mode.map(OsString::from),
                 _ => None,
             };
-            ScanCache::resolve(enabled, &properties, &variable).map(|c| c.map(|c| c.directory))
+            ScanCache::resolve(enabled, &variable).map(|c| c.map(|c| c.directory))
         };
-        let default = Some(PathBuf::from("/home/ann/.cache/wellhead/sql"));
-        assert_eq!(resolve(None, "PLAINTEXT", "auto").unwrap(), default);
-        assert_eq!(resolve(None, "PLAINTEXT", "off").unwrap(), None);
-        assert_eq!(resolve(Some(false), "PLAINTEXT", "on").unwrap(), None);
-        for protocol in ["ssl", "SASL_PLAINTEXT", "SASL_SSL"] {
-            assert_eq!(resolve(None, protocol, "auto").unwrap(), None);
-            assert_eq!(resolve(None, protocol, "on").unwrap(), default);
-            assert_eq!(resolve(Some(true), protocol, "off").unwrap(), default);
+        let default = home.path().join(".cache/wellhead/sql");
+        fs::create_dir_all(&default).unwrap();
+        let files = ["0f".repeat(32) + SUFFIX, "notes".into()].map(|name| default.join(name));
+        files.iter().for_each(|file| fs::write(file, "").unwrap());
+        for mode in [None, Some("auto"), Some("off")] {
+            assert_eq!(resolve(None, mode).unwrap(), None);
         }
-        assert!(resolve(None, "PLAINTEXT", "no").is_err());
+        assert_eq!(files.map(|file| file.exists()), [false, true]);
+        assert_eq!(resolve(Some(false), Some("on")).unwrap(), None);
+        assert_eq!(resolve(None, Some("on")).unwrap().unwrap(), default);
+        assert_eq!(resolve(Some(true), Some("off")).unwrap().unwrap(), default);
+        assert!(resolve(None, Some("no")).is_err());
     }
 
     #[test]
@@ -258,7 +286,7 @@ mod tests {
         let age = |path| File::open(path).unwrap().set_modified(UNIX_EPOCH).unwrap();
         let store = Store::new(&cache);
         write(&store, "expired");
-        age(store.path("expired"));
+        age(cache.path("expired"));
         fs::write(cache.directory.join("notes"), "").unwrap();
         age(cache.directory.join("notes"));
         write(&store, "a");
