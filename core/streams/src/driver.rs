@@ -4,17 +4,20 @@
 
 use crate::chunk::Chunk;
 use crate::dropped::DroppedRecords;
-use crate::engine::{Engine, EngineOptions, InputBatch, RepartitionMode, TaskId};
+use crate::engine::{Engine, EngineOptions, InputBatch, OutputBatch, RepartitionMode, TaskId};
 use crate::evolve::{self, StoreChange};
 use crate::headers::{Header, Headers};
 use crate::keys::Keys;
 use crate::ops::{Counters, Functions};
 use crate::plan::{Kind, NodeOp, Plan};
 use crate::types::nearest;
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
+
+/// The default of the producer's `message.max.bytes`.
+const RECORD_BYTES_MAX: usize = 1_000_000;
 
 /// An output record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +48,7 @@ pub struct TestDriver {
     offsets: HashMap<(String, i32), i64>,
     written: HashMap<String, VecDeque<RecordWithHeaders>>,
     wall_ms: i64,
+    warned_topics: HashSet<Arc<str>>,
 }
 
 impl TestDriver {
@@ -90,6 +94,7 @@ impl TestDriver {
             offsets: HashMap::new(),
             written: HashMap::new(),
             wall_ms: 0,
+            warned_topics: HashSet::new(),
         })
     }
 
@@ -175,6 +180,11 @@ impl TestDriver {
 
     fn collect(&mut self) {
         for b in self.engine.take_outputs() {
+            if let Some(fault) = broker_objection(&b)
+                && self.warned_topics.insert(b.topic.clone())
+            {
+                tracing::warn!("a record of {} {fault}", b.topic);
+            }
             let to = self.written.entry(b.topic.to_string()).or_default();
             to.extend((0..b.len()).map(|i| {
                 let record = Record {
@@ -360,5 +370,40 @@ impl TestDriver {
     pub fn is_table(&self, node: usize) -> bool {
         let plan = self.engine.plan();
         plan.of_plan.get(node).is_some_and(|at| plan.nodes[*at].shape != Kind::Stream)
+    }
+}
+
+/// Why a cluster with default settings would not store a record as the driver returns it. It is no
+/// error, because the driver does not know the application's settings.
+fn broker_objection(batch: &OutputBatch) -> Option<String> {
+    (0..batch.len()).find_map(|i| {
+        let headers = batch.headers.as_ref().and_then(|all| all.bytes(i));
+        let bytes: usize =
+            [batch.key(i), batch.value(i), headers].iter().flatten().map(|part| part.len()).sum();
+        if bytes > RECORD_BYTES_MAX {
+            return Some(format!(
+                "has {bytes} bytes, which fails the application unless message.max.bytes and the \
+                 topic's max.message.bytes are raised"
+            ));
+        }
+        (batch.times[i] < 0).then(|| "is from before 1970, so Kafka gets the timestamp 1".into())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_that_a_broker_would_reject_is_a_warning() {
+        let mut plan = Plan::default();
+        let rows = plan.source("a", "stream", &crate::Type::String);
+        let rows = plan.with(rows, &[("g", "repeat('x', v)")]);
+        plan.sink(rows, None);
+        let mut driver = TestDriver::new(&plan, Functions::default()).unwrap();
+        for (row, warns) in [(r#"{"v":999000}"#, false), (r#"{"v":999999}"#, true)] {
+            driver.pipe("a", None, Some(row.as_bytes()), 1).unwrap();
+            assert_eq!(driver.warned_topics.contains("out"), warns);
+        }
     }
 }
