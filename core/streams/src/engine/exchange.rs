@@ -15,6 +15,8 @@ use wellhead_base::Result;
 
 /// The sender of rows that an earlier release wrote.
 pub(super) const LEGACY_SENDER: i32 = -1;
+/// The requested stamp of rows with `QueueItem::resumes`. As a request it has no effect.
+const RESUMES: i64 = NEVER + 1;
 /// A sender pauses when this many of its rows wait for slower senders.
 const AHEAD_ROWS_MAX: usize = 200_000;
 /// A paused sender still runs this often, because it sees only some of its receivers.
@@ -76,14 +78,20 @@ impl Engine {
         let shared = self.shared.clone();
         let task = self.task(from)?;
         let read_at = task.read_at;
-        for OutboundRows { node, partition, rows, watermark } in std::mem::take(&mut task.outbox) {
+        for OutboundRows { node, partition, rows, watermark, resumes } in
+            std::mem::take(&mut task.outbox)
+        {
             if self.repartition_mode == RepartitionMode::Local {
                 let (id, port) = (
                     shared.task_of(node, partition),
                     QueueId::new(&shared.timing, node, from.partition),
                 );
                 let item = QueueItem::new(Some(rows), watermark, read_at);
-                self.task(id)?.inbox.queue(port).push(QueueItem { volatile: true, ..item });
+                self.task(id)?.inbox.queue(port).push(QueueItem {
+                    volatile: true,
+                    resumes,
+                    ..item
+                });
                 self.queued.insert(id);
                 continue;
             }
@@ -100,7 +108,8 @@ impl Engine {
                     sender.ahead.push_back((watermark, read_at, rows.len()));
                 }
                 let header = RepartitionHeader::new(from.partition, sender.next_commit());
-                let header = RepartitionHeader { watermark, read_at, ..header };
+                let requested = if resumes { RESUMES } else { NEVER };
+                let header = RepartitionHeader { watermark, read_at, requested, ..header };
                 repartition.write(&header, partition, rows.loaded(), &mut self.outputs);
             }
         }
@@ -263,6 +272,7 @@ impl Task {
             let skip = (queue.processed - position).clamp(0, rows.len() as i64) as usize;
             if skip < rows.len() {
                 item.rows = Some(shared.queue(rows.slice(skip, rows.len() - skip)));
+                item.resumes = header.requested == RESUMES;
                 item.position = Some(position + skip as i64);
                 open.items.push((commit, item));
             }

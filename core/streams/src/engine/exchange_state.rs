@@ -38,4 +38,5 @@ pub(super) struct OutboundRows {
     pub rows: QueuedRows,
     /// The sender's watermark before them.
     pub watermark: i64,
+    pub resumes: bool,
 }

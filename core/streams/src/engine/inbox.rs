@@ -55,11 +55,21 @@ pub(super) struct QueueItem {
     pub position: Option<i64>,
     /// No committed offset would bring it back, so it is processed before the next commit.
     pub volatile: bool,
+    /// See `Task::is_resuming`.
+    pub resumes: bool,
 }
 
 impl QueueItem {
     pub fn new(rows: Option<QueuedRows>, watermark: i64, read_at: i64) -> QueueItem {
-        QueueItem { rows, watermark, read_at, complete: NEVER, position: None, volatile: false }
+        QueueItem {
+            rows,
+            watermark,
+            read_at,
+            complete: NEVER,
+            position: None,
+            volatile: false,
+            resumes: false,
+        }
     }
 
     fn key(&self) -> i64 {
@@ -149,7 +159,7 @@ impl InputQueue {
     fn take_whole(&mut self, node: usize) -> Result<Vec<Step>> {
         let mut item = self.pop()?;
         let rows = item.rows.take().map(|rows| rows.loaded().clone());
-        let step = Step::of(node, rows, item.watermark, item.read_at);
+        let step = Step::of(node, rows, item.watermark, &item);
         self.settle(item, step.rows.as_ref().map_or(0, Chunk::len));
         Ok(vec![step])
     }
@@ -162,12 +172,20 @@ pub(super) struct Step {
     pub watermark: i64,
     /// The watermark before each row, where rows of several senders are interleaved.
     pub watermarks: Vec<i64>,
+    pub resumes: bool,
     pub read_at: i64,
 }
 
 impl Step {
-    fn of(node: usize, rows: Option<Chunk>, watermark: i64, read_at: i64) -> Step {
-        Step { node, rows, watermark, watermarks: Vec::new(), read_at }
+    fn of(node: usize, rows: Option<Chunk>, watermark: i64, item: &QueueItem) -> Step {
+        Step {
+            node,
+            rows,
+            watermark,
+            watermarks: Vec::new(),
+            resumes: item.resumes,
+            read_at: item.read_at,
+        }
     }
 }
 
@@ -367,7 +385,7 @@ impl Inbox {
             let step = |run: &MergeRun| {
                 let part = &parts[run.part];
                 let rows = part.rows().slice(run.rows.start, run.rows.len());
-                Step::of(part.port.node, Some(rows), run.watermark, part.item.read_at)
+                Step::of(part.port.node, Some(rows), run.watermark, &part.item)
             };
             runs.iter().map(step).collect()
         };
@@ -393,5 +411,6 @@ fn interleave(parts: &[MergePart], runs: &[MergeRun]) -> Result<Step> {
         .filter(|first| slices.iter().all(|s| topic(s).as_ref() == Some(first)))
         .map(|topic| Arc::new(Origin { topic, partition: -1, offsets: Vec::new().into() }));
     let read_at = parts.iter().map(|p| p.item.read_at).fold(NEVER, i64::max);
-    Ok(Step { watermarks, ..Step::of(parts[0].port.node, Some(rows), NEVER, read_at) })
+    let (node, resumes) = (parts[0].port.node, parts.iter().all(|p| p.item.resumes));
+    Ok(Step { node, rows: Some(rows), watermark: NEVER, watermarks, resumes, read_at })
 }

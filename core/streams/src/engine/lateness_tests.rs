@@ -111,9 +111,9 @@ fn a_future_row_is_dropped_only_if_it_would_make_current_rows_late() {
 
 #[test]
 fn an_idle_partition_closes_only_the_windows_that_it_has() {
-    for window in ["TUMBLE('1s')", "TUMBLE('1s') GRACE '3s'", "SESSION('300ms')", "SLIDE('300ms')"]
-    {
-        let mut f = Fixture::new(&format!("{COUNT} a WHERE v > 0 GROUP BY k, {window} EMIT FINAL"));
+    let windows = ["TUMBLE('1s')", "TUMBLE('1s') GRACE '3s'", "SESSION('300ms')", "SLIDE('300ms')"];
+    for window in windows.iter().flat_map(|w| [format!("k, {w}"), format!("v, {w}")]) {
+        let mut f = Fixture::new(&format!("{COUNT} a WHERE v > 0 GROUP BY {window} EMIT FINAL"));
         f.feed(0, 1, 1100);
         for (time, results) in [(50_000, 1), (60_000, 0)] {
             f.feed(1, 0, time);
@@ -127,4 +127,16 @@ fn an_idle_partition_closes_only_the_windows_that_it_has() {
         f.engine.tick(14_000).unwrap();
         assert_eq!((f.results(), f.engine.counters().late), (8, 1), "{window}");
     }
+}
+
+#[test]
+fn rows_discarded_behind_unnest_do_not_reorder_a_backlog() {
+    let rest = "a CROSS JOIN UNNEST(ARRAY[v, 0]) AS t (w) WHERE w > 0 GROUP BY w, TUMBLE('1s')";
+    let mut f = Fixture::new(&format!("{COUNT} {rest}"));
+    f.probe([20, 20]);
+    for second in 0..20 {
+        f.feed(second % 2, 0, 600_000 * i64::from(second % 2 + 1));
+        f.feed(second % 2, 1, i64::from(second) * 1000);
+    }
+    assert_eq!((f.results(), f.engine.counters().late), (20, 0));
 }

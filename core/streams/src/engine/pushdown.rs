@@ -19,35 +19,51 @@ impl Task {
         source: usize,
         rows: Chunk,
     ) -> Result<Vec<QueuedRows>> {
-        let operators = &shared.timing.nodes[source].pushed_down;
-        let (mut passed, mut pending) = (Vec::new(), vec![(0, rows, usize::MAX)]);
-        while let Some((step, rows, rows_max)) = pending.pop().filter(|next| !next.1.is_empty()) {
-            let Some(&node) = operators.get(step) else {
-                passed.push(shared.queue(rows));
-                continue;
-            };
+        let mut passed = Vec::new();
+        self.run_pushed_down(shared, &shared.timing.nodes[source].pushed_down, rows, &mut passed)?;
+        Ok(passed)
+    }
+
+    fn run_pushed_down(
+        &mut self,
+        shared: &ExecutionPlan,
+        operators: &[usize],
+        rows: Chunk,
+        passed: &mut Vec<QueuedRows>,
+    ) -> Result<()> {
+        let [node, later @ ..] = operators else {
+            passed.extend((!rows.is_empty()).then(|| shared.queue(rows)));
+            return Ok(());
+        };
+        let (mut from, mut rows_max, mut unfinished) = (0, rows.len(), false);
+        while from < rows.len() || unfinished {
             let mut cx = Cx {
                 tables: &mut self.tables,
                 globals: &HashMap::new(),
                 out: Vec::new(),
                 counters: &mut self.counters,
                 told: &mut self.dropped_records,
-                at: (&shared.plan, node),
+                at: (&shared.plan, *node),
             };
-            let offered = match shared.budget {
-                Some(_) => next_rows(&rows, 0, rows_max.min(rows.len()), shared.step_bytes),
-                None => rows.clone(),
-            };
-            let operator = self.operators.get_mut(&node).expect("it is in the source's task");
-            let policy = shared.failure_policies[node];
+            let operator = self.operators.get_mut(node).expect("it is in the source's task");
+            let policy = shared.failure_policies[*node];
             let failures = policy.begin();
-            let used = operator.process_some(0, offered, shared.step_bytes, &mut cx)?;
-            policy.finish(failures, cx.told)?;
-            if used < rows.len() {
-                pending.push((step, rows.slice(used, rows.len() - used), 2 * used));
+            if unfinished {
+                shared.budget.as_ref().map_or(Ok(()), |budget| budget.check_queues("UNNEST"))?;
+            } else {
+                let offered = match shared.budget {
+                    Some(_) => next_rows(&rows, from, rows_max, shared.step_bytes),
+                    None => rows.slice(from, rows.len() - from),
+                };
+                let used = operator.process_some(0, offered, shared.step_bytes, &mut cx)?;
+                (from, rows_max) = (from + used, 2 * used);
             }
-            pending.extend(cx.out.into_iter().rev().map(|(_, out)| (step + 1, out, usize::MAX)));
+            unfinished = operator.resume(&mut cx)?;
+            policy.finish(failures, cx.told)?;
+            for (_, out) in cx.out {
+                self.run_pushed_down(shared, later, out, passed)?;
+            }
         }
-        Ok(passed)
+        Ok(())
     }
 }

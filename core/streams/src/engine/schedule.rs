@@ -119,7 +119,7 @@ impl Engine {
             if here && clock.waits && time > self.broadcast_watermarks[domain] {
                 (self.broadcast_watermarks[domain], advanced) = (time, true);
                 for id in self.tasks_in(subtopology) {
-                    self.with_task(id, |task, env| task.advance_domain(env, domain, time))?;
+                    self.with_task(id, |task, env| task.advance_without_rows(env, domain, time))?;
                     self.needs_flush.insert(id);
                 }
             }

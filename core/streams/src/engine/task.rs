@@ -17,7 +17,7 @@ use crate::state::spill::{chunk_bytes, next_rows};
 use crate::state::{Store, TableStore};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::limits;
@@ -73,6 +73,10 @@ pub(super) struct Task {
     pub watermarks: BTreeMap<usize, i64>,
     /// By node, while the task is idle: the time at which its last window closes.
     pub idle_limits: BTreeMap<usize, i64>,
+    /// The domains whose watermark was taken from other partitions, and no row has reached yet.
+    pub idle_domains: BTreeSet<usize>,
+    /// The current rows are from such a domain, so their watermark must not make them late.
+    pub is_resuming: bool,
     /// The greatest stamp of what was processed.
     pub read_at: i64,
     /// When rows were last processed.
@@ -97,6 +101,8 @@ impl Task {
             uncommitted: BTreeMap::new(),
             watermarks: BTreeMap::new(),
             idle_limits: BTreeMap::new(),
+            idle_domains: BTreeSet::new(),
+            is_resuming: false,
             read_at: NEVER,
             active_ms: 0,
             counters: Counters::default(),
@@ -297,7 +303,13 @@ impl Task {
                 let watermark = self.watermark(shared.timing.nodes[node].domain);
                 for (partition, part) in shared.repartitions[&reader].split(&rows)? {
                     let rows = shared.queue(part);
-                    self.outbox.push(OutboundRows { node: reader, partition, rows, watermark });
+                    self.outbox.push(OutboundRows {
+                        node: reader,
+                        partition,
+                        rows,
+                        watermark,
+                        resumes: self.is_resuming,
+                    });
                 }
             }
             NodeKind::Plan(NodeOp::ProcessingTime { .. }) => self.stamp(env, reader, rows)?,

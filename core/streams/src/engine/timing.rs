@@ -57,8 +57,9 @@ pub(super) struct WatermarkListener {
     pub waits: bool,
     /// How far it stays behind the watermark, where no grace period can express that.
     pub delay: i64,
-    /// Its final windows, if they read one partition and no other operator depends on their time.
+    /// Its final windows, if no other operator depends on their time.
     pub local_windows: Option<Lateness>,
+    pub is_repartitioned: bool,
 }
 
 #[derive(Default)]
@@ -241,7 +242,7 @@ fn discards_rows(plan: &Checked, at: usize) -> bool {
     }
 }
 
-/// The filters, and the projections before them, that every row of a source passes first.
+/// The filters and UNNESTs, with the projections before them, that all rows of a source pass first.
 fn leading_filters(plan: &Checked, source: usize) -> Vec<usize> {
     let (mut chain, mut len) = (Vec::new(), 0);
     loop {
@@ -250,8 +251,10 @@ fn leading_filters(plan: &Checked, source: usize) -> Vec<usize> {
             .filter(|at| plan.nodes[*at].inputs.iter().any(|e| e.node == last && e.port == 0));
         let (Some(next), None) = (readers.next(), readers.next()) else { break };
         match op(plan, next) {
-            Some(NodeOp::Filter { .. }) => len = chain.len() + 1,
-            Some(NodeOp::Select { .. }) => {}
+            Some(NodeOp::Filter { .. } | NodeOp::Explode { .. } | NodeOp::Unnest(_)) => {
+                len = chain.len() + 1;
+            }
+            Some(NodeOp::Select { .. } | NodeOp::SelectKey { .. }) => {}
             _ => break,
         }
         chain.push(next);
@@ -505,7 +508,10 @@ impl Timing {
         let mut above = self.nodes[at].ancestors.range(..at);
         let mut below =
             (at + 1..plan.nodes.len()).filter(|n| self.nodes[*n].ancestors.contains(&at));
-        if above.any(|n| is_timed(*n) || is_repartition(plan, *n)) || below.any(is_timed) {
+        let is_repartitioned = above.clone().any(|n| is_repartition(plan, *n));
+        if above.any(|n| is_timed(*n) || is_repartitioned && self.nodes[*n].restamps)
+            || below.any(is_timed)
+        {
             return None;
         }
         let (size, advance) = match a.window? {
@@ -604,6 +610,7 @@ impl Timing {
             node: at,
             waits,
             delay: if grace.is_some() { 0 } else { lag },
+            is_repartitioned: path.iter().any(|n| is_repartition(plan, *n)),
             local_windows: local_windows.filter(|_| clock.idle_after_ms.is_none()),
         };
         self.domains.entry(input.domain).or_default().listeners.push(listener);

@@ -37,23 +37,52 @@ impl Task {
 
     fn process(&mut self, env: &mut TaskContext<'_>, steps: Vec<Step>) -> Result<bool> {
         let any = !steps.is_empty();
-        for Step { node, rows, watermark, watermarks, read_at } in steps {
+        for Step { node, rows, watermark, watermarks, resumes, read_at } in steps {
             self.read_at = self.read_at.max(read_at);
-            match rows {
-                Some(rows) => {
-                    self.active_ms = env.now_ms;
-                    self.idle_limits.clear();
-                    let node = *env.shared.timing.nodes[node].pushed_down.last().unwrap_or(&node);
-                    self.emit_timed(env, node, rows, watermark, &watermarks)?;
+            let timing = &env.shared.timing.nodes[node];
+            let (domain, current) = (timing.domain, self.watermark(timing.domain));
+            let Some(rows) = rows else {
+                if watermark > current && self.sources.contains_key(&node) {
+                    self.idle_domains.insert(domain);
                 }
-                None => {
-                    let domain = env.shared.timing.nodes[node].domain;
-                    self.limit_idle_windows(env.shared, domain);
-                    self.advance_domain(env, domain, watermark)?;
-                }
+                self.advance_without_rows(env, domain, watermark)?;
+                continue;
+            };
+            self.active_ms = env.now_ms;
+            if rows.times.first().is_some_and(|time| *time >= current) {
+                self.idle_domains.remove(&domain);
             }
+            self.is_resuming = resumes || self.idle_domains.contains(&domain);
+            if resumes {
+                self.advance_without_rows(env, domain, watermark)?;
+            }
+            self.end_idle_limits(env, domain)?;
+            let node = *timing.pushed_down.last().unwrap_or(&node);
+            self.emit_timed(env, node, rows, watermark, &watermarks)?;
+            self.is_resuming = false;
         }
         Ok(any)
+    }
+
+    pub(super) fn advance_without_rows(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        domain: usize,
+        time: i64,
+    ) -> Result<()> {
+        self.limit_idle_windows(env.shared, domain);
+        self.advance_domain(env, domain, time)
+    }
+
+    /// Behind a repartition, a row must be late whether its watermark arrived with it or before it.
+    fn end_idle_limits(&mut self, env: &mut TaskContext<'_>, domain: usize) -> Result<()> {
+        self.idle_limits.clear();
+        for listener in env.shared.timing.domains.get(&domain).iter().flat_map(|d| &d.listeners) {
+            if listener.is_repartitioned && listener.local_windows.is_some() && !self.is_resuming {
+                self.advance_operator(env, listener, self.watermark(domain))?;
+            }
+        }
+        Ok(())
     }
 
     /// Lets the time of other partitions close this task's open windows, but no later ones: its

@@ -434,3 +434,26 @@ fn exactly_once_rejects_a_rebuild_that_would_repeat_a_stream() {
     run(&edited);
     assert_eq!(program.committed("copied").len(), ROWS);
 }
+
+#[test]
+fn a_producer_that_was_offline_fills_later_windows_behind_a_repartition() {
+    let sql = format!(
+        "{STREAMS} CREATE TABLE out AS SELECT count(*) AS n FROM a WHERE v > 0
+        GROUP BY g, TUMBLE('1s') EMIT FINAL"
+    );
+    let row = |partition, v, second: i64| {
+        (TopicPartition::new("in", partition), record("k", 0, v, second * 1000))
+    };
+    for processes in [1, 3] {
+        let program = program(1, &sql, processes, NONE);
+        (0..processes).for_each(|_| program.start());
+        let buffered = (2..10).map(|second| row(0, 1, second)).collect();
+        for input in [vec![row(0, 1, 1), row(1, 0, 50)], buffered, vec![row(1, 0, 70)]] {
+            program.append(&input);
+            program.settle();
+            program.world.clock.advance(10_000);
+            program.settle();
+        }
+        assert_eq!(total(&program.output()), 9, "{processes} processes");
+    }
+}
