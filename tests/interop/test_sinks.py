@@ -136,6 +136,23 @@ def test_a_table_is_upserted_and_tombstones_delete(s: Setup) -> None:
     eventually(deletions, [(2, "a"), (6, "b")])
 
 
+def test_null_and_empty_keys_are_rows_of_a_table(s: Setup) -> None:
+    def rows(target: str) -> list[tuple[str | None, int]]:
+        return sorted(((r["id"], r["n"]) for r in s.rows(target, "blank")), key=lambda r: r[1])
+
+    null = "\0<null>"
+    s.create("TABLE blank (id string KEY, n int)")
+    s.produce("blank", ("", '{"n":1}'), (null, '{"n":2}'))
+    s.sinks("blank", "db", "folder")
+    eventually(lambda: [rows("db"), rows("folder")], [[("", 1), (None, 2)]] * 2)
+    s.produce("blank", ("", '{"n":3}'), (null, '{"n":4}'), (None, '{"n":5}'))
+    eventually(lambda: rows("db"), [("", 3), (None, 4)])
+    s.produce("blank", (null, None))
+    eventually(lambda: rows("db"), [("", 3)])
+    s.expect_status("blank_db", "running", "a key column is null", dropped=1)
+    s.postgres.execute("DELETE FROM wellhead_sink_rejected")
+
+
 def test_an_unsuitable_table_is_reported_until_it_is_fixed(s: Setup) -> None:
     """kafka-connect-jdbc #1127 (no unique index) and RisingWave #25252 (only key columns)."""
     s.postgres.execute('CREATE SCHEMA "Other"; CREATE TABLE "Other".seen (extra int DEFAULT 7)')

@@ -33,6 +33,7 @@ pub struct RowMetadata {
     /// Negative if the record has none.
     pub timestamp_ms: i64,
     pub is_tombstone: bool,
+    pub has_key: bool,
 }
 
 /// The key columns, then the value columns.
@@ -87,6 +88,7 @@ impl RowDecoder {
             .map(|row| RowMetadata {
                 offset: offsets[row],
                 timestamp_ms: timestamps[row],
+                has_key: keys[row].is_some(),
                 is_tombstone: values[row].is_none() || deleted.binary_search(&row).is_ok(),
             })
             .collect();

@@ -23,6 +23,7 @@ pub struct Change {
     pub partition: i32,
     pub offset: i64,
     pub is_delete: bool,
+    pub has_null_key: bool,
     /// The object in the buffer. Its key columns come first, and end at `key_end`.
     object: Range<usize>,
     key_end: Option<usize>,
@@ -48,10 +49,11 @@ impl Changes {
                 partition: rows.partition,
                 offset: record.offset,
                 is_delete: record.is_tombstone,
+                has_null_key: table.key.iter().any(|i| rows.columns[*i].is_null(row)),
                 object: start..self.json.len(),
                 key_end,
             };
-            if table.key.iter().any(|column| rows.columns[*column].is_null(row)) {
+            if change.has_null_key && (table.is_stream || !record.has_key) {
                 self.invalid.push((change, "a key column is null"));
             } else if change.is_delete && table.key.is_empty() {
                 self.invalid.push((change, "it is a tombstone, and the sink has no key"));
@@ -69,16 +71,18 @@ impl Changes {
         std::str::from_utf8(&self.json[change.object.clone()]).expect("JSON is UTF-8")
     }
 
-    /// The JSON arrays of the rows to delete and to upsert, or None where there is none. Only the
-    /// last change of each key is kept, since one statement cannot update a row twice.
-    pub fn compact(&self, changes: &[Change]) -> [Option<String>; 2] {
+    /// The JSON arrays of the rows with null keys, to delete and to upsert, unless they are empty.
+    /// Only the last change of each key is kept, since one statement cannot update a row twice.
+    pub fn compact(&self, changes: &[Change]) -> [Option<String>; 3] {
         let mut seen = HashSet::new();
         let is_last =
             |c: &&Change| c.key_end.is_none_or(|end| seen.insert(&self.json[c.object.start..end]));
         let kept: Vec<&Change> = changes.iter().rev().filter(is_last).collect();
-        [true, false].map(|is_delete| {
+        let selections: [fn(&Change) -> bool; 3] =
+            [|c| c.has_null_key, |c| c.is_delete, |c| !c.is_delete];
+        selections.map(|is_selected| {
             let mut array = String::new();
-            for change in kept.iter().rev().filter(|c| c.is_delete == is_delete) {
+            for change in kept.iter().rev().filter(|c| is_selected(c)) {
                 array.push(if array.is_empty() { '[' } else { ',' });
                 array.push_str(self.object(change));
             }

@@ -15,6 +15,8 @@ const OFFSETS_DEFINITION: &str =
     "target regclass, topic text, checkpoint text NOT NULL, PRIMARY KEY (target, topic)";
 const REJECTED_DEFINITION: &str = "rejected_at timestamptz DEFAULT now(), target text, topic text, \
     record_partition integer, record_offset bigint, deleted boolean, data text, reason text";
+/// Marks the tables that a sink may alter.
+const CREATED_COMMENT: &str = "Created by a Wellhead sink";
 /// Serializes CREATE TABLE, which fails when it races even with IF NOT EXISTS.
 const CREATE_LOCK: i64 = i64::from_be_bytes(*b"wellhead");
 /// Into how many parts a rejected batch is split. With halves, a batch of bad rows would be sent
@@ -65,9 +67,24 @@ impl PostgresTarget {
             if session.query("SELECT $1 WHERE to_regclass($1) IS NOT NULL", &[name])?.is_empty() {
                 session.script(&format!("SELECT pg_advisory_xact_lock({CREATE_LOCK})"))?;
                 session.query(&format!("CREATE TABLE IF NOT EXISTS {name} ({definition})"), &[])?;
+                if *name == self.table.qualified {
+                    session
+                        .query(&format!("COMMENT ON TABLE {name} IS '{CREATED_COMMENT}'"), &[])?;
+                }
             }
         }
         Ok(())
+    }
+
+    /// A primary key cannot hold the null group. In a table of the user's, it rejects that row.
+    fn allow_null_keys(&self, session: &mut Session) -> Result<()> {
+        let primary_key = session.query(
+            "SELECT quote_ident(conname) FROM pg_constraint WHERE conrelid = $1::regclass \
+             AND contype = 'p' AND obj_description(conrelid, 'pg_class') = $2",
+            &[&self.table.qualified, CREATED_COMMENT],
+        )?;
+        let mut statements = primary_key.iter().flat_map(|name| self.table.allow_null_keys(name));
+        statements.try_for_each(|sql| session.query(&sql, &[]).map(drop))
     }
 
     /// Reads the column types in each transaction, so that ALTER TABLE takes effect at once.
@@ -114,7 +131,7 @@ impl PostgresTarget {
         next: &mut Checkpoint,
     ) -> Result<()> {
         session.script("SAVEPOINT batch")?;
-        let result = [&statements.delete, &statements.upsert]
+        let result = [&statements.delete_null_keys, &statements.delete, &statements.upsert]
             .into_iter()
             .zip(self.changes.compact(changes))
             .filter_map(|(sql, rows)| Some((sql, rows?)))
@@ -193,6 +210,9 @@ impl Target for PostgresTarget {
             let dropped = next.dropped;
             for (change, reason) in &target.changes.invalid {
                 target.reject(session, change, reason, next)?;
+            }
+            if target.changes.valid.iter().any(|c| c.has_null_key && !c.is_delete) {
+                target.allow_null_keys(session)?;
             }
             let statements = target.statements(session)?;
             target.apply(session, &statements, &target.changes.valid, next)?;

@@ -20,6 +20,7 @@ pub struct Table {
     pub fields: Vec<Field>,
     /// The indexes of the primary key's fields. Without any, rows are appended.
     pub key: Vec<usize>,
+    pub is_stream: bool,
     /// The quoted, schema-qualified names of this table and of the sinks' own tables.
     pub qualified: String,
     pub offsets_table: String,
@@ -30,6 +31,8 @@ pub struct Table {
 pub struct Statements {
     pub upsert: String,
     pub delete: String,
+    /// A key with a null equals no row and conflicts with none, so its row is deleted first.
+    pub delete_null_keys: String,
 }
 
 impl Table {
@@ -56,6 +59,7 @@ impl Table {
         Ok(Table {
             name: name.to_owned(),
             topic: source.topic.clone(),
+            is_stream: source.is_stream,
             key: primary_key(options.get("key"), &fields, source)?,
             fields,
             qualified: qualify(name),
@@ -71,6 +75,19 @@ impl Table {
             return columns;
         }
         format!("{columns}, PRIMARY KEY ({})", self.columns(&self.key, ""))
+    }
+
+    /// Replaces a primary key, whose name is quoted, by a constraint that admits nulls.
+    pub fn allow_null_keys(&self, primary_key: &str) -> [String; 2] {
+        let (table, key) = (&self.qualified, self.columns(&self.key, ""));
+        let nullable = self
+            .key
+            .iter()
+            .map(|i| format!("ALTER {} DROP NOT NULL", quote(&self.fields[*i].name)));
+        [
+            format!("ALTER TABLE {table} DROP CONSTRAINT {primary_key}, ADD UNIQUE ({key})"),
+            format!("ALTER TABLE {table} {}, REPLICA IDENTITY FULL", list(nullable)),
+        ]
     }
 
     /// `types` has the type of each column in the database. Values are parsed as those types and
@@ -102,17 +119,22 @@ impl Table {
                 self.columns(&values, "excluded.")
             ),
         };
+        let [stored, given] = ["t.", "r."].map(|prefix| self.columns(&self.key, prefix));
         Ok(Statements {
+            delete_null_keys: format!(
+                "DELETE FROM {table} AS t USING {} \
+                 WHERE NOT (ROW({stored}) IS NOT NULL) \
+                 AND ROW({stored})::text = ROW({given})::text",
+                input(&self.key)
+            ),
             upsert: format!(
                 "INSERT INTO {table} AS t ({}) SELECT * FROM {} {on_conflict}",
                 self.columns(&all, ""),
                 input(&all)
             ),
             delete: format!(
-                "DELETE FROM {table} AS t USING {} WHERE ({}) = ({})",
-                input(&self.key),
-                self.columns(&self.key, "t."),
-                self.columns(&self.key, "r.")
+                "DELETE FROM {table} AS t USING {} WHERE ({stored}) = ({given})",
+                input(&self.key)
             ),
         })
     }
