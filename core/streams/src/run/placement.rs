@@ -21,6 +21,9 @@ const KNOWN_PARTITIONERS: [Partitioner; 3] =
 /// How many keys of each batch of a stream are checked. Of a table, all are.
 const CHECKED_KEYS: usize = 32;
 
+/// The offset of a suspect that is an empty key in a table's state, and not a record.
+pub const STORED_EMPTY_KEY: i64 = -1;
+
 pub fn source(plan: &Checked, at: usize) -> &Source {
     let NodeKind::Plan(NodeOp::Source(source)) = &plan.nodes[at].kind else {
         unreachable!("node {at} is a source")
@@ -121,6 +124,10 @@ impl KeyReader {
     }
 
     fn is_checked(&self, key: Option<&[u8]>) -> bool {
+        #[cfg(test)]
+        if is_blank(key) && super::sim::Bug::BlankKeysAreNotPlaced.is_planted() {
+            return false;
+        }
         key.map_or(self.checks_missing, |key| self.checks_empty || !key.is_empty())
     }
 
@@ -302,6 +309,19 @@ impl PlacementMonitor {
         Ok(out)
     }
 
+    fn partitioner(&self) -> Option<Partitioner> {
+        Partitioner::parse(self.placement.partitioner.as_deref()?)
+    }
+
+    /// Whether a row with the empty key would be out of place in this partition of a table.
+    pub fn excludes_empty_key(&self, partition: i32) -> bool {
+        self.table
+            && self.reader.codec.is_none()
+            && self.reader.is_checked(Some(&[]))
+            && self.partitioner().map(|p| partition_of(p, &[], self.placement.partitions))
+                != Some(partition)
+    }
+
     /// The offset of a record that calls for a new decision.
     pub fn suspect(&mut self, set: &RecordSet) -> Result<Option<i64>> {
         self.records += set.len();
@@ -309,10 +329,10 @@ impl PlacementMonitor {
         if self.records < self.quiet_until && !has_blank_key {
             return Ok(None);
         }
-        let partitioner = self.placement.partitioner.as_deref().and_then(Partitioner::parse);
+
         let step =
             if self.table || has_blank_key { 1 } else { set.len().div_ceil(CHECKED_KEYS).max(1) };
-        let mut suspect = None;
+        let (mut suspect, partitioner) = (None, self.partitioner());
         self.reader.read(set, step, |(offset, _), key| {
             let expected = partitioner.map(|p| partition_of(p, key, self.placement.partitions));
             suspect = suspect.or((expected != Some(set.partition)).then_some(offset));

@@ -162,6 +162,20 @@ fn a_key_with_any_null_matches_only_under_the_released_rules() {
 }
 
 #[test]
+fn distinct_pairs_include_those_with_nulls() {
+    let mut plan = Plan::default();
+    let rows = plan.source("a", "stream", &Type::Int);
+    let pairs = plan.with(rows, &[("v", "named_struct('a', g, 'b', v)")]);
+    let count = plan.group(pairs, &[], None, &["count_distinct"]);
+    plan.sink(count, None);
+    let mut driver = driver(&plan);
+    for row in [json!({"g": 1}), json!({"v": 1}), json!({"g": 1}), json!({})] {
+        pipe(&mut driver, "a", &row);
+    }
+    assert_eq!(output(&mut driver, "count_distinct"), [1, 2, 2, 3]);
+}
+
+#[test]
 fn approx_quantile_is_exact_for_a_hundred_values() {
     let mut plan = Plan::default();
     let rows = plan.source("a", "stream", &Type::Int);

@@ -47,6 +47,11 @@ pub fn sample(
         }
     }
     let (mut reader, mut keys) = (KeyReader::new(source, group)?, Vec::new());
+    for &(ref topic, partition, offset) in suspects {
+        if *topic == source.topic && offset == placement::STORED_EMPTY_KEY {
+            keys.push(SampledKey { key: Vec::new(), partition, consumed: true, is_blank: true });
+        }
+    }
     for ranges in passes {
         connection.read(ranges, |set| {
             let consumed = committed.get(&partition_of(set)).map_or(0..0, super::consumed);

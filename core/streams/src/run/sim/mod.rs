@@ -59,6 +59,7 @@ pub enum Bug {
     /// Only the group has the commit, and a missing position means an empty store.
     CommitsExpire,
     PositionsByTopicName,
+    BlankKeysAreNotPlaced,
     /// Tables are restored from their sources, and no prefix of a log is checked.
     PrefixWithoutProof,
     /// Tombstones are assumed never to expire.

@@ -3,7 +3,10 @@
 use super::log::SimRecord;
 use super::relational::compare_seed;
 use super::statements::{Input, record};
-use super::{Guarantee, INPUTS, PARTITIONS, SCENARIO, Scenario, SimApplication, World, each_seed};
+use super::{
+    Bug, Guarantee, INPUTS, PARTITIONS, PLANTED, SCENARIO, Scenario, SimApplication, World,
+    each_seed,
+};
 use crate::Type;
 use crate::ops::standard_tests::{agg, e};
 use crate::plan::*;
@@ -59,7 +62,18 @@ fn null_and_empty_keys_are_one_group_each_wherever_they_were_written() {
 fn a_table_has_one_row_for_an_empty_key_that_was_spread() {
     each_seed(4, |seed| {
         let application = application(&sums("table", &[]).with_released_rules(), seed);
-        assert_eq!(run(&application, &spread(Some(""))), [format!(r#"{{"sum":{PARTITIONS}}}"#)]);
+        let (mut input, total) = (spread(Some("")), |sum: i32| [format!(r#"{{"sum":{sum}}}"#)]);
+        if seed % 4 > 1 {
+            // An earlier release has counted every copy.
+            PLANTED.set(Some(Bug::BlankKeysAreNotPlaced));
+            assert_eq!(
+                run(&application, &std::mem::take(&mut input)),
+                total((1..=PARTITIONS).sum())
+            );
+            application.stop_all();
+            PLANTED.set(None);
+        }
+        assert_eq!(run(&application, &input), total(PARTITIONS));
     });
 }
 

@@ -6,9 +6,10 @@ use crate::dropped::{DropReason, Example};
 use crate::engine::DecodedBatch;
 use crate::run::input::with_input_batch;
 use crate::run::manifest::{self, MisplacedRecord, checkpoint};
-use crate::run::placement::PlacementMonitor;
+use crate::run::placement::{PlacementMonitor, STORED_EMPTY_KEY};
 use crate::run::ranges::partition_of;
 use crate::run::sink_ownership;
+use crate::{Keys, Type};
 use std::ops::Range;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
@@ -197,6 +198,33 @@ impl Worker {
             return Err(Error::new(Code::OFFSET_OUT_OF_RANGE, text));
         }
         tracing::warn!("{}: {text}", self.config.application);
+        Ok(())
+    }
+
+    /// Release 0.3 read an empty key in several partitions as several rows of a table. A restored
+    /// copy is a misplaced record, so the stores that have counted it are rebuilt.
+    pub(super) fn check_restored_empty_keys(&mut self, r: &mut WorkerState) -> Result<()> {
+        let plan = self.plan.clone();
+        for (at, source) in plan.sources() {
+            let (Some(monitor), [key]) = (r.monitors.get(&source.topic), &source.key[..]) else {
+                continue;
+            };
+            let can_be_empty = matches!(key.ty, Type::String | Type::Bytes);
+            let partitions =
+                r.assigned.iter().filter(|tp| can_be_empty && *tp.topic == source.topic);
+            for partition in
+                partitions.map(|tp| tp.partition).filter(|p| monitor.excludes_empty_key(*p))
+            {
+                if !r
+                    .engine
+                    .find_in(plan.nodes[at].origin, &Keys::of([""]), |p| p == partition)?
+                    .is_empty()
+                {
+                    let suspect = (source.topic.clone(), partition, STORED_EMPTY_KEY);
+                    return self.refresh(r, Some(suspect)).map(drop);
+                }
+            }
+        }
         Ok(())
     }
 

@@ -142,6 +142,7 @@ impl Worker {
         r.metrics.kept_tasks = tasks_kept;
         r.metrics.restored_snapshot = restored.from_snapshot;
         r.metrics.restored_changelog = restored.from_changelog + replayed;
+        self.check_restored_empty_keys(r)?;
         self.resume(r, &committed)?;
         let needs_conversion = self.open_repartitioned_tables(r, &committed)?
             || restored.is_trimmed
