@@ -1,5 +1,4 @@
 //! Relations of SQL that are compositions of other operators: VALUES, and time windows of a table.
-#![allow(dead_code)]
 
 use super::{
     Agg, Aggregate, Emit, Frame, NodeId, NodeOp, OrderBy, OverFunction, Plan, Rank, Unnest,

@@ -72,7 +72,6 @@ impl Node {
     }
 }
 
-#[allow(dead_code)]
 impl Plan {
     /// Like `push`, for a node of a SQL statement.
     pub(crate) fn push_standard(&mut self, op: NodeOp, inputs: Vec<NodeId>) -> NodeId {
