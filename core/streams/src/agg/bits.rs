@@ -1,4 +1,4 @@
-//! `bit_and`, `bit_or` and `bit_xor`. They count the values that have each bit, so they can retract.
+//! `bit_and`, `bit_or` and `bit_xor`. They count the values that have each bit, for retractions.
 
 use super::column::AggregateFunction;
 use crate::state::rows::{corrupt_row, put_len, take_i64, take_len};

@@ -9,7 +9,7 @@ use crate::types::Type;
 use wellhead_base::{Error, Result};
 
 impl Plan {
-    /// A table of constant rows, given by column, with the key `_ordinal`. It is the unnested row of
+    /// A table of constant rows, given by column, with the key `_ordinal`. It unnests the row of
     /// an aggregate of nothing. `anchor` is any node, and only gives that aggregate a task.
     pub(crate) fn push_values(
         &mut self,
