@@ -1,7 +1,6 @@
 //! Stores the schemas of an application's sinks, so that queries need no declaration of them.
 
 use super::port::Cluster;
-use super::topics::writes_table;
 use crate::Format;
 use crate::plan::{self, Checked, CheckedNode, Kind, NodeKind, NodeOp, Sink};
 use crate::topic_schema::{Column, TopicSchema};
@@ -33,7 +32,7 @@ fn schema(node: &CheckedNode, sink: &Sink) -> Result<TopicSchema> {
     let (key, value) = plan::sink_columns(sink, &node.schema)?;
     let mut schema = TopicSchema::new(sink.format.clone(), columns(value));
     let has_one_row = node.shape == Kind::Table && key.is_empty() && node.schema.key_len() == 0;
-    schema.is_table = has_one_row || writes_table(node, sink);
+    schema.is_table = has_one_row || node.writes_table(sink);
     if !key.is_empty() {
         schema.key = columns(key);
         let fields: Vec<_> = schema.key.iter().map(Column::field).collect();

@@ -4,7 +4,7 @@
 use super::Config;
 use super::port::Cluster;
 use crate::engine::{Engine, EngineOptions};
-use crate::plan::{Checked, CheckedNode, Kind, NodeKind, NodeOp, Sink, SourceKind};
+use crate::plan::{Checked, NodeKind, NodeOp, SourceKind};
 use crate::types::nearest;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
@@ -68,14 +68,6 @@ fn with_overrides(
     settings.retain(|(k, _)| first.iter().all(|(o, _)| o != k));
     settings.extend(first.iter().cloned());
     settings
-}
-
-/// Whether the sink writes a table under its full key, which makes compaction safe.
-pub fn writes_table(n: &CheckedNode, s: &Sink) -> bool {
-    let key = n.schema.key_fields();
-    n.shape == Kind::Table
-        && !key.is_empty()
-        && s.key.as_ref().is_none_or(|names| key.iter().all(|f| names.contains(&f.name)))
 }
 
 /// The partition count of every topic.
@@ -231,7 +223,7 @@ fn required_topics(
                 ));
             }
             NodeKind::Plan(NodeOp::Sink(s)) => {
-                let mut configs = default_topic_config(writes_table(n, s));
+                let mut configs = default_topic_config(n.writes_table(s));
                 if plan.sources().any(|(_, source)| source.time.is_some()) {
                     configs.push((FUTURE_LIMIT.to_owned(), i64::MAX.to_string()));
                 }
