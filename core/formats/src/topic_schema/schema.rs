@@ -8,6 +8,7 @@ use wellhead_expr::Field;
 
 /// A column with its logical type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Column {
     pub name: String,
     /// `Null` in a stored schema if the writer saw no value.

@@ -9,6 +9,7 @@ use wellhead_client::Admin;
 
 /// What a writer knows of its columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Types {
     Logical,
     /// A stored date, time or interval column keeps its type if the physical one is the same.
