@@ -110,7 +110,7 @@ fn rows_that_cannot_be_read_are_named() {
     let mut text = String::from("id,amount\n");
     (0..3_000).for_each(|i| writeln!(text, "{i},{}", i % 7).expect("a text takes it"));
     let file = desk.file("sales.csv", text.replace("\n1999,4\n", "\n1999,about 4\n").as_bytes());
-    let o = desk.run(&["load", &file, "--strict", "--type", "amount=int"]);
+    let o = desk.run(&["load", &file, "--strict"]);
     let output = String::from_utf8_lossy(&o.stderr).into_owned();
     assert!(
         o.status.code() == Some(1) && output.contains("line 2001") && output.contains("about 4"),
@@ -120,11 +120,9 @@ fn rows_that_cannot_be_read_are_named() {
         !desk.ok(&["topic", "list"]).0.contains("sales"),
         "a strict load that fails makes nothing"
     );
-    let output = desk.ok(&["load", &file, "--type", "amount=int"]).1;
+    let output = desk.ok(&["load", &file]).1;
     assert!(output.contains("Line 2,001") && output.contains("2,999 rows"), "{output}");
     assert_eq!(desk.values("sales").len(), 2_999);
-    let output = desk.ok(&["load", &file, "-t", "inferred"]).1;
-    assert!(output.contains("text, since line 2001") && output.contains("3,000 rows"), "{output}");
 }
 
 /// Records delivered by a killed load are not sent again.

@@ -60,7 +60,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         for (name, header, early, late, want) in [
             ("a.csv", "a,b\n", "10,2024-01-31\n", "9.5,2024-01-31T10:00:00Z\n", "float timestamp"),
-            ("a.csv", "a,b\n", "100000,100000\n", "007,tbd\n", "string string"),
+            ("a.csv", "a,b\n", "100000,100000\n", "007,true\n", "string string"),
             ("a.csv", "a,b\n", "100000.5,\n", "1712238412889623559,1\n", "string int"),
             (
                 "a.json",
@@ -82,6 +82,15 @@ mod tests {
             let error = types_and_rows(pipe).unwrap_err().to_string();
             assert!(error.contains(&line) && error.contains("option type"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_rare_word_among_numbers_is_reported_as_a_mistake() {
+        let text = format!("a,b\n{0}tbd,1\n{0}", "7,1\n".repeat(600));
+        let mut reader =
+            crate::read("a.csv", std::io::Cursor::new(text), &Options::default()).unwrap();
+        while reader.next_batch().unwrap().is_some() {}
+        assert_eq!((reader.rows(), reader.unreadable().first[0].line), (1200, 602));
     }
 
     #[test]

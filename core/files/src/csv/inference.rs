@@ -1,7 +1,9 @@
 //! Infers the type of a CSV column: number, date, boolean or text.
 //!
 //! A type is a candidate if all values parse as it. Ambiguous spellings (1,234 and 01/02/2024) are
-//! resolved by the other columns; otherwise the column stays text, with a warning.
+//! resolved by the other columns; otherwise the column stays text, with a warning. A few outliers
+//! among thousands of values are reported and skipped. More of them make the column text, so that
+//! no data is lost.
 
 use crate::event_time::GuessedUnits;
 use crate::number::{self, Decimal};
@@ -14,6 +16,9 @@ const NULLS: &[&str] = &[
     "na", "n/a", "null", "none", "nan", "nil", "-", "--", "?", "(null)", ".", "#n/a", "#div/0!",
     "#value!", "#ref!", "#name?", "#num!", "#null!", "..", "...", "…", ":", "n.a.", "<na>",
 ];
+/// Values that may be mistakes at most, and one of how many: few enough to be named one by one.
+const OUTLIERS_MAX: u64 = 10;
+const VALUES_PER_OUTLIER: u64 = 1_000;
 /// After so many values without any reading a column is text.
 const TEXT_THRESHOLD: u64 = 200;
 
@@ -62,6 +67,8 @@ impl NumberStats {
 #[derive(Clone, Debug, Default)]
 pub struct ColumnStats {
     values: u64,
+    /// Further values, which took the fast path.
+    pub covered: u64,
     bools: u64,
     point: NumberStats,
     comma: NumberStats,
@@ -78,6 +85,7 @@ pub struct ColumnStats {
     clock: bool,
     /// The first value without any reading, with its line.
     first_unparsed: Option<(u64, String)>,
+    pub last_unparsed_line: u64,
     unparsed_count: u64,
     /// Digits that are a name, such as 0047: a number would lose some.
     code: bool,
@@ -117,6 +125,8 @@ pub enum Ambiguity {
     /// Digits that may be a phone's.
     Identifier(String),
     Unparsed(u64, String),
+    /// It is no text: this value is a mistake.
+    Outlier(u64, String),
     /// Amounts in two currencies, which numbers could not tell apart.
     Currencies(char, char),
     /// Numbers in a workbook's text cells.
@@ -150,6 +160,7 @@ impl ColumnStats {
         self.month_first += u64::from(r.month_first);
         if !(r.bool || r.point || r.comma || r.day_first || r.month_first) {
             self.unparsed_count += 1;
+            self.last_unparsed_line = line;
             self.code |= text.starts_with('0') && text.bytes().all(|b| b.is_ascii_digit());
             self.first_unparsed.get_or_insert_with(|| (line, text.chars().take(60).collect()));
         }
@@ -214,9 +225,12 @@ impl ColumnStats {
         r
     }
 
-    /// Whether `n` counts all values.
+    /// Whether `n` counts all values but the outliers.
     fn all(&self, n: u64) -> bool {
-        n > 0 && n == self.values
+        let are_outliers = self.unparsed_count <= OUTLIERS_MAX
+            && self.unparsed_count * VALUES_PER_OUTLIER <= self.values + self.covered
+            && !self.code;
+        n > 0 && n == self.values - if are_outliers { self.unparsed_count } else { 0 }
     }
     pub fn is_empty(&self) -> bool {
         self.values == 0 && self.null.is_none()
@@ -307,6 +321,11 @@ impl ColumnStats {
         {
             m.ambiguity = Some(Ambiguity::Unparsed(*line, text.clone()));
         }
+        if m.ty != Type::String
+            && let Some((line, text)) = &self.first_unparsed
+        {
+            m.ambiguity = Some(Ambiguity::Outlier(*line, text.clone()));
+        }
         m
     }
 }
@@ -393,12 +412,12 @@ mod tests {
     }
 
     #[test]
-    fn one_other_value_makes_a_column_text() {
+    fn one_invalid_value_does_not_make_a_column_text() {
         let mut values = vec!["12"; 2_000];
         values[41] = "about 12";
         assert_eq!(
             one(&values, b','),
-            (Type::String, Some(Ambiguity::Unparsed(42, "about 12".into())))
+            (Type::Int, Some(Ambiguity::Outlier(42, "about 12".into())))
         );
         values[41] = "0012";
         assert_eq!(one(&values, b',').0, Type::String, "a code would lose its zeros");

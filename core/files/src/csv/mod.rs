@@ -123,7 +123,7 @@ pub fn open(
     let mut found = layout_guesses(&head, &dialect, all);
     found.extend(table_findings(&dialect, guesses, &inferred, options));
     let mut rows = read::CsvSource::new(text, skipped as u64, dialect, fields, cells, options)?;
-    rows.is_empty = guesses.iter().map(ColumnStats::is_empty).collect();
+    rows.sampled.clone_from(guesses);
     Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }
 
@@ -168,7 +168,9 @@ fn sample(
             return;
         }
         for (cell, guess) in record.iter().zip(&mut guesses) {
-            if !guess.covers(cell) {
+            if guess.covers(cell) {
+                guess.covered += 1;
+            } else {
                 guess.observe(trimmed(&String::from_utf8_lossy(cell)), line, options);
             }
         }
@@ -333,6 +335,10 @@ fn table_findings(
             )),
             Some(Ambiguity::Unparsed(line, value)) => {
                 out.push(text(format!("line {line} has \"{}\"", short(value)), "type"));
+            }
+            Some(Ambiguity::Outlier(line, value)) => {
+                let what = format!("{}, but line {line} has \"{}\"", m.ty, short(value));
+                out.push(Finding::open(name.clone(), what, "type"));
             }
             Some(Ambiguity::Currencies(a, b)) => {
                 out.push(text(format!("it has amounts in {a} and in {b}"), "type"));

@@ -5,7 +5,7 @@
 
 use super::cell::CellParser;
 use super::dialect::{self, Dialect};
-use super::{is_total, repeats_header};
+use super::{ColumnStats, is_total, repeats_header};
 use crate::batch::BATCH_BYTES;
 use crate::findings::{UnreadableRows, short};
 use crate::options::Options;
@@ -86,8 +86,8 @@ pub struct CsvSource {
     wanted: Vec<usize>,
     options: Options,
     pub record: ByteRecord,
-    /// For each column, whether the sample had no value.
-    pub is_empty: Vec<bool>,
+    /// What inference saw of each column.
+    pub sampled: Vec<ColumnStats>,
     ended: bool,
     failed: Option<Error>,
 }
@@ -117,7 +117,7 @@ impl CsvSource {
             wanted,
             options,
             record,
-            is_empty: Vec::new(),
+            sampled: Vec::new(),
             ended: false,
             failed: None,
         };
@@ -180,7 +180,7 @@ impl CsvSource {
     }
 
     /// Appends the row's values; the reason why it cannot be read.
-    fn values(&self, columns: &mut [Column]) -> Result<(), RowError> {
+    fn values(&self, line: u64, columns: &mut [Column]) -> Result<(), RowError> {
         let (have, want) = (self.record.len(), self.cells.len());
         if have < self.dialect.min_fields {
             return Err(format!(
@@ -217,16 +217,17 @@ impl CsvSource {
                     byte[0]
                 )
             })?;
-            self.cells[*i]
-                .read(text, column, &self.options)
-                .map_err(|why| self.cell_error(*i, format!("column \"{}\": {why}", name())))?;
+            self.cells[*i].read(text, column, &self.options).map_err(|why| {
+                self.cell_error(line, *i, format!("column \"{}\": {why}", name()))
+            })?;
         }
         Ok(())
     }
 
-    fn cell_error(&self, column: usize, why: String) -> RowError {
+    fn cell_error(&self, line: u64, column: usize, why: String) -> RowError {
         let is_data = !is_total(&self.record) && !repeats_header(&self.record, &self.dialect);
-        if is_data && self.is_inferred(&self.fields[column].name) {
+        let is_outlier = line <= self.sampled[column].last_unparsed_line;
+        if is_data && !is_outlier && self.is_inferred(&self.fields[column].name) {
             RowError::Misfit(why)
         } else {
             RowError::Invalid(why)
@@ -240,10 +241,10 @@ impl CsvSource {
 
 impl RowSource for CsvSource {
     fn refine(&self, schema: &mut TopicSchema) {
-        for (column, is_empty) in schema.value.iter_mut().zip(&self.is_empty) {
+        for (column, sampled) in schema.value.iter_mut().zip(&self.sampled) {
             if !self.is_inferred(&column.name) {
                 column.ty = column.ty.physical().into();
-            } else if *is_empty {
+            } else if sampled.is_empty() {
                 column.ty = SqlType::Null;
             }
         }
@@ -271,7 +272,7 @@ impl RowSource for CsvSource {
                 }
             };
             bytes += self.record.as_slice().len();
-            match self.values(&mut columns) {
+            match self.values(line, &mut columns) {
                 Ok(()) => n += 1,
                 Err(RowError::Misfit(why)) => {
                     columns.iter_mut().for_each(|c| c.truncate(n));
