@@ -46,7 +46,9 @@ impl Program {
         let plan = || {
             let export = Export::of(request.query)?;
             let catalog = QueryCatalog::new(request);
-            translate(request.query.bind(&catalog)?, &catalog, export)
+            let bound =
+                wellhead_sql::bind(&request.query.into(), &catalog, wellhead_sql::Mode::OneOff)?;
+            translate(bound, &catalog, export)
         };
         wellhead_sql::with_large_stack(plan).map_err(|e| request.query.place.annotate(&e))
     }

@@ -12,7 +12,7 @@ mod stack;
 pub mod syntax;
 pub mod typing;
 
-pub use bind::{Mode, NATIVE, SYNONYMS, bind, bind_expression, in_definition};
+pub use bind::{Mode, SYNONYMS, bind, bind_expression, clauses, in_definition};
 pub use catalog::{Catalog, FunctionKind, Relation, RelationKind};
 pub use parse::parse_query;
 pub use stack::with_large_stack;

@@ -1,7 +1,5 @@
-//! The SQL rules that the continuous and one-off engines share. Statements are parsed in
-//! `wellhead-streams`, because they refer to its windows, joins and catalog.
+//! SQL's rules for names, and positions in its text. The front end is `wellhead-sql`.
 
-pub mod clauses;
 pub mod names;
 mod position;
 

@@ -88,7 +88,7 @@ impl Binder<'_> {
         let args = self.parse_compared_strings(name, args);
         let is_known = typing::is_function(name);
         let may_be_foreign = !is_known
-            || super::NATIVE.contains(&name)
+            || super::naming::NATIVE.contains(&name)
             || functions::lookup(name).is_none()
             || name == "date_bin";
         let spare = (may_be_foreign && self.is_foreign(name)).then(|| args.clone());

@@ -5,7 +5,7 @@
 
 mod binder;
 mod calls;
-mod clauses;
+pub mod clauses;
 mod expression;
 mod from;
 mod group_by;
@@ -27,7 +27,6 @@ mod unnest;
 
 pub(crate) use binder::constant;
 pub use binder::{Mode, bind, in_definition};
-pub use naming::NATIVE;
 pub use standalone::bind_expression;
 
 use binder::Binder;

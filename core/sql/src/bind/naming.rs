@@ -16,7 +16,7 @@ use wellhead_expr::expr::{Expr, Scalar, functions};
 
 /// The built-in functions that name their column in a one-off query, as foreign functions do.
 #[rustfmt::skip]
-pub const NATIVE: &[&str] = &[
+pub(super) const NATIVE: &[&str] = &[
     "array_append", "array_avg", "array_cat", "array_concat", "array_distinct", "array_except",
     "array_intersect", "array_join", "array_length", "array_max", "array_min", "array_position",
     "array_prepend", "array_remove_all", "array_reverse", "array_slice", "array_sort", "array_sum",

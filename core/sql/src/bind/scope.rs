@@ -14,7 +14,9 @@ use wellhead_expr::expr::{Expr, col};
 use wellhead_expr::sql::names;
 use wellhead_expr::types::nearest;
 
-pub(super) const WINDOW_BOUNDS: [&str; 3] = ["window_start", "window_end", "window_time"];
+const WINDOW_START: &str = "window_start";
+const WINDOW_END: &str = "window_end";
+pub(super) const WINDOW_BOUNDS: [&str; 3] = [WINDOW_START, WINDOW_END, "window_time"];
 /// The metadata of a joined row, which no single item of FROM has.
 pub(super) const ROW_METADATA: [(&str, SqlType); 2] =
     [("_timestamp", SqlType::Timestamp), ("_headers", SqlType::Json)];
@@ -24,8 +26,8 @@ pub const SYNONYMS: [(&str, &str); 5] = [
     ("ROWTIME", "_timestamp"),
     ("ROWPARTITION", "_partition"),
     ("ROWOFFSET", "_offset"),
-    ("WINDOWSTART", WINDOW_BOUNDS[0]),
-    ("WINDOWEND", WINDOW_BOUNDS[1]),
+    ("WINDOWSTART", WINDOW_START),
+    ("WINDOWEND", WINDOW_END),
 ];
 
 /// A name for a value.

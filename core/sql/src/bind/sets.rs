@@ -138,11 +138,13 @@ fn first_item(query: &Query) -> Position {
     if let Body::Select(select) = &query.body { select.items[0].position } else { query.position }
 }
 
-/// The literal that a query selects as this column, or else the column.
+/// The constant that a query selects as this column, or else the column.
 fn literal_of((query, column): (&Query, &Typed)) -> Typed {
     let Body::Select(select) = &query.body else { return column.clone() };
     match select.items.iter().find(|item| item.id.expr() == column.expr).map(|item| &item.expr) {
-        Some(literal @ Expr::Lit(_)) => Typed::new(literal.clone(), column.ty.clone()),
+        Some(literal) if literal.columns().is_empty() => {
+            Typed::new(literal.clone(), column.ty.clone())
+        }
         _ => column.clone(),
     }
 }

@@ -15,6 +15,7 @@ pub const READERS: [&str; 8] = [
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct RelationName {
     pub name: String,
     /// Qualifies its columns unless it has an alias: the last part of a dotted name.

@@ -25,14 +25,11 @@ mod sql_tests;
 mod sums;
 #[cfg(test)]
 mod tests;
-mod top_k;
 mod variance;
 
 pub use argument::{Argument, Modifiers, SortKey};
 pub use percentile::RANK_TOLERANCE;
 pub use percentile_value::interpolate;
-#[doc(hidden)]
-pub use top_k::expand_top_k;
 pub use wellhead_sql::aggregate::{
     FUNCTIONS, arg_extreme, arity, family, is_percentile, resolve_name, skips_nulls,
 };

@@ -2,7 +2,10 @@
 
 use super::{EncodedRecord, Entry, OneOffQuery, Position, QueryPositions, Statement};
 use crate::{Expr, Result, Schema};
+use sqlparser::ast::TableFactor;
 use std::sync::Arc;
+use wellhead_sql::plan::WindowTableKind;
+use wellhead_sql::syntax::{WindowTableCall, table_position};
 
 #[deprecated(since = "0.3.0", note = "use `Position`")]
 pub type Place = Position;
@@ -31,4 +34,41 @@ pub fn rows_of(
     rows: &[Vec<Expr>],
 ) -> Result<Vec<EncodedRecord>> {
     super::encode_rows(entry, schema, columns, rows)
+}
+
+/// A window table function (Flink's windowing TVF).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WindowTable {
+    pub function: WindowFunction,
+    pub time: String,
+    /// The size, the gap of a session, or the largest size of cumulating windows.
+    pub size_ms: i64,
+    /// The slide of HOP or the step of CUMULATE; otherwise the size.
+    pub step_ms: i64,
+    pub partition_by: Vec<String>,
+    pub position: Position,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WindowFunction {
+    Tumble,
+    Hop,
+    Cumulate,
+    Session,
+}
+
+impl WindowTable {
+    /// The function that an item of FROM calls, and its input.
+    pub fn of(table: &TableFactor) -> Option<(WindowTable, &TableFactor)> {
+        let (WindowTableCall { kind, time, size_ms, step_ms, partition_by }, input) =
+            WindowTableCall::of(table)?;
+        let function = match kind {
+            WindowTableKind::Tumble => WindowFunction::Tumble,
+            WindowTableKind::Hop => WindowFunction::Hop,
+            WindowTableKind::Cumulate => WindowFunction::Cumulate,
+            WindowTableKind::Session => WindowFunction::Session,
+        };
+        let position = table_position(table);
+        Some((WindowTable { function, time, size_ms, step_ms, partition_by, position }, input))
+    }
 }

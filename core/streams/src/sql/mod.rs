@@ -6,14 +6,14 @@
 
 mod backend;
 mod catalog;
+#[doc(hidden)]
+pub mod clauses;
 #[cfg(test)]
 mod column_tests;
 #[cfg(test)]
 mod debezium_tests;
 mod deprecated;
 mod display;
-#[allow(dead_code)]
-mod extensions;
 mod facade;
 #[cfg(test)]
 mod function_tests;
@@ -23,8 +23,6 @@ pub mod memory;
 mod nested_tests;
 mod one_off;
 mod options;
-#[allow(dead_code)]
-mod parse;
 #[cfg(test)]
 mod registry_tests;
 #[cfg(test)]
@@ -35,16 +33,12 @@ mod session_tests;
 #[cfg(test)]
 mod statement_tests;
 mod values;
-#[allow(dead_code)]
-mod window_call;
 #[cfg(test)]
 mod writers_tests;
 
 #[doc(hidden)]
 pub use crate::expr::text::Sql as Dialect;
 pub use catalog::{Catalog, Entry, QueryResult};
-#[doc(hidden)]
-pub use extensions::{WindowFunction, WindowTable};
 #[doc(hidden)]
 pub use facade::stored;
 pub use facade::{parse, parse_one, parse_script, parse_with_positions};
@@ -54,15 +48,16 @@ pub use session::{Session, run_json};
 pub use values::{EncodedRecord, encode_rows};
 pub use wellhead_expr::sql::Position;
 #[doc(hidden)]
-pub use wellhead_expr::sql::{clauses, names};
+pub use wellhead_expr::sql::names;
 pub use wellhead_sql::parse::is_complete;
 pub use wellhead_sql::syntax::{Kind, Options, Show};
 #[doc(hidden)]
 pub use {
     catalog::{BoundedPlan, Definition},
-    parse::table_position,
+    deprecated::{WindowFunction, WindowTable},
     wellhead_sql::SYNONYMS,
     wellhead_sql::parse::offset,
+    wellhead_sql::syntax::table_position,
 };
 
 /// Deprecated: use [`QueryResult`].
@@ -154,15 +149,8 @@ pub struct Query {
 /// Positions do not affect query equality.
 #[derive(Clone, Debug, Default)]
 pub struct QueryPositions {
-    /// Stream and column names, as written in the query.
-    names: Vec<(String, Position)>,
-    items: Vec<Position>,
-    groups: Vec<Position>,
-    joins: Vec<Position>,
-    filter: Position,
-    having: Position,
-    window: Position,
-    extensions: extensions::Extensions,
+    /// The integers in GROUP BY are constants, not positions.
+    constant_groups: bool,
     /// None in a query that a program constructed.
     parsed: Option<std::sync::Arc<facade::ParsedQuery>>,
 }

@@ -12,7 +12,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Error, Result};
-use wellhead_sql::plan::BoundQuery;
 use wellhead_sql::syntax::{self, Annotations, RelationName};
 
 /// The window functions in a one-off query's AST. Their arguments are an optional time column (by
@@ -53,17 +52,6 @@ impl OneOffQuery {
             relations,
         }
     }
-    /// Binds the query, or that of its COPY or EXPLAIN. Call it within `with_large_stack`.
-    #[doc(hidden)]
-    pub fn bind(&self, catalog: &dyn wellhead_sql::Catalog) -> Result<BoundQuery> {
-        let (tree, mut annotations) = (self.tree.clone().into(), (*self.annotations).clone());
-        for join in &mut annotations.joins {
-            join.within = self.within.iter().find(|(at, _)| *at == join.position).map(|w| w.1);
-        }
-        let (text, relations) = (self.text.clone(), self.relations());
-        let query = syntax::Query { tree, annotations, text, position: self.place, relations };
-        wellhead_sql::bind(&query, catalog, wellhead_sql::Mode::OneOff)
-    }
     /// The streams, tables, views and files that its text names.
     #[doc(hidden)]
     pub fn relations(&self) -> Vec<RelationName> {
@@ -95,6 +83,19 @@ impl OneOffQuery {
     /// Whether the statement is an EXPLAIN.
     pub fn explains(&self) -> bool {
         matches!(*self.tree, ast::Statement::Explain { .. })
+    }
+}
+
+/// The query with the edits of its public fields. Copying a deep tree needs a large stack.
+#[doc(hidden)]
+impl From<&OneOffQuery> for syntax::Query {
+    fn from(q: &OneOffQuery) -> syntax::Query {
+        let (tree, mut annotations) = (q.tree.clone().into(), (*q.annotations).clone());
+        for join in &mut annotations.joins {
+            join.within = q.within.iter().find(|(at, _)| *at == join.position).map(|w| w.1);
+        }
+        let (text, relations) = (q.text.clone(), q.relations());
+        syntax::Query { tree, annotations, text, position: q.place, relations }
     }
 }
 

@@ -11,9 +11,10 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_sql::plan::{
     Body, BoundQuery, ColumnId, Distinct, Naming, SortKey, arguments, rewrite,
 };
-use wellhead_sql::{SqlType, rules, with_large_stack};
+use wellhead_sql::{Mode, SqlType, bind, rules, with_large_stack};
 
 /// A plan whose final rows, once sorted, sliced and projected, are a one-off query's result.
+#[non_exhaustive]
 pub struct BoundedPlan {
     pub plan: Plan,
     pub node: NodeId,
@@ -31,7 +32,7 @@ impl Catalog {
     #[doc(hidden)]
     pub fn plan_bounded(&self, query: &OneOffQuery, now_ms: i64) -> Result<BoundedPlan> {
         with_large_stack(|| {
-            let mut bound = query.bind(self)?;
+            let mut bound = bind(&query.into(), self, Mode::OneOff)?;
             let now =
                 |e: &Expr| arguments(e, PROCTIME).map(|_| Expr::Lit(Scalar::Timestamp(now_ms)));
             bound.query.visit_expressions(&mut |e| rewrite(e, &mut |part| now(part)));

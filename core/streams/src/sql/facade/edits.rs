@@ -17,13 +17,13 @@ impl Catalog {
         let mut query = q.syntax()?;
         let modes = [bound::Emit::Every, bound::Emit::Changes, bound::Emit::Final];
         query.annotations.emit = modes.into_iter().find(|mode| Some(Emit::from(*mode)) == q.emit);
-        query.annotations.constant_groups = q.places.extensions.constant_groups;
+        query.annotations.constant_groups = q.places.constant_groups;
         let mut plan = with_large_stack(|| wellhead_sql::bind(&query, self, Mode::Continuous))
             .map_err(|e| q.locate(e))?;
         if q.places.parsed.as_ref().is_some_and(|parsed| parsed.fields.limit.is_some()) {
             plan.query.limit = None;
         }
-        Ok(BoundQuery { is_basic: q.places.text().is_none(), ..plan })
+        Ok(BoundQuery { is_basic: q.is_basic(), ..plan })
     }
 }
 

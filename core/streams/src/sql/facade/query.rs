@@ -41,6 +41,21 @@ impl Query {
         query
     }
 
+    /// Whether the public fields describe the whole query. They do not if it has a subquery,
+    /// DISTINCT, OVER or another clause without a field.
+    #[doc(hidden)]
+    pub fn is_basic(&self) -> bool {
+        self.places.text().is_none()
+    }
+
+    /// Reads the integers in GROUP BY as constants, as release 0.2.0 did. Returns whether there are
+    /// any.
+    #[doc(hidden)]
+    pub fn group_by_constants(&mut self) -> bool {
+        self.places.constant_groups = true;
+        self.group_by.iter().any(|e| matches!(e, Expr::Lit(Scalar::Int(_))))
+    }
+
     /// `SELECT * FROM name`.
     pub(in crate::sql) fn select_all(name: &str) -> Query {
         let (joins, filter, group_by, window, having, emit, limit) = Default::default();
@@ -77,9 +92,10 @@ impl<'a> FieldReader<'a> {
         q.emit = self.syntax.annotations.emit.map(Emit::from);
         let ast::Statement::Query(outermost) = &*self.syntax.tree else { return q };
         // Without ORDER BY, the statement's LIMIT ends the query at the prompt.
-        if let Some(ast::LimitClause::LimitOffset { limit: Some(n), offset: None, .. }) =
+        if let Some(ast::LimitClause::LimitOffset { limit: Some(n), offset: None, limit_by }) =
             &outermost.limit_clause
             && outermost.order_by.is_none()
+            && limit_by.is_empty()
         {
             q.limit = syntax::integer(syntax::unnested(n)).map(i64::unsigned_abs);
         }
