@@ -13,6 +13,7 @@ use std::marker::PhantomData;
 const PENDING_MAX: usize = 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
 pub enum FailureKind {
     Overflow,
     DivisionByZero,
@@ -46,6 +47,7 @@ impl FailureKind {
 
 /// The failures of one kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Failure {
     pub kind: FailureKind,
     pub count: u64,

@@ -68,8 +68,7 @@ impl LatestByKey {
                 || value.is_none()
                 || decoded.deleted.binary_search(&(i as u32)).is_ok()
             {
-                let version =
-                    RowVersion { timestamp_ms: set.timestamps()[i], partition: set.partition };
+                let version = RowVersion::new(set.timestamps()[i], set.partition);
                 self.put(key, LastRecord { version, row: row.map(|row| (batch, row)) });
             }
         }

@@ -11,6 +11,7 @@ use wellhead_streams::topic_schema::TopicSchema;
 
 /// Where a relation's schema comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Origin {
     Declared,
     Cluster,
@@ -37,6 +38,7 @@ impl fmt::Display for Origin {
 }
 
 /// A relation that a statement reads.
+#[non_exhaustive]
 pub struct Relation {
     /// As the scope's catalog spells it.
     pub name: String,
@@ -47,6 +49,7 @@ pub struct Relation {
 
 /// The names of one statement.
 #[derive(Default)]
+#[non_exhaustive]
 pub struct Scope {
     /// The declarations, and what the statement needs besides.
     pub catalog: Catalog,

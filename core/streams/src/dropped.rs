@@ -96,7 +96,7 @@ impl DroppedRecords {
     }
     /// Counts values that could not be computed. Their rows are kept.
     #[doc(hidden)]
-    pub fn add_failure(&mut self, Failure { kind, count, example }: &Failure) {
+    pub fn add_failure(&mut self, Failure { kind, count, example, .. }: &Failure) {
         let first =
             || Example { reason: format!("{example}; {}", kind.advice()), ..Example::default() };
         self.add(DropReason::Skipped, &format!("{EXPRESSION}{}", kind.name()), *count, first);

@@ -2,12 +2,17 @@
 
 /// The position of a record among those of its key.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct RowVersion {
     pub timestamp_ms: i64,
     pub partition: i32,
 }
 
 impl RowVersion {
+    pub fn new(timestamp_ms: i64, partition: i32) -> RowVersion {
+        RowVersion { timestamp_ms, partition }
+    }
+
     /// Whether this record replaces one that was read before it. Within a partition the later
     /// offset wins. Between partitions the later timestamp does, as when a query merges them.
     pub fn replaces(self, old: RowVersion) -> bool {

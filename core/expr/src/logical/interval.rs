@@ -11,6 +11,7 @@ const MONTH_MS: i64 = 30 * DAY_MS;
 
 /// A SQL interval. Its text is DuckDB's: `1 year 2 months 3 days 04:05:06.5`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Interval {
     pub months: i32,
     pub ms: i64,
@@ -19,6 +20,10 @@ pub struct Interval {
 impl Interval {
     /// One millisecond in the form of [`Self::pack`].
     pub const PACKED_MS: i128 = 10_000_000_000;
+
+    pub fn from_millis(ms: i64) -> Interval {
+        Interval { months: 0, ms }
+    }
 
     /// Parses numbers with units and an optional `HH:MM:SS`, or ISO 8601 (`P1M2DT3H`).
     pub fn parse(text: &str) -> Result<Interval> {

@@ -19,6 +19,7 @@ use wellhead_base::{Error, Result};
 
 /// The type of a SQL expression or column.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum SqlType {
     /// An untyped null.
     Null,

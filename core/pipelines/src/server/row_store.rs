@@ -42,7 +42,8 @@ impl Row {
 
     /// A tombstone can replace the row of another partition, which is why tombstones are kept.
     fn replaces(&self, old: &Row) -> bool {
-        let version = |&Row { partition, timestamp_ms, .. }| RowVersion { timestamp_ms, partition };
+        let version =
+            |&Row { partition, timestamp_ms, .. }| RowVersion::new(timestamp_ms, partition);
         version(self).replaces(version(old))
     }
 }

@@ -108,7 +108,7 @@ pub(super) fn time_bucket(mut args: Vec<Typed>) -> Result<Typed> {
         Some(text) => typed_literal(&SqlType::Interval, text)?.interval_literal(),
         None => args[0].interval_literal(),
     };
-    let Interval { months, ms } = width.unwrap_or(Interval { months: 0, ms: 1 });
+    let Interval { months, ms, .. } = width.unwrap_or(Interval::from_millis(1));
     let gives_date = args[1].ty == SqlType::Date
         && ms % DAY_MS == 0
         && origin.as_ref().is_none_or(|o| o.ty == SqlType::Date);

@@ -66,9 +66,7 @@ impl Typed {
 
     pub(super) fn interval_literal(&self) -> Option<Interval> {
         match (&self.expr, &self.ty) {
-            (Expr::Lit(Scalar::Int(ms)), SqlType::Duration) => {
-                Some(Interval { months: 0, ms: *ms })
-            }
+            (Expr::Lit(Scalar::Int(ms)), SqlType::Duration) => Some(Interval::from_millis(*ms)),
             (Expr::Lit(Scalar::String(text)), SqlType::Interval) => Interval::parse(text).ok(),
             _ => None,
         }

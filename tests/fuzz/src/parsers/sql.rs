@@ -2,6 +2,7 @@
 
 use wellhead::streams::Plan;
 use wellhead::streams::sql::{Catalog, Statement, parse_script};
+use wellhead_sql::{Mode, bind};
 
 const DECLARATIONS: &str = "
     CREATE STREAM o (id int KEY, c int, s string, x float, p decimal(9,2), at timestamp, d date,
@@ -22,7 +23,7 @@ pub fn sql(data: &[u8]) {
     }
     for (statement, _) in script.iter().filter(|(statement, _)| is_offline(statement)) {
         if let Statement::Ask(query) = statement
-            && let Ok(bound) = query.bind(&catalog)
+            && let Ok(bound) = bind(&query.into(), &catalog, Mode::OneOff)
         {
             assert!(!bound.to_string().is_empty());
         }
