@@ -14,7 +14,8 @@ use super::references::{
 };
 use super::{Rewriter, RuleVersion, refusal};
 use crate::plan::{
-    Body, ColumnId, Distinct, Join, JoinKind, Query, Select, SetOperator, Source, arguments,
+    Body, ColumnId, Distinct, FromItem, Join, JoinKind, Query, Select, SetOperator, Source,
+    arguments,
 };
 use wellhead_base::Result;
 use wellhead_expr::expr::Expr;
@@ -120,9 +121,12 @@ impl Rewriter<'_> {
         let joins = (padding_joins(select).min(joins)..joins).find(has_all).unwrap_or(joins);
         let mut rows =
             Select { distinct: Distinct::Rows, position: of.position, ..Select::default() };
+        // A stream's lookups may have found rows that the table no longer has.
+        let is_table =
+            |item: &FromItem| matches!(&item.source, Source::Scan(scan) if scan.is_table);
         match select.joins[..joins].last() {
             Some(Join { kind: JoinKind::Inner, right, .. })
-                if matches!(right.source, Source::Scan(_))
+                if select.inputs().take(joins + 1).all(is_table)
                     && ids.iter().all(|id| offered(right).contains(id)) =>
             {
                 rows.from = Some(right.clone());

@@ -125,7 +125,16 @@ impl<'a> QueryPlanner<'a> {
             Source::WorkTable(_) => return Err(one_off_only("WITH RECURSIVE")),
         };
         // A change of a subquery has to revise the results of earlier rows, which no lookup does.
-        rows.derived |= cx.bounded || (cx.optimizes() && item.qualifier.starts_with(SUBQUERY));
+        let is_subquery = cx.optimizes() && item.qualifier.starts_with(SUBQUERY);
+        rows.derived |= cx.bounded || is_subquery;
+        let is_constant =
+            matches!(&item.source, Source::Query(q) if matches!(q.body, Body::Values(_)));
+        if cx.ttl_ms.is_some() && rows.table && (is_subquery || is_constant) {
+            return Err(Error::invalid_arg(
+                "STATE TTL is not supported with VALUES or with a subquery whose value changes, \
+                 because that value would expire: write TTL on each join",
+            ));
+        }
         Ok(Input::Rows(rows))
     }
 
