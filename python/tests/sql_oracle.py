@@ -38,7 +38,7 @@ def _windows_in_duckdb(call: re.Match[str]) -> str:
                 FROM (SELECT *, unnest({starts}) AS w FROM {call[1]}))"""
 
 
-def _comparable(value: Any) -> Any:
+def comparable(value: Any) -> Any:
     if isinstance(value, datetime):
         return (value - datetime(1970, 1, 1)) // timedelta(milliseconds=1)
     if isinstance(value, (float, Decimal)):
@@ -71,8 +71,8 @@ def assert_same(rows: list[dict[str, Any]], db: duckdb.DuckDBPyConnection, sql: 
     """Compares the columns that DuckDB returns. A table also has the columns of its key."""
     cursor = db.execute(WINDOW.sub(_windows_in_duckdb, sql))
     names = [column[0] for column in cursor.description]
-    want = Counter(tuple(map(_comparable, row)) for row in cursor.fetchall())
-    got = Counter(tuple(_comparable(row[name]) for name in names) for row in rows)
+    want = Counter(tuple(map(comparable, row)) for row in cursor.fetchall())
+    got = Counter(tuple(comparable(row[name]) for name in names) for row in rows)
     assert want, "the query selects nothing"
     extra, missing = list(got - want)[:3], list(want - got)[:3]
     assert not extra and not missing, f"{names}: extra {extra}, missing {missing}"
