@@ -13,7 +13,7 @@ from ._wellhead import _Program, _Told
 
 Pairs = Sequence[Tuple[str, str]]
 #: The client properties, the timeout in seconds, and whether to use the scan cache.
-Connection = Tuple[Pairs, float, Optional[bool]]
+Connection = Tuple[List[Tuple[str, str]], float, Optional[bool]]
 
 
 @dataclass
@@ -21,7 +21,7 @@ class Source:
     """How a topic or file is read."""
 
     report: _Told
-    connection: Connection = ((), 0.0, False)
+    connection: Connection = ([], 0.0, False)
     strict: bool = False
     #: Keeps an embedded broker open.
     owner: object = None
