@@ -112,6 +112,7 @@ fn long_queries_have_flat_plans() {
     );
     let plan = f.sql(&format!("EXPLAIN {ids}")).unwrap();
     assert!(plan.contains("IS NOT DISTINCT FROM true"), "{plan}");
+    let between = " BETWEEN false AND true";
     let (short, unions) = (sum(20), list(100, " UNION ALL ", |i| format!("SELECT {i} AS c{i}")));
     for (query, want) in [
         (ids, "2"),
@@ -123,6 +124,8 @@ fn long_queries_have_flat_plans() {
         (format!("SELECT make_array(1){} AS v", " || make_array()".repeat(16)), "[1]"),
         (format!("SELECT sum(c0) AS v FROM ({unions})"), "4950"),
         (format!("SELECT {}1{} AS v", "abs(".repeat(100), ")".repeat(100)), "1"),
+        (format!("SELECT (n = 1){} AS v FROM 't.csv' LIMIT 1", between.repeat(40)), "true"),
+        (format!("SELECT true{} AS v", " IS TRUE".repeat(300)), "true"),
         ("SELECT range(6, 0, -2) AS v".to_owned(), "[6,4,2]"),
     ] {
         assert_eq!(f.sql(&query), Ok(format!("{{\"v\":{want}}}")), "{query}");
@@ -139,8 +142,6 @@ fn refusals_name_their_limit() {
             format!("1 FROM 't.csv' GROUP BY CUBE({})", list(13, ",", |i| format!("n + {i}"))),
             "4096 grouping sets",
         ),
-        (format!("true{}", " BETWEEN false AND true".repeat(9)), "8 nested levels"),
-        (format!("true{}", " IS TRUE".repeat(300)), "256 nested operators"),
         (format!("CASE {} END", "WHEN n = 1 THEN 2 ".repeat(700)), "4000 tokens: join a lookup"),
         (format!("1{}", " UNION ALL SELECT 1".repeat(1100)), "4000 tokens: list rows with VALUES"),
         (format!("1, 2{}", " UNION ALL SELECT 1, 2".repeat(2001)), "at most 2000 UNION"),

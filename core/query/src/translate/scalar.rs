@@ -13,8 +13,8 @@ use wellhead_sql::plan::{ColumnId, ForeignCall, SortKey, arguments, rewrite};
 
 /// Below this many of DataFusion's operators, the rest of an expression is a function.
 pub const NATIVE_DEPTH_MAX: usize = 12;
-/// EXPLAIN shortens the text of a function to this.
-const DESCRIPTION_CHARS_MAX: usize = 200;
+/// EXPLAIN omits the text of a longer function.
+const DESCRIPTION_BYTES_MAX: usize = 500;
 
 impl Translator<'_> {
     pub fn scalar(&mut self, e: &Expr) -> Result<Value> {
@@ -176,8 +176,9 @@ impl Translator<'_> {
         let compiled = Compiled::new(&e, parameters)?;
         self.catalog.warnings.add_failures(folding.take());
         drop(folding);
+        let text = Some(e.to_string()).filter(|text| text.len() <= DESCRIPTION_BYTES_MAX);
         let definition = Definition {
-            description: e.to_string().chars().take(DESCRIPTION_CHARS_MAX).collect(),
+            description: text.unwrap_or_else(|| "a long expression".to_owned()),
             identity,
             returns: compiled.ty().arrow(),
             kernel: Box::new(move |args| compiled.eval(args)),

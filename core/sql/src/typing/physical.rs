@@ -74,9 +74,23 @@ pub(super) fn is_constant(expr: &Expr) -> bool {
     match expr {
         Expr::Lit(_) => true,
         Expr::Col(_) => false,
+        // The node above a constant must stay within the depth limit too.
+        _ if is_deeper(expr, expr::DEPTH_MAX - 8) => false,
         _ => Schema::new(Vec::new(), 0)
             .and_then(|no_columns| Bound::new(expr, &no_columns))
             .is_ok_and(|bound| bound.constant().is_some()),
+    }
+}
+
+fn is_deeper(expr: &Expr, levels: usize) -> bool {
+    let below = |part: &Expr| levels == 0 || is_deeper(part, levels - 1);
+    match expr {
+        Expr::Lit(_) | Expr::Col(_) => false,
+        Expr::Call { args, .. } => args.iter().any(below),
+        Expr::Cast { expr, .. } => below(expr),
+        Expr::Case { when, otherwise } => {
+            when.iter().flat_map(|(test, then)| [test, then]).chain(otherwise.as_deref()).any(below)
+        }
     }
 }
 
