@@ -3,7 +3,7 @@
 //! Passes a program to `wellhead/_executor.py` and streams the result back in batches. Without that
 //! package, the command reports that it has no engine.
 
-use crate::sql::{ENGINE_MODULE, PackageFunctions, Run, SqlProgram};
+use crate::sql::{PackageFunctions, Run, SqlProgram};
 use arrow_array::ffi_stream::RecordBatchStreamReader;
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchReader};
 use arrow_pyarrow::FromPyArrow;
@@ -29,7 +29,7 @@ const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Registers this engine with the command.
 pub fn register() {
     wellhead_commands::set_engine_factory(Box::new(|client, timeout| {
-        Python::attach(|py| match py.import(ENGINE_MODULE) {
+        Python::attach(|py| match py.import("wellhead._executor") {
             Ok(engine) => Ok(Some(Box::new(PythonQueryEngine {
                 engine: engine.unbind(),
                 client: client.to_vec(),

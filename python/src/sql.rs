@@ -1,5 +1,5 @@
-//! Hands a `wellhead_query::Program` to the `datafusion` Python package. `_executor.py` registers its
-//! tables and functions there, which call back into [`SqlProgram`] on DataFusion's threads.
+//! Hands a `wellhead_query::Program` to the `datafusion` Python package. `_executor.py` registers
+//! its tables and functions there, which call back into [`SqlProgram`] on DataFusion's threads.
 
 mod run;
 mod scan;
@@ -26,7 +26,7 @@ use wellhead_query::limits::MemoryLimit;
 use wellhead_query::output::SqlType;
 use wellhead_query::{Program, Request};
 
-pub const ENGINE_MODULE: &str = "wellhead._executor";
+const ENGINE_MODULE: &str = "wellhead._executor";
 
 type Pairs = Vec<(String, String)>;
 

@@ -37,7 +37,7 @@ def named(tmp_path, program):
 def test_what_rust_imports_and_what_comes_later_is_found(tmp_path):
     rust = "".join(p.read_text() for p in (Path(__file__).parents[1] / "src").rglob("*.rs"))
     wanted = set(re.findall(r'\bimport(?:\("|_exception!\()([\w.]+)', rust))
-    assert {"wellhead._errors", "wellhead._engine", "decimal"} <= wanted
+    assert {"wellhead._errors", "wellhead._executor", "decimal"} <= wanted
     wanted |= {f"wellhead{module}" for module in wellhead._LATER.values()}
     assert wanted - named(tmp_path, "import wellhead") == set()
 

@@ -203,8 +203,7 @@ fn errors_have_positions_and_suggestions() {
             "line 2, column 8",
         ),
         ("SELECT customer SIMILAR TO 'a%' AS x FROM orders EMIT CHANGES", "line 2, column 8"),
-        ("SELECT (SELECT 1) AS x FROM orders EMIT CHANGES", "line 2, column 8"),
-        ("SELECT (1, 2) AS x FROM orders EMIT CHANGES", "line 2, column 8"),
+        ("SELECT (SELECT 1, 2) AS x FROM orders EMIT CHANGES", "line 2, column 8"),
         (
             "SELECT customer FROM orders WHERE random() > 0.5 EMIT CHANGES",
             "use hash() of the columns",

@@ -8,6 +8,5 @@ import logging as logging
 import pathlib as pathlib
 import traceback as traceback
 
-from . import _engine as _engine
 from . import _errors as _errors
 from . import _executor as _executor
