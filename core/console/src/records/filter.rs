@@ -8,7 +8,7 @@ use super::decode::{self, Format, Payload};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 use wellhead_client::RecordSet;
 use wellhead_expr::failures::{FailureScope, Failures};
 use wellhead_expr::types::nested::DEPTH_MAX;
@@ -27,36 +27,26 @@ pub struct Filter {
     text: String,
     /// The value of `now()`.
     started_ms: i64,
-    /// For records without a schema, or with one that the condition does not fit.
-    untyped: Bound,
-    by_schema_id: BTreeMap<u32, Result<Bound>>,
-    /// The JSON fields that the condition uses, then the parts that it uses.
-    schema: Arc<Schema>,
-    fields: Option<Box<dyn Decoder>>,
+    /// By schema id. None is for records without a schema, or with one that the filter misfits.
+    conditions: BTreeMap<Option<u32>, Result<Condition>>,
+    /// Whether a record has had each field, also nested ones. If not, that suggests a typo.
+    seen: BTreeMap<String, bool>,
+    /// Why the filter did not apply to some records.
+    misfit: Option<Error>,
     failures: Failures,
-    /// The fields, also nested ones, that were null in every record so far, which suggests a typo.
-    unseen: BTreeMap<String, Bound>,
 }
 
 impl Filter {
-    pub fn parse(text: &str, started_ms: i64) -> Result<Filter> {
-        let expr = condition(text, &[], started_ms)?;
-        let mut names = expr.columns();
-        let parts: Vec<_> = PARTS.into_iter().filter(|(name, _)| names.remove(name)).collect();
-        names.retain(|name| built_in(name).is_none());
-        let mut columns: Vec<_> = names.iter().map(|name| Field::new(*name, Type::Json)).collect();
-        let decoder = || wellhead_streams::Format::Json.decoder(&columns);
-        let fields = (!columns.is_empty()).then(decoder).transpose()?;
-        columns.extend(parts.into_iter().map(|(name, ty)| Field::new(name, ty)));
-        let schema = Schema::new(columns, 0)?;
-        let mut unseen = BTreeMap::new();
-        expr.walk(&mut |e| {
-            unseen
-                .extend(field_path(e).and_then(|path| Some((path, Bound::new(e, &schema).ok()?))));
-        });
-        let (text, untyped) = (text.to_owned(), Bound::condition(&expr, &schema)?);
-        let (by_schema_id, failures) = Default::default();
-        Ok(Filter { text, started_ms, untyped, by_schema_id, schema, fields, failures, unseen })
+    pub fn new(text: &str, started_ms: i64) -> Filter {
+        let conditions = [(None, Condition::new(text, &[], started_ms))].into();
+        let (seen, misfit, failures) = Default::default();
+        Filter { text: text.to_owned(), started_ms, conditions, seen, misfit, failures }
+    }
+
+    /// Fails if the filter is valid neither for plain JSON nor for a schema that was met.
+    pub fn check(&self) -> Result<()> {
+        let errors: Option<Vec<_>> = self.conditions.values().map(|c| c.as_ref().err()).collect();
+        errors.and_then(|mut all| all.pop()).cloned().map_or(Ok(()), Err)
     }
 
     /// Whether each record matches. `decoder` has decoded the values.
@@ -67,34 +57,44 @@ impl Filter {
         values: &[Option<Payload<'_>>],
         decoder: &decode::Decoder,
     ) -> Result<Vec<bool>> {
-        let chunk = self.chunk(records, keys, values)?;
-        self.unseen.retain(|_, field| field.eval(&chunk).is_ok_and(|c| c.null_count() == c.len()));
         let mut groups = BTreeMap::<_, Vec<u32>>::new();
         for (value, row) in values.iter().zip(0..) {
-            groups.entry(value.as_ref().and_then(|v| v.schema_id)).or_default().push(row);
+            let schema_id = value.as_ref().and_then(|v| v.schema_id);
+            groups.entry(schema_id.filter(|id| self.fits(*id, decoder))).or_default().push(row);
         }
-        let (scope, mut matches) = (FailureScope::enter(), vec![false; chunk.len()]);
-        for (schema_id, rows) in groups {
-            let group = if rows.len() == chunk.len() { &chunk } else { &chunk.take(&rows)? };
-            let verdicts = self.bound(schema_id, decoder).filter(group)?;
-            for (row, verdict) in rows.into_iter().zip(&verdicts) {
-                matches[row as usize] = verdict == Some(true);
+        self.check()?;
+        let mut matches = vec![false; values.len()];
+        for (schema_id, condition) in &mut self.conditions {
+            let Some(rows) = groups.get(schema_id) else { continue };
+            let Ok(condition) = condition.as_mut().map_err(|e| self.misfit = Some(e.clone()))
+            else {
+                continue;
+            };
+            let all = condition.chunk(records, keys, values)?;
+            let chunk = if rows.len() == all.len() { all } else { all.take(rows)? };
+            for (path, field) in &condition.paths {
+                let seen = self.seen.entry(path.clone()).or_default();
+                *seen = *seen || field.eval(&chunk)?.null_count() < chunk.len();
             }
+            let scope = FailureScope::enter();
+            for (row, verdict) in rows.iter().zip(&condition.bound.filter(&chunk)?) {
+                matches[*row as usize] = verdict == Some(true);
+            }
+            self.failures.merge(scope.take());
         }
-        self.failures.merge(scope.take());
         Ok(matches)
     }
 
     pub fn unseen_fields(&self) -> impl Iterator<Item = &String> {
-        self.unseen.keys()
+        self.seen.iter().filter(|(_, seen)| !**seen).map(|(path, _)| path)
     }
 
     /// Why records may have been missed.
     pub fn warnings(&self) -> Vec<String> {
-        let misfits = self.by_schema_id.iter().filter_map(|(id, bound)| {
-            let why = bound.as_ref().err()?.message();
-            Some(format!("The filter reads the records of schema {id} as plain JSON: {why}"))
-        });
+        let misfits = self
+            .misfit
+            .iter()
+            .map(|e| format!("The filter does not fit the types of some records: {}", e.message()));
         let failures = self.failures.iter().map(|failure| {
             format!(
                 "The filter has no value for some records: {} in {}",
@@ -105,13 +105,43 @@ impl Filter {
         misfits.chain(failures).collect()
     }
 
-    fn bound(&mut self, schema_id: Option<u32>, decoder: &decode::Decoder) -> &Bound {
-        let Some(id) = schema_id else { return &self.untyped };
-        let typed = self.by_schema_id.entry(id).or_insert_with(|| {
-            let expr = condition(&self.text, &decoder.columns(id)?, self.started_ms)?;
-            Bound::condition(&expr, &self.schema)
+    /// Whether the filter is valid with the types of a schema.
+    fn fits(&mut self, schema_id: u32, decoder: &decode::Decoder) -> bool {
+        let bind = || {
+            let columns = decoder.columns(schema_id);
+            let condition = columns.and_then(|c| Condition::new(&self.text, &c, self.started_ms));
+            condition.inspect_err(|e| self.misfit = Some(e.clone()))
+        };
+        self.conditions.entry(Some(schema_id)).or_insert_with(bind).is_ok()
+    }
+}
+
+/// The filter, bound to the types of one schema.
+struct Condition {
+    bound: Bound,
+    /// The JSON fields that the condition uses, then the parts that it uses.
+    schema: Arc<Schema>,
+    fields: Option<Box<dyn Decoder>>,
+    /// Reads each field that it names.
+    paths: BTreeMap<String, Bound>,
+}
+
+impl Condition {
+    fn new(text: &str, types: &[(String, SqlType)], now_ms: i64) -> Result<Condition> {
+        let expr = condition(text, types, now_ms)?;
+        let mut names = expr.columns();
+        let parts: Vec<_> = PARTS.into_iter().filter(|(name, _)| names.remove(name)).collect();
+        names.retain(|name| built_in(name).is_none());
+        let mut columns: Vec<_> = names.iter().map(|name| Field::new(*name, Type::Json)).collect();
+        let decoder = || wellhead_streams::Format::Json.decoder(&columns);
+        let fields = (!columns.is_empty()).then(decoder).transpose()?;
+        columns.extend(parts.into_iter().map(|(name, ty)| Field::new(name, ty)));
+        let schema = Schema::new(columns, 0)?;
+        let mut paths = BTreeMap::new();
+        expr.walk(&mut |e| {
+            paths.extend(field_path(e).and_then(|path| Some((path, Bound::new(e, &schema).ok()?))));
         });
-        typed.as_ref().unwrap_or(&self.untyped)
+        Ok(Condition { bound: Bound::condition(&expr, &schema)?, schema, fields, paths })
     }
 
     fn chunk(
@@ -177,6 +207,7 @@ fn field_type(columns: &[(String, SqlType)], path: &str) -> SqlType {
 fn field_path(e: &Expr) -> Option<String> {
     match e {
         Expr::Col(name) if built_in(name).is_none() => Some(name.clone()),
+        Expr::Cast { expr, to } if to.has_members() || *to == Type::Json => field_path(expr),
         Expr::Call { name, args } if name == "json_get" => {
             let [of, Expr::Lit(Scalar::String(path))] = &args[..] else { return None };
             Some(field_path(of)? + path.strip_prefix('$')?)

@@ -45,11 +45,8 @@ struct Args {
 
 pub fn search(request: &Request<'_>) -> Result<()> {
     let args: Args = request.args()?;
-    let filter = args
-        .filter
-        .as_deref()
-        .map(|text| Filter::parse(text, SystemClock::default().wall_ms()))
-        .transpose()?;
+    let filter =
+        args.filter.as_deref().map(|text| Filter::new(text, SystemClock::default().wall_ms()));
     request.check_readable(&args.topic)?;
     let unread = ranges(request, &args)?;
     let isolation = if args.uncommitted { "read_uncommitted" } else { "read_committed" };
@@ -133,6 +130,7 @@ impl Search<'_> {
             self.read(windows)?;
             size = size.saturating_mul(4);
         }
+        self.filter.iter().try_for_each(Filter::check)?;
         for field in self.filter.iter().flat_map(Filter::unseen_fields).filter(|_| self.scanned > 0)
         {
             self.request.warn(format!(
