@@ -88,6 +88,7 @@ impl FileSet {
         fields.retain(|f| folders.columns.iter().all(|(name, _)| *name != f.name));
         fields.extend(folders.columns.iter().map(|(name, ty)| Field::new(name, ty.clone())));
         not_dates.extend(folders.columns.iter().map(|(name, _)| name.clone()));
+        not_dates.retain(|name| !given.date_columns.contains(name));
         let logical = |f: &Field| match &f.ty {
             Type::Timestamp if !not_dates.contains(&f.name) => SqlType::Date,
             ty => ty.into(),
@@ -214,6 +215,16 @@ fn first_wide_int(column: &ArrayRef) -> Option<i64> {
 mod tests {
     use super::*;
     use arrow_cast::pretty::pretty_format_batches;
+
+    #[test]
+    fn a_declared_date_is_not_a_timestamp() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, mut options) = (dir.path().join("a.csv"), ReadOptions::default());
+        std::fs::write(&path, "d,t\n2024-01-31,2024-01-31\n").unwrap();
+        options.set("type", "d=date, t=timestamp").unwrap();
+        let table = FileSet::open_with(vec![path], &options).unwrap();
+        assert_eq!(table.logical_types(), [SqlType::Date, SqlType::Timestamp]);
+    }
 
     #[test]
     fn columns_are_known_by_their_names() {

@@ -101,6 +101,8 @@ pub struct ReadOptions {
     /// A workbook's sheet, by name or by position from 1.
     pub sheet: Option<String>,
     pub(crate) sampling: Sampling,
+    /// The timestamp columns of `base.types` that were declared as dates.
+    pub(crate) date_columns: Vec<String>,
 }
 
 impl From<&Options> for ReadOptions {
@@ -119,6 +121,15 @@ impl ReadOptions {
             "comment" => self.comment = Some(character(value).ok_or_else(invalid)?),
             "units" => self.units = Some(parse_bool(value.trim()).ok_or_else(invalid)?),
             "time_unit" => self.time_unit = Some(TimeUnit::parse(value).ok_or_else(invalid)?),
+            "type" | "types" | "columns" => {
+                self.base.set(&name, value)?;
+                for one in columns(value) {
+                    let date = one
+                        .rsplit_once('=')
+                        .filter(|(_, ty)| ty.trim().eq_ignore_ascii_case("date"));
+                    self.date_columns.extend(date.map(|(column, _)| column.trim().to_owned()));
+                }
+            }
             _ => self.base.set(&name, value)?,
         }
         Ok(())

@@ -5,7 +5,7 @@ use super::query::Cte;
 use super::scope::Block;
 use crate::plan::{BoundQuery, ColumnId, Columns, Query, TableOptions};
 use crate::syntax::{self, Annotations, error, to_position};
-use crate::typing::Typed;
+use crate::typing::{DayCounts, Typed};
 use crate::{Catalog, Position, Relation, RelationKind};
 use sqlparser::ast;
 use wellhead_base::{Error, Result};
@@ -75,6 +75,7 @@ pub(super) struct Usage {
     /// The number of queries around the current one.
     pub depth: usize,
     pub expression_depth: usize,
+    pub day_counts: DayCounts,
     relations: usize,
     views: usize,
     nodes: usize,

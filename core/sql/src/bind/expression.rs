@@ -200,6 +200,7 @@ impl Binder<'_> {
 
     fn call_with(&mut self, name: &str, args: &[&E]) -> Result<Typed> {
         let args = self.exprs(args)?;
+        self.usage.day_counts.check(name, &args)?;
         self.call(name, args)
     }
 

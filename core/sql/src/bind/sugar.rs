@@ -29,7 +29,8 @@ impl Binder<'_> {
             Expr::Col(index) => self.copy(&values[index.parse::<usize>().expect("it is an index")]),
             Expr::Lit(value) => Ok(typing::literal(value)),
             Expr::Call { name, args } => {
-                let args = args.into_iter().map(part).collect::<Result<_>>()?;
+                let args: Vec<_> = args.into_iter().map(part).collect::<Result<_>>()?;
+                self.usage.day_counts.check(&name, &args)?;
                 self.call(&name, args)
             }
             Expr::Cast { expr, to } => typing::cast(part(*expr)?, &to.into()),

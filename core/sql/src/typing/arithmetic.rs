@@ -86,6 +86,38 @@ pub(super) fn days_as_duration(value: Typed) -> Typed {
     }
 }
 
+/// Refuses to compare an interval literal with a number that may be days. Beside an interval a
+/// number is milliseconds, and a column or a function hides that it is a difference of dates.
+#[derive(Clone, Copy, Default)]
+pub struct DayCounts {
+    /// The differences so far that were not compared with an interval directly.
+    unconverted: usize,
+}
+
+impl DayCounts {
+    /// Call it for each operator of a statement, before it is typed.
+    pub fn check(&mut self, operator: &str, args: &[Typed]) -> Result<()> {
+        if operator == "-" && args.iter().all(|a| a.ty == Date) {
+            self.unconverted += 1;
+        }
+        let compares = matches!(operator, "=" | "!=" | "<" | "<=" | ">" | ">=" | "between" | "in");
+        if !compares || args.iter().all(|a| a.interval_literal().is_none()) {
+            return Ok(());
+        }
+        for number in args.iter().filter(|a| a.ty.is_numeric()) {
+            if matches!(&number.expr, Expr::Call { name, .. } if name == DAYS) {
+                self.unconverted = self.unconverted.saturating_sub(1);
+            } else if self.unconverted > 0 {
+                return Err(Error::invalid_arg(
+                    "a number that may be a difference of dates cannot be compared with an \
+                     interval: compare it with a number, or multiply it by INTERVAL '1' DAY",
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
 /// Adds or subtracts an interval that may have months.
 fn shift(operator: &str, time: Typed, interval: Typed) -> Result<Typed> {
     let Some(constant) = interval.interval_literal() else {

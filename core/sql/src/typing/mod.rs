@@ -19,6 +19,7 @@ mod tests;
 mod typed;
 
 pub use aggregates::{AggregateTyping, aggregate};
+pub use arithmetic::DayCounts;
 pub use casts::{cast, scanned, try_cast};
 pub use coercion::{case, common_type, condition, join_keys, sort_key};
 pub use functions::{call, is_function, lambda_parameters};

@@ -128,10 +128,12 @@ fn column(schema: &Schema, name: &str) -> Result<usize> {
     }
 }
 
-/// Converts a value for a column of times or intervals. A number is milliseconds.
-pub(super) fn to_time_or_interval(e: &Expr, from: &Type, to: &SqlType) -> Result<Option<Expr>> {
-    let from = if *from == Type::Int { SqlType::Duration } else { from.into() };
-    let applies = matches!(to, SqlType::Time | SqlType::Duration | SqlType::Interval);
+/// Converts a value for a column of dates, times or intervals. A number is milliseconds.
+pub(super) fn to_temporal(e: &Expr, from: &Type, to: &SqlType) -> Result<Option<Expr>> {
+    let from =
+        if *from == Type::Int && *to != SqlType::Date { SqlType::Duration } else { from.into() };
+    let applies =
+        matches!(to, SqlType::Date | SqlType::Time | SqlType::Duration | SqlType::Interval);
     applies.then(|| Ok(typing::cast(Typed::new(e.clone(), from), to)?.expr)).transpose()
 }
 
@@ -160,8 +162,8 @@ fn cells(
         let (failures, to) = (FailureScope::enter(), type_of(types, f));
         let given = Bound::new(e, &nothing)?;
         let is_null = given.eval(&one)?.is_null(0);
-        let converted = to_time_or_interval(e, given.ty(), &to)?
-            .unwrap_or_else(|| e.clone().cast(f.ty.clone()));
+        let converted =
+            to_temporal(e, given.ty(), &to)?.unwrap_or_else(|| e.clone().cast(f.ty.clone()));
         let value = Bound::new(&converted, &nothing)?.eval(&one)?;
         if (value.is_null(0) && !is_null) || !failures.take().is_empty() {
             return Err(Error::invalid_arg(format!(

@@ -7,7 +7,7 @@ use super::{Catalog, CatalogObject, QueryResult, article, reject_limit};
 use crate::expr::col;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
 use crate::sql::names::find;
-use crate::sql::values::to_time_or_interval;
+use crate::sql::values::to_temporal;
 use crate::sql::{Kind, Query, Statement, backend};
 use crate::types::{Field, Schema, Type};
 use std::sync::Arc;
@@ -35,11 +35,11 @@ impl Catalog {
         }
         self.refuse_earlier_readers(&sink.topic, query)?;
         let cx = backend::Context { target: Some(Kind::Stream), ..backend::Context::default() };
-        let (mut r, _) = self.plan_query(plan, query, cx)?;
+        let (mut r, types) = self.plan_query(plan, query, cx)?;
         if r.table {
             r.node = plan.push(NodeOp::ToStream, vec![r.node]);
         }
-        assign(plan, &mut r, into, &o)?;
+        assign(plan, &mut r, &types, into, &o)?;
         let mut columns = names(o.schema.value_fields());
         if o.entry.repeats_key() {
             columns = names(o.schema.fields());
@@ -149,6 +149,7 @@ pub(super) fn adds_readers(statement: &Statement) -> bool {
 fn assign(
     plan: &mut Plan,
     rows: &mut backend::Relation,
+    types: &super::LogicalTypes,
     into: &str,
     object: &CatalogObject,
 ) -> Result<()> {
@@ -169,7 +170,9 @@ fn assign(
         let from = &rows.schema.fields()
             [index(&rows.schema, name).map_or_else(|| rows.schema.find(name), Ok)?];
         let to = super::type_of(&object.types, f);
-        if let Some(value) = to_time_or_interval(&col(&from.name), &from.ty, &to)? {
+        if super::type_of(types, from) != to
+            && let Some(value) = to_temporal(&col(&from.name), &from.ty, &to)?
+        {
             columns.push((f.name.clone(), value));
             continue;
         }

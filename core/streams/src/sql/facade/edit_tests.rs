@@ -98,6 +98,13 @@ fn a_materialized_view_of_a_stream_is_dropped_by_that_name() {
 }
 
 #[test]
+fn an_inserted_date_loses_its_time_of_day() {
+    let rows = [vec!["k".into(), 1.into(), "1970-01-02 10:00".into()]];
+    let record = session("").catalog().encode_rows("s", None, &rows).unwrap().remove(0);
+    assert_eq!(record.value.unwrap(), br#"{"k":"k","n":1,"d":86400000}"#);
+}
+
+#[test]
 fn inserted_values_take_the_logical_types_of_their_columns() {
     let session = session("INSERT INTO spans SELECT k t, INTERVAL '1' DAY i, n ms, n FROM s");
     let insert = |row: &str| {
