@@ -211,7 +211,8 @@ pub(super) fn add_filters(select: &mut Select, parts: Vec<Expr>) {
 
 /// Whether it has one group, even of no rows.
 pub(super) fn is_scalar_aggregate(select: &Select) -> bool {
-    matches!(&select.group_by, Some(GroupBy { keys, sets: None, window: None, .. }) if keys.is_empty())
+    matches!(&select.group_by, Some(GroupBy { keys, sets: None, window: None, .. })
+        if keys.is_empty())
 }
 
 /// Whether it only joins, filters and projects, apart from DISTINCT.

@@ -46,7 +46,8 @@ pub(super) fn aggregate(
             &mut |part| match columns.iter().chain(&groups).find(|(_, e)| e == part) {
                 None if scope.proctime.as_ref().is_some_and(|clock| *part == col(clock)) => {
                     Err(Error::invalid_arg(
-                        "the current time must be grouped by or inside an aggregate, as in max(now())",
+                        "the current time must be grouped by or inside an aggregate, as in \
+                         max(now())",
                     ))
                 }
                 found => Ok(found.map(|(name, _)| col(name))),

@@ -69,8 +69,8 @@ pub(super) fn enter(
     Ok(relation)
 }
 
-/// Makes `*` list what a subquery's own `*` listed under rule version 1, where that differs from the
-/// binder's columns. Those begin at `start`.
+/// Makes `*` list what a subquery's own `*` listed under rule version 1, where that differs from
+/// the binder's columns. Those begin at `start`.
 fn restore_released_star(alias: &str, relation: &Relation, start: usize, scope: &mut Scope<'_>) {
     let Some(listed) = &relation.columns else { return };
     let mut bound = scope.columns.split_off(start);

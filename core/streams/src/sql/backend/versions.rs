@@ -46,7 +46,8 @@ impl Candidate {
         let rows = QueryPlanner::new(&mut plan, &mut catalog, &bound).query(&bound.query, cx)?;
         let sorts = !written.query.order_by.is_empty()
             && written.query.limit.is_none()
-            && !matches!(&written.query.body, Body::Select(s) if matches!(s.distinct, Distinct::On(_)));
+            && !matches!(&written.query.body, Body::Select(s)
+                if matches!(s.distinct, Distinct::On(_)));
         if sorts && !rows.table && !cx.nested {
             return Err(written.query.limit_position.annotate(&Error::invalid_arg(
                 "ORDER BY is not supported in a continuous query whose result is a stream: add \
