@@ -88,6 +88,18 @@ fn damaged_metadata_is_fetched_again_and_partitions_stay() {
         assert!(canary.exists() && !files(&node.data, "-stray").is_empty());
         cluster.wait_in_sync("t", 3);
     }
+    // Without its topic id, the folder may belong to either topic.
+    let node = cluster.node(2);
+    node.stop();
+    flip_last_byte(&node.data.join("cluster-quorum.state"));
+    fs::remove_file(node.data.join("t-0/partition.metadata")).unwrap();
+    node.start();
+    node.wait_ready();
+    cluster.wait_in_sync("t", 3);
+    let data = &cluster.node(2).data;
+    let mut kept = [files(data, "t-0"), files(data, "-stray")].concat();
+    kept.retain(|folder| folder.join("canary").exists());
+    assert_eq!(kept.len(), 1);
     assert_records(&cluster, "t", 50);
 }
 

@@ -29,6 +29,8 @@ pub(crate) struct Membership {
     listeners: Mutex<BTreeMap<&'static str, Weak<dyn LeadershipListener>>>,
     /// Deleted topics whose files stay until this node's image is current (`publisher`).
     pub(super) deferred_deletions: Mutex<Vec<(Arc<str>, TopicId, usize)>>,
+    /// Folders that had no topic id when replayed history gave them one.
+    pub(super) unidentified: Mutex<Vec<(String, i32, TopicId)>>,
     cluster: OnceLock<Arc<Cluster>>,
 }
 
@@ -38,6 +40,7 @@ impl Membership {
             local,
             listeners: Mutex::default(),
             deferred_deletions: Mutex::default(),
+            unidentified: Mutex::default(),
             cluster: OnceLock::new(),
         }
     }

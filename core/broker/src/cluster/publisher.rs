@@ -91,6 +91,9 @@ impl MetadataPublisher {
                 .blocking
                 .in_place(|| local.dirs.set_aside_mismatched(&new))
                 .map_err(|e| e.to_string())?;
+        } else if !new.is_empty() {
+            let lacking = new.into_iter().filter(|(t, p, _)| local.dirs.lacks_topic_id(t, *p));
+            local.blocking.in_place(|| membership.unidentified.lock().extend(lacking));
         }
         let applied = local.metadata.apply(records)?;
         local.metadata.set_applied(last_offset);
@@ -122,6 +125,13 @@ fn reconcile_files(membership: &Membership) -> Result<(), String> {
     let local = &membership.local;
     let mut deleted = std::mem::take(&mut *membership.deferred_deletions.lock());
     deleted.retain(|(_, id, _)| local.metadata.image().topic_by_id(*id).is_none());
+    // A folder without a topic id may belong to the deleted topic, or to the one with its name.
+    let unidentified = std::mem::take(&mut *membership.unidentified.lock());
+    let reused = unidentified.into_iter().filter_map(|(name, partition, replayed)| {
+        let current = local.topic(&name)?.id;
+        (current != replayed).then_some((name, partition, current))
+    });
+    local.dirs.set_aside_mismatched(&reused.collect::<Vec<_>>()).map_err(|e| e.to_string())?;
     local.delete_files(&deleted);
     let current_id = |name: &str| local.topic(name).map(|topic| topic.id);
     let stale = local.dirs.find_strays(|name, _, id| current_id(name).is_none_or(|c| c == id));

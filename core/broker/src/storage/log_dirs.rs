@@ -523,6 +523,12 @@ impl LogDirs {
             if others.is_empty() { Ok(()) } else { log.clear(&others) }
         })
     }
+    /// Whether this partition has a folder whose topic id is missing or unreadable.
+    pub(crate) fn lacks_topic_id(&self, topic: &str, partition: i32) -> bool {
+        self.online().any(|(_, log)| {
+            log.has(topic, partition) && !matches!(log.topic_id(topic, partition), Ok(Some(_)))
+        })
+    }
     /// Whether a folder with this partition's name belongs to a topic with another id.
     pub fn has_topic_id_mismatch(&self, disk: &dyn Disk, topic: &Topic, partition: i32) -> bool {
         self.online().filter(|(_, log)| log.has(&topic.name, partition)).any(|(path, _)| {
