@@ -5,6 +5,7 @@ WELLHEAD_FRONT_END_SEEDS=1000:100 runs 100 seeds from 1000 on.
 
 import json
 from collections import Counter
+from datetime import datetime, timedelta
 from decimal import Decimal
 
 import pytest
@@ -20,7 +21,16 @@ from differential.front_ends import BINARY, FRONT_ENDS, TIMEOUT, Server, wheel
 from differential.relational import DOMAINS, Generator, Relation
 
 pytestmark = pytest.mark.skipif(not BINARY, reason="WELLHEAD_BIN names the command")
-PARSERS = {"int": int, "id": int, "text": str, "money": Decimal, "date": str}
+
+
+def parse_date(text):
+    """The command's JSON output has milliseconds since the epoch."""
+    if text.lstrip("-").isdigit():
+        return datetime(1970, 1, 1) + timedelta(milliseconds=int(text))
+    return datetime.fromisoformat(text)
+
+
+PARSERS = {"int": int, "id": int, "text": str, "money": Decimal, "date": parse_date}
 
 
 @pytest.fixture
