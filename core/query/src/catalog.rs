@@ -33,6 +33,13 @@ impl<'a> QueryCatalog<'a> {
         self.resolved.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Only a name among the query's own relations can be a file, because the console checks those.
+    fn is_file(&self, name: &str) -> bool {
+        self.request.catalog.name_of(name).is_none()
+            && name.contains(['.', '/'])
+            && self.request.query.relations().iter().any(|relation| relation.name == name)
+    }
+
     fn declared(&self, name: &str, options: &TableOptions) -> Result<Relation> {
         let relation = Catalog::relation(self.request.catalog, name, options)?;
         if relation.kind != RelationKind::View
@@ -47,11 +54,11 @@ impl<'a> QueryCatalog<'a> {
 
 impl Catalog for QueryCatalog<'_> {
     fn relation(&self, name: &str, options: &TableOptions) -> Result<Relation> {
-        let (declared, key) = (self.request.catalog, (name.to_owned(), options.clone()));
+        let key = (name.to_owned(), options.clone());
         let passed = self.request.tables.iter().find(|(passed, _)| passed == name);
         let table = match passed {
             Some((_, table)) => table.clone(),
-            None if declared.name_of(name).is_none() && name.contains(['.', '/']) => {
+            None if self.is_file(name) => {
                 let open = self.resolved().get(&key).cloned();
                 open.map_or_else(|| Table::open(name, options, &self.warnings), Ok)?
             }
