@@ -94,8 +94,10 @@ impl Compiler<'_> {
         let job = self.query(&plan, None)?;
         // Running a script again must not insert every row twice.
         // Another release, or a wider inferred schema, gives the same statement another plan.
+        let released = Work::Query { plan: self.stored(&plan.with_released_rules()) };
         let is_same = |o: &Object, j: &Job| {
             j.work == job.work
+                || j.work == released
                 || o.relation.is_none()
                     && sql::parse_one(&o.statement)
                         .is_ok_and(|s| s.to_string() == statement.to_string())
