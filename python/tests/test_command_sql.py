@@ -135,6 +135,8 @@ def test_the_streams_engine_gives_the_rows_of_datafusion(tmp_path):
         SELECT x FROM (VALUES (1), (2)) v (x) ORDER BY x DESC;
         SELECT n FROM s LIMIT 1 OFFSET 1;
         SELECT name FROM t;
+        SELECT collect(n) FROM s;
+        SELECT n, row_number() OVER () FROM s ORDER BY n;
         SELECT DISTINCT g FROM s ORDER BY g;
         SELECT DISTINCT ON (k) k, n FROM s ORDER BY k, n DESC;
         SELECT count(*) FROM s WHERE n > 9;

@@ -165,7 +165,7 @@ def test_what_is_open_about_a_file_is_told_and_corrected(tmp_path):
     wellhead.sql(f"COPY (SELECT 1 AS a, 2 AS b) TO '{path}' (HEADER, DELIMITER ';')").to_pylist()
     assert path.read_text() == "a;b\n1;2\n"
     with pytest.raises(FileNotFoundError, match="no such file"):
-        wellhead.sql("SELECT * FROM 'nowhere.csv'", bootstrap=NOWHERE)
+        wellhead.sql("SELECT * FROM 'nowhere.csv'", bootstrap=NOWHERE, timeout=0.2)
 
 
 def test_a_join_that_is_never_met(tmp_path):

@@ -68,7 +68,7 @@ def test_stored_tables_and_views(tmp_path):
             queries.execute("INSERT INTO orders VALUES (?, ?)", params=["it's", 1])
             assert rows(broker, "SELECT sum(n) AS n FROM totals") == [{"n": total}]
         assert wellhead.table("totals", bootstrap=broker).to_pylist() == [{"item": "it's", "n": 2}]
-        assert len(wellhead.table("totals", bootstrap=broker, latest=False).to_pylist()) == 2
+        assert len(wellhead.table("totals", {"n": int}, bootstrap=broker).to_pylist()) == 2
         assert wellhead.table("scaled", bootstrap=broker).to_pylist() == [{"n": 20}]
         assert rows(broker, "DESCRIBE scaled") == [{"column": "n", "type": "int"}]
 

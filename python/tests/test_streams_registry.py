@@ -87,7 +87,7 @@ def test_a_subject_of_another_name(broker: wellhead.Broker) -> None:
 def test_the_clusters_registry_is_the_default(
     broker: wellhead.Broker, orders: List[int], monkeypatch: Any
 ) -> None:
-    monkeypatch.setattr("wellhead._table.registry_of", lambda _: None)
+    monkeypatch.setattr("wellhead._topic_table.registry_of", lambda _: None)
     assert "item" in wellhead.table("orders", bootstrap=broker).schema
 
 

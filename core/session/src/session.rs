@@ -20,9 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs SQL on a cluster's topics. It never changes the cluster, and its declarations end with it.
 pub struct Session {
-    #[doc(hidden)]
     pub names: Namespace,
-    #[doc(hidden)]
     pub options: SessionOptions,
     /// Started by the first one-off query.
     engine: Option<Box<dyn Engine>>,
@@ -41,7 +39,6 @@ pub struct SessionOptions {
 }
 
 impl Session {
-    #[doc(hidden)]
     pub fn new(names: Namespace, options: SessionOptions) -> Session {
         Session { names, options, engine: None }
     }
@@ -73,7 +70,6 @@ impl Session {
 
     /// Executes a script's declarations, and returns its last statement if that has a result.
     /// `remedy` ends the error for a statement that would change the cluster.
-    #[doc(hidden)]
     pub fn declare_all<'a>(
         &mut self,
         statements: &'a [ScriptStatement],
@@ -96,7 +92,6 @@ impl Session {
     }
 
     /// Resolves the names of a statement for a caller who may read this machine's files.
-    #[doc(hidden)]
     pub fn resolve(&self, statement: &ScriptStatement) -> Result<Scope> {
         let Some(standard) = statement.standard() else { return Ok(Scope::default()) };
         let reads_files = matches!(standard, Statement::Ask(_));
@@ -107,7 +102,6 @@ impl Session {
     }
 
     /// Runs a statement that [`is_read`].
-    #[doc(hidden)]
     pub fn read(
         &mut self,
         statement: &ScriptStatement,
@@ -128,7 +122,6 @@ impl Session {
     }
 
     /// Has the cluster execute a statement.
-    #[doc(hidden)]
     pub fn forward(&self, statement: &ScriptStatement, sink: &mut dyn RowSink) -> Result<()> {
         let result = self.names.client.execute_statement(statement, self.names.topics.timeout)?;
         let Some(rows) = result.rows else { return sink.message(result.message) };
@@ -207,7 +200,6 @@ impl Session {
     }
 
     /// Starts a query with EMIT, for a caller who polls it.
-    #[doc(hidden)]
     pub fn open(&self, select: &sql::Query, catalog: &Catalog) -> Result<PushQuery> {
         let until = if self.options.bounds_push_queries { Until::Now } else { Until::Dropped };
         PushQuery::open(

@@ -72,14 +72,35 @@ pub mod query {
 pub mod sql {
     use std::time::Duration;
     use wellhead_session::{Namespace, SessionOptions};
-    pub use wellhead_session::{Output, Parameter, Parameters, RowSink, Session};
+    pub use wellhead_session::{Output, Parameter, Parameters, RowSink};
+
+    /// It never changes the cluster, and its declarations end with it.
+    pub struct Session(wellhead_session::Session);
+
+    impl Session {
+        /// Runs a script, and returns the result of its last statement. Dates and times are text.
+        pub fn query(&mut self, script: &str, parameters: &Parameters) -> crate::Result<Output> {
+            self.0.query(script, parameters)
+        }
+
+        /// Like [`Session::query`], but streams the result.
+        pub fn execute(
+            &mut self,
+            script: &str,
+            parameters: &Parameters,
+            sink: &mut dyn RowSink,
+        ) -> crate::Result<()> {
+            self.0.execute(script, parameters, sink)
+        }
+    }
 
     /// Opens a session with the properties of a client and of a schema registry. Without the
     /// feature `sql`, it refuses the one-off queries that need DataFusion.
     pub fn connect(properties: &[(String, String)], timeout: Duration) -> crate::Result<Session> {
         #[cfg(feature = "sql")]
         wellhead_datafusion::session::register();
-        Ok(Session::new(Namespace::new(properties, timeout)?, SessionOptions::default()))
+        let names = Namespace::new(properties, timeout)?;
+        Ok(Session(wellhead_session::Session::new(names, SessionOptions::default())))
     }
 }
 /// Stream processing, on Wellhead or any Kafka cluster.

@@ -55,11 +55,11 @@ if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
     from . import _frozen as _frozen
     from ._console import Console
     from ._load import Loaded, load
-    from ._open_table import table
+    from ._table import table
     from ._queries import QueryClient
     from ._queue import JobQueue
     from ._sql import sql
-    from ._table import TopicTable
+    from ._topic_table import TopicTable
     from .aio import AsyncConsumer, AsyncProducer, AsyncShareConsumer
 
 #: Names whose modules are loaded by who first uses them: a producer's start does not wait for them.
@@ -73,8 +73,8 @@ _LATER = {
     "load": "._load",
     "QueryClient": "._queries",
     "sql": "._sql",
-    "TopicTable": "._table",
-    "table": "._open_table",
+    "TopicTable": "._topic_table",
+    "table": "._table",
 }
 
 __version__: str = _wellhead.__version__

@@ -12,7 +12,7 @@ from ._large import pyarrow_dataset as ds
 from ._progress import counted
 
 if TYPE_CHECKING:
-    from ._table import TopicTable
+    from ._topic_table import TopicTable
 
 
 def _names_in(filter: Any, names: List[str]) -> List[str]:

@@ -8,7 +8,7 @@ from ._executor import Pairs, Source, column, plan_of, session_for
 from ._frames import with_index_columns
 from ._large import datafusion
 from ._large import pyarrow as pa
-from ._table import TopicTable
+from ._topic_table import TopicTable
 from ._told import DroppedRecords, left_out, require_none_lost
 from ._wellhead import _Program, _sql_names, _Told
 from .streams._polars import typed

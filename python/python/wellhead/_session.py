@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from ._table import TopicTable, _Cluster, _Topic
+from ._topic_table import TopicTable, _Cluster, _Topic
 from ._wellhead import KafkaException, _Catalog, _Script
 
 if TYPE_CHECKING:

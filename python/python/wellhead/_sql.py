@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any, Mapping, Optional, Union
 from ._broker import Bootstrap
 from ._parameters import Parameters, encode
 from ._session import Session
-from ._table import _Cluster
+from ._topic_table import _Cluster
 from ._wellhead import _placeholders, _Script
 from .streams._frame import Frame
 

@@ -1,299 +1,117 @@
-"""`TopicTable`: a topic as a table of DuckDB, polars, pandas, pyarrow or datafusion."""
+"""`table`: opens a topic with the caller's schema, or with that of the SQL session."""
 
 import json
-from functools import cached_property
-from typing import Any, Callable, Dict, List, Mapping, Optional, Sequence, Tuple
+import logging
+from typing import TYPE_CHECKING, Any, Dict, List, Mapping, Optional
 
-from ._broker import (
-    Bootstrap,
-    Broker,
-    borrow,
-    give_back,
-    nearest_cluster,
-    registry_of,
-    resolve_bootstrap,
-)
-from ._conf import _text, resolve_paths
-from ._deprecated import warn_renamed
-from ._told import DroppedRecords, left_out
-from ._wellhead import (
-    KafkaException,
-    TopicPartition,
-    _configure_registry,
-    _plan_check,
-    _Table,
-    _Told,
-)
-from .admin import AdminClient, OffsetSpec
+from ._broker import Bootstrap
+from ._sql import sql
+from ._topic_table import TopicTable, _Cluster, _Topic, quoted
+from ._wellhead import KafkaError, KafkaException, _Script
+from .admin import AdminClient
 
-#: What every record has beside its own columns. A declared column hides one of that name.
-OF_EVERY_RECORD = {
-    "_timestamp": "timestamp",
-    "_topic": "string",
-    "_partition": "int",
-    "_offset": "int",
-}
+if TYPE_CHECKING:
+    from .streams._formats import FormatLike
+    from .streams._source import KeyLike
+    from .streams._types import SchemaLike
 
 
-class _Cluster:
-    """Where a table's topic is. A broker that was opened for it closes with the last table that
-    uses it."""
+def table(
+    topic: str,
+    schema: "Optional[SchemaLike]" = None,
+    *,
+    bootstrap: Optional[Bootstrap] = None,
+    key: "KeyLike" = None,
+    format: "Optional[FormatLike]" = None,
+    key_format: "Optional[FormatLike]" = None,
+    time: Optional[str] = None,
+    latest: bool = False,
+    strict: bool = False,
+    timeout: float = 30.0,
+    config: Optional[Mapping[str, Any]] = None,
+    **properties: Any,
+) -> TopicTable:
+    """Returns a topic as a table for DuckDB, Polars, pandas, pyarrow or DataFusion.
 
-    def __init__(self, bootstrap: Optional[Bootstrap], config: Mapping[str, Any]) -> None:
-        self._bootstrap = None if bootstrap is None else resolve_bootstrap(bootstrap)
-        given = resolve_paths(config)
-        self._registry: Optional[str] = given.pop("schema.registry.url", None)
-        self._config = [(str(k), _text(v)) for k, v in given.items() if v is not None]
-        url = self._registry or registry_of(bootstrap if isinstance(bootstrap, Broker) else "")
-        self._config = _configure_registry(url or "", self._config)
-        self._address: Optional[str] = None
-        self._broker: Optional[Broker] = None
+        orders = wellhead.table("orders", bootstrap="localhost:9092")
+        duckdb.sql("SELECT item, sum(price) FROM orders GROUP BY item")
+        polars.DataFrame(orders)
 
-    def client(self) -> List[Tuple[str, str]]:
-        """The properties of a client that reads it."""
-        if self._address is None:
-            named = nearest_cluster() if self._bootstrap is None else self._bootstrap
-            self._address, self._broker = borrow(named)
-        return [("bootstrap.servers", self._address), *self._config]
+    `bootstrap`: `host:port`, a `Broker`, or `embedded://./data`, which opens a broker on that
+        directory if necessary. Defaults to this process's only broker, then $WELLHEAD_BOOTSTRAP,
+        then localhost:9092.
+    `schema`, `key`, `format`, `key_format`, `time`: as in `streams.App.stream`. Without a schema,
+        the name resolves as in SQL: by the catalog, a stored schema, the registry or inference.
+    `latest`: keep only the latest record per key, like `streams.App.table`. A name that resolves to
+        a table is always read so; pass a `schema` to read all its updates.
+    `strict`: fail on an unreadable record. By default it is skipped, logged, and reported by
+        `dropped_records()`. Also fail, instead of warning, if an open transaction hides records.
+    `timeout`: seconds to wait for the cluster.
 
-    def registry(self) -> Optional[str]:
-        """Where the schemas of its topics are, if that is known."""
-        named = nearest_cluster() if self._bootstrap is None else self._bootstrap
-        return self._registry or registry_of(named)
-
-    def properties(self) -> List[Tuple[str, str]]:
-        """The properties of a SQL session."""
-        client, url = self.client(), self.registry()
-        return client if url is None else [*client, ("schema.registry.url", url)]
-
-    # At the interpreter's end the name may be gone before the last table is.
-    def __del__(self, give_back: Callable[[Optional[Broker]], None] = give_back) -> None:
-        give_back(getattr(self, "_broker", None))
-
-
-class _Wish:
-    """A schema's capsule as what the border reads."""
-
-    def __init__(self, schema: object) -> None:
-        self._schema = schema
-
-    def __arrow_c_schema__(self) -> object:
-        return self._schema
-
-
-class _Topic:
-    """A topic whose columns are declared, or found out when somebody wants to know them."""
-
-    def __init__(
-        self, cluster: _Cluster, resolve: Callable[[], Dict[str, Any]], aloud: bool = True
-    ) -> None:
-        self.cluster = cluster
-        #: What its last reading left out.
-        self.told = _Told(aloud)
-        self._resolve = resolve
-
-    @cached_property
-    def relation(self) -> Dict[str, Any]:
-        """Its `source`, and the rest of `describe` in src/session.rs if the session resolved it."""
-        return self._resolve()
-
-    @property
-    def is_view(self) -> bool:
-        return self.relation["source"] is None
-
-    @cached_property
-    def _stored(self) -> Dict[str, str]:
-        if self.is_view:
-            return dict(self.relation["columns"])
-        plan = {"nodes": [{"op": {"source": self.source}, "inputs": []}]}
-        return dict(_plan_check(json.dumps(plan))[1])
-
-    def records(self, timeout: float) -> int:
-        """How many offsets the topic holds; 0 where that is not to be had."""
-        if self.is_view:
-            return 0
-        topic = self.source["topic"]
-        try:
-            with AdminClient(dict(self.cluster.client())) as admin:
-                parts = admin.list_topics(topic, timeout=timeout).topics[topic].partitions
-                ends = [
-                    admin.list_offsets({TopicPartition(topic, p): of for p in parts})
-                    for of in (OffsetSpec.latest(), OffsetSpec.earliest())
-                ]
-                last, first = (sum(o.result(timeout).offset for o in e.values()) for e in ends)
-                return int(last - first)
-        except (KafkaException, RuntimeError, TimeoutError):
-            return 0
-
-    @property
-    def source(self) -> Dict[str, Any]:
-        """The source of a plan."""
-        if self.is_view:
-            raise ValueError(f"{self.relation['name']} is a view: select from it by its name")
-        return dict(self.relation["source"])
-
-    @property
-    def columns(self) -> Dict[str, str]:
-        """The columns of `*`, with their SQL types."""
-        listed = self.relation.get("columns") or self._stored.items()
-        return {name: type for name, type in listed if name in self._stored}
-
-    @property
-    def hidden(self) -> Dict[str, str]:
-        """The stored columns that `*` omits."""
-        shown = self.columns
-        return {name: type for name, type in self._stored.items() if name not in shown}
-
-
-class TopicTable:
-    """A topic as an Arrow stream. Create one with `wellhead.table`.
-
-    Each query streams the topic again; only `wellhead.sql` uses a cache. DuckDB finds the table by
-    its variable name. You can also pass it to `polars.DataFrame`, `pyarrow.table`,
-    `pandas.DataFrame.from_arrow` or `datafusion.SessionContext().from_arrow`.
+    Records with a schema ID are decoded using `schema_registry_url`, or the embedded broker's
+    registry. Other keywords are client properties.
     """
+    from .streams._source import source_json
 
-    def __init__(self, topic: _Topic, columns: Sequence[str], timeout: float) -> None:
-        self._topic = topic
-        self._wanted = columns
-        self._timeout = timeout
-        #: Its records, once somebody waited for them long enough to ask.
-        self._records: Optional[int] = None
+    def declare(name: str, columns: Any, keys: Any, written: Any) -> Dict[str, Any]:
+        return source_json(name, "stream", columns, keys, written, key_format, cluster.registry)
 
-    @property
-    def columns(self) -> List[str]:
-        """The column names: key columns and then value columns, or those passed to `select`."""
-        out: List[str] = []
-        for c in self._wanted:
-            out += self._topic.columns if c == "*" else [c]
-        return out
+    def resolve() -> Dict[str, Any]:
+        if schema is not None or format not in (None, "json"):
+            relation: Dict[str, Any] = {"source": declare(topic, schema, key, format or "json")}
+        else:
+            relation = _resolve(cluster, topic, timeout)
+        source = relation["source"]
+        if source is None:
+            if key or key_format or time or latest or strict:
+                raise ValueError(f"{topic} is a view, which takes no key, time, latest or strict")
+            return relation
+        if "columns" in relation and (key is not None or key_format is not None):
+            old, values = _types(source.get("key", [])), _types(source["fields"])
+            keys = key or (None if key_format == "registry" else old)
+            _replace_key(relation, declare(source["topic"], {**old, **values}, keys, "json"))
+        if latest or source["kind"] == "global":
+            source["kind"] = "table"
+        if time is not None:
+            source["time"] = time
+        if strict:
+            source["strict"] = True
+        return relation
 
-    @property
-    def schema(self) -> Dict[str, str]:
-        """The type name of each column."""
-        types = {**OF_EVERY_RECORD, **self._topic.hidden, **self._topic.columns}
-        return {c: types[c] for c in self.columns}
-
-    def select(self, *columns: str) -> "TopicTable":
-        """Returns a table that decodes only these columns.
-
-        `*` means all key and value columns. `_timestamp`, `_partition`, `_offset` and `_topic` must
-        be requested by name:
-
-            polars.DataFrame(orders.select("*", "_timestamp"))
-        """
-        have = {**self._topic.columns, **self._topic.hidden, **OF_EVERY_RECORD}
-        made = TopicTable(self._topic, columns, self._timeout)
-        for c in made.columns:
-            if c not in have:
-                raise ValueError(f"there is no column {c!r} among {', '.join(have)}")
-        if not columns or len(set(made.columns)) < len(made.columns):
-            raise ValueError("select() needs at least one column, and no duplicates")
-        return made
-
-    @property
-    def latest_by(self) -> Optional[List[str]]:
-        """The key columns if the table has only the latest row per key, otherwise None."""
-        source = self._topic.relation["source"] or {"kind": "stream"}
-        return None if source["kind"] == "stream" else [f["name"] for f in source.get("key", ())]
-
-    @property
-    def name(self) -> str:
-        topic = self._topic
-        return str(topic.relation["name"] if topic.is_view else topic.source["topic"])
-
-    def share(self, reading: Any) -> Optional[float]:
-        """Internal: the fraction of the topic that a scan has read, for progress reports."""
-        if self._records is None:
-            self._records = self._topic.records(self._timeout)
-        return reading.rows / self._records if self._records else None
-
-    @property
-    def cheapest(self) -> str:
-        """Internal: a column that needs no decoding, for queries that only count rows."""
-        return self.columns[0] if self._topic.is_view else "_partition"
-
-    def dropped_records(self, *, strict: bool = False) -> List[DroppedRecords]:
-        """Reports the unreadable records that the last scan skipped.
-
-        They are also logged as warnings to the `wellhead` logger. With `strict`, raises
-        KafkaException if there are any.
-        """
-        return left_out(self._topic.told.json(), strict)
-
-    def told(self, *, strict: bool = False) -> List[DroppedRecords]:
-        """Deprecated alias of `dropped_records`."""
-        warn_renamed("told()", "dropped_records()")
-        return self.dropped_records(strict=strict)
-
-    def dataset(self) -> Any:
-        """Returns a `pyarrow.dataset.Dataset`, so that a query decodes only the columns it uses.
-
-            orders = wellhead.table("orders").dataset()
-            duckdb.sql("SELECT sum(price) FROM orders")
-        """
-        from ._dataset import TopicDataset
-
-        return TopicDataset(self)
-
-    def to_arrow(self) -> Any:
-        """Reads the topic into a `pyarrow.Table`."""
-        from ._large import pyarrow
-
-        return pyarrow.table(self)
-
-    def to_pandas(self) -> Any:
-        """Reads the topic into a DataFrame, with the index of the frame that `load` wrote."""
-        return self.to_arrow().to_pandas()
-
-    def to_polars(self) -> Any:
-        """Reads the topic into a Polars DataFrame."""
-        import polars  # type: ignore[import-not-found,unused-ignore]
-
-        return polars.DataFrame(self)
-
-    def to_pylist(self) -> List[Dict[str, Any]]:
-        """Reads the topic into a list of rows."""
-        return list(self.to_arrow().to_pylist())
-
-    def __arrow_c_schema__(self) -> object:
-        return (self._view().schema() if self._topic.is_view else self._native()).__arrow_c_schema__()
-
-    def __arrow_c_stream__(self, requested_schema: Optional[object] = None) -> object:
-        self._begin_query()
-        return self._scan(requested_schema)
-
-    def _begin_query(self) -> None:
-        self._topic.told.begin_query()
-
-    def _scan(self, requested_schema: Optional[object] = None) -> object:
-        if self._topic.is_view:
-            return self._view().__arrow_c_stream__(requested_schema)
-        wish = None if requested_schema is None else _Wish(requested_schema)
-        return self._native().stream(self, wish)
-
-    def _native(self) -> _Table:
-        client = self._topic.cluster.client()
-        source = json.dumps(self._topic.source)
-        relation = self._topic.relation
-        columns = [(c, t, relation.get("zones", {}).get(c)) for c, t in self.schema.items()]
-        pandas = relation.get("pandas") if "*" in self._wanted else None
-        return _Table(source, columns, pandas, client, self._timeout, self._topic.told)
-
-    def _view(self) -> Any:
-        return self._topic.relation["select"](self.columns)
-
-    def __repr__(self) -> str:
-        text = ", ".join(f"{n} {t}" for n, t in self.schema.items())
-        return f"<table {self.name}: {text}>"
+    given = dict(config or {})
+    for name, value in properties.items():
+        given[name if "." in name else name.replace("_", ".")] = value
+    cluster = _Cluster(bootstrap, given)
+    return TopicTable(_Topic(cluster, resolve), ["*"], timeout)
 
 
-def quoted(name: str) -> str:
-    return '"' + name.replace('"', '""') + '"'
+def _resolve(cluster: _Cluster, name: str, timeout: float) -> Dict[str, Any]:
+    # A stored schema has the column `key` only for a query that names it.
+    script = _Script(f"SELECT key FROM {quoted(name)}", "null")
+    executed = script.execute(cluster.properties(), timeout, None, None, [])
+    for warning in executed["warnings"]:
+        logging.getLogger("wellhead").warning(warning)
+    if executed["missing"]:
+        with AdminClient({**dict(cluster.client()), "allow.auto.create.topics": False}) as admin:
+            error = admin.list_topics(name, timeout).topics[name].error
+        code = KafkaError.UNKNOWN_TOPIC_OR_PART if error is None else error.code()
+        raise KafkaException(KafkaError(code, f"topic {name} does not exist"))
+
+    def select(columns: List[str]) -> Any:
+        (_, bootstrap), *config = cluster.properties()
+        query = f"SELECT {', '.join(map(quoted, columns))} FROM {quoted(name)}"
+        return sql(query, bootstrap=bootstrap, config=dict(config), timeout=timeout)
+
+    return {**json.loads(executed["relations"])[0], "select": select}
 
 
-def declared(source: Dict[str, Any], client: List[Tuple[str, str]], timeout: float) -> TopicTable:
-    """A topic as a plan has it, for whoever tells himself what was left out."""
-    cluster = _Cluster(dict(client)["bootstrap.servers"], {})
-    cluster._config = [(k, v) for k, v in client if k != "bootstrap.servers"]
-    return TopicTable(_Topic(cluster, lambda: {"source": source}, aloud=False), ["*"], timeout)
+def _replace_key(relation: Dict[str, Any], declared: Dict[str, Any]) -> None:
+    source = relation["source"]
+    source.update(key=declared.get("key", []), key_format=declared.get("key_format", "text"))
+    key = _types(source["key"])
+    source["fields"] = [f for f in source["fields"] if f["name"] not in key]
+    relation["columns"] = [*key.items(), *(c for c in relation["columns"] if c[0] not in key)]
+
+
+def _types(fields: List[Dict[str, str]]) -> Dict[str, str]:
+    return {f["name"]: f["type"] for f in fields}

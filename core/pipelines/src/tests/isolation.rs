@@ -314,7 +314,7 @@ fn an_undeclared_topic_needs_only_read_and_shows_nothing_without_it() {
         [("no topic of that name", Operation::Describe), ("Read permission", Operation::Read)]
     {
         ann.refused("DESCRIBE wages", error);
-        let found = ann.read("DESCRIBE wages", &serde_json::Value::Null).unwrap_err();
+        let found = ann.read("DESCRIBE wages", &Value::Null).unwrap_err();
         assert!(found.message().contains(error), "{found}");
         allow(&root, "ann", operation, "wages");
     }

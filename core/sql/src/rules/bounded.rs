@@ -4,7 +4,7 @@
 use crate::SqlType;
 use crate::plan::{
     AggregateCall, Body, BoundQuery, ColumnId, Columns, FromItem, GroupKey, Join, JoinKind,
-    Located, Query, Select, Source, TimeWindow, WindowFunction, conjunction,
+    Located, Query, Select, SortKey, Source, TimeWindow, WindowFunction, conjunction,
 };
 use wellhead_expr::Type;
 use wellhead_expr::expr::{Expr, call, col, lit};
@@ -32,6 +32,7 @@ fn query(q: &mut Query, columns: &mut Columns) -> bool {
     for e in select.expressions_mut() {
         crate::plan::rewrite(e, &mut |part| (*part == col(EVENT_TIME)).then(|| time.clone()));
     }
+    order_by_default(select);
     group_by_bounds(select, time, columns);
     for window in &mut select.windows {
         if let WindowFunction::Aggregate(call) = &mut window.function {
@@ -94,15 +95,40 @@ fn group_by_bounds(select: &mut Select, event_time: Expr, columns: &mut Columns)
             FromItem { source, qualifier, columns: vec![id], metadata, window: None, position };
         select.joins.push(Join::new(JoinKind::Inner, item, Vec::new()));
         start = id.expr();
+        // As in Kafka Streams, the windows of a row since 1970 do not start before then.
+        let kept = call("or", [call(">=", [id.expr(), lit(0)]), call("<", [time_ms, lit(0)])]);
+        let conditions = select.filter.take().map(|f| f.expr).into_iter().chain([kept]);
+        select.filter = conjunction(conditions.collect()).map(|expr| Located { expr, position });
     }
     for (id, bound) in [(window.start, start.clone()), (window.end, start + size_ms)] {
         let index = group_by.keys.len();
         group_by.sets.iter_mut().flatten().for_each(|set| set.push(index));
         group_by.keys.push(GroupKey { id, expr: bound.cast(Type::Timestamp), index, position });
     }
-    let conditions =
-        select.filter.take().map(|f| f.expr).into_iter().chain([time_ms.is_not_null()]);
-    select.filter = conjunction(conditions.collect()).map(|expr| Located { expr, position });
+}
+
+/// Without ORDER BY, lists of a stream follow event time, and its row numbers follow the log.
+fn order_by_default(select: &mut Select) {
+    let is_stream = |item: &&FromItem| matches!(&item.source, Source::Scan(scan) if !scan.is_table);
+    let Some(stream) = select.from.as_ref().filter(is_stream) else { return };
+    let by = |names: &[&str]| -> Vec<SortKey> {
+        let ids = names.iter().filter_map(|name| stream.metadata.iter().find(|m| m.0 == *name));
+        ids.map(|m| SortKey { expr: m.1.expr(), descending: false, nulls_first: false }).collect()
+    };
+    if let Some(group_by) = &mut select.group_by {
+        for call in group_by.aggregates.iter_mut().map(|aggregate| &mut aggregate.call) {
+            let is_list = matches!(&*call.function, "collect" | "string_agg");
+            if is_list && call.order_by.is_empty() && !call.distinct {
+                call.order_by = by(&[EVENT_TIME, "_partition", "_offset"]);
+            }
+        }
+        return;
+    }
+    for window in select.windows.iter_mut().filter(|window| window.order_by.is_empty()) {
+        if matches!(window.function, WindowFunction::RowNumber | WindowFunction::Lag { .. }) {
+            window.order_by = by(&["_partition", "_offset"]);
+        }
+    }
 }
 
 fn make_exact(aggregate: &mut AggregateCall) {

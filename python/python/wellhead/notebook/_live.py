@@ -13,7 +13,7 @@ from .._broker import Bootstrap
 from .._parameters import encode
 from .._progress import notebook_display
 from .._session import Session
-from .._table import TopicTable, _Cluster, quoted
+from .._topic_table import TopicTable, _Cluster, quoted
 from .._wellhead import _placeholders, _Script
 from ._answer import SHOWN, QueryResult
 from ._follow import Polled, Rows

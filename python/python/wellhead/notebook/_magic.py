@@ -21,7 +21,7 @@ from .._large import pyarrow as pa
 from .._parameters import encode
 from .._queries import QueryClient
 from .._session import Session
-from .._table import _Cluster
+from .._topic_table import _Cluster
 from .._wellhead import KafkaException, _Catalog, _placeholders, _Script
 from ..admin import AdminClient
 from ..streams._frame import Frame

@@ -11,7 +11,7 @@ import pyarrow as pa  # type: ignore[import-untyped,import-not-found,unused-igno
 
 from .._broker import Bootstrap, Broker
 from .._clients import Consumer, Producer
-from .._table import TopicTable
+from .._topic_table import TopicTable
 from .._wellhead import Batch, KafkaException, TopicPartition
 from ..admin import AdminClient, OffsetSpec
 from ..streams import Table
