@@ -122,7 +122,8 @@ impl Task {
             match &n.kind {
                 NodeKind::Plan(NodeOp::Source(s)) => {
                     let mut reader = SourceReader::new(s, &n.schema)?;
-                    reader.skips_keyless = shared.plan.rules(at) == Rules::Standard;
+                    reader.skips_keyless =
+                        !s.is_single_row() && shared.plan.rules(at) == Rules::Standard;
                     t.readers.insert(at, reader);
                 }
                 NodeKind::Move { .. } | NodeKind::Plan(NodeOp::ProcessingTime { .. }) => {}

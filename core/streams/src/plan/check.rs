@@ -10,8 +10,8 @@ pub(super) use aggregate::span;
 
 use super::checked::{Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec};
 use super::{
-    FRACTIONAL_MS, Node, NodeId, NodeOp, Plan, RENAMED_KEY, SourceKind, WINDOW_END, WINDOW_START,
-    names, properties,
+    FRACTIONAL_MS, Node, NodeId, NodeOp, Plan, RENAMED_KEY, Rules, SourceKind, WINDOW_END,
+    WINDOW_START, names, properties,
 };
 use crate::expr::{Bound, Expr};
 use crate::format::Format;
@@ -309,7 +309,7 @@ impl Checker<'_> {
     fn table(&mut self, input: usize, same: CheckedNode) -> Result<usize> {
         let (id, key) = (same.origin, same.schema.key_len());
         Self::require_stream(&same)?;
-        if key == 0 {
+        if key == 0 && self.plan.rules(id) != Rules::Standard {
             return Err(Error::invalid_arg(
                 "a table needs a key: give the source one, or use select_key",
             ));
@@ -354,10 +354,11 @@ impl Checker<'_> {
             // It is read whole and has no event time (`Checked::warnings`).
             (s.from_latest, s.idle_after_ms) = (false, None);
         }
-        if s.kind != SourceKind::Stream && s.key.is_empty() {
+        let is_single_row = s.is_single_row() && self.plan.precedes_marker(id);
+        if s.kind != SourceKind::Stream && s.key.is_empty() && !is_single_row {
             return Err(Error::invalid_arg(format!(
                 "a table needs key columns: without a key the topic {} is a single row, which \
-                 a SELECT without EMIT can read",
+                 only SQL can read",
                 s.topic
             )));
         }
@@ -391,6 +392,11 @@ impl Checker<'_> {
         let at = self.add(node);
         if shape == Kind::Stream {
             return Ok(at);
+        }
+        if is_single_row {
+            // Producers may put records without a key into any partition.
+            let gathered = self.ensure_partitioned(id, at, 0)?;
+            return Ok(self.materialize(id, gathered));
         }
         let materialized = self.materialize(id, at);
         self.nodes[materialized].store = Some(StoreSpec {

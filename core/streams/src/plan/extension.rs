@@ -55,6 +55,13 @@ pub(crate) enum Matches {
     AsOf { left: String, right: String, earlier: bool, strict: bool },
 }
 
+impl super::Source {
+    /// Whether it is a table without a key, whose last record is its only row.
+    pub(crate) fn is_single_row(&self) -> bool {
+        self.kind == super::SourceKind::Table && self.key.is_empty()
+    }
+}
+
 impl Node {
     fn marker_text(&self) -> Option<&str> {
         let NodeOp::Filter { when: Expr::Call { name, args } } = &self.op else { return None };
@@ -113,11 +120,27 @@ impl Plan {
         mut inputs: Vec<NodeId>,
         extension: &Extension,
     ) -> NodeId {
+        inputs[0] = self.push_marker(inputs[0], extension);
+        self.push(op, inputs)
+    }
+
+    /// The node through which SQL reads `input`. A table source without a key needs a marker.
+    pub(crate) fn push_scan(&mut self, input: NodeId) -> NodeId {
+        match &self.nodes[input].op {
+            NodeOp::Source(s) if s.is_single_row() => self.push_marker(input, &Extension::Required),
+            _ => input,
+        }
+    }
+
+    fn push_marker(&mut self, input: NodeId, extension: &Extension) -> NodeId {
         let text = serde_json::to_string(extension).expect("a plan is plain data");
         let when =
             Expr::Call { name: MARKER.to_owned(), args: vec![Expr::Lit(Scalar::String(text))] };
-        inputs[0] = self.push(NodeOp::Filter { when }, vec![inputs[0]]);
-        self.push(op, inputs)
+        self.push(NodeOp::Filter { when }, vec![input])
+    }
+
+    pub(super) fn precedes_marker(&self, id: NodeId) -> bool {
+        self.nodes.iter().any(|node| node.inputs == [id] && node.marker_text().is_some())
     }
 
     /// Whether the node belongs to a SQL statement, or reads the result of one.

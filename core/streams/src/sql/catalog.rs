@@ -583,7 +583,8 @@ impl Catalog {
             self.newly_read.push(at);
         }
         let o = &self.objects[at];
-        let node = o.with_inserted_rows(plan)?;
+        let rows = o.with_inserted_rows(plan)?;
+        let node = plan.push_scan(rows);
         let schema =
             if o.entry.repeats_key() { backend::output(plan, node)?.0 } else { o.schema.clone() };
         Ok(Relation {

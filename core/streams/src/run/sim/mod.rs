@@ -14,6 +14,7 @@ mod log;
 mod panics;
 mod recovery;
 mod relational;
+mod single_row;
 mod sinks;
 #[cfg(feature = "spill")]
 mod spilling;

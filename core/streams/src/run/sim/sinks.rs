@@ -32,7 +32,7 @@ impl SimApplication {
     }
 
     /// A process dies before its next commit. Its output arrives after `meanwhile`.
-    fn delay_output(&self, meanwhile: impl FnOnce()) {
+    pub(super) fn delay_output(&self, meanwhile: impl FnOnce()) {
         self.world.holds_records.set(true);
         assert!((0..100).any(|_| !self.turn()));
         self.world.holds_records.set(false);

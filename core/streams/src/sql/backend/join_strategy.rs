@@ -285,6 +285,9 @@ impl JoinPlanner<'_> {
     /// Whether a join by the right table's key gives the result that the statement means.
     fn can_look_up(&self, plan: &Plan) -> Result<bool> {
         let (left, right, how) = (&self.left.rows, &self.right.rows, self.clause.how());
+        if right.schema.key_len() == 0 && (!left.table || left.schema.key_len() == 0) {
+            return Ok(false);
+        }
         if !left.table || !right.table {
             // A stream's rows must also meet what a subquery computes after them.
             return Ok(right.table && !right.derived && how != How::Outer);
@@ -296,9 +299,8 @@ impl JoinPlanner<'_> {
                 self.keys.iter().any(|k| without_coalesce(&k.left) == l && k.right == *r)
             });
             let counts = [matched.count(), left.schema.key_len(), right.schema.key_len()];
-            // Two null groups do not match, and would need two rows for one key.
-            let has_null_keys = optimizes && left.derived && right.derived;
-            if has_null_keys || !self.residual.is_empty() || counts != [self.keys.len(); 3] {
+            // Equal keys with a null do not match, and would need two rows for one key.
+            if optimizes || !self.residual.is_empty() || counts != [self.keys.len(); 3] {
                 return Ok(false);
             }
         }
