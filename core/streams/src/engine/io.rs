@@ -6,7 +6,7 @@ use super::outputs::{OutputBatch, Outputs};
 use super::queued_rows::{QueuedRows, max_time};
 use crate::chunk::{Chunk, Op, Origin};
 use crate::expr::Bound;
-use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder, encode_null_key};
+use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder};
 use crate::headers::{self, Headers};
 use crate::plan::{self, Checked};
 use crate::state::rows;
@@ -237,20 +237,15 @@ impl SinkWriter {
         let (key, value) = plan::sink_columns(sink, schema)?;
         let picked =
             |list: &[usize]| list.iter().map(|i| schema.fields()[*i].clone()).collect::<Vec<_>>();
-        let key_encoder = if key.is_empty() {
-            None
-        } else {
-            Some(plan::sink_key_format(sink, &picked(&key)).encoder(&picked(&key))?)
-        };
+        let fields = picked(&key);
+        let encoding = KeyEncoding { format: plan::sink_key_format(sink, &fields), fields };
+        let key_encoder = (!key.is_empty()).then(|| encoding.encoder()).transpose()?;
         let value_encoder = sink.format.encoder(&picked(&value))?;
         let headers =
             schema.index(headers::COLUMN).filter(|i| schema.fields()[*i].ty == Type::Json);
         // A table without a key has one row. One partition keeps its updates in order.
         let partition = if node.shape == plan::Kind::Table && key.is_empty() { 0 } else { -1 };
-        let table_key = node.writes_table(sink).then(|| KeyEncoding {
-            format: plan::sink_key_format(sink, &picked(&key)),
-            fields: picked(&key),
-        });
+        let table_key = node.writes_table(sink).then_some(encoding);
         Ok(SinkWriter {
             table_key,
             topic: sink.topic.as_str().into(),
@@ -291,7 +286,7 @@ impl SinkWriter {
             }
         }
         if let Some(key) = self.table_key.as_ref().filter(|_| b.null_keys.contains(&true)) {
-            b.replace_null_keys(&encode_null_key(&key.format, &key.fields)?);
+            b.replace_null_keys(&key.null_key()?);
         }
         let values = picked(&self.value);
         self.value_encoder.encode(&values, &mut b.values.bytes, &mut b.values.ends)?;

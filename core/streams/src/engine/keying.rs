@@ -2,11 +2,12 @@
 //! which bytes of a key they hash.
 
 use super::timing::DisjointSets;
-use crate::format::{Encoder, Format};
+use crate::format::{Encoder, Format, NULL_KEY, encode_null_key};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, Rules};
 use crate::types::Field;
+use arrow_array::{Array, ArrayRef};
 use std::collections::{BTreeMap, BTreeSet};
-use wellhead_base::Result;
+use wellhead_base::{Code, Result};
 
 /// How a key becomes the bytes that a partitioner hashes.
 #[derive(Clone)]
@@ -28,7 +29,15 @@ impl KeyEncoding {
     }
 
     pub fn encoder(&self) -> Result<Box<dyn Encoder>> {
-        self.format.encoder(&self.fields)
+        Ok(Box::new(NullableKeyEncoder(self.format.encoder(&self.fields)?)))
+    }
+
+    /// The record key of a table's row whose key columns are all null.
+    pub fn null_key(&self) -> Result<Vec<u8>> {
+        match encode_null_key(&self.format, &self.fields) {
+            Err(e) if e.code == Code::INVALID_ARG => Ok(NULL_KEY.to_vec()),
+            encoded => encoded,
+        }
     }
 
     /// Equal for encodings that give the same bytes.
@@ -45,6 +54,30 @@ impl KeyEncoding {
         let names: Vec<&str> =
             self.fields.iter().filter(|_| !nameless).map(|f| f.name.as_str()).collect();
         super::short_name(&format!("{format} {}", names.join(",")))
+    }
+}
+
+/// Encodes the null key as no bytes if the schema rejects it, like Avro's with a required field.
+struct NullableKeyEncoder(Box<dyn Encoder>);
+
+impl Encoder for NullableKeyEncoder {
+    fn encode(&mut self, key: &[ArrayRef], out: &mut Vec<u8>, ends: &mut Vec<usize>) -> Result<()> {
+        let (bytes, rows) = (out.len(), ends.len());
+        match self.0.encode(key, out, ends) {
+            Err(e) if e.code == Code::INVALID_ARG && key.iter().any(|c| c.null_count() > 0) => {}
+            encoded => return encoded,
+        }
+        out.truncate(bytes);
+        ends.truncate(rows);
+        for row in 0..key[0].len() {
+            if key.iter().all(|column| column.is_null(row)) {
+                ends.push(out.len());
+            } else {
+                let single: Vec<_> = key.iter().map(|column| column.slice(row, 1)).collect();
+                self.0.encode(&single, out, ends)?;
+            }
+        }
+        Ok(())
     }
 }
 

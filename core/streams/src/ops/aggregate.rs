@@ -81,7 +81,8 @@ impl DistinctKeys {
 
 const NEVER: i64 = i64::MIN;
 const NO_NULL_GROUP: &str = "its group is null, and the state is from a release without that \
-                             group: recompute it with `wellhead streams reset`";
+                             group: recompute it with `wellhead streams reset`, or drop the \
+                             stored query with DELETE TOPIC and create it again";
 
 impl GroupBy {
     /// The key of `input` must be the grouping columns.

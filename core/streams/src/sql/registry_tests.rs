@@ -53,3 +53,32 @@ fn missing_schemas() {
     );
     Session::new().run(&text).expect("a stream");
 }
+
+#[test]
+fn the_null_group_passes_through_registered_keys() {
+    for format in ["avro", "json_schema"] {
+        let (mock, mut s) = (MockRegistry::start(), Session::new());
+        let with = format!("topic = 't', key_format = '{format}', registry = '{}'", mock.url());
+        let text = format!(
+            "CREATE STREAM a (g string);
+             CREATE TABLE t WITH ({with}) AS SELECT g, count(*) AS n FROM a GROUP BY g"
+        );
+        s.run(&text).unwrap();
+        let mut writer = TestDriver::new(s.plan(), Functions::default()).unwrap();
+        for row in ["{}", r#"{"g":""}"#, "{}"] {
+            writer.pipe("a", None, Some(row.as_bytes()), 1).unwrap();
+        }
+        let mut s = Session::new();
+        let text = format!(
+            "CREATE TABLE t (g string KEY, n int) WITH ({with});
+             CREATE TABLE out AS SELECT count(g) AS named, sum(n) AS n FROM t"
+        );
+        s.run(&text).unwrap();
+        let mut reader = TestDriver::new(s.plan(), Functions::default()).unwrap();
+        for record in writer.read_all("t") {
+            reader.pipe("t", record.key.as_deref(), record.value.as_deref(), 1).unwrap();
+        }
+        let last = reader.read_all("out").pop().unwrap().value.unwrap();
+        assert_eq!(last, br#"{"named":1,"n":3}"#, "{format}");
+    }
+}

@@ -7,7 +7,7 @@
 use super::sides::{self, NullableRows};
 use crate::chunk::{Chunk, Op};
 use crate::ops::{Cx, Operator, SkippedRows, TableCodec};
-use crate::plan::{CheckedNode, How, Rules};
+use crate::plan::{Checked, CheckedNode, How, NodeKind, NodeOp, Rules};
 use crate::types::Schema;
 use arrow_array::ArrayRef;
 use std::sync::Arc;
@@ -42,6 +42,21 @@ impl TableTableJoin {
             tables,
         }
     }
+}
+
+/// Whether a table's rows are identified by their key downstream. An aggregate retracts by value.
+fn needs_unique_key(plan: &Checked, table: usize) -> bool {
+    let reads = |at: &usize| plan.nodes[*at].inputs.iter().any(|edge| edge.node == table);
+    let mut readers = (table..plan.nodes.len()).filter(reads).peekable();
+    readers.peek().is_none()
+        || readers.any(|at| match plan.nodes[at].kind {
+            NodeKind::Plan(NodeOp::Aggregate(_)) => false,
+            NodeKind::Plan(
+                NodeOp::Filter { .. } | NodeOp::Select { .. } | NodeOp::SelectKey { .. },
+            )
+            | NodeKind::Move { .. } => needs_unique_key(plan, at),
+            _ => true,
+        })
 }
 
 /// The chunk's changes: the row with the old value and the row with the new one.
@@ -89,9 +104,10 @@ impl Operator for TableTableJoin {
             let mut buffer = None;
             let mut entry = sides::lookup(table, keys.get(at), &mut buffer)?;
             if entry.is_some() && self.rules.never_matches(chunk.key_columns(), at) {
-                match self.how {
-                    How::Outer => merged.add(at),
-                    _ => entry = None,
+                if self.how == How::Outer && needs_unique_key(cx.at.0, cx.at.1) {
+                    merged.add(at);
+                } else {
+                    entry = None;
                 }
             }
             let emits = |row: Option<u32>| {

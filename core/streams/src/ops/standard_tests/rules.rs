@@ -93,6 +93,18 @@ fn aggregates_of_no_rows_are_null_or_zero() {
 
 #[test]
 fn the_null_key_passes_through_a_topic_in_every_format() {
+    let avro =
+        |schema: Value| Format::Avro { schema: schema.to_string(), framed: false, schema_id: None };
+    let record = |ty| json!({"type": "record", "name": "K", "fields": [{"name": "g", "type": ty}]});
+    // syntax = "proto3"; message K { string g = 1; }
+    let descriptors =
+        b"\n\x1b\n\x01k\x22\x0e\n\x01K\x12\x09\n\x01g\x18\x01\x20\x01\x28\x09\x62\x06proto3";
+    let protobuf = Format::Protobuf { descriptors: descriptors.into(), message: "K".into() };
+    let framed = Format::FramedProtobuf {
+        descriptors: descriptors.into(),
+        message: "K".into(),
+        schema_id: Some(1),
+    };
     for (format, ty, other, null_key) in [
         (Format::Text, Type::String, json!(""), NULL_KEY),
         (Format::Raw, Type::Bytes, json!(""), NULL_KEY),
@@ -101,6 +113,11 @@ fn the_null_key_passes_through_a_topic_in_every_format() {
         (Format::Double, Type::Float, json!(0), NULL_KEY),
         (Format::Csv { delimiter: ',' }, Type::String, json!(""), NULL_KEY),
         (Format::Json, Type::String, json!(""), br#"{"g":null}"#),
+        (avro(json!("string")), Type::String, json!(""), NULL_KEY),
+        (avro(record(json!("string"))), Type::String, json!(""), NULL_KEY),
+        (avro(record(json!(["null", "string"]))), Type::String, json!(""), &[0]),
+        (protobuf, Type::String, json!(""), NULL_KEY),
+        (framed, Type::String, json!(""), NULL_KEY),
     ] {
         let mut writer = driver(&grouped(&["g"], None, &["sum"], &ty, Some(format.clone())));
         for g in [Value::Null, other, Value::Null] {
@@ -217,5 +234,27 @@ fn failed_values_are_reported_or_fail_a_strict_source() {
         source.strict = true;
         assert_eq!(report(&plan).unwrap_err().code, crate::Code::BAD_MSG);
         assert_eq!(report(&plan.with_released_rules()).unwrap(), "");
+    }
+}
+
+#[test]
+fn a_full_join_by_key_keeps_null_keys_apart_or_reports_them() {
+    for (items, condition, expected, reported) in [
+        ("sum(coalesce(a.v, b.v))", "", [3, 6], 0),
+        ("coalesce(a.v + b.v, 0)", "AND a.k IS NOT NULL", [0, 0], 0),
+        ("coalesce(a.v + b.v, 0)", "", [0, 6], 1),
+    ] {
+        let mut session = crate::sql::Session::new();
+        let text = format!(
+            "CREATE TABLE a (k string KEY, v int); CREATE TABLE b (k string KEY, v int);
+             CREATE TABLE out AS SELECT {items} AS n FROM a FULL JOIN b ON a.k = b.k {condition}"
+        );
+        session.run(&text).unwrap();
+        let mut driver = driver(session.plan());
+        for topic in ["a", "b"] {
+            driver.pipe(topic, Some(NULL_KEY), Some(br#"{"v":3}"#), 1).unwrap();
+        }
+        assert_eq!(output(&mut driver, "n"), expected, "{text}");
+        assert_eq!(driver.counters().skipped, reported, "{text}");
     }
 }
