@@ -349,11 +349,22 @@ impl TestDriver {
                 entries.iter().try_for_each(|(k, v)| target.apply(k, Some(v)))?;
             }
         }
+        self.copy_watermarks(&mut next.engine);
         next.offsets = std::mem::take(&mut self.offsets);
         next.written = std::mem::take(&mut self.written);
         next.wall_ms = self.wall_ms;
         *self = next;
         Ok(())
+    }
+    /// Passes on the sources' watermarks, as a commit does. A store's time may be behind them.
+    fn copy_watermarks(&self, next: &mut Engine) {
+        for id in self.engine.tasks() {
+            for topic in &self.engine.plan().subtopologies[id.subtopology].sources {
+                let checkpoint = self.engine.checkpoint(topic, id.partition, 0);
+                next.resume(topic, id.partition, 0, &checkpoint);
+                next.observe(&checkpoint, self.wall_ms);
+            }
+        }
     }
     /// The tasks that have a store, in the order of their partitions.
     fn tasks_of(&self, store: &str) -> Vec<TaskId> {

@@ -210,6 +210,21 @@ fn late_table_updates_join_the_same_in_one_chunk_as_in_two() {
     assert_eq!(singly.records, chunked.records);
 }
 
+#[test]
+fn a_restart_keeps_a_watermark_that_no_row_has_brought_to_the_window() {
+    let (p, _) = plan(Recipe {
+        filter: true,
+        rekey: true,
+        join: 2,
+        how: 0,
+        window: 0,
+        function: 0,
+        last_filter: false,
+    });
+    let rows = [(0, 0, None, 104), (2, 0, Some((0, 0)), 106), (0, 0, Some((2, 0)), 90)];
+    assert_eq!(run(&p, &rows, Some(&[0])).records, []);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
     #[test]
