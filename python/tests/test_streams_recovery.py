@@ -153,8 +153,8 @@ def test_an_application_waits_for_its_broker(tmp_path: Path) -> None:
         app.stop()
 
 
-@pytest.mark.parametrize("may_create", [False, True])
-def test_the_acls_of_earlier_releases_suffice(tmp_path: Path, may_create: bool) -> None:
+@pytest.mark.parametrize("allowed", ["", "create", "create read", "create write"])
+def test_the_acls_of_earlier_releases_suffice(tmp_path: Path, allowed: str) -> None:
     secured = {
         "listeners": "SASL_PLAINTEXT://127.0.0.1:0",
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -174,8 +174,8 @@ def test_the_acls_of_earlier_releases_suffice(tmp_path: Path, may_create: bool) 
         grants = [("group", "census", "read"), ("group", "copy", "read")]
         grants += [("topic", "users.in", "read"), ("topic", "out", "write")]
         grants += [("topic", "census-", operation) for operation in ("create", "read", "write")]
-        grants += [("group", "census-events", "delete")]
-        grants += [("topic", "copy-", "create")] * may_create
+        grants += [("group", "census", "delete")]
+        grants += [("topic", "copy-", operation) for operation in allowed.split()]
         acls = [AclBinding(k, n, "prefixed", "User:ann", "*", o, "allow") for k, n, o in grants]
         for created in root.create_acls(acls).values():
             created.result(30)
@@ -188,6 +188,7 @@ def test_the_acls_of_earlier_releases_suffice(tmp_path: Path, may_create: bool) 
                 app.catch_up(60)
                 write(owner, "out", {"other": "writer"})
                 app.catch_up(60)
+            run(app)
         assert [m.key() for m in read(owner, "out")].count(b"copy") == 2
 
         stateless = ws.App("census-events", broker.bootstrap_servers, ann)
@@ -196,3 +197,6 @@ def test_the_acls_of_earlier_releases_suffice(tmp_path: Path, may_create: bool) 
         stateless.reset()
         run(stateless)
         assert [m.key() for m in read(owner, "out")].count(b"copy") == 4
+        app.reset()
+        run(app)
+        assert [m.key() for m in read(owner, "out")].count(b"copy") == 5

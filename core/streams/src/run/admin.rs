@@ -124,20 +124,27 @@ pub(super) fn reset(connection: Connection<'_>, application: &str) -> Result<Vec
         let text = format!("{application} is running with {members} member(s); stop them first");
         return Err(Error::new(Code::NON_EMPTY_GROUP, text));
     }
+    // Earlier releases reset an application that stores only its source tables, or nothing, without
+    // DELETE on any topic.
+    let source_tables = format!("{application}-{}", source_table::NAME_PREFIX);
+    let is_stateless = found.internal.keys().all(|topic| topic.starts_with(&source_tables));
+    let may_stay = |e: &Error| e.code == Code::TOPIC_AUTHORIZATION_FAILED && is_stateless;
     // First, so that an interrupted reset leaves no commit without its state.
     let commit_topic = match found.commit_topic.iter().try_for_each(|t| cluster.delete_topic(t)) {
-        // Earlier releases reset a stateless application without DELETE on any topic.
-        Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED && found.internal.is_empty() => {
-            CommitLog::clear(connection, application).map(|()| None)?
-        }
+        Err(e) if may_stay(&e) => CommitLog::clear(connection, application).map(|()| None)?,
         deleted => deleted.map(|()| found.commit_topic)?,
     };
     cluster.delete_group(application)?;
     // The plan goes last, so that an interrupted reset can be repeated.
     let plan = found.has_plan.then(|| manifest::partition(application).topic.to_string());
-    let topics: Vec<String> =
-        found.internal.into_keys().chain(found.endpoints).chain(plan).collect();
-    topics.iter().try_for_each(|topic| cluster.delete_topic(topic))?;
+    let mut topics = Vec::new();
+    for topic in found.internal.into_keys().chain(found.endpoints).chain(plan) {
+        match cluster.delete_topic(&topic) {
+            Ok(()) => topics.push(topic),
+            Err(e) if may_stay(&e) => tracing::warn!("{topic} was not deleted: {e}"),
+            Err(e) => return Err(e),
+        }
+    }
     Ok(topics.into_iter().chain(commit_topic).collect())
 }
 

@@ -161,7 +161,7 @@ impl CommitLog {
         writer.flush()
     }
 
-    /// Creates the topic and tests that it can be written. Earlier releases needed no ACL for it.
+    /// Creates the topic and tests WRITE and READ on it. Earlier releases needed no ACL for it.
     pub fn open(
         &mut self,
         connection: Connection<'_>,
@@ -175,7 +175,8 @@ impl CommitLog {
         let missing = (!exists).then(|| topics::commit_topic(config));
         let opened = topics::create(connection.cluster, missing.as_slice())
             .and_then(|()| self.send(writer, b"probe", None))
-            .and_then(|()| writer.flush());
+            .and_then(|()| writer.flush())
+            .and_then(|()| self.check_readable(connection));
         match &opened {
             Ok(()) if exists => {}
             Ok(()) => self.read_ids(connection)?,
@@ -189,6 +190,12 @@ impl CommitLog {
         }
         self.writable = Some(opened.is_ok());
         Ok(())
+    }
+
+    fn check_readable(&self, connection: Connection<'_>) -> Result<()> {
+        let mut last = connection.extents([self.partition.clone()])?;
+        last.values_mut().for_each(|range| range.start = range.start.max(range.end - 1));
+        connection.read(last, |_| Ok(()))
     }
 
     pub fn is_writable(&self) -> bool {

@@ -80,7 +80,10 @@ impl Deployer<'_> {
         let mut topics = topics::existing(cluster)?;
         self.await_topics(&mut topics, plan_topic.as_slice())?;
         let history = match topics.get(&*manifest::partition(application).topic) {
-            Some(_) => ManifestHistory::read(self.connection, application)?,
+            Some(_) => match ManifestHistory::read(self.connection, application) {
+                Err(e) if topics::is_refusal(&e) && !has_plan => ManifestHistory::default(),
+                history => history?,
+            },
             None => ManifestHistory::default(),
         };
         let active = history.active(application, &committed)?;

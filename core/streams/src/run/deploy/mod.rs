@@ -18,8 +18,8 @@ pub use discover::sample;
 
 use super::commit_log::{CommitLog, HISTORY_LOST};
 use super::manifest::{
-    self, FIRST_OFFSET, Manifest, ManifestEntry, MisplacedRecord, NEW_GENERATION, OUTDATED,
-    checkpoint,
+    self, FIRST_OFFSET, Manifest, ManifestEntry, ManifestHistory, MisplacedRecord, NEW_GENERATION,
+    OUTDATED, checkpoint,
 };
 use super::ranges::{Connection, partitions_of};
 use super::settings::Settings;
@@ -156,6 +156,14 @@ impl Deployer<'_> {
         writer.append(&manifest::partition(&self.config.application), &value)
     }
 
+    /// Like `append`, but fails without READ on the topic, which shows only once it has a record.
+    fn append_first(&self, writer: &mut RecordWriter, entry: &ManifestEntry) -> Result<i64> {
+        let read = || ManifestHistory::read(self.connection, &self.config.application);
+        read()?;
+        let offset = self.append(writer, entry)?;
+        read().map(|_| offset)
+    }
+
     /// Checks a running deployment against the cluster. False: the worker must restart.
     pub fn refresh(&self, writer: &mut RecordWriter, running: &mut Deployment) -> Result<bool> {
         let observed = self.discover()?;
@@ -241,7 +249,7 @@ impl Deployer<'_> {
         let repeats = members == 0 && self.widen_rebuild(observed, &mut target)?;
         if observed.active.is_none() {
             topics::create(cluster, &[topics::plan_topic(self.config)])?;
-            self.append(writer, &ManifestEntry::proposal(&observed.recorded, &[]))?;
+            self.append_first(writer, &ManifestEntry::proposal(&observed.recorded, &[]))?;
         }
         if members > 0 && waiting {
             return Ok(StartOutcome::Wait(members));
@@ -306,7 +314,11 @@ impl Deployer<'_> {
             topics::create_missing(self.connection.cluster, &engine, &options, self.config, records)
         };
         let mut plan_end = observed.plan_end;
-        match create(records).and_then(|()| entry.map(|e| self.append(writer, &e)).transpose()) {
+        let record = |entry| match observed.active {
+            Some(_) => self.append(writer, &entry),
+            None => self.append_first(writer, &entry),
+        };
+        match create(records).and_then(|()| entry.map(record).transpose()) {
             Ok(Some(offset)) if offset != plan_end => return Ok(StartOutcome::Retry),
             Ok(appended) => plan_end += i64::from(appended.is_some()),
             Err(e) if topics::is_refusal(&e) && observed.active.is_none() => {
