@@ -44,13 +44,25 @@ pub struct TopicSchema {
     pub time: Option<String>,
     /// A data frame's index columns.
     pub index: Vec<String>,
+    /// Identifies the application that stored the schema, while no other writer has stored one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<String>,
 }
 
 impl TopicSchema {
     /// A stream without a key.
     pub fn new(format: Format, value: Vec<Column>) -> TopicSchema {
         let (key, key_format, index) = (Vec::new(), Format::Text, Vec::new());
-        TopicSchema { is_table: false, key, key_format, value, format, time: None, index }
+        TopicSchema {
+            is_table: false,
+            key,
+            key_format,
+            value,
+            format,
+            time: None,
+            index,
+            writer: None,
+        }
     }
 
     /// The columns of `SELECT *`: those that only the key has, then the value's.

@@ -40,8 +40,8 @@ pub(super) fn parse(text: &str) -> Option<TopicSchema> {
     }
 }
 
-/// Announces records of this schema, and returns notices for the user. A stream widens the stored
-/// schema. A table replaces it, because its writer rewrites its rows.
+/// Announces records of this schema, and returns notices for the user. It widens the stored
+/// schema. Only a table's sole writer replaces it, because that writer rewrites its rows.
 pub fn store(
     admin: &Admin,
     topic: &str,
@@ -91,8 +91,12 @@ pub(super) fn update(text: &str, new: TopicSchema, types: Types) -> Result<(Stri
             }
         }
     }
+    let is_sole_writer =
+        stored.as_ref().is_some_and(|s| s.writer.is_some() && s.writer == new.writer);
     let (document, notices) = match stored {
-        _ if text.is_empty() || new.is_table => (Document::V1(Box::new(new)), Vec::new()),
+        _ if text.is_empty() || new.is_table && is_sole_writer => {
+            (Document::V1(Box::new(new)), Vec::new())
+        }
         None => return Ok((text.to_owned(), mixed("schemas"))),
         Some(mut stored) => match stored.widen(&new) {
             Ok(changes) => (Document::V1(Box::new(stored)), changes),

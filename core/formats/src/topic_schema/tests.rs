@@ -105,10 +105,31 @@ fn a_stream_widens_the_stored_schema_and_a_table_replaces_it() {
     let (schema, notices) = after(&[(&first, Types::Logical), (&second, Types::Logical)]);
     assert_eq!((schema, notices.len()), (Some(stream(Format::Json, both)), 4));
 
-    let table = |columns| TopicSchema { is_table: true, ..stream(Format::Json, columns) };
-    let sink = table("d timestamp; e string");
+    let (sink, writer) = (table(Some("a"), "d timestamp; e string"), Some("a".to_owned()));
+    let first = TopicSchema { writer, ..first };
     let (schema, _) = after(&[(&first, Types::Logical), (&sink, Types::Physical)]);
-    assert_eq!(schema, Some(table("d date; e string")));
+    assert_eq!(schema, Some(table(Some("a"), "d date; e string")));
+}
+
+fn table(writer: Option<&str>, columns: &str) -> TopicSchema {
+    TopicSchema {
+        is_table: true,
+        writer: writer.map(str::to_owned),
+        ..stream(Format::Json, columns)
+    }
+}
+
+#[test]
+fn a_shared_table_keeps_the_columns_and_records_of_every_writer() {
+    let (a, b) = (table(Some("a"), "x int"), table(Some("b"), "y int"));
+    let stored = |writes: [&TopicSchema; 3]| after(&writes.map(|s| (s, Types::Physical))).0;
+    for restarted in [&a, &b] {
+        assert_eq!(stored([&a, &b, restarted]), Some(table(None, "x int; y int")));
+    }
+    let csv = TopicSchema { format: Format::Csv { delimiter: ',' }, ..b };
+    assert_eq!(stored([&a, &csv, &a]), None);
+    let events = stream(Format::Json, "x int");
+    assert_eq!(stored([&events, &a, &a]), Some(events));
 }
 
 #[test]

@@ -70,6 +70,7 @@ impl TopicSchema {
             (self.key, self.key_format) = (Vec::new(), Format::Text);
         }
         self.time.take_if(|time| new.time.as_ref() != Some(time));
+        self.writer.take_if(|writer| new.writer.as_ref() != Some(writer));
         if self.index != new.index {
             self.index.clear();
         }

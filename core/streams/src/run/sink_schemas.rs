@@ -1,20 +1,26 @@
 //! Stores the schemas of an application's sinks, so that queries need no declaration of them.
 
 use super::port::Cluster;
+use super::table_sinks::sink_nodes;
 use crate::Format;
-use crate::plan::{self, Checked, CheckedNode, Kind, NodeKind, NodeOp, Sink};
+use crate::engine::short_name;
+use crate::plan::{self, Checked, CheckedNode, Kind, Sink};
 use crate::topic_schema::{Column, TopicSchema};
 use wellhead_base::{Code, Result};
 
 /// The application does not depend on the schemas, so a failure is only logged.
-pub fn store(cluster: &dyn Cluster, plan: &Checked) {
-    for node in &plan.nodes {
-        let NodeKind::Plan(NodeOp::Sink(sink)) = &node.kind else { continue };
+pub fn store(cluster: &dyn Cluster, plan: &Checked, application: &str) {
+    for (at, sink) in sink_nodes(plan) {
         // The application has serialized these values itself, so inference finds more.
         if sink.format == Format::Raw {
             continue;
         }
-        match schema(node, sink).and_then(|schema| cluster.store_schema(&sink.topic, schema)) {
+        let is_shared = sink_nodes(plan).any(|(other, s)| other != at && s.topic == sink.topic);
+        let stored = schema(&plan.nodes[at], sink).and_then(|mut schema| {
+            schema.writer = (!is_shared).then(|| short_name(application));
+            cluster.store_schema(&sink.topic, schema)
+        });
+        match stored {
             Ok(notices) => notices.iter().for_each(|notice| tracing::info!("{notice}")),
             Err(e) if matches!(e.code, Code::UNSUPPORTED_FEATURE | Code::DESTROY) => {
                 tracing::info!("{}", e.message());
