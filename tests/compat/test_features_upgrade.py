@@ -1,12 +1,13 @@
-"""Transactions and stored queries keep working during an upgrade and its rollback."""
+"""Transactions, stored queries and topic schemas outlast an upgrade and its rollback."""
 
 import json
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from cluster import Cluster
-from kit import WELLHEAD
+from cluster import Cluster, Node, until
+from kit import WELLHEAD, run
 from make_features import PROPERTIES, Deployment
 from make_topics import create
 from test_features import assert_eventually
@@ -43,3 +44,74 @@ def test_a_stored_query_sums_the_committed_records_at_each_step(tmp_path: Path) 
             node.start(released(RELEASES[0]))
         c.settle()
         write_and_expect(5)
+
+
+SCRIPT = """CREATE OR REPLACE STREAM ledger (item string, n int, day date);
+    CREATE OR REPLACE STREAM copies (item string, n int) WITH (partitions = 1);
+    CREATE OR REPLACE VIEW paid AS SELECT item, n, day FROM ledger WHERE n > 0;
+    CREATE OR REPLACE TABLE totals AS SELECT item, sum(n) AS n FROM paid GROUP BY item;
+    INSERT INTO copies SELECT item, n FROM ledger WHERE n > 0"""
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Iterator[Node]:
+    """A single node of 0.3.0."""
+    node = Node(1, tmp_path / "node", "default.replication.factor=1", "min.insync.replicas=1")
+    try:
+        restart(node, released("0.3.0"))
+        yield node
+    finally:
+        node.end()
+
+
+def restart(node: Node, binary: Path) -> None:
+    node.end()
+    node.start(binary)
+    until("the node is ready", node.ready, node.last_words)
+
+
+def test_a_repeated_script_keeps_its_queries_through_a_rollback(node: Node, tmp_path: Path) -> None:
+    create(node.address, "ledger")
+    d = Deployment(tmp_path, node.address)
+
+    def expect(table: str, total: int) -> None:
+        assert_eventually(lambda: [json.loads(v)["n"] for v in d.values(table)[-1:]], [total])
+
+    def write_and_expect(total: int) -> None:
+        d.transaction("writer", '{"item": "tea", "n": 1}').commit_transaction(PATIENCE_S)
+        expect("totals", total)
+        assert_eventually(lambda: len(d.values("copies")), total)
+
+    d.sql(SCRIPT)
+    write_and_expect(1)
+    restart(node, WELLHEAD)
+    d.sql(SCRIPT)
+    d.sql("insert into copies\nselect l.item, l.n from ledger as l where (l.n > 0)")
+    assert len(d.sql("SHOW QUERIES")) == 2
+    d.sql("CREATE TABLE counts AS SELECT item, count(*) AS n FROM ledger GROUP BY item")
+    write_and_expect(2)
+    expect("counts", 2)
+
+    restart(node, released("0.3.0"))
+    write_and_expect(3)
+    # The new query is held with the reason, and continues after the next upgrade.
+    until("counts fails", lambda: "requires_wellhead_0_4" in str(d.sql("SHOW QUERIES")))
+    restart(node, WELLHEAD)
+    write_and_expect(4)
+    expect("counts", 4)
+
+
+def test_a_topic_schema_outlasts_a_rollback(node: Node, tmp_path: Path) -> None:
+    def describe() -> str:
+        return run(WELLHEAD, "sql", "-b", node.address, "-e", "DESCRIBE prices")
+
+    restart(node, WELLHEAD)
+    (tmp_path / "prices.csv").write_text("item,price\ntea,1.50\n")
+    run(WELLHEAD, "load", "-b", node.address, tmp_path / "prices.csv", "--type=price=decimal(6,2)")
+    stored = describe()
+    assert "decimal" in stored
+    restart(node, released("0.3.0"))
+    create(node.address, "later")
+    assert len(Deployment(tmp_path, node.address).values("prices")) == 1
+    restart(node, WELLHEAD)
+    assert describe() == stored

@@ -66,6 +66,7 @@ impl Compiler<'_> {
         let mut plan = self.plan(&statement, &mut object)?;
         if has_query {
             dead_letters.map_or(Ok(()), |topic| add_dead_letters(&mut plan, &topic))?;
+            self.fit_to_release(&mut plan, &object)?;
             object.job = Some(self.query(&plan, memory)?);
         }
         let (entry, kind, _) = self.catalog.find(&object.name)?;
@@ -76,7 +77,17 @@ impl Compiler<'_> {
             is_stream: kind == Kind::Stream,
             definition,
         });
-        self.check_replacement(&object, old_source.as_ref().zip(entry.source.as_ref()))?;
+        match self.repeated(&object) {
+            // The plan is the stored one, so its result has the stored columns.
+            Some((old, job))
+                if self.warning.is_some()
+                    && object.job.as_ref().is_some_and(|j| j.work == job.work) =>
+            {
+                object.relation.clone_from(&old.relation);
+                object.job = object.job.map(|new| Job { rule_version: job.rule_version, ..new });
+            }
+            _ => self.check_replacement(&object, old_source.as_ref().zip(entry.source.as_ref()))?,
+        }
         Ok(Compiled::New {
             object,
             partitions: entry.sink.as_ref().and_then(|s| s.partitions),
@@ -90,7 +101,7 @@ impl Compiler<'_> {
         let name = names.find(|name| stored.named(name).is_none()).expect("one of them is free");
         let mut object = self.new_object(&name)?;
         self.catalog = self.session.resolve(statement)?.catalog;
-        let plan = self.plan(statement, &mut object)?;
+        let mut plan = self.plan(statement, &mut object)?;
         let job = self.query(&plan, None)?;
         // Running a script again must not insert every row twice.
         // Another release, or a wider inferred schema, gives the same statement another plan.
@@ -106,7 +117,8 @@ impl Compiler<'_> {
             return Ok(Compiled::Exists(same.name.clone()));
         }
         object.uses.insert(into);
-        object.job = Some(job);
+        self.fit_to_release(&mut plan, &object)?;
+        object.job = Some(self.query(&plan, None)?);
         Ok(Compiled::New { object, partitions: None, warning: self.warning })
     }
 
@@ -208,15 +220,34 @@ impl Compiler<'_> {
             let cause = self.session.node.registry_for(self.session.caller).err();
             cause.filter(|_| needs_registry).unwrap_or(e)
         })?;
-        if !plan.nodes.is_empty()
-            && let Some(older) = upgrade::older_node(self.session.node)
-        {
-            self.warning = upgrade::downgrade(&mut plan, older)?;
-        }
         object.uses = self.catalog.reads(statement);
         object.uses.remove(&object.name);
         self.catalog.detach();
         Ok(plan)
+    }
+
+    /// The stored query whose statement this object repeats.
+    fn repeated(&self, new: &Object) -> Option<(&Object, &Job)> {
+        let old = self.session.catalog.get(new.id)?;
+        let job = old.job.as_ref()?;
+        upgrade::is_same_definition(&old.statement, &new.statement).then_some((&**old, job))
+    }
+
+    /// Changes a plan that release 0.3 may have to run.
+    fn fit_to_release(&mut self, plan: &mut Plan, object: &Object) -> Result<()> {
+        let (node, caller) = (self.session.node, self.session.caller);
+        // A stored plan that cannot be loaded is replaced.
+        if let Some((_, Job { work: Work::Query { plan: stored }, .. })) = self.repeated(object)
+            && let Ok(stored) = load_plan(node, caller, stored)
+        {
+            self.warning = upgrade::keep_released(plan, stored);
+        }
+        if self.warning.is_none()
+            && let Some(older) = upgrade::older_node(node)
+        {
+            self.warning = upgrade::downgrade(plan, older)?;
+        }
+        Ok(())
     }
 
     fn query(&self, plan: &Plan, memory: Option<String>) -> Result<Job> {

@@ -104,8 +104,9 @@ impl Execution<'_> {
         let old = session.catalog.get(object.id).map(|old| &**old);
         object.created_topics = old.map(|old| old.created_topics.clone()).unwrap_or_default();
         let (name, kind) = (&object.name, object.kind());
+        let warning = warning.map(|warning| format!("\n{warning}")).unwrap_or_default();
         if old.is_some_and(|old| *old == Object { revision: old.revision, ..object.clone() }) {
-            return Ok(Executed::message(format!("{name} is unchanged")));
+            return Ok(Executed::message(format!("{name} is unchanged{warning}")));
         }
         self.await_drops(&object)?;
         let missing = match &object.job {
@@ -113,7 +114,7 @@ impl Execution<'_> {
             None => self.missing_topic(&object, partitions)?,
         };
         let mut diff = old.map(|old| show::state_diff(old, &object)).unwrap_or_default();
-        diff.extend(warning.map(|warning| format!("\n{warning}")));
+        diff.push_str(&warning);
         if is_dry_run {
             return Ok(Executed::message(show::topology(&object)? + &diff));
         } else if session.version == Version::default() {
