@@ -40,6 +40,21 @@ def test_sql_with_and_without_datafusion(tmp_path, monkeypatch, has_datafusion):
         assert "opens no files" in call(url, "sql/run", sql=sql)["error"]
 
 
+def test_a_subquery_in_a_computed_column_opens_no_file(tmp_path):
+    path = tmp_path / "private.csv"
+    path.write_text("word\nconfidential\n")
+    with wellhead.Broker(tmp_path / "data") as broker:
+        url = broker.console(write=True).url
+        call(url, "sql/apply", sql=SCRIPT)
+        sql = f"""CREATE STREAM "{path}" (word string) WITH (topic = 'words', partitions = 1);
+            CREATE STREAM s (n int, w AS (SELECT max(word) FROM "{path}")) WITH (topic = 'orders');
+            DROP STREAM "{path}";"""
+        assert "error" not in call(url, "sql/apply", sql=sql)
+        result = call(url, "sql/run", sql="SELECT w FROM s")
+        assert "confidential" not in str(result)
+        assert path.name in result["error"]
+
+
 def test_it_needs_its_token_and_closes_with_the_broker(tmp_path):
     with wellhead.Broker(tmp_path) as broker:
         console = broker.console()
