@@ -145,6 +145,10 @@ impl ContinuousQueries {
         // A short interval keeps an interactive session responsive.
         config.commit_interval_ms = 200;
         config.former = request.existing_output;
+        if config.former != ExistingOutput::Joined {
+            // CREATE ... AS owns its topic. The user's own setting comes later, and overrides this.
+            config.client.insert(0, ("sink.exclusive".to_owned(), "true".to_owned()));
+        }
         config.replication = self.replicas;
         let app = App::start(&plan, Functions::default(), config)?;
         let started = app.wait_running(self.cluster.timeout);

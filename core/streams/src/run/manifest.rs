@@ -88,6 +88,19 @@ pub struct Manifest {
     /// By topic: the definition with which its tables' rows were written, or `OUTDATED`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub sinks: BTreeMap<String, String>,
+    /// The sink topics that have rows from input which the state lacks.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub partial_state: BTreeMap<String, PartialState>,
+}
+
+/// What a table's state may lack, compared with its sink.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PartialState {
+    /// Whole rows.
+    Keys,
+    /// Also a part of the input of the rows that it has, as in a total.
+    Values,
 }
 
 impl Manifest {

@@ -1,7 +1,7 @@
 //! The streams properties that have no field in `Config`, whose fields are fixed by its releases.
 //! They travel in `Config::client`, and no client receives them.
 
-use super::{Config, ExistingOutput};
+use super::Config;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -77,8 +77,7 @@ impl Settings {
 
 impl Config {
     pub(super) fn has_exclusive_sinks(&self) -> bool {
-        self.former != ExistingOutput::Joined
-            || Settings::parse(&self.client).is_ok_and(|settings| settings.exclusive_sinks)
+        Settings::parse(&self.client).is_ok_and(|settings| settings.exclusive_sinks)
     }
 }
 

@@ -9,6 +9,7 @@ mod compacted;
 mod convert;
 mod discover;
 mod expired;
+mod partial;
 mod reconcile;
 mod sink_diff;
 mod target;
@@ -247,6 +248,7 @@ impl Deployer<'_> {
         self.check_rebuilds(observed, &target)?;
         let members = cluster.members(application)?.len();
         let repeats = members == 0 && self.widen_rebuild(observed, &mut target)?;
+        self.record_partial_state(observed, &mut target)?;
         if observed.active.is_none() {
             topics::create(cluster, &[topics::plan_topic(self.config)])?;
             self.append_first(writer, &ManifestEntry::proposal(&observed.recorded, &[]))?;
@@ -275,8 +277,9 @@ impl Deployer<'_> {
         &self,
         writer: &mut RecordWriter,
         observed: ObservedState,
-        target: TargetState,
+        mut target: TargetState,
     ) -> Result<StartOutcome> {
+        self.record_partial_state(&observed, &mut target)?;
         let edited = target.edited_sinks(&observed);
         let TargetState { plan, mut manifest, .. } = target;
         for topic in edited {
@@ -542,7 +545,8 @@ impl Deployer<'_> {
             if repeats {
                 self.check_repeated_output(plan, &format!("{topic} holds unprocessed rows"))?;
             }
-            target.rebuild_all(&format!(
+            target.has_rows_in_flight = true;
+            target.extend_rebuild(&format!(
                 "{topic} holds rows that the previous plan had not processed"
             ));
         }

@@ -5,12 +5,11 @@
 
 use super::sink_diff::{Changes, SinkDiff, SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
-use super::{Deployer, consumed, store_node};
+use super::{Deployer, store_node};
 use crate::engine::{Engine, RepartitionMode};
-use crate::plan::SourceKind;
 use crate::plan::properties::is_final;
-use crate::run::manifest::{CommittedOffsets, Manifest, checkpoint};
-use crate::run::ranges::partitions_of;
+use crate::plan::{NodeKind, NodeOp, Window};
+use crate::run::manifest::{CommittedOffsets, Manifest, PartialState, checkpoint};
 use crate::run::restore::{StateRestorer, StoreToRestore};
 use crate::run::sink_audit::writer_ids;
 use crate::run::source_table::SourceTable;
@@ -40,8 +39,7 @@ impl<'a> Reconciler<'a> {
         let (plan, mut sinks) = (&target.plan, BTreeMap::<_, Vec<_>>::new());
         table_sinks(plan).for_each(|(at, sink)| sinks.entry(&sink.topic).or_default().push(at));
         sinks.retain(|topic, nodes| {
-            let above = plan.ancestors(nodes.iter().copied());
-            if target.rebuilds.keys().any(|store| above.contains(&store_node(plan, store))) {
+            if !target.rebuilt_above(nodes).is_empty() {
                 // Results from a part of the input must not replace those from all of it.
                 return deployer.config.rebuild != Rebuild::Partial;
             }
@@ -56,17 +54,11 @@ impl<'a> Reconciler<'a> {
         let plan = &self.target.plan;
         let is_replayed = |sink: &usize| {
             let above = plan.ancestors([*sink]);
-            !self.rebuilt_above(&[*sink]).is_empty()
+            !self.target.rebuilt_above(&[*sink]).is_empty()
                 && plan.sources().all(|(at, _)| !above.contains(&at) || self.replayed.contains(&at))
         };
         let topics = self.sinks.iter().filter(|(_, nodes)| nodes.iter().all(is_replayed));
         topics.map(|(topic, _)| topic.as_str()).collect_btree()
-    }
-
-    fn rebuilt_above(&self, nodes: &[usize]) -> Vec<&'a String> {
-        let (plan, stores) = (&self.target.plan, self.target.rebuilds.keys());
-        let above = plan.ancestors(nodes.iter().copied());
-        stores.filter(|store| above.contains(&store_node(plan, store))).collect()
     }
 
     /// Adds a tombstone for each key of state that has missed changes of a table. They identify
@@ -78,7 +70,7 @@ impl<'a> Reconciler<'a> {
             if !target.outdated_sinks.contains(*topic)
                 || edited.contains(*topic)
                 || !self.replayed_topics().contains(topic.as_str())
-                || !self.has_all_input(nodes, &observed.committed)?
+                || !self.has_all_input(topic, nodes)
             {
                 continue;
             }
@@ -133,17 +125,29 @@ impl<'a> Reconciler<'a> {
         let (target, plan) = (self.target, &self.target.plan);
         let evicts = nodes.iter().any(|at| evicts_rows(plan, plan.sink_input(*at)));
         let (rebuilt, is_outdated) =
-            (self.rebuilt_above(nodes), target.outdated_sinks.contains(topic));
+            (target.rebuilt_above(nodes), target.outdated_sinks.contains(topic));
         // A replay may decide differently which rows are late, but closed windows are final.
         if evicts && !is_outdated && rebuilt.iter().all(|store| target.recovered.contains(*store)) {
+            if target.has_rows_in_flight
+                && !nodes.iter().all(|at| is_final(&plan.nodes, plan.sink_input(*at)))
+            {
+                let open_from_ms =
+                    rebuilt.iter().filter_map(|store| self.open_from_ms(store)).min();
+                return Ok(Some(Changes::UpsertFrom(open_from_ms.unwrap_or(i64::MIN))));
+            }
             let closes_windows = rebuilt.iter().any(|store| self.has_advanced(store, offsets));
             return Ok(closes_windows.then_some(Changes::Insert));
         }
         let has_all_rows = self.replayed_topics().contains(topic.as_str())
             || self.scan_state(&target.manifest, offsets, nodes, &mut |r| result.put_latest(r))?
                 && !evicts;
+        if target.manifest.partial_state.get(topic) == Some(&PartialState::Values)
+            && target.edited_sinks(self.observed).contains(topic)
+        {
+            return Ok(Some(Changes::Preserve));
+        }
         let has_events = sink_nodes(plan).any(|(at, s)| s.topic == *topic && !nodes.contains(&at));
-        let is_complete = has_all_rows && !has_events && self.has_all_input(nodes, offsets)?;
+        let is_complete = has_all_rows && !has_events && self.has_all_input(topic, nodes);
         Ok(Some(if is_complete { Changes::Replace } else { Changes::Upsert }))
     }
 
@@ -157,27 +161,32 @@ impl<'a> Reconciler<'a> {
         })
     }
 
-    /// Whether the sources that were read again still have what the application has processed.
-    fn has_all_input(&self, nodes: &[usize], offsets: &CommittedOffsets) -> Result<bool> {
+    /// An event time before which all windows of a store were closed at its last commit.
+    fn open_from_ms(&self, store: &str) -> Option<i64> {
         let Reconciler { deployer, observed, target, .. } = self;
-        let (above, rewound) =
-            (target.plan.ancestors(nodes.iter().copied()), target.rewound(observed));
-        let tables = SourceTable::all(&target.plan, &deployer.config.application, &observed.counts);
-        for (at, source) in target.plan.sources().filter(|(at, _)| above.contains(at)) {
-            let table = tables.iter().find(|table| *table.source == source.topic);
-            let read = partitions_of(&source.topic, observed.counts[&source.topic]).filter(|tp| {
-                self.replayed.contains(&at) && source.kind != SourceKind::Global
-                    || table.is_some_and(|table| !table.is_logged(offsets, tp.partition))
-            });
-            let is_trimmed = deployer.connection.extents(read)?.iter().any(|(tp, extent)| {
-                let range = observed.committed.get(tp).map_or(0..0, consumed);
-                !range.is_empty() && extent.start > range.start
-            });
-            if is_trimmed || rewound.contains(&source.topic) {
-                return Ok(false);
+        let node = &target.plan.nodes[store_node(&target.plan, store)];
+        let NodeKind::Plan(NodeOp::Aggregate(aggregate)) = &node.kind else { return None };
+        let (size_ms, advance_ms) = match aggregate.window? {
+            Window::Sliding { size_ms: ms } | Window::Session { gap_ms: ms } => {
+                (ms.saturating_add(1), 1)
             }
-        }
-        Ok(true)
+            window => window.grid()?,
+        };
+        let times = (0..target.manifest.stores[store].spread.partitions).map(|partition| {
+            let commit = observed.store_checkpoint(&deployer.config.application, store, partition);
+            commit.get("time")
+        });
+        let closed_ms =
+            times.flatten().min()?.saturating_sub(aggregate.grace_ms).saturating_sub(size_ms);
+        Some(closed_ms.saturating_add(advance_ms - closed_ms.rem_euclid(advance_ms)))
+    }
+
+    /// Whether the state covers all input of the sink's rows.
+    fn has_all_input(&self, topic: &str, nodes: &[usize]) -> bool {
+        let (plan, rewound) = (&self.target.plan, self.target.rewound(self.observed));
+        let above = plan.ancestors(nodes.iter().copied());
+        !self.target.manifest.partial_state.contains_key(topic)
+            && !plan.sources().any(|(at, s)| above.contains(&at) && rewound.contains(&s.topic))
     }
 
     /// Restores a generation's state, and visits the rows that it has for these sinks. Returns

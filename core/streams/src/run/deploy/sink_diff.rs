@@ -16,10 +16,24 @@ use wellhead_client::ProducerRecord;
 pub enum Changes {
     /// The sink's rows take precedence.
     Insert,
+    /// The same for a result from a part of the input. The rows that differ are reported.
+    Preserve,
+    /// `Upsert` for results from this event time on, and `Insert` for earlier ones.
+    UpsertFrom(i64),
     /// The result may lack rows that are right.
     Upsert,
     /// Keys that the result lacks are deleted, if this application wrote them.
     Replace,
+}
+
+impl Changes {
+    fn may_overwrite_with(self, new: &SinkRow<'_>) -> bool {
+        match self {
+            Changes::Insert | Changes::Preserve => false,
+            Changes::UpsertFrom(time_ms) => new.time >= time_ms,
+            Changes::Upsert | Changes::Replace => true,
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -167,10 +181,15 @@ impl SinkDiff<'_> {
         };
         contents.scan(&prefix, &mut |row| {
             let is_ours = row.tag.map(|found| tag.is_some_and(|id| found.starts_with(id)));
-            if row.value.is_none() || self.result.any(&row, &|new| new.value.is_some())? {
+            let is_current = |new: SinkRow<'_>| {
+                new.value == row.value
+                    || new.value.is_some() && self.changes.may_overwrite_with(&new)
+            };
+            if row.value.is_none() || self.result.any(&row, &is_current)? {
                 return Ok(());
             }
-            let is_deleted = is_ours != Some(false) && self.result.any(&row, &|_| true)?;
+            let is_deleted = is_ours != Some(false)
+                && self.result.any(&row, &|new| self.changes.may_overwrite_with(&new))?;
             if is_deleted
                 || self.changes == Changes::Replace && is_ours.unwrap_or(self.is_exclusive)
             {
@@ -183,8 +202,9 @@ impl SinkDiff<'_> {
     }
 
     fn is_needed(&self, row: &SinkRow<'_>) -> Result<bool> {
-        let Some(contents) = self.contents else { return Ok(true) };
-        let differs = |old: SinkRow<'_>| self.changes != Changes::Insert && old.value != row.value;
+        let Some(contents) = self.contents else { return Ok(self.changes != Changes::Preserve) };
+        let differs =
+            |old: SinkRow<'_>| self.changes.may_overwrite_with(row) && old.value != row.value;
         Ok(row.value.is_some()
             && (!contents.any(row, &|_| true)? || contents.any(row, &differs)?))
     }

@@ -102,6 +102,8 @@ pub struct TargetState {
     pub rebuilds: BTreeMap<String, String>,
     /// The rebuilt stores that were right, and have only lost their changelogs' records.
     pub recovered: BTreeSet<String>,
+    /// The replay includes rows of a repartition topic that have not reached the sinks.
+    pub has_rows_in_flight: bool,
     /// The topics to reconcile with their tables, besides those of the rebuilt stores.
     pub outdated_sinks: BTreeSet<String>,
     /// Sources of which records were processed in the wrong partition.
@@ -157,6 +159,7 @@ impl TargetState {
         let mut target = TargetState::placed(program, observed, sample)?;
         let application = &config.application;
         target.manifest.sinks = definitions(program, config.has_exclusive_sinks());
+        target.manifest.partial_state.clone_from(&observed.recorded.partial_state);
         target.compare(application, observed);
         for table in SourceTable::all(&target.plan, application, &observed.counts) {
             // A conversion leaves the offset of an unused changelog in the group.
@@ -266,6 +269,7 @@ impl TargetState {
             migrations: BTreeMap::new(),
             rebuilds: BTreeMap::new(),
             recovered: BTreeSet::new(),
+            has_rows_in_flight: false,
             outdated_sinks: BTreeSet::new(),
             misplaced,
         })
@@ -357,7 +361,7 @@ impl TargetState {
                     && above.contains(&store_node(plan, name))
             };
             if old && new || retracts && self.manifest.stores.keys().any(kept) {
-                self.rebuild_all(&format!("it must agree with {store}, which is rebuilt"));
+                self.extend_rebuild(&format!("it must agree with {store}, which is rebuilt"));
             }
         }
     }
@@ -480,6 +484,25 @@ impl TargetState {
         for store in self.manifest.stores.keys().cloned().collect::<Vec<_>>() {
             self.rebuild(&store, reason);
         }
+    }
+
+    /// Rebuilds the other stores too, although their output was right. A recovery stays one.
+    pub fn extend_rebuild(&mut self, reason: &str) {
+        let mut recovered = std::mem::take(&mut self.recovered);
+        if !recovered.is_empty() && recovered.len() == self.rebuilds.len() {
+            recovered.extend(self.manifest.stores.keys().cloned());
+        }
+        self.rebuild_all(reason);
+        self.recovered = recovered;
+    }
+
+    /// The rebuilt stores whose rows reach these nodes.
+    pub fn rebuilt_above(&self, nodes: &[usize]) -> Vec<&String> {
+        let above = self.plan.ancestors(nodes.iter().copied());
+        self.rebuilds
+            .keys()
+            .filter(|store| above.contains(&store_node(&self.plan, store)))
+            .collect()
     }
 
     /// The nodes that a rebuild has to run.

@@ -234,3 +234,42 @@ fn a_rebuild_of_open_windows_leaves_the_closed_ones_alone() {
         );
     }
 }
+
+#[test]
+fn a_recovery_with_rows_in_flight_updates_only_open_windows() {
+    let sql = "CREATE STREAM a (k string KEY, g string) WITH (topic = 'in');
+         CREATE TABLE out AS SELECT count(*) AS n FROM a GROUP BY g, TUMBLE('1s')";
+    let program = program(0, sql, 1, NONE);
+    let world = &program.world;
+    let start_ms = world.clock.wall_ms();
+    // The third row is late only because its partition was idle.
+    let other = (0..100).map(|n| format!("k{n}")).find(|key| {
+        partition_of(Consistent, key.as_bytes(), PARTITIONS)
+            != partition_of(Consistent, b"k", PARTITIONS)
+    });
+    for (key, ms) in [("k", 0), ("k", 5000), (&other.unwrap(), 0)] {
+        program.write("in", record(key, 0, 0, start_ms + ms));
+        program.settle();
+        world.clock.advance(10_000);
+        program.settle();
+    }
+    program.stop_all();
+    let count = |row: String| serde_json::from_str::<serde_json::Value>(&row).unwrap()["n"].take();
+    let counts = || program.sink_rows().into_values().map(count).collect::<Vec<_>>();
+    assert_eq!(counts(), [1, 1]);
+
+    // A member has committed this row's input, and its next owner has not read it.
+    let input = TopicPartition::new("in", partition_of(Consistent, b"k", PARTITIONS));
+    world.append(&input, record("k", 0, 0, start_ms + 5000));
+    world.group.borrow_mut().offsets.get_mut(&input).unwrap().offset += 1;
+    let partitions: Vec<_> = world.topics.borrow().keys().cloned().collect();
+    for tp in partitions {
+        if tp.topic.ends_with("-repartition") {
+            world.append(&tp, record("k0", 0, 0, start_ms + 5000));
+        } else if tp.topic.ends_with("-changelog") {
+            world.topics.borrow_mut().remove(&tp);
+        }
+    }
+    program.settle();
+    assert_eq!(counts(), [1, 2]);
+}

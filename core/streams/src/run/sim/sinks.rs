@@ -8,6 +8,7 @@ use crate::Type;
 use crate::build::{Builder, Source, To, count, tumbling};
 use crate::engine::partition_of;
 use crate::plan::How;
+use crate::run::{ExistingOutput, Rebuild};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,11 +25,17 @@ impl SimApplication {
         self.plan.replace(Arc::new(b.plan().unwrap().check().unwrap()));
     }
 
-    fn sink_rows(&self) -> BTreeMap<String, String> {
+    pub(super) fn sink_rows(&self) -> BTreeMap<String, String> {
         let text = |bytes| String::from_utf8(bytes).unwrap();
         let last: BTreeMap<_, _> =
             self.committed("out").into_iter().map(|r| (r.key, r.value)).collect();
         last.into_iter().filter_map(|(key, value)| Some((text(key?), text(value?)))).collect()
+    }
+
+    fn run_sql(&self, sql: &str) {
+        self.plan.replace(checked(sql));
+        self.settle();
+        self.stop_all();
     }
 
     /// A process dies before its next commit. Its output arrives after `meanwhile`.
@@ -129,6 +136,67 @@ fn an_edit_deletes_no_rows_whose_input_has_expired() {
     program.plan.replace(checked(&query("k, v, w FROM a").replacen("v int", "v int, w int", 1)));
     program.settle();
     assert!(program.was_rebuilt() && program.sink_rows().contains_key("old"));
+    program.stop_all();
+    program.run_sql(&query("k, v, w FROM a WHERE v > 0").replacen("v int", "v int, w int", 1));
+    assert!(program.sink_rows().contains_key("old"));
+}
+
+fn stream_query(select: &str) -> String {
+    query(select).replacen("TABLE", "STREAM", 1)
+}
+
+#[test]
+fn edits_after_a_partial_rebuild_keep_the_full_totals() {
+    let sources = [(stream_query as fn(&str) -> String, Rebuild::Partial), (query, Rebuild::Auto)];
+    for (query, rebuild) in sources {
+        let program = program(0, &query("g, sum(v) AS n FROM a GROUP BY g"), 1, NONE);
+        program.write("in", record("a", 0, 1, 1));
+        program.write("in", record("b", 1, 1, 1));
+        program.settle();
+        program.world.expire("in");
+        program.write("in", record("c", 1, 1, 2));
+        program.settle();
+        program.stop_all();
+        let full = program.sink_rows();
+        for (rebuild, having) in [(rebuild, ""), (Rebuild::Auto, "HAVING sum(abs(v)) > 0")] {
+            program.config.borrow_mut().rebuild = rebuild;
+            program.run_sql(&query(&format!("g, sum(abs(v)) AS n FROM a GROUP BY g {having}")));
+            assert_eq!(program.sink_rows(), full, "{rebuild:?} {having}");
+        }
+    }
+}
+
+#[test]
+fn a_rebuild_after_a_reset_keeps_the_windows_of_expired_input() {
+    let windows =
+        |size| stream_query(&format!("count(*) AS n FROM a GROUP BY k, TUMBLE('{size}')"));
+    for keeps_sink in [true, false] {
+        let program = program(0, &windows("1s"), 1, NONE);
+        program.write("in", record("old", 0, 9, 1));
+        program.settle();
+        program.stop_all();
+        program.world.expire("in");
+        program.world.group.borrow_mut().offsets.clear();
+        program.world.topics.borrow_mut().retain(|tp, _| !tp.topic.starts_with("program-"));
+        if !keeps_sink {
+            program.delete_topics("out");
+        }
+        program.write("in", record("new", 0, 1, 5000));
+        program.run_sql(&windows("1s"));
+        program.run_sql(&windows("2s"));
+        assert_eq!(program.sink_rows().len(), if keeps_sink { 3 } else { 1 });
+    }
+}
+
+#[test]
+fn a_policy_for_existing_output_does_not_make_a_sink_exclusive() {
+    let program = program(0, &query(EDITS[0][0]), 1, NONE);
+    program.config.borrow_mut().former = ExistingOutput::Refused;
+    program.write("in", record("low", 0, 1, 1));
+    program.run_sql(&query(EDITS[0][0]));
+    program.write("out", record("unknown", 0, 0, 1));
+    program.run_sql(&query(EDITS[0][1]));
+    assert_eq!(program.sink_rows().into_keys().collect::<Vec<_>>(), ["unknown"]);
 }
 
 #[test]
