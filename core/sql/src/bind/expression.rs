@@ -6,7 +6,8 @@ use crate::typing::{self, Typed};
 use crate::{FunctionKind, SqlType};
 use sqlparser::ast::{self, BinaryOperator as B, Expr as E};
 use wellhead_base::{Error, Result};
-use wellhead_expr::expr::Expr;
+use wellhead_expr::decimal::{DIGITS_MAX, Decimal};
+use wellhead_expr::expr::{Expr, Scalar};
 
 impl Binder<'_> {
     pub fn expr(&mut self, e: &E) -> Result<Typed> {
@@ -81,6 +82,8 @@ impl Binder<'_> {
             E::Cast { kind, expr, data_type, format: None } => {
                 let value = self.expr(expr)?;
                 let to = cast_target(data_type).map_err(|x| self.syntax_error(e, x.message()))?;
+                let exact = long_decimal(expr).filter(|_| matches!(to, SqlType::Decimal { .. }));
+                let value = exact.unwrap_or(value);
                 let is_try = matches!(kind, ast::CastKind::TryCast | ast::CastKind::SafeCast);
                 let before = size(&value);
                 let cast =
@@ -199,7 +202,14 @@ impl Binder<'_> {
     }
 
     fn call_with(&mut self, name: &str, args: &[&E]) -> Result<Typed> {
-        let args = self.exprs(args)?;
+        let (written, mut args) = (args, self.exprs(args)?);
+        if !["+", "-", "*", "/", "%"].contains(&name) && args.iter().any(is_decimal) {
+            for (arg, e) in args.iter_mut().zip(written) {
+                if let Some(exact) = long_decimal(e) {
+                    *arg = exact;
+                }
+            }
+        }
         self.usage.day_counts.check(name, &args)?;
         self.call(name, args)
     }
@@ -237,6 +247,19 @@ pub(super) fn comparison(op: &B) -> Option<&'static str> {
 /// The fields of `(a, b)`, or else the value itself.
 pub(super) fn row(e: &E) -> Vec<&E> {
     if let E::Tuple(values) = unnested(e) { values.iter().collect() } else { vec![e] }
+}
+
+pub(super) fn is_decimal(value: &Typed) -> bool {
+    matches!(value.ty, SqlType::Decimal { .. })
+}
+
+/// The exact value of a literal that has a point, and too many digits for a float.
+pub(super) fn long_decimal(e: &E) -> Option<Typed> {
+    let e = unnested(e);
+    let Expr::Lit(Scalar::Float(rounded)) = literal(e)?.ok()?.expr else { return None };
+    let exact = Decimal::parse(&e.to_string().replace('_', ""))?;
+    let of_float = Decimal::from_exact_float(rounded).and_then(|d| d.at(DIGITS_MAX, exact.scale()));
+    (of_float != Some(exact.units())).then(|| typing::literal(Scalar::Decimal(exact)))
 }
 
 fn literal(e: &E) -> Option<Result<Typed>> {

@@ -117,7 +117,13 @@ impl Binder<'_> {
 
     /// Returns how many leading parts of `a.b.c` name a column, and that column.
     pub fn column(&self, parts: &[&str]) -> Result<(usize, Binding)> {
-        for (level, block) in self.blocks.iter().rev().enumerate() {
+        // In `a.b`, a table `a` of any block precedes a column `a` with the member `b`.
+        let blocks = self.blocks.iter().rev();
+        let skipped = blocks.clone().position(|block| block.qualifies(parts)).unwrap_or(0);
+        let is_hidden = blocks.clone().take(skipped).any(|block| {
+            block.qualifier(parts[0]).is_some() || !matching(&block.parameters, parts[0]).is_empty()
+        });
+        for (level, block) in blocks.enumerate().skip(if is_hidden { 0 } else { skipped }) {
             if let Some(found) = block.resolve(parts, level == 0)? {
                 return Ok(found);
             }
@@ -136,6 +142,13 @@ impl Binder<'_> {
 impl Block {
     fn visible(&self) -> &[Binding] {
         self.visible.clone().map_or(&self.inputs, |range| &self.inputs[range])
+    }
+
+    /// Whether the name begins with one of its tables and a column of that table.
+    fn qualifies(&self, parts: &[&str]) -> bool {
+        let [table, column, ..] = parts else { return false };
+        self.qualifier(table)
+            .is_some_and(|of| !matches!(find(self.visible(), Some(of), column), Ok(None)))
     }
 
     fn resolve(&self, parts: &[&str], is_own: bool) -> Result<Option<(usize, Binding)>> {

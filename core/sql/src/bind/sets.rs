@@ -73,8 +73,10 @@ impl Binder<'_> {
                 );
                 error(first_item(at), &why)
             })?;
-            for (row, value) in rows.iter_mut().zip(values) {
-                row.push(convert(if value.ty == SqlType::Null { null() } else { value }, &ty)?);
+            for ((row, value), query) in rows.iter_mut().zip(values).zip(&queries) {
+                let constant = literal_of((query, &value));
+                let column = convert(if value.ty == SqlType::Null { null() } else { value }, &ty);
+                row.push(column.or_else(|_| convert(constant, &ty))?);
             }
             output.push(self.columns.add(&name, ty));
         }

@@ -4,6 +4,7 @@
 //! for the bound operands, and the template's calls are then typed.
 
 use super::Binder;
+use super::expression::{is_decimal, long_decimal};
 use crate::SqlType;
 use crate::syntax::unnested;
 use crate::typing::{self, Typed};
@@ -61,6 +62,14 @@ struct Operands<'o, 'a> {
 }
 
 impl Operands<'_, '_> {
+    fn compares_decimal(&self) -> bool {
+        use ast::Expr::{Between, InList, IsDistinctFrom, IsNotDistinctFrom};
+        matches!(
+            self.root,
+            Between { .. } | InList { .. } | IsDistinctFrom(..) | IsNotDistinctFrom(..)
+        ) && self.values.borrow().iter().any(is_decimal)
+    }
+
     fn add(&self, value: Typed) -> Expr {
         if matches!(&value.expr, Expr::Lit(v) if typing::literal(v.clone()).ty == value.ty) {
             return value.expr;
@@ -86,7 +95,8 @@ impl NameResolver for Operands<'_, '_> {
         if std::ptr::eq(e, self.root) || (is_path(self.root) && is_path(unnested(e))) {
             return None;
         }
-        let value = self.binder.borrow_mut().expr(e);
+        let exact = long_decimal(e).filter(|_| self.compares_decimal());
+        let value = exact.map_or_else(|| self.binder.borrow_mut().expr(e), Ok);
         Some(value.map(|value| self.add(value)))
     }
 }

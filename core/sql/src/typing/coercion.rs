@@ -9,7 +9,7 @@ use wellhead_expr::logical::SqlType;
 
 /// Types a comparison.
 pub(super) fn compare(function: &str, values: Vec<Typed>) -> Result<Typed> {
-    physical::call(function, comparable(values)?)
+    physical::call(function, comparable(decimals::beside_long_integers(values))?)
 }
 
 fn comparable(values: Vec<Typed>) -> Result<Vec<Typed>> {

@@ -94,6 +94,20 @@ pub(super) fn comparable(values: Vec<Typed>) -> Result<Vec<Typed>> {
     values.into_iter().map(|v| physical::call("_saturate", vec![v, int(scale.into())])).collect()
 }
 
+/// Makes fractions decimals where an int is also compared with a literal that a float would round.
+pub(super) fn beside_long_integers(values: Vec<Typed>) -> Vec<Typed> {
+    let is_long =
+        |v: &Typed| matches!(v.expr, Expr::Lit(Scalar::Int(n)) if n.unsigned_abs() >= 1 << 53);
+    if values.first().is_none_or(|v| v.ty != SqlType::Int) || !values.iter().any(is_long) {
+        return values;
+    }
+    let convert = |value: Typed| match evaluate(&value.expr, 0) {
+        Some((exact, _)) if value.ty == SqlType::Float => literal(Scalar::Decimal(exact)),
+        _ => value,
+    };
+    values.into_iter().map(convert).collect()
+}
+
 /// Casts decimals that no type holds together to the nearest one.
 pub(super) fn unified(values: Vec<Typed>) -> Result<Vec<Typed>> {
     let Some(digits) = excessive_digits(&values) else { return Ok(values) };
