@@ -21,6 +21,8 @@ pub enum FailureKind {
     InvalidArgument,
     /// An integer of JSON lost digits as a float. This result is not null.
     Rounded,
+    /// A scalar subquery has several rows, which fails a one-off query.
+    Cardinality,
 }
 
 impl FailureKind {
@@ -31,6 +33,7 @@ impl FailureKind {
             FailureKind::Conversion => "failed conversion",
             FailureKind::InvalidArgument => "invalid argument",
             FailureKind::Rounded => "loss of precision",
+            FailureKind::Cardinality => "cardinality violation",
         }
     }
 
@@ -41,6 +44,7 @@ impl FailureKind {
             FailureKind::Conversion => "use TRY_CAST if null is intended",
             FailureKind::InvalidArgument => "use try(...) if null is intended",
             FailureKind::Rounded => "cast the JSON value to int or decimal",
+            FailureKind::Cardinality => "aggregate its rows, or add LIMIT 1",
         }
     }
 }

@@ -7,8 +7,8 @@ use arrow_array::ArrayRef;
 use arrow_schema::DataType;
 use std::fmt;
 use std::ops::Range;
-use wellhead_base::Result;
-use wellhead_expr::failures::FailureScope;
+use wellhead_base::{Error, Result};
+use wellhead_expr::failures::{FailureKind, FailureScope};
 
 /// Computes a column from one or more columns of equal length.
 pub(crate) type Kernel = Box<dyn Fn(&[ArrayRef]) -> Result<ArrayRef> + Send + Sync>;
@@ -30,7 +30,15 @@ impl Function {
         let typed = arguments.iter().zip(&self.arguments).map(|(a, ty)| cast_exact(a, ty));
         let scope = FailureScope::enter();
         let result = (self.kernel)(&typed.collect::<Result<Vec<_>>>()?)?;
-        warnings.add_failures(scope.take());
+        let failures = scope.take();
+        if let Some(f) = failures.iter().find(|f| f.kind == FailureKind::Cardinality) {
+            return Err(Error::invalid_arg(format!(
+                "the query has {}: {}",
+                f.example,
+                f.kind.advice()
+            )));
+        }
+        warnings.add_failures(failures);
         cast_exact(&normal(&result), &self.returns)
     }
 

@@ -152,6 +152,12 @@ impl ResultStream for BoundedRows {
             return Ok(None);
         }
         let Some((rows, is_last)) = self.read(keep_waiting)? else { return Ok(None) };
+        if let Some(violation) = self.dropped.cardinality_violation() {
+            return Err(Error::invalid_arg(format!(
+                "the query has {}. If only an intermediate result has them, it needs {INSTALL}",
+                violation.first.reason
+            )));
+        }
         let BoundedPlan { offset, limit, .. } = &mut self.plan;
         let skipped = (rows.len() as u64).min(*offset);
         let taken = (rows.len() as u64 - skipped).min(limit.unwrap_or(u64::MAX));

@@ -102,6 +102,13 @@ impl DroppedRecords {
         self.add(DropReason::Skipped, &format!("{EXPRESSION}{}", kind.name()), *count, first);
     }
 
+    /// The entry of the scalar subqueries that had several rows.
+    #[doc(hidden)]
+    pub fn cardinality_violation(&self) -> Option<&Entry> {
+        let kind = wellhead_expr::failures::FailureKind::Cardinality.name();
+        self.entries.iter().find(|e| e.source.strip_prefix(EXPRESSION) == Some(kind))
+    }
+
     /// Adds the counts of another report. Existing examples are kept.
     pub fn merge(&mut self, other: &DroppedRecords) {
         for e in &other.entries {

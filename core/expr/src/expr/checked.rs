@@ -25,6 +25,7 @@ impl Fallible {
         let kind = match function {
             "_time_micros" => return Some(Fallible::Cast("time".into())),
             "_interval" | "_duration" => return Some(Fallible::Cast("interval".into())),
+            "_single_row" => FailureKind::Cardinality,
             "/" | "%" | "div" | "_divide" => FailureKind::DivisionByZero,
             "+" | "-" | "*" | "neg" | "abs" | "round" | "floor" | "ceil" | "gcd" | "lcm"
             | "add_months" | "timestampadd" | "timestampdiff" | "repeat" | "lpad" | "rpad"
@@ -118,6 +119,9 @@ impl Check {
         let values: Vec<_> = args.iter().zip(&self.types).map(|(a, t)| shown(a, t, row)).collect();
         match (&self.operation, &values[..]) {
             (Fallible::Cast(to), _) => format!("CAST({} AS {to})", values[0]),
+            (Fallible::Function(_, FailureKind::Cardinality), _) => {
+                "a scalar subquery with more than one row".to_owned()
+            }
             (Fallible::Function("_multiply", _), [a, b, ..]) => format!("{a} * {b}"),
             (Fallible::Function("_divide", _), [a, b, ..]) => format!("{a} / {b}"),
             (Fallible::Function(name, _), [a, b]) if name.len() == 1 => format!("{a} {name} {b}"),

@@ -28,6 +28,10 @@ impl Interval {
     /// Parses numbers with units and an optional `HH:MM:SS`, or ISO 8601 (`P1M2DT3H`).
     pub fn parse(text: &str) -> Result<Interval> {
         let invalid = || Error::invalid_arg(format!("'{text}' is not a valid interval"));
+        if let Some(fields) = text.trim().strip_prefix("-P") {
+            let Interval { months, ms } = Interval::parse(&format!("P{fields}"))?;
+            return Ok(Interval { months: months.checked_neg().ok_or_else(invalid)?, ms: -ms });
+        }
         let spelled = text.trim().strip_prefix('P').map(spell_iso);
         let words = spelled.as_deref().unwrap_or(text).trim();
         let (units, clock) = match words.rsplit_once(' ').unwrap_or(("", words)) {

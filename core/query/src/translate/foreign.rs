@@ -87,7 +87,6 @@ impl Translator<'_> {
             return self.apply(Definition::new(&name, DataType::Binary, digest), &args);
         }
         let ty = arrow_type(self.catalog.request.executor, &name, &args)?;
-        self.has_arrow_dates |= ty == DataType::Date32;
         if generates_lists(&name) && !args.is_empty() {
             let (description, memory) = (format!("limit {name}"), self.catalog.request.memory);
             let check: Kernel = Box::new(move |args: &[ArrayRef]| {

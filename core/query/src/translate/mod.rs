@@ -20,6 +20,7 @@ mod scalar;
 mod scan;
 mod select;
 mod sets;
+mod text_dates;
 mod time_windows;
 mod value;
 
@@ -31,6 +32,7 @@ use crate::input::Input;
 use crate::output::Output;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use text_dates::TextDates;
 use value::Value;
 use wellhead_base::Result;
 use wellhead_base::env::{Clock, SystemClock};
@@ -66,12 +68,14 @@ pub fn translate(
         inputs: Vec::new(),
         functions: Vec::new(),
         row_bytes: 0,
-        has_arrow_dates: catalog.request.query.text.to_ascii_lowercase().contains("to_date("),
+        text_dates: TextDates::default(),
     };
     let sql = translator.result(&bound.query, &mut output, export.as_ref())?;
     tracing::debug!("{sql}");
-    let Translator { inputs, functions, row_bytes, has_arrow_dates, .. } = translator;
-    let output = Output::new(output, has_arrow_dates || export.is_some())?;
+    let Translator { inputs, functions, row_bytes, mut text_dates, .. } = translator;
+    text_dates.propagate(&mut bound.query);
+    let is_text = |id| export.is_some() || text_dates.0.contains(id);
+    let output = Output::new(output, bound.query.output.iter().map(is_text).collect())?;
     let (memory, warnings) = (catalog.request.memory, catalog.warnings.clone());
     let functions = functions.into_iter().map(|(_, function)| function).collect();
     Ok(Program { sql, inputs, functions, output, export, in_order, row_bytes, memory, warnings })
@@ -94,6 +98,5 @@ struct Translator<'a> {
     /// Each with what identifies its kernel, if calls can share it.
     functions: Vec<(Option<String>, Arc<Function>)>,
     row_bytes: usize,
-    /// It has dates of Parquet, `to_date` or a foreign call, which released programs get as text.
-    has_arrow_dates: bool,
+    text_dates: TextDates,
 }

@@ -145,7 +145,6 @@ impl Translator<'_> {
             let Some((_, member)) = members.find(name) else { return Ok(None) };
             let sql = format!("get_field({}, {})", value.sql, self.scalar(&lit(name))?.sql);
             value = Value::new(sql, member.data_type().clone());
-            self.has_arrow_dates |= value.ty == DataType::Date32;
         }
         Ok(Some(value))
     }

@@ -4,6 +4,7 @@ use super::Translator;
 use super::rows::{Block, Rows};
 use super::value::{Origin, Value, identifier};
 use crate::input::{Input, InputSource, Table};
+use crate::output::needs_export;
 use arrow_schema::DataType;
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result, paths};
@@ -61,6 +62,11 @@ impl Translator<'_> {
             };
             self.values.insert(*id, number);
         }
+        for ((id, (_, ty)), value) in ids.iter().zip(&columns).zip(&values) {
+            if !ty.is_physical() && !needs_export(&value.ty, ty) {
+                self.text_dates.0.insert(*id);
+            }
+        }
         self.bind(&ids, values);
         Ok(rows)
     }
@@ -74,7 +80,6 @@ impl Translator<'_> {
             _ => Origin::Stored,
         };
         let value = Value { origin, ..Value::new(identifier(name), field.data_type().clone()) };
-        self.has_arrow_dates |= matches!(value.ty, DataType::Date32 | DataType::Date64);
         let is_uuid = *ty == SqlType::String && value.ty == DataType::FixedSizeBinary(16);
         if is_uuid { self.physical(&value, ty) } else { Ok(value) }
     }

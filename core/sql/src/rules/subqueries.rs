@@ -308,6 +308,10 @@ impl Rewriter<'_> {
         let on = self.decorrelate(&mut query, at.rows())?;
         if !one_row && !at_most_one {
             self.aggregate_first_column(&mut query, "single_value")?;
+            // The check follows the join, because a group that no outer row reads is no error.
+            let count = self.aggregate(block(&mut query), "count", lit(1))?;
+            let count = call("_single_row", [self.export(&mut query, "_rows", count)?.expr()]);
+            value = Expr::Case { when: vec![(count.eq(1), value)], otherwise: None };
         }
         // An inner join can take a comparison with the value as its key.
         let kind = if has_one_row(&query) { JoinKind::Inner } else { JoinKind::Left };

@@ -65,7 +65,7 @@ pub(super) fn to_date(mut args: Vec<Typed>) -> Result<Typed> {
     let time = match &args[..] {
         // As in DataFusion, a number is days since 1970.
         [days] if days.ty == SqlType::Int => {
-            return call("+", vec![cast(int(0), &SqlType::Date)?, args.remove(0)]);
+            call("+", vec![cast(int(0), &SqlType::Date)?, args.remove(0)])?
         }
         [_] => args.remove(0),
         // In a Java pattern without hours, `mm` is a template's month rather than the minute.
@@ -74,7 +74,7 @@ pub(super) fn to_date(mut args: Vec<Typed>) -> Result<Typed> {
         }
         _ => to_timestamp(args)?,
     };
-    cast(time, &SqlType::Date)
+    Ok(physical::call("_to_date", vec![cast(time, &SqlType::Date)?])?.with_type(SqlType::Date))
 }
 
 /// A pattern is a template only if it is not valid in Java, as `YYYY` and `DD` are not.

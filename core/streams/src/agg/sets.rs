@@ -11,7 +11,6 @@ use arrow_array::{ArrayRef, Int64Array};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::Result;
-use wellhead_expr::failures::{self, FailureKind};
 
 pub struct SetAggregate {
     pub ty: [Type; 1],
@@ -22,7 +21,7 @@ pub struct SetAggregate {
 pub enum SetOutput {
     List,
     Histogram,
-    /// The value of a scalar subquery, which must not have several rows.
+    /// The value of a scalar subquery, or null if it has several rows.
     Single,
     /// Creates the accumulator through which the values are passed for each result.
     Fold(Box<dyn Fn() -> Result<Box<dyn Accumulator>> + Send>),
@@ -53,12 +52,7 @@ impl CountedSet {
 
     fn single(&self) -> Option<&[u8]> {
         let (value, (_, count)) = self.values.first_key_value()?;
-        if self.values.len() == 1 && *count == 1 {
-            return Some(value);
-        }
-        let example = || "a scalar subquery with more than one row".to_owned();
-        failures::report(FailureKind::InvalidArgument, 1, &example);
-        None
+        (self.values.len() == 1 && *count == 1).then_some(&**value)
     }
 
     /// The values with their counts, in arrival order.

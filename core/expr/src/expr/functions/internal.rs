@@ -18,12 +18,14 @@ use wellhead_base::Result;
 const PACKED: Type = Type::Decimal { precision: DIGITS_MAX, scale: 0 };
 
 pub(super) const TABLE: &[Function] = &[
-    row(TRY, &[], (1, 1), "_try(a): a, whose failures are not counted", |a| {
-        Ok(BoundCall::Kernel(a.unify(&[0])?, Arc::new(|args, _| Ok(args[0].array().clone()))))
-    }),
+    row(TRY, &[], (1, 1), "_try(a): a, whose failures are not counted", identity),
+    row("_to_date", &[], (1, 1), "_to_date(a): a, which JSON output has as text", identity),
     row("_multiply", &[], (3, 3), "_multiply(a, b, scale): rounded", decimal_arith::at_scale),
     row("_divide", &[], (3, 3), "_divide(a, b, scale): truncated", decimal_arith::at_scale),
     row("_saturate", &[], (2, 2), "_saturate(a, scale): a clamping cast", decimal_arith::saturate),
+    row("_single_row", &[], (1, 1), "_single_row(count): fails above 1", |a| {
+        ints(a, &[Type::Int], |args, row| Some(int(&args[0], row)).filter(|count| *count <= 1))
+    }),
     row("_sha256", &[], (1, 1), "_sha256(a): in hexadecimal", |a| {
         bytes::text_or_bytes(a, 0)?;
         Ok(bytes::encode(|b, out| bytes::write_hex(&sha2::Sha256::digest(b), out)))
@@ -74,6 +76,10 @@ pub(super) const TABLE: &[Function] = &[
 
 /// Computes a row whose arguments are not null.
 type PerRow<T> = fn(&[Value], usize) -> Option<T>;
+
+fn identity(args: &mut Args<'_>) -> Result<BoundCall> {
+    Ok(BoundCall::Kernel(args.unify(&[0])?, Arc::new(|args, _| Ok(args[0].array().clone()))))
+}
 
 fn coerce(args: &mut Args<'_>, types: &[Type]) -> Result<()> {
     types.iter().enumerate().try_for_each(|(i, ty)| args.coerce(i, ty))

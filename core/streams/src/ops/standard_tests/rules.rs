@@ -216,7 +216,7 @@ fn failed_values_are_reported_or_fail_a_strict_source() {
     for (value, function, message) in [
         ("v", "sum", "overflow in 1 value: an aggregate that exceeds int"),
         ("v % g", "max", "division by zero in 2 values"),
-        ("v", "single_value", "a scalar subquery with more than one row"),
+        ("_single_row(v)", "single_value", "a scalar subquery with more than one row"),
     ] {
         let mut plan = Plan::default();
         let source = plan.source("a", "stream", &Type::Int);
