@@ -81,8 +81,10 @@ impl Frame {
     }
     /// The columns' types, as the engine writes them.
     fn types(&self) -> Vec<String> {
-        let text =
-            |t: &DataType| Type::of_arrow(t).map_or_else(|| t.to_string(), |t| t.to_string());
+        let text = |t: &DataType| match t {
+            DataType::Date32 => "date".to_owned(),
+            _ => Type::of_arrow(t).map_or_else(|| t.to_string(), |t| t.to_string()),
+        };
         self.batch.schema().fields().iter().map(|f| text(f.data_type())).collect()
     }
     /// The kind of a type ("list", "struct", "map" or a scalar) and the types inside it.

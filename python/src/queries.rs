@@ -5,10 +5,13 @@ use crate::frame::Frame;
 use crate::session::{STACK_BYTES, parameters};
 use crate::streams::raise;
 use crate::wait::{self, ForkGuard, seconds};
+use arrow_array::RecordBatch;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use std::sync::Arc;
 use wellhead::pipelines::{Client, StatementResult};
+use wellhead::streams::chunk::kernel;
+use wellhead::streams::logical::SqlType;
 use wellhead_base::Result;
 
 #[pyclass(name = "_QueryClient", module = "wellhead._wellhead", frozen)]
@@ -32,6 +35,17 @@ fn convert(result: StatementResult) -> Result<(String, Option<Frame>)> {
     let mut batch = rows.to_record_batch()?;
     if batch.num_columns() > rows.columns.len() {
         batch.remove_column(rows.columns.len());
+    }
+    if result.types.contains(&SqlType::Date) {
+        let mut columns = Vec::new();
+        for ((field, ty), column) in
+            rows.schema.fields().iter().zip(&result.types).zip(&rows.columns)
+        {
+            // A frame cannot convert times and intervals to Python.
+            let column = if *ty == SqlType::Date { ty.export(column)? } else { column.clone() };
+            columns.push((&field.name, column, true));
+        }
+        batch = RecordBatch::try_from_iter_with_nullable(columns).map_err(kernel)?;
     }
     Ok((result.message, Some(Frame::new(&batch))))
 }

@@ -64,6 +64,7 @@ impl Table {
 impl Table {
     /// `source` is a plan source as JSON. `columns` may include `_timestamp`, `_partition`,
     /// `_offset` and `_topic`; each has its SQL type and time zone. `pandas` is schema metadata.
+    /// With `has_null_keys`, a record without a key is a row of the table, as in SQL.
     #[new]
     fn new(
         source: &str,
@@ -72,6 +73,7 @@ impl Table {
         client: Vec<(String, String)>,
         timeout: f64,
         told: Py<ScanReport>,
+        has_null_keys: bool,
     ) -> PyResult<Self> {
         let wrong = |e: &dyn std::fmt::Display| PyValueError::new_err(e.to_string());
         let source: Value = serde_json::from_str(source).map_err(|e| wrong(&e))?;
@@ -94,7 +96,10 @@ impl Table {
             .collect();
         nodes
             .push(json!({ "op": { "select": { "columns": read, "keep": false } }, "inputs": [0] }));
-        let plan = plan(&nodes)?;
+        let mut plan = plan(&nodes)?;
+        if has_null_keys && let Some(select) = plan.nodes.pop() {
+            plan.push_standard(select.op, select.inputs);
+        }
         let rows = Chunk::empty(&of(&plan)?).to_record_batch().map_err(|e| raise(&e))?;
         let rows = Frame::new(&rows).batch().schema();
         let (mut fields, mut typed) = (Vec::new(), Vec::new());

@@ -41,7 +41,7 @@ def test_a_file_of_a_spreadsheet(broker, tmp_path):
     with pytest.warns(UserWarning, match="encoding: windows-1252, guessed"):
         loaded = wellhead.load(path, bootstrap=broker, key="id", time="day")
     assert (loaded.topic, loaded.rows, loaded.dropped) == ("sales", 2, 0)
-    assert loaded.sql == "CREATE STREAM sales (id int KEY, city string, amount float, day timestamp) WITH (format = 'json', key_format = 'text', timestamp = 'day');"
+    assert loaded.sql == "CREATE STREAM sales (id int KEY, city string, amount float, day date) WITH (format = 'json', key_format = 'text', timestamp = 'day');"
     day = int(datetime.datetime(2024, 12, 31, tzinfo=datetime.timezone.utc).timestamp() * 1000)
     assert values(broker, "sales", 2)[0] == (b"1", ROWS[0], day)
     # What is there is not doubled.

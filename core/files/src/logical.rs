@@ -36,6 +36,7 @@ fn logical_type(field: &Field) -> SqlType {
         DataType::Null => SqlType::Null,
         DataType::Date32 | DataType::Date64 => SqlType::Date,
         DataType::Time32(_) | DataType::Time64(_) => SqlType::Time,
+        DataType::Duration(_) => SqlType::Interval,
         DataType::Dictionary(_, of) => logical_type(&Field::new("", (**of).clone(), true)),
         DataType::List(of)
         | DataType::LargeList(of)

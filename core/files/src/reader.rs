@@ -20,7 +20,7 @@ use std::time::SystemTime;
 use wellhead_base::paths::WorkingDir;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::Type;
-use wellhead_formats::topic_schema::{self, SqlType, TopicSchema};
+use wellhead_formats::topic_schema::{self, TopicSchema};
 
 /// The default number of rows per batch.
 const ROWS: usize = 8_192;
@@ -231,11 +231,7 @@ impl Reader {
     /// The schema of a topic that has these rows in `format`. Call it before `project`.
     #[doc(hidden)]
     pub fn topic_schema(&self, format: wellhead_formats::Format) -> TopicSchema {
-        let column = |c: &Column| {
-            let is_date = c.date && c.field.ty == Type::Timestamp;
-            let ty = if is_date { SqlType::Date } else { (&c.field.ty).into() };
-            topic_schema::Column::new(&c.field.name, ty)
-        };
+        let column = |c: &Column| topic_schema::Column::new(&c.field.name, c.sql_type());
         let mut schema = TopicSchema::new(format, self.columns.iter().map(column).collect());
         self.rows.refine(&mut schema);
         schema

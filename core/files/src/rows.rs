@@ -4,6 +4,7 @@ use crate::findings::{Finding, UnreadableRows};
 use arrow_array::ArrayRef;
 use std::io::BufRead;
 use wellhead_base::{Error, Result};
+use wellhead_expr::logical::SqlType;
 use wellhead_expr::types::nearest;
 use wellhead_expr::{Field, Type};
 use wellhead_formats::topic_schema::TopicSchema;
@@ -21,6 +22,11 @@ pub struct Column {
 impl Column {
     pub fn new(name: &str, ty: Type) -> Column {
         Column { field: Field::new(name, ty), date: false }
+    }
+    #[doc(hidden)]
+    pub fn sql_type(&self) -> SqlType {
+        let is_date = self.date && self.field.ty == Type::Timestamp;
+        if is_date { SqlType::Date } else { (&self.field.ty).into() }
     }
 }
 

@@ -12,6 +12,8 @@ pub struct PushQuery {
     query: Query,
     until: Until,
     types: Vec<SqlType>,
+    /// The select list and its fields' indexes. A live table has none: updates need the whole key.
+    projection: Option<(Arc<Schema>, Vec<usize>)>,
     /// The rows that LIMIT still allows.
     remaining: usize,
 }
@@ -32,18 +34,21 @@ impl PushQuery {
             unreachable!("a SELECT has a node");
         };
         let query = Query::open(&plan, node, properties, until, timeout)?;
-        let types = query.schema().fields().iter().map(|f| catalog.result_type(node, f)).collect();
-        Ok(PushQuery { query, until, types, remaining })
+        let listed = catalog.result_fields().filter(|_| until == Until::Now || !query.is_table());
+        let projection = listed.map(|names| projection(query.schema(), names)).transpose()?;
+        let schema = projection.as_ref().map_or(query.schema(), |(schema, _)| schema);
+        let types = schema.fields().iter().map(|f| catalog.result_type(node, f)).collect();
+        Ok(PushQuery { query, until, types, projection, remaining })
     }
 
     pub fn schema(&self) -> &Arc<Schema> {
-        self.query.schema()
+        self.projection.as_ref().map_or(self.query.schema(), |(schema, _)| schema)
     }
     pub fn types(&self) -> &[SqlType] {
         &self.types
     }
     pub fn is_table(&self) -> bool {
-        self.query.is_table()
+        self.query.is_table() && self.projection.is_none()
     }
     pub fn dropped_records(&self) -> DroppedRecords {
         self.query.dropped_records()
@@ -62,15 +67,26 @@ impl PushQuery {
     ) -> Result<Option<Vec<Chunk>>> {
         if self.remaining == 0 {
             return Ok(None);
-        } else if self.until == Until::Now && self.is_table() {
+        } else if self.until == Until::Now && self.query.is_table() {
             let rows = self.query.finish(std::mem::take(&mut self.remaining), keep_waiting)?;
-            return Ok(rows.map(|rows| vec![rows]));
+            return Ok(rows.map(|rows| vec![self.project(rows)]));
         }
         let mut chunks = self.query.next(wait)?;
         for chunk in chunks.iter_mut().flatten() {
-            *chunk = chunk.slice(0, chunk.len().min(self.remaining));
+            *chunk = self.project(chunk.slice(0, chunk.len().min(self.remaining)));
             self.remaining -= chunk.len();
         }
         Ok(chunks)
     }
+
+    fn project(&self, rows: Chunk) -> Chunk {
+        let Some((schema, indexes)) = &self.projection else { return rows };
+        rows.replace(schema.clone(), indexes.iter().map(|at| rows.columns[*at].clone()).collect())
+    }
+}
+
+fn projection(all: &Schema, names: &[String]) -> Result<(Arc<Schema>, Vec<usize>)> {
+    let indexes = names.iter().map(|name| all.find(name)).collect::<Result<Vec<_>>>()?;
+    let fields = indexes.iter().map(|at| all.fields()[*at].clone()).collect();
+    Ok((Schema::new(fields, 0)?, indexes))
 }

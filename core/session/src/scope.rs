@@ -178,9 +178,9 @@ impl<'a> Resolver<'a> {
         if scope.catalog.contains(&name) {
             return Ok(());
         }
-        let found = self.topics.discover(&topic, scope.catalog.registry.as_deref())?;
-        let columns = found.schema.columns().into_iter().map(|column| (column.name, column.ty));
-        scope.catalog.add_topic(&name, found.source(&name, &self.usage), columns.collect())?;
+        let mut found = self.topics.discover(&topic, scope.catalog.registry.as_deref())?;
+        found.apply_inferred_names(&self.usage);
+        scope.catalog.add_topic(&name, found.source(&name, &self.usage), found.listed())?;
         scope.warnings.extend(found.warning);
         scope.relations.push(Relation { name, origin: found.origin, schema: Some(found.schema) });
         Ok(())

@@ -126,7 +126,7 @@ impl Session {
         let result = self.names.client.execute_statement(statement, self.names.topics.timeout)?;
         let Some(rows) = result.rows else { return sink.message(result.message) };
         sink.warnings(result.message.lines().map(str::to_owned).collect());
-        sink.rows(&rows)
+        sink.rows(&printable(rows, &result.types, self.options.keeps_physical)?)
     }
 
     fn show(&self, what: Show, sink: &mut dyn RowSink) -> Result<()> {

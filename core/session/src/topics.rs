@@ -19,6 +19,9 @@ const INFERENCE_BYTES: usize = 32 << 20;
 /// The same for a stored schema, which only the records of other producers can widen.
 const WIDENING_BYTES: usize = 4 << 20;
 const KEY: &str = "key";
+const VALUE: &str = "value";
+/// The column of a log file.
+const LINE: &str = "line";
 
 /// A cluster's topics, as one principal sees them.
 #[derive(Clone)]
@@ -33,8 +36,8 @@ pub struct Topics {
 #[derive(Default)]
 pub struct Usage {
     pub is_continuous: bool,
-    /// It reads the record key, which a stored schema omits if the value repeats it.
-    pub key: bool,
+    /// Its names and keywords, apart from aliases.
+    words: Vec<String>,
     /// The names in the windows of a continuous query. One of them is the event time.
     pub window_arguments: Vec<String>,
 }
@@ -51,10 +54,16 @@ impl Usage {
                 (_, Token::Word(word)) if in_window => {
                     self.window_arguments.push(word.value.clone());
                 }
-                (_, Token::Word(word)) => self.key |= word.value.eq_ignore_ascii_case(KEY),
+                (before, Token::Word(word)) if !is_any(before, "AS") => {
+                    self.words.push(word.value.clone());
+                }
                 _ => {}
             }
         }
+    }
+
+    fn mentions(&self, name: &str) -> bool {
+        self.words.iter().chain(&self.window_arguments).any(|word| word.eq_ignore_ascii_case(name))
     }
 }
 
@@ -180,13 +189,57 @@ fn registered(subject: Registered, name: &str, id: Option<u32>) -> Result<(Forma
 }
 
 impl Discovered {
+    /// A key or value of one column also has the name that inference gives it, so that storing a
+    /// schema breaks no query.
+    pub fn apply_inferred_names(&mut self, usage: &Usage) {
+        let (all, schema) = (self.schema.columns(), &mut self.schema);
+        if self.origin != Origin::Stored {
+            return;
+        }
+        let rename = |column: &mut Column, name: &str| {
+            if !usage.mentions(&column.name) && !has_column(&all, name) {
+                name.clone_into(&mut column.name);
+            }
+        };
+        if let [key] = &mut schema.key[..]
+            && usage.mentions(KEY)
+            && is_unnamed(&schema.key_format)
+            && !has_column(&schema.value, &key.name)
+        {
+            rename(key, KEY);
+        }
+        if let [value] = &mut schema.value[..]
+            && (usage.mentions(VALUE) || value.name == LINE)
+            && is_unnamed(&schema.format)
+            && schema.time.is_none()
+        {
+            rename(value, VALUE);
+        }
+    }
+
+    /// The columns of `*`. A query's internal key columns, such as `_row_id`, are not among them.
+    pub fn listed(&self) -> Vec<(String, SqlType)> {
+        let is_internal = |name: &str| {
+            self.origin == Origin::Stored
+                && name.starts_with('_')
+                && name != "_key"
+                && !has_column(&self.schema.value, name)
+        };
+        let columns = self.schema.columns().into_iter().filter(|column| !is_internal(&column.name));
+        columns.map(|column| (column.name, column.ty)).collect()
+    }
+
     pub fn source(&self, topic: &str, usage: &Usage) -> Source {
         let schema = &self.schema;
         let fields = |columns: &[Column]| columns.iter().map(Column::field).collect::<Vec<_>>();
-        let ((mut key, value), mut key_format) =
+        let ((mut key, mut value), mut key_format) =
             (schema.source_columns(), schema.key_format.clone());
-        let has_unread_key = key.is_empty() && !schema.key.is_empty();
-        if usage.key && has_unread_key && !value.iter().any(|c| c.name.eq_ignore_ascii_case(KEY)) {
+        // Continuous joins depend on a table's key columns.
+        let is_key_redundant = !schema.key.is_empty()
+            && (key.is_empty() || !usage.is_continuous && self.origin == Origin::Stored)
+            && self.listed().iter().all(|(name, _)| has_column(&schema.value, name));
+        if usage.mentions(KEY) && is_key_redundant && !has_column(&schema.value, KEY) {
+            value.clone_from(&schema.value);
             (key, key_format) = (vec![Column::new(KEY, SqlType::String)], Format::Text);
         }
         let windowed = value.iter().filter(|_| !schema.is_table).find(|column| {
@@ -208,4 +261,13 @@ impl Discovered {
             strict: false,
         }
     }
+}
+
+fn has_column(columns: &[Column], name: &str) -> bool {
+    columns.iter().any(|column| column.name.eq_ignore_ascii_case(name))
+}
+
+/// Whether a payload is one value without a field name.
+fn is_unnamed(format: &Format) -> bool {
+    matches!(format, Format::Raw | Format::Text | Format::Int64 | Format::Int32 | Format::Double)
 }

@@ -70,6 +70,7 @@ def table(
             old, values = _types(source.get("key", [])), _types(source["fields"])
             keys = key or (None if key_format == "registry" else old)
             _replace_key(relation, declare(source["topic"], {**old, **values}, keys, "json"))
+        relation["is_sql_table"] = source["kind"] != "stream"
         if latest or source["kind"] == "global":
             source["kind"] = "table"
         if time is not None:
@@ -86,8 +87,8 @@ def table(
 
 
 def _resolve(cluster: _Cluster, name: str, timeout: float) -> Dict[str, Any]:
-    # A stored schema has the column `key` only for a query that names it.
-    script = _Script(f"SELECT key FROM {quoted(name)}", "null")
+    # A stored schema has the columns `key` and `value` only for a query that names them.
+    script = _Script(f"SELECT key, value FROM {quoted(name)}", "null")
     executed = script.execute(cluster.properties(), timeout, None, None, [])
     for warning in executed["warnings"]:
         logging.getLogger("wellhead").warning(warning)

@@ -244,7 +244,9 @@ class TopicTable:
 
     def to_pandas(self) -> Any:
         """Reads the topic into a DataFrame, with the index of the frame that `load` wrote."""
-        return self.to_arrow().to_pandas()
+        from ._pandas import to_pandas
+
+        return to_pandas(self.to_arrow())
 
     def to_polars(self) -> Any:
         """Reads the topic into a Polars DataFrame."""
@@ -278,7 +280,8 @@ class TopicTable:
         relation = self._topic.relation
         columns = [(c, t, relation.get("zones", {}).get(c)) for c, t in self.schema.items()]
         pandas = relation.get("pandas") if "*" in self._wanted else None
-        return _Table(source, columns, pandas, client, self._timeout, self._topic.told)
+        told, has_null_keys = self._topic.told, relation.get("is_sql_table", False)
+        return _Table(source, columns, pandas, client, self._timeout, told, has_null_keys)
 
     def _view(self) -> Any:
         return self._topic.relation["select"](self.columns)

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use wellhead::admin::NewTopic;
-use wellhead::streams::sql::{Column as SqlColumn, Kind, Statement};
+use wellhead::streams::sql::Statement;
 use wellhead::streams::{Field, Format, Scalar, Type};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
 use wellhead_base::paths::WorkingDir;
@@ -186,14 +186,13 @@ impl Outcome {
         let among = matches!(self.format, Some(Format::Csv { .. }));
         let mut columns = Vec::new();
         for c in &self.columns {
-            let ty = if scaled == Some(c) { Type::Timestamp } else { c.field.ty.clone() };
-            columns.push(SqlColumn { name: c.field.name.clone(), ty, key: key(c) && !among });
+            let ty = if scaled == Some(c) { Type::Timestamp.into() } else { c.sql_type() };
+            columns.push((c.field.name.clone(), ty, key(c) && !among));
         }
         if among {
             with.retain(|(n, _)| n != "key_format");
         }
-        let name = job.topic.clone();
-        Some(Statement::Create { kind: Kind::Stream, name, if_not_exists: false, columns, with })
+        Some(Statement::create_stream(job.topic.clone(), columns, with))
     }
 
     /// Merges in another file's columns, widening types that differ.
@@ -201,7 +200,7 @@ impl Outcome {
         for c in reader {
             match self.columns.iter_mut().find(|o| o.field.name == c.field.name) {
                 None => self.columns.push(c.clone()),
-                Some(o) if o.field.ty == c.field.ty => {}
+                Some(o) if o.field.ty == c.field.ty => o.date &= c.date,
                 Some(o) => {
                     let both = [&o.field.ty, &c.field.ty];
                     let numbers = both.iter().all(|t| matches!(t, Type::Int | Type::Float));

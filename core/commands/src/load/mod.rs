@@ -47,7 +47,7 @@ fn describe_file(reader: &Reader) -> Vec<String> {
         .columns()
         .iter()
         .take(NAMED)
-        .map(|c| format!("{} {}", c.field.name, c.field.ty))
+        .map(|c| format!("{} {}", c.field.name, c.sql_type()))
         .collect();
     let more = reader.columns().len().saturating_sub(NAMED);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };

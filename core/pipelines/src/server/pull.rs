@@ -3,7 +3,7 @@
 
 use super::node::Node;
 use super::session::Session;
-use super::view::Views;
+use super::view::{ViewColumns, Views};
 use crate::catalog::{Object, plain_source};
 use crate::protocol::{Condition, FoundRows, Lookup, needs_local_engine};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -42,13 +42,14 @@ pub fn execute(
         Some(view) => view,
         None => {
             // An invalid query must not load the table.
-            let source = source_of(node, caller, &table)?;
+            let (source, columns) = source_of(node, caller, &table)?;
             key_range(&source.key, lookup)?;
-            views.open(node, caller, &table, source)?
+            views.open(node, caller, &table, source, columns)?
         }
     };
-    let fields = [&view.source.key[..], &view.source.fields[..]].concat();
-    let projection = projection(&fields, lookup)?;
+    let (fields, types) = (view.columns.fields.clone(), view.columns.types.clone());
+    let projection = projection(&view.columns, lookup)?;
+    check_key_is_visible(&view.columns, view.source.key.len(), lookup)?;
     let range = key_range(&view.source.key, lookup)?;
     let warning = view.await_current(node.now_ms(), lookup.fresh)?;
     let (mut rows, mut bytes) = (Vec::new(), 0);
@@ -63,23 +64,46 @@ pub fn execute(
         rows.push(BASE64_STANDARD.encode(row));
         Ok(())
     })?;
-    Ok(FoundRows { fields, projection, rows, warning })
+    Ok(FoundRows { fields, types, projection, rows, warning })
 }
 
-fn source_of(node: &Node, caller: &Identity, table: &Object) -> Result<Source> {
+fn source_of(node: &Node, caller: &Identity, table: &Object) -> Result<(Source, ViewColumns)> {
     let mut catalog = Catalog::new();
     let definition = table.relation.as_ref().map_or("", |relation| &relation.definition);
     catalog.import(node.resolve(caller, definition)?)?;
-    plain_source(&catalog, &table.name).map_err(|e| needs_local_engine(e.message()))
+    let source =
+        plain_source(&catalog, &table.name).map_err(|e| needs_local_engine(e.message()))?;
+    let fields = [&source.key[..], &source.fields[..]].concat();
+    let types = fields.iter().map(|f| catalog.field_type(&table.name, f)).collect::<Result<_>>()?;
+    let columns = catalog.columns(&table.name)?;
+    let listed = columns.iter().filter_map(|(name, _)| index_of(&fields, name)).collect();
+    Ok((source, ViewColumns { fields, types, listed }))
+}
+
+/// A caller cannot know a generated key such as `_row_id`, so its lookup would miss every row.
+fn check_key_is_visible(columns: &ViewColumns, key_len: usize, lookup: &Lookup) -> Result<()> {
+    let given = columns.fields[..key_len.min(lookup.key.len())].iter().enumerate();
+    let mut hidden = given.filter(|(at, _)| !columns.listed.contains(at)).map(|(_, f)| &f.name);
+    match hidden.find(|name| name.starts_with('_') && !name.starts_with("_key")) {
+        None => Ok(()),
+        Some(name) => Err(Error::invalid_arg(format!(
+            "the key of {} has the generated column {name}: filter it in a one-off query, or end \
+             its query with GROUP BY the columns to look up",
+            lookup.table
+        ))),
+    }
 }
 
 fn index_of(fields: &[Field], name: &str) -> Option<usize> {
     names::find(name, fields.iter().map(|field| field.name.as_str()))
 }
 
-fn projection(fields: &[Field], lookup: &Lookup) -> Result<Vec<usize>> {
+fn projection(
+    ViewColumns { fields, listed, .. }: &ViewColumns,
+    lookup: &Lookup,
+) -> Result<Vec<usize>> {
     if lookup.columns.is_empty() {
-        return Ok((0..fields.len()).collect());
+        return Ok(listed.clone());
     }
     let missing = |name| needs_local_engine(format!("{} stores no column {name}", lookup.table));
     lookup.columns.iter().map(|name| index_of(fields, name).ok_or_else(|| missing(name))).collect()

@@ -20,10 +20,11 @@ use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{
     Consumer, Event, OFFSET_BEGINNING, RecordSet, TopicMetadata, TopicPartition,
 };
-use wellhead_streams::Type;
 use wellhead_streams::format::{Decoder, InputCheck, SourceDecoder};
+use wellhead_streams::logical::SqlType;
 use wellhead_streams::plan::Source;
 use wellhead_streams::state::rows::{self, Layout, Rows};
+use wellhead_streams::{Field, Type};
 
 /// Beyond this number, the least recently used view of a node is closed.
 const VIEWS_MAX: usize = 64;
@@ -65,8 +66,9 @@ impl Views {
         caller: &Identity,
         table: &Object,
         source: Source,
+        columns: ViewColumns,
     ) -> Result<Arc<View>> {
-        let new = Arc::new(View::new(node, caller, table, source)?);
+        let new = Arc::new(View::new(node, caller, table, source, columns)?);
         let mut open = self.open.lock();
         if self.is_closed.load(Ordering::SeqCst) {
             return Err(try_again("the node is shutting down"));
@@ -106,8 +108,17 @@ impl Views {
     }
 }
 
+/// The fields of a view's rows, key first.
+pub struct ViewColumns {
+    pub fields: Vec<Field>,
+    pub types: Vec<SqlType>,
+    /// The indexes of those that `*` lists.
+    pub listed: Vec<usize>,
+}
+
 pub struct View {
     pub source: Source,
+    pub columns: ViewColumns,
     relation: Option<Relation>,
     topic: TopicMetadata,
     consumer: Consumer,
@@ -135,7 +146,13 @@ struct Progress {
 }
 
 impl View {
-    fn new(node: &Node, caller: &Identity, table: &Object, source: Source) -> Result<View> {
+    fn new(
+        node: &Node,
+        caller: &Identity,
+        table: &Object,
+        source: Source,
+        columns: ViewColumns,
+    ) -> Result<View> {
         let client = node.admin(caller)?;
         let topic = client.topic(&source.topic)?.ok_or_else(|| {
             let why = format!("the topic {} of {} does not exist", source.topic, table.name);
@@ -150,6 +167,7 @@ impl View {
         let consumer = Consumer::new(client.access.properties().into_iter().chain(own))?;
         Ok(View {
             source,
+            columns,
             relation: table.relation.clone(),
             topic,
             consumer,

@@ -188,7 +188,7 @@ impl Client {
         self.admin.extension_request(&body, deadline.remaining())?;
         let plural = if rows.len() == 1 { "" } else { "s" };
         let message = format!("{} row{plural} into {}", rows.len(), entry.name);
-        Ok(StatementResult { message, rows: None })
+        Ok(StatementResult { message, rows: None, types: Vec::new() })
     }
 
     fn submit(&self, statement: &ScriptStatement, deadline: Deadline) -> Result<StatementResult> {

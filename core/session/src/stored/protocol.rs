@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::Field;
+use wellhead_streams::logical::SqlType;
 
 /// The prefix of the stored queries' groups, transactional ids and internal topics. The group
 /// coordinator knows it too, and never expires these groups' offsets.
@@ -156,6 +157,9 @@ pub struct Condition {
 #[derive(Serialize, Deserialize)]
 pub struct FoundRows {
     pub fields: Vec<Field>,
+    /// The SQL type of each field. Release 0.3 sends none.
+    #[serde(default)]
+    pub types: Vec<SqlType>,
     /// The indexes of the requested columns.
     pub projection: Vec<usize>,
     /// Whole rows in the changelogs' encoding, as base64. JSON would lose NaN and long decimals.

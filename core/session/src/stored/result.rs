@@ -3,6 +3,7 @@
 use super::protocol::{Executed, FoundRows, to_json};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use wellhead_base::{Code, Error, Result};
+use wellhead_streams::logical::SqlType;
 use wellhead_streams::state::rows::{self, Layout, Rows};
 use wellhead_streams::{Chunk, Field, Format, Schema};
 
@@ -13,6 +14,9 @@ pub struct StatementResult {
     /// A status line, or the text of EXPLAIN. With rows it is empty, or a warning about them.
     pub message: String,
     pub rows: Option<Chunk>,
+    /// The SQL type of each column. Empty if only the physical types are known.
+    #[doc(hidden)]
+    pub types: Vec<SqlType>,
 }
 
 impl StatementResult {
@@ -33,7 +37,7 @@ impl StatementResult {
     pub(super) fn from_statement(executed: Executed) -> Result<StatementResult> {
         let Executed { message, columns: fields, rows, .. } = executed;
         if fields.is_empty() {
-            return Ok(StatementResult { message, rows: None });
+            return Ok(StatementResult { message, rows: None, types: Vec::new() });
         }
         let rows: Vec<String> = rows.iter().map(to_json).collect();
         let payloads: Vec<_> = rows.iter().map(|row| Some(row.as_bytes())).collect();
@@ -42,7 +46,7 @@ impl StatementResult {
             return Err(malformed());
         }
         let chunk = Chunk::new(Schema::new(fields, 0)?, decoded.columns, vec![0; rows.len()]);
-        Ok(StatementResult { message, rows: Some(chunk) })
+        Ok(StatementResult { message, rows: Some(chunk), types: Vec::new() })
     }
 
     pub(super) fn from_lookup(found: FoundRows) -> Result<StatementResult> {
@@ -54,7 +58,9 @@ impl StatementResult {
         let (fields, columns): (Vec<_>, Vec<_>) =
             found.projection.iter().map(select).collect::<Option<_>>().ok_or_else(malformed)?;
         let chunk = Chunk::new(Schema::new(fields, 0)?, columns, vec![0; encoded.len()]);
-        Ok(StatementResult { message: found.warning, rows: Some(chunk) })
+        let types =
+            found.projection.iter().filter_map(|at| found.types.get(*at).cloned()).collect();
+        Ok(StatementResult { message: found.warning, rows: Some(chunk), types })
     }
 }
 

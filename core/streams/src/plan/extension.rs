@@ -81,7 +81,8 @@ impl Node {
 
 impl Plan {
     /// Like `push`, for a node of a SQL statement.
-    pub(crate) fn push_standard(&mut self, op: NodeOp, inputs: Vec<NodeId>) -> NodeId {
+    #[doc(hidden)]
+    pub fn push_standard(&mut self, op: NodeOp, inputs: Vec<NodeId>) -> NodeId {
         let has_rules = match &op {
             NodeOp::Aggregate(_) | NodeOp::ToTable => true,
             NodeOp::Join(_) | NodeOp::UnboundedJoin(_) => true,
@@ -180,6 +181,11 @@ impl Plan {
     /// Whether release 0.3 would reject the plan.
     #[doc(hidden)]
     pub fn has_extensions(&self) -> bool {
+        self.nodes.iter().any(|node| node.marker_text().is_some()) || self.has_new_operators()
+    }
+
+    /// Whether it has an aggregate, a window function or an UNNEST that release 0.3 lacks.
+    pub(crate) fn has_new_operators(&self) -> bool {
         let Ok(checked) = self.check() else { return true };
         let is_new = |agg: &super::Agg| NEW_AGGREGATES.contains(&agg.function.as_str());
         self.nodes.iter().zip(&checked.of_plan).any(|(node, at)| match &node.op {
@@ -192,7 +198,7 @@ impl Plan {
                     other => !other.is_incremental(),
                 })
             }
-            _ => node.marker_text().is_some(),
+            _ => false,
         })
     }
 

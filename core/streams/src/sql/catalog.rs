@@ -100,6 +100,8 @@ struct CatalogObject {
     types: LogicalTypes,
     /// The columns that `*` lists, unless it lists all in their order.
     listed: Option<Vec<String>>,
+    /// Release 0.3.0 refused its statement, and so every query that reads it.
+    is_new: bool,
 }
 impl CatalogObject {
     fn new(entry: Entry, kind: Kind, schema: Arc<Schema>) -> CatalogObject {
@@ -114,6 +116,7 @@ impl CatalogObject {
             definition: None,
             types: LogicalTypes::new(),
             listed: None,
+            is_new: false,
         }
     }
     fn topic(&self) -> Option<&str> {
@@ -135,6 +138,7 @@ pub struct Catalog {
     /// The objects that got a source node from the current statement, for rollback.
     newly_read: Vec<usize>,
     last_select: (NodeId, LogicalTypes),
+    last_select_list: Option<Vec<String>>,
     pub(super) rule_version: RuleVersion,
     pub(super) plans_once: bool,
     /// The user-defined scalar functions.
@@ -376,6 +380,7 @@ impl Catalog {
                 let (rows, types) = self.plan_query(plan, q, Context::default())?;
                 plan.check()?;
                 self.last_select = (rows.node, types);
+                self.last_select_list = rows.listed;
                 Ok(QueryResult::Query(rows.node))
             }
             Statement::Explain(q) => {
@@ -526,7 +531,7 @@ impl Catalog {
         let grace_ms = o.duration("grace")?;
         let is_view = o.bool(option::MATERIALIZED)?.unwrap_or(false);
         o.finish()?;
-        let cx = Context { grace_ms, target: Some(kind), ..Context::default() };
+        let cx = Context { grace_ms, target: Some(kind), is_new: is_view, ..Context::default() };
         let (mut r, types) = self.plan_query(plan, q, cx)?;
         let kind = if is_view && !r.table { Kind::Stream } else { kind };
         match (kind, r.table) {
@@ -554,6 +559,8 @@ impl Catalog {
             inherits_grace,
             types,
             materialized: is_view,
+            listed: r.listed,
+            is_new: r.is_new,
             ..CatalogObject::new(entry, kind, r.schema)
         })
     }
@@ -566,6 +573,9 @@ impl Catalog {
         cx: Context,
     ) -> Result<(Relation, LogicalTypes)> {
         let bound = self.bind(q)?;
+        let inputs = self.with_view_inputs(q.relations().iter().map(|r| &r.name));
+        let is_new = cx.is_new || inputs.iter().any(|name| self.objects[self.indexes[name]].is_new);
+        let cx = Context { is_new, ..cx };
         let rows = with_large_stack(|| backend::query(plan, self, &bound, cx))
             .map_err(|e| q.locate(bound.columns.name_in_error(&e)))?;
         let types = columns::result_types(&bound, &rows);
@@ -664,7 +674,7 @@ fn defined(
     plan: &Plan,
     checked: Option<&Checked>,
     entry: Entry,
-    EntryDetails { definition, types, listed, materialized }: EntryDetails,
+    EntryDetails { definition, types, listed, is_new, materialized }: EntryDetails,
 ) -> Result<CatalogObject> {
     match definition {
         Some(text) if entry.source.is_none() => CatalogObject::view(&entry.name, &text),
@@ -673,6 +683,7 @@ fn defined(
             definition,
             types,
             listed,
+            is_new,
             ..object(plan, checked, entry)?
         }),
     }

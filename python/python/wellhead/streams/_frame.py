@@ -204,6 +204,8 @@ def _python(values: List[Any], type: str) -> List[Any]:
     """The border's values as Python's own."""
     if type == "timestamp":
         return [None if v is None else datetime_of_ms(v) for v in values]
+    if type == "date":
+        return [None if v is None else datetime_of_ms(v).date() for v in values]
     if type.startswith("list<"):
         inner = type[5:-1]
         return [None if v is None else _python(v, inner) for v in values]
@@ -217,7 +219,7 @@ def _engine(value: Any, type: str) -> Any:
     """A value as the border wants it."""
     if value is None:
         return None
-    if type == "timestamp":
+    if type in ("timestamp", "date"):
         return moment_ms(value) if is_moment(value) else value
     if type == "json" and not isinstance(value, str):
         return _json.dumps(value)

@@ -47,6 +47,8 @@ pub(super) struct Context {
     pub nested: bool,
     /// The result reaches the target through a join, an aggregate or a union.
     pub combined: bool,
+    /// The statement is new since release 0.3.0 whatever its query, as a materialized view is.
+    pub is_new: bool,
     pub emit: Option<Emit>,
     pub ttl_ms: Option<i64>,
     pub version: RuleVersion,

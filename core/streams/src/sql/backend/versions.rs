@@ -2,7 +2,7 @@
 //! finds its stores again. A later one replaces a deficient plan if no state can be lost.
 
 use super::queries::QueryPlanner;
-use super::relation::checked;
+use super::relation::{checked, upstream};
 use super::{Context, Relation};
 use crate::plan::{self, NodeKind, NodeOp, Plan, SourceKind};
 use crate::sql::{Catalog, Kind};
@@ -19,11 +19,21 @@ pub(in crate::sql) fn query(
 ) -> Result<Relation> {
     let with = |version| Candidate::new(plan, catalog, bound, Context { version, ..cx });
     let released = (!cx.bounded).then(|| with(RuleVersion::V1).ok()).flatten();
-    let chosen = match released.filter(|old| old.rows.table || !cx.creates_table()) {
+    let is_new = cx.is_new || released.as_ref().is_none_or(|old| !old.is_released(cx));
+    let mut chosen = match released.filter(|old| old.rows.table || !cx.creates_table()) {
+        Some(old) if cx.is_new => with(RuleVersion::V2).unwrap_or(old),
         Some(old) if old.deficiencies == 0 => old,
-        Some(old) => with(RuleVersion::V2).ok().filter(|new| new.replaces(&old)).unwrap_or(old),
+        Some(old) => match with(RuleVersion::V2) {
+            Ok(new) if new.replaces(&old) => new.with_columns_of(&old),
+            _ => old,
+        },
         None => with(RuleVersion::V2)?,
     };
+    if is_new {
+        chosen.rows.is_new = true;
+        chosen.rows.listed =
+            Some(chosen.rows.columns().into_iter().map(|(_, field)| field).collect());
+    }
     (*plan, *catalog) = (chosen.plan, chosen.catalog);
     Ok(chosen.rows)
 }
@@ -32,7 +42,8 @@ struct Candidate {
     plan: Plan,
     catalog: Catalog,
     rows: Relation,
-    /// The number of cross products, and of a table's subqueries that are only looked up.
+    /// The number of cross products, of a table's subqueries that are only looked up, and of full
+    /// joins that have one key for two null groups.
     deficiencies: usize,
     /// All sources are tables, from which state can be rebuilt.
     reads_tables: bool,
@@ -48,7 +59,7 @@ impl Candidate {
             && written.query.limit.is_none()
             && !matches!(&written.query.body, Body::Select(s)
                 if matches!(s.distinct, Distinct::On(_)));
-        if sorts && !rows.table && !cx.nested {
+        if sorts && !rows.table && !cx.nested && cx.target.is_none() {
             return Err(written.query.limit_position.annotate(&Error::invalid_arg(
                 "ORDER BY is not supported in a continuous query whose result is a stream: add \
                  LIMIT for a Top-N, or sort in a query without EMIT",
@@ -56,15 +67,42 @@ impl Candidate {
         }
         let (checked, _) = checked(&plan, rows.node)?;
         let retracts = cx.target == Some(Kind::Table) && !rows.windowed;
+        let is_grouped = |input: usize| {
+            let mut nodes = checked.ancestors([input]).into_iter().map(|at| &checked.nodes[at]);
+            nodes.any(|node| matches!(node.kind, NodeKind::Plan(NodeOp::Aggregate(_))))
+        };
+        let plans_once = catalog.plans_once;
         let deficient = checked.nodes.iter().filter(|node| match &node.kind {
             NodeKind::Plan(NodeOp::UnboundedJoin(_)) => node.located == Some(0),
             NodeKind::Plan(NodeOp::Join(join)) if retracts && join.prefix.starts_with(SUBQUERY) => {
                 node.shape == plan::Kind::Stream && node.store.is_none()
             }
+            NodeKind::Plan(NodeOp::Join(join)) if plans_once && join.how == plan::How::Outer => {
+                node.shape == plan::Kind::Table && node.inputs.iter().all(|i| is_grouped(i.node))
+            }
             _ => false,
         });
         let reads_tables = checked.sources().all(|(_, source)| source.kind == SourceKind::Table);
         Ok(Candidate { plan, catalog, rows, deficiencies: deficient.count(), reads_tables })
+    }
+
+    /// Whether release 0.3.0 ran the statement of this plan of version 1.
+    fn is_released(&self, cx: Context) -> bool {
+        (self.rows.table || !cx.creates_table())
+            && !upstream(&self.plan, self.rows.node).0.has_new_operators()
+    }
+
+    /// Keeps the order of the replaced plan's columns, and hides the key columns that it lacked.
+    fn with_columns_of(mut self, old: &Candidate) -> Candidate {
+        if self.rows.schema != old.rows.schema {
+            let mut listed: Vec<_> =
+                old.rows.schema.fields().iter().map(|f| f.name.clone()).collect();
+            listed.retain(|name| self.rows.schema.index(name).is_some());
+            let selected = self.rows.columns().into_iter().map(|(_, field)| field);
+            listed.extend(selected.filter(|field| old.rows.schema.index(field).is_none()));
+            self.rows.listed = Some(listed);
+        }
+        self
     }
 
     fn replaces(&self, old: &Candidate) -> bool {

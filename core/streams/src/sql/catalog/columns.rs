@@ -49,7 +49,19 @@ impl Catalog {
         rows: &[Vec<Expr>],
     ) -> Result<Vec<EncodedRecord>> {
         let o = &self.objects[self.object(into)?];
-        values::encode(&o.entry, &o.schema, &o.types, columns, rows)
+        values::encode(&o.entry, &o.schema, &o.types, columns.or(o.listed.as_deref()), rows)
+    }
+
+    /// The SQL type of a field of a stream or table, also of one that `*` omits.
+    #[doc(hidden)]
+    pub fn field_type(&self, name: &str, field: &Field) -> Result<SqlType> {
+        Ok(type_of(&self.objects[self.object(name)?].types, field))
+    }
+
+    /// The fields to show of the last SELECT. None: all of them.
+    #[doc(hidden)]
+    pub fn result_fields(&self) -> Option<&[String]> {
+        self.last_select_list.as_deref()
     }
 
     /// The SQL type of a field of the node that the last SELECT returned.

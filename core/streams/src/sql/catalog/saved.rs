@@ -17,6 +17,8 @@ pub(in crate::sql) struct EntryDetails {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) listed: Option<Vec<String>>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_new: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) materialized: bool,
 }
 
@@ -36,6 +38,7 @@ impl Catalog {
             definition: o.definition.clone(),
             types: o.types.clone(),
             listed: o.listed.clone(),
+            is_new: o.is_new,
             materialized: o.materialized,
         }
     }

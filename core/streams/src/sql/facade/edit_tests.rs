@@ -66,7 +66,7 @@ fn an_edited_query_has_the_plan_of_the_edited_text() {
 
 #[test]
 fn logical_types_survive_queries_export_and_the_bindings() {
-    let script = "CREATE MATERIALIZED VIEW v AS SELECT max(d + 1) AS next FROM s GROUP BY d";
+    let script = "CREATE TABLE v AS SELECT max(d + 1) AS next FROM s GROUP BY d";
     let want = [("d", "date KEY"), ("next", "date")].map(|(n, ty)| (n.to_owned(), ty.to_owned()));
     let want = QueryResult::Rows(want.to_vec());
     let (mut detached, mut imported) = (session(script).catalog().clone(), Catalog::new());

@@ -35,6 +35,19 @@ pub fn parse_one(text: &str) -> Result<Statement> {
 }
 
 impl Statement {
+    /// CREATE STREAM, from each column's name, SQL type, and whether it is in the key.
+    #[doc(hidden)]
+    pub fn create_stream(
+        name: String,
+        columns: Vec<(String, SqlType, bool)>,
+        with: Options,
+    ) -> Statement {
+        let columns =
+            columns.into_iter().map(|(name, ty, key)| syntax::Column { name, ty, key }).collect();
+        let kind = syntax::Kind::Stream;
+        standard(syntax::Statement::Create { kind, name, if_not_exists: false, columns, with })
+    }
+
     /// The streams, tables, views and files that its query names, as they are written.
     #[doc(hidden)]
     pub fn inputs(&self) -> Vec<(String, Position)> {

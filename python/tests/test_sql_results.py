@@ -1,0 +1,152 @@
+"""The columns and types of stored results and loaded topics, in every front end."""
+
+import datetime
+from decimal import Decimal
+
+import pandas
+import pytest
+from differential.front_ends import BINARY, FRONT_ENDS, Server, binary, console, wheel
+
+import wellhead
+
+pytest.importorskip("datafusion")
+pytestmark = pytest.mark.skipif(not BINARY, reason="WELLHEAD_BIN names the command")
+
+DAY = datetime.date(2024, 3, 1)
+GROUPS = "(SELECT y, count(*) AS n FROM a GROUP BY y)"
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    server = Server(tmp_path_factory.mktemp("results"))
+    try:
+        server.execute("""
+            CREATE TABLE a (id int KEY, x int, y int, d date) WITH (partitions = 1);
+            CREATE STREAM s (k string KEY, a int, p decimal(19,2)) WITH (partitions = 1);
+            INSERT INTO a VALUES (1, 5, null, '2024-03-01'), (2, 5, 1, null), (3, 8, 1, null);
+            INSERT INTO s VALUES ('k', 1, '12345678901234567.25')""")
+        yield server
+    finally:
+        server.kill()
+
+
+def unordered(rows):
+    return sorted((list(row.items()) for row in rows), key=str)
+
+
+def select(server, query):
+    return wellhead.sql(query, bootstrap=server.address, timeout=180).to_pylist()
+
+
+RESULTS = {
+    "repeated": ("TABLE", "SELECT x FROM a INTERSECT ALL SELECT x FROM a"),
+    "rolled": ("TABLE", "SELECT count(*) AS n, x FROM a GROUP BY ROLLUP (x)"),
+    "bits": ("TABLE", "SELECT bit_or(x) AS b FROM a GROUP BY y"),
+    "joined": ("MATERIALIZED VIEW", "SELECT b.x, b.d FROM a LEFT JOIN a b ON a.y = b.id"),
+}
+
+
+@pytest.mark.parametrize("name", RESULTS)
+def test_a_new_result_has_its_select_list(server, name):
+    kind, query = RESULTS[name]
+    server.execute(f"CREATE {kind} {name} AS {query}")
+    server.queries.catch_up(180)
+    want = unordered(select(server, query))
+    assert unordered(select(server, f"SELECT * FROM {name}")) == want
+    assert unordered(server.queries.find(name, timeout=180)) == want
+    assert unordered(wellhead.table(name, bootstrap=server.address).to_pylist()) == want
+    server.execute(f"DROP {kind} {name}")
+    assert name not in str(server.execute("SHOW TABLES").to_pylist())
+
+
+def test_a_chain_hides_a_generated_key_and_refuses_its_lookup(server):
+    server.execute("""
+        CREATE MATERIALIZED VIEW high AS SELECT x, id FROM a WHERE x > (SELECT avg(x) FROM a);
+        CREATE TABLE chained AS SELECT * FROM high""")
+    server.queries.catch_up(180)
+    for front_end in FRONT_ENDS:
+        assert [list(map(int, r)) for r in front_end(server, "SELECT * FROM chained")] == [[8, 3]]
+    with pytest.raises(Exception, match="generated column _row_id"):
+        server.queries.get("high", "3", timeout=180)
+
+
+def test_a_materialized_stream_may_end_with_order_by(server):
+    server.execute("CREATE MATERIALIZED VIEW sorted AS SELECT a + 1 AS b, a FROM s ORDER BY k")
+    server.queries.catch_up(180)
+    assert binary(server, "SELECT * FROM sorted EMIT CHANGES LIMIT 1") == [[2, 1]]
+    server.execute("DROP MATERIALIZED VIEW sorted")
+    assert "sorted" not in str(server.execute("SHOW STREAMS").to_pylist())
+
+
+def test_a_released_statement_lists_its_key_first(server):
+    server.execute(f"""CREATE TABLE days AS SELECT count(*) AS n FROM a GROUP BY d;
+        CREATE TABLE paired AS SELECT l.n, r.n AS m
+        FROM {GROUPS} l FULL JOIN {GROUPS} r USING (y)""")
+    server.queries.catch_up(180)
+    assert server.queries.get("days", DAY, timeout=180) == {"d": DAY, "n": 1}
+    rows = wheel(server, "SELECT * FROM paired ORDER BY n")
+    assert rows == [[None, 1, None], [1, 2, 2], [None, None, 1]]
+
+
+@pytest.mark.parametrize("front_end", FRONT_ENDS)
+def test_a_scalar_subquery_fails_if_a_row_reads_several(server, front_end):
+    query = "SELECT (SELECT id FROM a i WHERE i.x = o.x) FROM a o WHERE id = "
+    assert int(front_end(server, query + "3")[0][0]) == 3
+    with pytest.raises(Exception, match="more than one row"):
+        front_end(server, query + "1")
+
+
+def test_an_outer_table_precedes_an_inner_column(server):
+    query = "SELECT id FROM a WHERE EXISTS (SELECT 1 FROM s WHERE s.a = a.id)"
+    assert wheel(server, query) == [[1]]
+
+
+def test_an_empty_list_takes_the_type_of_a_union(server):
+    for value in ("[a]", "[[a]]", "[STRUCT(a := a)]", "[DATE '2024-03-01']"):
+        assert len(console(server, f"SELECT {value} FROM s UNION ALL SELECT []")) == 2
+
+
+def test_a_long_literal_is_exact_beside_a_decimal(server):
+    same, other = "12345678901234567.25", "12345678901234567.26"
+    tests = f"p = {same}, {other} = p, p IN ({other}, 1), p BETWEEN {other} AND {other}"
+    rows = wheel(server, f"SELECT {tests}, CAST(-{other} AS decimal(19,2)) FROM s")
+    assert rows == [[True, False, False, False, -Decimal(other)]]
+
+
+def test_a_frame_keeps_its_durations_and_long_integers(server):
+    frame = pandas.DataFrame({
+        "took": pandas.to_timedelta(["10h", "2h", "-1.5s", "0s", None]).as_unit("us"),
+        "id": pandas.array([1712238412889623559, None, 1, 2, 3], "Int64"),
+    })
+    wellhead.load(frame, "frame", bootstrap=server.address, partitions=1)
+    found = wellhead.table("frame", bootstrap=server.address).to_pandas()
+    pandas.testing.assert_frame_equal(found, frame)
+    assert wheel(server, "SELECT max(took) = INTERVAL '10 hours' FROM frame") == [[True]]
+
+
+def test_a_stored_schema_keeps_the_names_key_and_value(server, tmp_path):
+    (tmp_path / "app.log").write_text("started\n")
+    wellhead.load(tmp_path / "app.log", "logs", bootstrap=server.address)
+    assert wellhead.table("logs", bootstrap=server.address).to_pylist() == [{"value": "started"}]
+    for column in ("value", "line"):
+        assert wheel(server, f"SELECT {column} FROM logs") == [["started"]]
+    server.execute("""
+        CREATE TABLE j WITH (topic = 'as_json') AS SELECT k, count(*) AS n FROM s GROUP BY k;
+        CREATE TABLE t WITH (topic = 'as_text', format = 'text') AS SELECT * FROM j""")
+    server.queries.catch_up(180)
+    assert wheel(server, "SELECT key, k, n FROM as_json") == [["k", "k", 1]]
+    assert wheel(server, "SELECT key, value FROM as_text") == [["k", 1]]
+    table = wellhead.table("as_json", bootstrap=server.address)
+    assert table.select("key", "n").to_pylist() == [{"key": "k", "n": 1}]
+
+
+def test_the_json_form_of_a_date_does_not_depend_on_other_columns(server):
+    dates = "SELECT d, to_date('2024-03-01') AS t FROM a"
+    rows = binary(server, f"SELECT max(d), max(t), CAST('2024-03-01' AS date) FROM ({dates})")
+    assert rows == [[1709251200000, "2024-03-01", 1709251200000]]
+
+
+def test_a_fraction_does_not_round_the_integers_of_a_list(server):
+    big = 1712238412889623558
+    query = f"SELECT a + {big} IN ({big}, 0.5), a + {big} IN ({big + 1}, 0.5) FROM s"
+    assert wheel(server, query) == [[False, True]]
