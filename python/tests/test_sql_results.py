@@ -13,7 +13,7 @@ pytest.importorskip("datafusion")
 pytestmark = pytest.mark.skipif(not BINARY, reason="WELLHEAD_BIN names the command")
 
 DAY = datetime.date(2024, 3, 1)
-GROUPS = "(SELECT y, count(*) AS n FROM a GROUP BY y)"
+GROUPS = "(SELECT y, count(*) AS n FROM {} GROUP BY y)"
 
 
 @pytest.fixture(scope="module")
@@ -80,8 +80,10 @@ def test_a_materialized_stream_may_end_with_order_by(server):
 
 def test_a_released_statement_lists_its_key_first(server):
     server.execute(f"""CREATE TABLE days AS SELECT count(*) AS n FROM a GROUP BY d;
+        CREATE TABLE b (id int KEY, x int, y int) WITH (partitions = 1);
+        INSERT INTO b VALUES (1, 0, null), (2, 0, 1), (3, 0, 1);
         CREATE TABLE paired AS SELECT l.n, r.n AS m
-        FROM {GROUPS} l FULL JOIN {GROUPS} r USING (y)""")
+        FROM {GROUPS.format("a")} l FULL JOIN {GROUPS.format("b")} r USING (y)""")
     server.queries.catch_up(180)
     assert server.queries.get("days", DAY, timeout=180) == {"d": DAY, "n": 1}
     rows = wheel(server, "SELECT * FROM paired ORDER BY n")

@@ -3,6 +3,7 @@
 
 use std::collections::HashSet;
 use wellhead_expr::expr::Expr;
+use wellhead_sql::SqlType;
 use wellhead_sql::plan::{Body, ColumnId, ForeignCall, Query, Source, arguments};
 
 /// Initially the scanned columns that have Arrow dates.
@@ -52,7 +53,7 @@ impl TextDates {
         value.walk(&mut |part| {
             if ColumnId::of(part).is_some_and(|input| self.0.contains(&input))
                 || arguments(part, "_to_date").is_some()
-                || ForeignCall::of(part).is_some_and(|call| !call.returns.is_physical())
+                || ForeignCall::of(part).is_some_and(|call| call.returns == SqlType::Date)
             {
                 self.0.insert(id);
             }
