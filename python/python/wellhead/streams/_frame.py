@@ -205,7 +205,8 @@ def _python(values: List[Any], type: str) -> List[Any]:
     if type == "timestamp":
         return [None if v is None else datetime_of_ms(v) for v in values]
     if type == "date":
-        return [None if v is None else datetime_of_ms(v).date() for v in values]
+        times = _python(values, "timestamp")
+        return [t.date() if isinstance(t, _dt.datetime) else t for t in times]
     if type.startswith("list<"):
         inner = type[5:-1]
         return [None if v is None else _python(v, inner) for v in values]
