@@ -66,7 +66,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("core/formats", &["base", "expr", "client", "net", "registry"]),
     ("core/streams", &["base", "record", "client", "net", "expr", "sql", "formats"]),
     ("core/files", &["base", "expr", "formats"]),
-    ("core/query", &["base", "client", "streams"]),
+    ("core/query", &["base", "client", "expr", "sql", "streams", "files"]),
     ("core/datafusion", &["base", "client", "streams", "files", "query", "session"]),
     ("core/sinks", &["base", "client", "net", "expr", "formats"]),
     ("core/session", &["base", "client", "sql", "streams"]),
