@@ -97,7 +97,7 @@ def test_rows_that_no_commit_covers_are_repaired(
     assert counts(address, topic) == {"Oslo": 1}
 
 
-def test_a_restored_sink_is_not_repaired(
+def test_a_restored_sink_keeps_its_rows_and_gets_the_missing_ones(
     broker: wellhead.Broker, admin: AdminClient, topic: str, group: str
 ) -> None:
     address, sink = broker.bootstrap_servers, f"{topic}.out"
@@ -114,7 +114,7 @@ def test_a_restored_sink_is_not_repaired(
         app.catch_up(60)
         write(address, sink, {"Lima": "restored"}, headers=headers)
         app.catch_up(60)
-    assert [m.key() for m in read(address, sink)] == [b"Rome", b"Lima"]
+    assert [m.key() for m in read(address, sink)] == [b"Rome", b"Oslo", b"Lima"]
 
 
 def test_an_application_waits_for_its_broker(tmp_path: Path) -> None:

@@ -91,6 +91,12 @@ pub struct Manifest {
     /// The sink topics that have rows from input which the state lacks.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub partial_state: BTreeMap<String, PartialState>,
+    /// The topic ids of the tables' sinks. One that was created again has to be refilled.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sink_ids: BTreeMap<String, String>,
+    /// By source topic: the generation that has replayed its table into a new changelog.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub source_tables: BTreeMap<String, i64>,
 }
 
 /// What a table's state may lack, compared with its sink.
@@ -130,6 +136,7 @@ impl Manifest {
     pub fn assign_generation(&mut self, generation: i64) {
         let stores = self.stores.values_mut().map(|s| &mut s.generation);
         let all = stores.chain(self.repartitions.values_mut().map(|m| &mut m.generation));
+        let all = all.chain(self.source_tables.values_mut());
         all.filter(|g| **g == NEW_GENERATION).for_each(|g| *g = generation);
     }
 }

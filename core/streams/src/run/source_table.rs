@@ -3,10 +3,10 @@
 //! The source cannot be the changelog (Kafka Streams' `reuse.ktable.source.topics`): compaction
 //! removes the rows that the table had at its committed offset, and operators must retract exactly
 //! those. Earlier releases do restore from the source. So that they can run beside this one, these
-//! changelogs are not in the manifest, and count only if they were committed with their source.
+//! changelogs are no stores of the manifest, and count only if committed with their source.
 
 use super::commit_log::{RECREATED, version_of};
-use super::manifest::{CommittedOffsets, checkpoint};
+use super::manifest::{CommittedOffsets, Manifest, checkpoint};
 use crate::engine::{EngineOptions, short_name};
 use crate::plan::{Checked, Kind};
 use std::collections::BTreeMap;
@@ -27,6 +27,7 @@ pub struct SourceTable {
     pub store: String,
     pub source: Arc<str>,
     /// Its name depends on the columns and the partition count, so an edit starts a new one.
+    /// So does a replay, because several processes may convert at once.
     pub changelog: Arc<str>,
 }
 
@@ -34,6 +35,7 @@ impl SourceTable {
     /// The tables that feed an operator. Any other is right once it has read its whole source.
     pub fn all(
         plan: &Checked,
+        manifest: &Manifest,
         application: &str,
         counts: &BTreeMap<String, i32>,
     ) -> Vec<SourceTable> {
@@ -43,7 +45,8 @@ impl SourceTable {
             let store = n.store.as_ref().filter(|_| n.shape == Kind::Table && is_read(node))?;
             let (source, count) = (store.source.as_deref()?, partitions.get(n.subtopology)?);
             let time = super::placement::source(plan, n.inputs[0].node).time.as_deref();
-            let layout = format!("{source} {count} {} {}", n.schema, time.unwrap_or_default());
+            let mut layout = format!("{source} {count} {} {}", n.schema, time.unwrap_or_default());
+            layout.extend(manifest.source_tables.get(source).map(|n| format!(" g{n}")));
             let name = format!("{NAME_PREFIX}{}", short_name(&layout));
             let changelog = EngineOptions::new(application).changelog_topic(&name).into();
             Some(SourceTable { node, store: store.name.clone(), source: source.into(), changelog })

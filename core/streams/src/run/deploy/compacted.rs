@@ -1,7 +1,7 @@
 //! Rebuilds the stores whose committed state compaction or retention may have destroyed.
 
 use super::target::{ObservedState, TargetState};
-use super::{Deployer, consumed};
+use super::{Deployer, consumed, history_sources};
 use crate::plan::SourceKind;
 use crate::run::commit_log::RECREATED;
 use crate::run::manifest::{checkpoint, stall_ms};
@@ -43,7 +43,19 @@ impl Deployer<'_> {
             target.include_related(observed);
         }
 
-        let logged = SourceTable::all(&target.plan, application, &observed.counts);
+        self.check_source_tables(observed, target)
+    }
+
+    /// Recomputes what depends on a table whose committed rows cannot be restored.
+    pub(super) fn check_source_tables(
+        &self,
+        observed: &ObservedState,
+        target: &mut TargetState,
+    ) -> Result<()> {
+        let (application, replayed) = (&self.config.application, target.replayed());
+        let partitions = |topic: &str| partitions_of(topic, observed.counts[topic]);
+        let logged =
+            SourceTable::all(&target.plan, &target.manifest, application, &observed.counts);
         let sources = target.plan.sources().filter(|(_, s)| s.kind == SourceKind::Table);
         for (at, topic) in sources.map(|(at, s)| (at, s.topic.clone())).collect::<Vec<_>>() {
             let mut stores = target.downstream_stores(std::slice::from_ref(&topic));
@@ -79,9 +91,7 @@ impl Deployer<'_> {
             } else {
                 compacted_reason(&topic)
             };
-            let may_rebuild =
-                self.commits.borrow().is_writable() && self.config.rebuild != Rebuild::Never;
-            if may_rebuild {
+            if self.may_recompute() {
                 target.recompute_from_table(&topic, &reason);
             }
             for store in stores.iter().filter(|store| !target.rebuilds.contains_key(*store)) {
@@ -91,7 +101,40 @@ impl Deployer<'_> {
                 );
             }
         }
-        Ok(())
+        // A rebuilt join replays its other table too.
+        if target.replayed() == replayed {
+            Ok(())
+        } else {
+            self.check_source_tables(observed, target)
+        }
+    }
+
+    fn may_recompute(&self) -> bool {
+        self.commits.borrow().is_writable() && self.config.rebuild != Rebuild::Never
+    }
+
+    /// Whether a replayed table may lack rows that a continuing store has seen, because the cleaner
+    /// ran after `check_compaction`. The next attempt rebuilds that store too.
+    pub(super) fn was_compacted_during_replay(
+        &self,
+        observed: &ObservedState,
+        target: &TargetState,
+    ) -> Result<bool> {
+        let (plan, replayed) = (&target.plan, target.replayed());
+        let continues = |store: &String| {
+            !target.rebuilds.contains_key(store) && history_sources(plan, store).next().is_none()
+        };
+        let tables = plan.sources().filter(|(at, source)| {
+            source.kind == SourceKind::Table
+                && replayed.contains(at)
+                && target
+                    .downstream_stores(std::slice::from_ref(&source.topic))
+                    .iter()
+                    .any(continues)
+        });
+        let partitions =
+            tables.flat_map(|(_, s)| partitions_of(&s.topic, observed.counts[&s.topic]));
+        Ok(self.may_recompute() && !self.are_intact(observed, partitions.collect(), false)?)
     }
 
     /// Whether a repartitioned source table needs a rebuild, which must not lose expired rows.

@@ -14,7 +14,7 @@ use crate::run::manifest::{
 };
 use crate::run::ranges::{OffsetRanges, partition_of, partitions_of};
 use crate::run::restore::{restore_error, store_checkpoint};
-use crate::run::source_table::{SYNCED, SourceTable};
+use crate::run::source_table::SYNCED;
 use crate::run::table_sinks::sink_nodes;
 use crate::run::transactions::is_group_error;
 use crate::run::writer::RecordWriter;
@@ -97,7 +97,11 @@ impl Deployer<'_> {
         sinks.add_former_keys(&mut result)?;
         let replay =
             Replay { nodes, repeats, tables: sinks.replayed_topics(), result: &mut result };
+        let replayed_ms = self.connection.clock.wall_ms();
         self.replay(&mut engine, writer, observed, target, replay, &mut offsets)?;
+        if self.was_compacted_during_replay(observed, target)? {
+            return Ok(false);
+        }
         let mut changelogs = self.migrate(writer, observed, target, &engine, &options)?;
         for (store, topic) in &target.manifest.stores {
             let subtopology = target.plan.nodes[store_node(&target.plan, store)].subtopology;
@@ -115,13 +119,24 @@ impl Deployer<'_> {
                 }
             }
         }
-        // A table that was replayed must have the rows that the rebuilt stores have seen.
-        for table in SourceTable::all(&target.plan, application, &observed.counts) {
-            let is_replayed = target.replayed().contains(&table.node);
-            let kept = observed.committed.values().filter(|o| {
-                o.topic == table.changelog && !is_replayed && observed.logs(&table, o.partition)
-            });
-            offsets.extend(kept.map(|o| (o.tp(), (o.offset, checkpoint(o)))));
+        for table in self.create_table_changelogs(&target.plan, &target.manifest, observed)? {
+            if !target.replayed().contains(&table.node) {
+                let kept = observed
+                    .committed
+                    .values()
+                    .filter(|o| o.topic == table.changelog && observed.logs(&table, o.partition));
+                offsets.extend(kept.map(|o| (o.tp(), (o.offset, checkpoint(o)))));
+                continue;
+            }
+            // The table must have the very rows that the rebuilt stores have seen. Compaction may
+            // remove some of them before a second read of the source.
+            let subtopology = target.plan.nodes[table.node].subtopology;
+            for tp in partitions_of(&table.changelog, engine.partitions()[subtopology]) {
+                let id = TaskId { subtopology, partition: tp.partition };
+                writer.write_store(&mut engine, id, &table.store, &tp.topic)?;
+                let checkpoint = store_checkpoint(&mut engine, id, &table.store);
+                changelogs.insert(tp, checkpoint.with(SYNCED, Some(replayed_ms)));
+            }
         }
         writer.flush()?;
         for (tp, checkpoint) in changelogs {
@@ -304,7 +319,12 @@ impl Deployer<'_> {
             }
             for (tp, extent) in extents {
                 let mut range = observed.committed.get(&tp).map_or(0..0, consumed);
-                if target.is_added_table(observed, at) {
+                // A compacted prefix lacks the rows that were updated later, so it is no snapshot.
+                let reads_to_end = source.kind == SourceKind::Table
+                    && !source.from_latest
+                    && target.replaces_all_below(at, &tables)
+                    && !self.connection.is_prefix_intact(&tp, extent.clone(), range.end, false)?;
+                if reads_to_end || target.is_added_table(observed, at) {
                     range = extent.clone();
                     offsets.entry(tp.clone()).and_modify(|(offset, _)| *offset = extent.end);
                 }
@@ -386,6 +406,9 @@ impl Deployer<'_> {
         }
         unread.retain(|tp, range| !range.is_empty() && !paused.contains(tp));
         self.check_gaps(target, &unread)?;
+        for entry in engine.dropped_records().lost() {
+            tracing::warn!("{}: during the rebuild, {entry}", self.config.application);
+        }
         engine.check_state()
     }
 

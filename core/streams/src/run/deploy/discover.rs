@@ -99,6 +99,7 @@ impl Deployer<'_> {
         suspects.extend(active.iter().flat_map(|a| history.suspects_after(a.offset)).cloned());
         let recorded = active.as_ref().map(|a| history.recorded(a)).unwrap_or_default();
         self.await_topics(&mut topics, &recorded.topics(application))?;
+        self.await_topics(&mut topics, &recorded.sink_ids.keys().cloned().collect::<Vec<_>>())?;
         let mut observed = ObservedState {
             counts,
             topics,
@@ -109,7 +110,9 @@ impl Deployer<'_> {
             recorded,
             suspects,
             was_rolled_back,
+            deleted_sinks: Vec::new(),
         };
+        self.find_deleted_sinks(&mut observed)?;
         if observed.active.is_none() {
             observed.recorded = self.legacy_manifest(&observed)?;
         }
@@ -120,6 +123,20 @@ impl Deployer<'_> {
         });
         recover_positions(self.connection, &mut observed.committed, changelogs.collect())?;
         Ok(observed)
+    }
+
+    /// Marks the sinks that have lost their tables' rows as outdated.
+    fn find_deleted_sinks(&self, observed: &mut ObservedState) -> Result<()> {
+        let ObservedState { recorded, topics: existing, deleted_sinks, .. } = observed;
+        let names = recorded.sink_ids.keys().filter(|topic| existing.contains_key(*topic));
+        let ids = topics::ids(self.connection.cluster, names.cloned().collect_btree())?;
+        for (topic, id) in std::mem::replace(&mut recorded.sink_ids, ids) {
+            if recorded.sink_ids.get(&topic) != Some(&id) {
+                recorded.sinks.insert(topic.clone(), manifest::OUTDATED.to_owned());
+                deleted_sinks.push(topic);
+            }
+        }
+        Ok(())
     }
 
     /// A broker may not know a new topic yet, so one counts as deleted only after a while.

@@ -249,6 +249,12 @@ impl Deployer<'_> {
         let members = cluster.members(application)?.len();
         let repeats = members == 0 && self.widen_rebuild(observed, &mut target)?;
         self.record_partial_state(observed, &mut target)?;
+        for table in SourceTable::all(&target.plan, &target.manifest, application, &observed.counts)
+        {
+            if target.replayed().contains(&table.node) {
+                target.manifest.source_tables.insert(table.source.to_string(), NEW_GENERATION);
+            }
+        }
         if observed.active.is_none() {
             topics::create(cluster, &[topics::plan_topic(self.config)])?;
             self.append_first(writer, &ManifestEntry::proposal(&observed.recorded, &[]))?;
@@ -284,12 +290,12 @@ impl Deployer<'_> {
         let TargetState { plan, mut manifest, .. } = target;
         for topic in edited {
             tracing::warn!(
-                "{}: {topic} keeps rows of the previous topology until one process runs alone",
+                "{}: {topic} differs from its table until one process runs alone",
                 self.config.application
             );
             manifest.sinks.insert(topic, OUTDATED.to_owned());
         }
-        let tables = self.create_table_changelogs(&plan, &observed)?;
+        let tables = self.create_table_changelogs(&plan, &manifest, &observed)?;
         let (mut plan, mut options) = (plan, self.options(&manifest));
         options.sink_ahead_ms = topics::sink_ahead_ms(self.connection.cluster, &plan)?;
         tables.iter().for_each(|table| table.attach(&mut plan, &mut options));
@@ -306,6 +312,10 @@ impl Deployer<'_> {
             || !manifest.sinks.is_empty()
             || manifest.sources.values().any(|source| source.partitions > 1);
         let mut generation = records.then(|| observed.active.as_ref().map_or(0, |a| a.generation));
+        let create = |records| {
+            topics::create_missing(self.connection.cluster, &engine, &options, self.config, records)
+        };
+        let created = create(records).and_then(|()| self.record_sink_ids(&mut manifest));
         let entry = match &observed.active {
             Some(active) if active.manifest == manifest => None,
             Some(active) => {
@@ -313,15 +323,12 @@ impl Deployer<'_> {
             }
             None => records.then(|| ManifestEntry::proposal(&manifest, &[])),
         };
-        let create = |records| {
-            topics::create_missing(self.connection.cluster, &engine, &options, self.config, records)
-        };
         let mut plan_end = observed.plan_end;
         let record = |entry| match observed.active {
             Some(_) => self.append(writer, &entry),
             None => self.append_first(writer, &entry),
         };
-        match create(records).and_then(|()| entry.map(record).transpose()) {
+        match created.and_then(|()| entry.map(record).transpose()) {
             Ok(Some(offset)) if offset != plan_end => return Ok(StartOutcome::Retry),
             Ok(appended) => plan_end += i64::from(appended.is_some()),
             Err(e) if topics::is_refusal(&e) && observed.active.is_none() => {
@@ -342,17 +349,28 @@ impl Deployer<'_> {
         ))
     }
 
+    fn record_sink_ids(&self, manifest: &mut Manifest) -> Result<()> {
+        let Manifest { sinks, sink_ids, .. } = manifest;
+        sink_ids.retain(|topic, _| sinks.contains_key(topic));
+        let new = sinks.keys().filter(|topic| !sink_ids.contains_key(*topic));
+        let ids = topics::ids(self.connection.cluster, new.cloned().collect_btree())?;
+        sink_ids.extend(ids);
+        Ok(())
+    }
+
     /// Returns no tables if the application has only the ACLs that earlier releases needed.
     fn create_table_changelogs(
         &self,
         plan: &Checked,
+        manifest: &Manifest,
         observed: &ObservedState,
     ) -> Result<Vec<SourceTable>> {
         #[cfg(test)]
         if super::sim::Bug::PrefixWithoutProof.is_planted() {
             return Ok(Vec::new());
         }
-        let mut tables = SourceTable::all(plan, &self.config.application, &observed.counts);
+        let mut tables =
+            SourceTable::all(plan, manifest, &self.config.application, &observed.counts);
         tables.retain(|_| self.commits.borrow().is_writable());
         let partitions = plan.partitions(&observed.counts)?;
         let missing = tables.iter().filter(|t| !observed.topics.contains_key(&*t.changelog));
@@ -508,6 +526,7 @@ impl Deployer<'_> {
             if possible || observed.counts[&topic] > target.manifest.sources[&topic].partitions {
                 let reason = format!("{topic} is not partitioned by its key");
                 stores.iter().for_each(|store| target.rebuild(store, &reason));
+                self.check_source_tables(observed, target)?;
             }
         }
         let options = observed.recorded.options(application);
@@ -567,6 +586,12 @@ impl Deployer<'_> {
                  earlier results may be incomplete. The topic is repartitioned from now on"
             );
         }
+        for topic in observed.deleted_sinks.iter().filter(|t| target.outdated_sinks.contains(*t)) {
+            tracing::warn!(
+                "{application}: {topic} was deleted, and is refilled from the state. Rows that no \
+                 store has, such as evicted or final windows, are missing from it"
+            );
+        }
         for (store, migration) in &target.migrations {
             tracing::info!("{application}: migrated the store {} to {store}", migration.from());
         }
@@ -589,9 +614,13 @@ impl Deployer<'_> {
                 );
             }
         }
-        let (used, mut unused) =
-            (target.manifest.topics(application), observed.recorded.topics(application));
-        unused.retain(|topic| !used.contains(topic));
+        let [used, mut unused] = [&target.manifest, &observed.recorded].map(|manifest| {
+            let tables = SourceTable::all(&target.plan, manifest, application, &observed.counts);
+            let mut topics = manifest.topics(application);
+            topics.extend(tables.iter().map(|table| table.changelog.to_string()));
+            topics
+        });
+        unused.retain(|topic| !used.contains(topic) && observed.topics.contains_key(topic));
         if !unused.is_empty() {
             tracing::warn!(
                 "{application} no longer uses {}; delete them once you have verified the results",

@@ -91,7 +91,12 @@ impl Deployer<'_> {
         source: &Source,
         is_replayed: bool,
     ) -> Result<bool> {
-        let tables = SourceTable::all(&target.plan, &self.config.application, &observed.counts);
+        let tables = SourceTable::all(
+            &target.plan,
+            &target.manifest,
+            &self.config.application,
+            &observed.counts,
+        );
         let table = tables.iter().find(|table| *table.source == source.topic);
         let reread = partitions_of(&source.topic, observed.counts[&source.topic]).filter(|tp| {
             observed

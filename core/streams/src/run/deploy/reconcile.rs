@@ -223,7 +223,7 @@ impl<'a> Reconciler<'a> {
         let Reconciler { deployer, observed, target, .. } = self;
         let (connection, application) = (deployer.connection, &deployer.config.application);
         let (mut plan, mut options) = (target.plan.clone(), deployer.options(manifest));
-        let tables = SourceTable::all(&plan, application, &observed.counts);
+        let tables = SourceTable::all(&plan, manifest, application, &observed.counts);
         tables.iter().for_each(|table| table.attach(&mut plan, &mut options));
         let (functions, mode) = (deployer.functions.clone(), RepartitionMode::Local);
         let mut engine =

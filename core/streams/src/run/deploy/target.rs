@@ -35,6 +35,8 @@ pub struct ObservedState {
     pub suspects: Vec<MisplacedRecord>,
     /// An earlier release has made the commit record obsolete, and its own offsets are gone.
     pub was_rolled_back: bool,
+    /// The sinks of tables that were deleted since the manifest was recorded.
+    pub deleted_sinks: Vec<String>,
 }
 
 impl ObservedState {
@@ -160,8 +162,11 @@ impl TargetState {
         let application = &config.application;
         target.manifest.sinks = definitions(program, config.has_exclusive_sinks());
         target.manifest.partial_state.clone_from(&observed.recorded.partial_state);
+        target.manifest.sink_ids.clone_from(&observed.recorded.sink_ids);
+        target.manifest.source_tables.clone_from(&observed.recorded.source_tables);
         target.compare(application, observed);
-        for table in SourceTable::all(&target.plan, application, &observed.counts) {
+        for table in SourceTable::all(&target.plan, &target.manifest, application, &observed.counts)
+        {
             // A conversion leaves the offset of an unused changelog in the group.
             let mut inputs = observed.inputs().filter(|o| o.topic == table.source);
             if observed.is_compacted(&table.changelog)
@@ -503,6 +508,26 @@ impl TargetState {
             .keys()
             .filter(|store| above.contains(&store_node(&self.plan, store)))
             .collect()
+    }
+
+    /// Whether all that depends on a table source is a rebuilt table or one of these sinks.
+    pub fn replaces_all_below(&self, source: usize, sinks: &BTreeSet<&str>) -> bool {
+        let is_below = |at: usize| self.plan.ancestors([at]).contains(&source);
+        let nodes = self.plan.nodes.iter().enumerate();
+        let mut below = nodes
+            .filter(|(at, node)| is_below(*at) && node.origin != self.plan.nodes[source].origin);
+        let mut stores =
+            self.manifest.stores.keys().filter(|store| is_below(store_node(&self.plan, store)));
+        stores.all(|store| self.rebuilds.contains_key(store))
+            && self.plan.plan.nodes.iter().all(|node| !matches!(node.op, NodeOp::DeadLetters))
+            && below.all(|(_, node)| match &node.kind {
+                NodeKind::Plan(NodeOp::Sink(sink)) => {
+                    node.shape == Kind::Table && sinks.contains(sink.topic.as_str())
+                }
+                NodeKind::Plan(NodeOp::Foreach { .. }) => false,
+                NodeKind::Plan(_) => node.shape == Kind::Table,
+                _ => true,
+            })
     }
 
     /// The nodes that a rebuild has to run.

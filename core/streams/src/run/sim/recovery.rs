@@ -1,7 +1,7 @@
 //! Starts after offsets, changelog records, tombstones or whole sources have been lost.
 
 use super::aging::{ALONE, COMMITS, Census, DAY_MS, application, counted, counting};
-use super::statements::{program, record};
+use super::statements::{checked, program, record};
 use super::{ALL, Guarantee, NONE, PARTITIONS, Scenario, SimApplication, UPSTREAM, each_seed};
 use crate::Type;
 use crate::build::{Builder, Source, count};
@@ -272,4 +272,67 @@ fn a_recovery_with_rows_in_flight_updates_only_open_windows() {
     }
     program.settle();
     assert_eq!(counts(), [1, 2]);
+}
+
+#[test]
+fn compaction_around_a_rebuild_changes_no_total() {
+    let sql = |columns: &str| {
+        format!(
+            "CREATE TABLE a (k string KEY, g string, v int) WITH (topic = 'in');
+             CREATE TABLE out AS SELECT g, count(*) AS n {columns} FROM a GROUP BY g"
+        )
+    };
+    for (seed, compacts_first) in [(0, false), (0, true), (4, false), (4, true)] {
+        let program = program(seed, &sql(""), 1, NONE);
+        let world = &program.world;
+        world.configure("in", &[("cleanup.policy".into(), "compact".into())]);
+        let write = |rows, v| {
+            for n in 0..rows {
+                program.write("in", record(&format!("k{n}"), 0, v, world.clock.wall_ms()));
+            }
+        };
+        let compact = || {
+            world.roll_segments("in");
+            program.idle(1);
+            assert_eq!(program.committed("in").len(), 10);
+        };
+        write(10, 1);
+        program.settle();
+        program.stop_all();
+        write(4, 2);
+        if compacts_first {
+            compact();
+        }
+        program.plan.replace(checked(&sql(", sum(v) AS s")));
+        // This converts the state, and restores no task.
+        drop(program.process().worker.initialize().unwrap());
+        assert!(program.was_rebuilt());
+        compact();
+        program.settle();
+        let rows = program.committed("out");
+        let rows: Vec<_> = rows
+            .into_iter()
+            .map(|r| String::from_utf8(r.value.unwrap()).unwrap())
+            .filter(|row| row.contains(r#""s":"#))
+            .collect();
+        assert!(rows[0].contains(r#""n":10,"#), "{rows:?}");
+        assert!(rows[rows.len() - 1].contains(r#""n":10,"s":14"#), "{rows:?}");
+    }
+}
+
+#[test]
+fn a_recreated_table_sink_is_refilled() {
+    for guarantee in [Guarantee::AtLeastOnce, Guarantee::ExactlyOnce] {
+        let census = Census::new(1, Scenario { guarantee, ..ALONE });
+        let program = &census.program;
+        (0..10).for_each(|user| census.write(user, Some(user)));
+        program.settle();
+        program.world.recreate_topic("out");
+        census.write(0, Some(1));
+        program.idle(1);
+        program.check_counts();
+        program.stop_all();
+        program.delete_topics("out");
+        program.check_counts();
+    }
 }

@@ -25,6 +25,8 @@ const PLAN_READER_DELAY_MS: i64 = 1_000;
 const STALL_MS: i64 = 30_000;
 /// How often topic ids are checked while records arrive in sequence.
 const VERIFY_INTERVAL_MS: i64 = 10_000;
+/// How long a worker without input may overlook that the sink of a table was recreated.
+const IDLE_VERIFY_INTERVAL_MS: i64 = 300_000;
 
 impl Worker {
     /// Restarts before records of a recreated topic are processed and committed under the old id.
@@ -57,6 +59,13 @@ impl Worker {
                     || expected == 0 && next > 0
                     || now - r.verified_ms >= VERIFY_INTERVAL_MS;
             }
+        }
+        let has_table_sinks = !r.deployment.manifest.sink_ids.is_empty();
+        if !in_doubt && has_table_sinks && now - r.verified_ms >= IDLE_VERIFY_INTERVAL_MS {
+            // The probe has a short timeout, so an idle worker serves queries during an outage.
+            let inputs: Vec<_> = r.assigned.iter().take(1).cloned().collect();
+            in_doubt = !inputs.is_empty() && self.cluster.probe(&inputs).is_ok();
+            r.verified_ms = now;
         }
         if in_doubt {
             r.needs_restart |= self.topics_changed(r)?;

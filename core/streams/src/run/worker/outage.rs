@@ -91,6 +91,8 @@ impl Worker {
         let now = self.clock.mono_ms();
         if self.outage.warned_ms.is_none_or(|ms| now - ms >= WARNING_INTERVAL_MS) {
             self.outage.warned_ms = Some(now);
+            // The producer's advice to repeat its call is meant for the worker.
+            let cause = cause.to_string().replace(": call it again to resume", "");
             tracing::warn!(
                 "{} is waiting for the cluster, and will resume from its last commit: {cause}",
                 self.config.application
