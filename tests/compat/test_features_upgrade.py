@@ -101,6 +101,33 @@ def test_a_repeated_script_keeps_its_queries_through_a_rollback(node: Node, tmp_
     expect("counts", 4)
 
 
+JOINS = """CREATE OR REPLACE TABLE a (id int KEY, x int) WITH (partitions = 1);
+    CREATE OR REPLACE TABLE b (id int KEY, x int) WITH (partitions = 1);
+    CREATE OR REPLACE STREAM s (id int, x int) WITH (partitions = 1);
+    CREATE OR REPLACE TABLE paired AS SELECT l.n, r.m
+        FROM (SELECT x, count(*) AS n FROM a GROUP BY x) l
+        FULL JOIN (SELECT x, count(*) AS m FROM b GROUP BY x) r ON l.x = r.x;
+    CREATE OR REPLACE TABLE joined AS SELECT a.id, b.x FROM a, b WHERE a.x = b.id;
+    CREATE OR REPLACE TABLE unused AS SELECT id, x FROM a
+        WHERE NOT EXISTS (SELECT 1 FROM s WHERE s.id = a.id);
+    CREATE OR REPLACE TABLE orphans AS SELECT x, count(*) AS n FROM s
+        WHERE NOT EXISTS (SELECT 1 FROM a WHERE a.id = s.id) GROUP BY x"""
+
+
+def test_a_repeated_script_keeps_the_keys_of_its_joins(node: Node, tmp_path: Path) -> None:
+    d = Deployment(tmp_path, node.address)
+
+    def describe() -> list[object]:
+        return [d.sql(f"DESCRIBE {name}") for name in ("paired", "joined", "unused", "orphans")]
+
+    d.sql(JOINS)
+    restart(node, WELLHEAD)
+    stored = describe()
+    for _ in range(2):
+        d.sql(JOINS)
+        assert describe() == stored
+
+
 def test_a_topic_schema_outlasts_a_rollback(node: Node, tmp_path: Path) -> None:
     def describe() -> str:
         return run(WELLHEAD, "sql", "-b", node.address, "-e", "DESCRIBE prices")

@@ -213,7 +213,10 @@ impl Compiler<'_> {
     /// Executes the statement in the SQL catalog, and records what it uses.
     fn plan(&mut self, statement: &Statement, object: &mut Object) -> Result<Plan> {
         let mut plan = Plan::default();
-        self.catalog.plan_once();
+        // A later rule version may give the result of a repeated statement another key.
+        if self.repeated(object).is_none_or(|(_, job)| job.rule_version.is_some()) {
+            self.catalog.plan_once();
+        }
         self.catalog.execute(&mut plan, statement).map_err(|e| {
             // That message recommends the option `registry`, which the server refuses.
             let needs_registry = e.message().contains("registry = '");
