@@ -64,7 +64,8 @@ impl fmt::Display for Failure {
         let Failure { kind, count, example } = self;
         let values = if *count == 1 { "value is" } else { "values are" };
         let outcome = if *kind == FailureKind::Rounded { "rounded" } else { "null" };
-        write!(f, "{}: {count} {values} {outcome}, first {example}; {}", kind.name(), kind.advice())
+        let (name, advice) = (kind.name(), kind.advice());
+        write!(f, "{name}: {count} {values} {outcome} (first: {example}); {advice}")
     }
 }
 

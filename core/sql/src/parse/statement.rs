@@ -33,7 +33,8 @@ pub fn parse_script(script: &str, grammar: Grammar) -> Result<Vec<Parsed>> {
             Grammar::Prompt => t.prompt_statement(),
             Grammar::Cluster => t.cluster_statement(),
         };
-        let statement = statement.map_err(|e| position.annotate(&e))?;
+        let statement = statement
+            .map_err(|e| t.unsupported_syntax(start).unwrap_or_else(|| position.annotate(&e)))?;
         let text = match t.peek() {
             _ if !t.at_end() => return Err(t.unexpected("expected the end of the statement")),
             _ if grammar != Grammar::Cluster => "",
