@@ -181,6 +181,7 @@ fn describe(catalog: &Catalog, Relation { name, schema, .. }: &Relation) -> Resu
         "name": name,
         "source": catalog.find(name)?.0.source,
         "columns": catalog.columns(name)?,
+        "is_topic": schema.is_some(),
         "zones": stored.filter_map(|column| Some((column.name, column.zone?))).collect::<Value>(),
         "pandas": schema.as_ref().and_then(TopicSchema::pandas_metadata),
     }))

@@ -216,4 +216,5 @@ def test_a_table_comes_back_with_its_types(broker, format):
     table = pyarrow.Table.from_pylist(rows)
     with pytest.warns(UserWarning, match="time of loading"):
         wellhead.load(table, "t", broker, key="id", time="day", format=format, partitions=1)
-    assert pyarrow.table(wellhead.table("t", bootstrap=broker)).to_pylist() == rows
+    keyed = [{"key": str(row["id"]), **row}, {"key": None, **rows[1]}]
+    assert pyarrow.table(wellhead.table("t", bootstrap=broker)).to_pylist() == keyed

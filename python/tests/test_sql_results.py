@@ -140,6 +140,33 @@ def test_a_stored_schema_keeps_the_names_key_and_value(server, tmp_path):
     assert wheel(server, "SELECT key, value FROM as_text") == [["k", 1]]
     table = wellhead.table("as_json", bootstrap=server.address)
     assert table.select("key", "n").to_pylist() == [{"key": "k", "n": 1}]
+    assert table.to_pylist() == [{"key": "k", "k": "k", "n": 1}]
+
+
+@pytest.mark.parametrize("column, name", [("id", "key"), ("key", "_key")])
+def test_a_loaded_topic_lists_its_record_key_first(server, column, name):
+    frame = pandas.DataFrame({column: [7], "n": [1]})
+    wellhead.load(frame, f"by_{column}", bootstrap=server.address, key=column, partitions=1)
+    table = wellhead.table(f"by_{column}", bootstrap=server.address)
+    assert unordered(table.to_pandas().to_dict("records")) == [[(name, "7"), (column, 7), ("n", 1)]]
+
+
+def test_a_binary_record_key_is_bytes(server):
+    server.execute("""CREATE TABLE wide WITH (topic = 'as_int64', key_format = 'int64')
+        AS SELECT -a AS m, count(*) AS n FROM s GROUP BY -a""")
+    server.queries.catch_up(180)
+    rows = wellhead.table("as_int64", bootstrap=server.address).to_pylist()
+    assert rows == [{"key": b"\xff" * 8, "m": -1, "n": 1}]
+
+
+@pytest.mark.parametrize("query, name", [
+    ("SELECT x FROM a GROUP BY GROUPING SETS ((x), GROUPING SETS ((y)))", "nested GROUPING SETS"),
+    ("SELECT sum(x) OVER (ORDER BY id ROWS 1 PRECEDING EXCLUDE CURRENT ROW) FROM a", "EXCLUDE in"),
+])
+def test_unsupported_syntax_is_refused_by_name(server, query, name):
+    for front_end in (binary, wheel):
+        with pytest.raises(Exception, match=f"{name} .* not supported"):
+            front_end(server, query)
 
 
 def test_the_json_form_of_a_date_does_not_depend_on_other_columns(server):

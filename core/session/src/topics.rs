@@ -238,9 +238,14 @@ impl Discovered {
         let is_key_redundant = !schema.key.is_empty()
             && (key.is_empty() || !usage.is_continuous && self.origin == Origin::Stored)
             && self.listed().iter().all(|(name, _)| has_column(&schema.value, name));
-        if usage.mentions(KEY) && is_key_redundant && !has_column(&schema.value, KEY) {
+        let name = if has_column(&schema.value, KEY) { "_key" } else { KEY };
+        if usage.mentions(name) && is_key_redundant && !has_column(&schema.value, name) {
             value.clone_from(&schema.value);
-            (key, key_format) = (vec![Column::new(KEY, SqlType::String)], Format::Text);
+            (key, key_format) = if has_text_key(schema) {
+                (vec![Column::new(name, SqlType::String)], Format::Text)
+            } else {
+                (vec![Column::new(name, SqlType::Bytes)], Format::Raw)
+            };
         }
         let windowed = value.iter().filter(|_| !schema.is_table).find(|column| {
             matches!(column.ty, SqlType::Timestamp | SqlType::Date | SqlType::Int)
@@ -265,6 +270,14 @@ impl Discovered {
 
 fn has_column(columns: &[Column], name: &str) -> bool {
     columns.iter().any(|column| column.name.eq_ignore_ascii_case(name))
+}
+
+fn has_text_key(schema: &TopicSchema) -> bool {
+    match schema.key_format {
+        Format::Json | Format::Csv { .. } => true,
+        Format::Text | Format::Raw => schema.key.iter().all(|column| column.ty != SqlType::Bytes),
+        _ => false,
+    }
 }
 
 /// Whether a payload is one value without a field name.
