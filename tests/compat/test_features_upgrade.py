@@ -38,12 +38,16 @@ def test_a_stored_query_sums_the_committed_records_at_each_step(tmp_path: Path) 
             node.start(WELLHEAD)
             c.settle()
             write_and_expect(1 + node.number)
+        d.sql("CREATE TABLE counts AS SELECT item, count(*) AS n FROM ledger GROUP BY item")
+        with pytest.raises(AssertionError, match="wellhead cluster finalize"):
+            d.sql("CREATE TABLE bits AS SELECT item, bit_or(n) AS n FROM ledger GROUP BY item")
         for node in c.nodes:
             node.end()
         for node in c.nodes:
             node.start(released(RELEASES[0]))
         c.settle()
         write_and_expect(5)
+        assert_eventually(lambda: [json.loads(v)["n"] for v in d.values("counts")[-1:]], [5])
 
 
 SCRIPT = """CREATE OR REPLACE STREAM ledger (item string, n int, day date);

@@ -298,7 +298,8 @@ impl LocalNode {
     /// Once transactions, stored queries or share groups are in use, marks the directories so that
     /// earlier releases refuse them. After a failure, the next metadata change tries again.
     pub(crate) fn upgrade_data_format(&self) {
-        let in_use = |image: &MetadataImage| image.uses_newest_level() && self.is_current(image);
+        let in_use =
+            |image: &MetadataImage| image.uses_level_3_features() && self.is_current(image);
         if self.dirs.format().transactions || !in_use(&self.metadata.image()) {
             return;
         }

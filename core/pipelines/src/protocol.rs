@@ -21,8 +21,6 @@ pub enum NodeRequest {
         object: Object,
     },
     CatchUp(ObjectId),
-    /// Returns the level of the plans that the node can run.
-    PlanLevel,
 }
 
 /// Identifies the catalog's contents. Each load starts a new random session.

@@ -50,6 +50,11 @@ impl Host {
         self.node().is_ok_and(|node| node.metadata.image().topic(name).is_some())
     }
 
+    /// Whether the cluster's feature level allows plans that release 0.3 cannot run.
+    pub fn standard_sql_enabled(&self) -> Result<bool> {
+        Ok(self.node()?.metadata.image().standard_sql_enabled())
+    }
+
     /// The nodes that are neither fenced nor shutting down.
     pub fn live_nodes(&self) -> Vec<i32> {
         let Ok(node) = self.node() else { return Vec::new() };

@@ -29,7 +29,7 @@ pub fn describe((level, newest): (i16, i16), nodes: usize) -> String {
     if level == newest {
         format!("{FEATURE} is {level}.")
     } else if nodes == 1 {
-        format!("{FEATURE} is {level}, and becomes {newest} when a feature first needs that.")
+        format!("{FEATURE} is {level}. A single node has all features without finalization.")
     } else {
         format!(
             "{FEATURE} is {level}. When all nodes are upgraded, `wellhead cluster finalize` raises \

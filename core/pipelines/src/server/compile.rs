@@ -245,10 +245,8 @@ impl Compiler<'_> {
         {
             self.warning = upgrade::keep_released(plan, stored);
         }
-        if self.warning.is_none()
-            && let Some(older) = upgrade::older_node(node)
-        {
-            self.warning = upgrade::downgrade(plan, older)?;
+        if self.warning.is_none() && !node.host.standard_sql_enabled()? {
+            self.warning = upgrade::downgrade(plan)?;
         }
         Ok(())
     }

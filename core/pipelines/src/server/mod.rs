@@ -124,7 +124,6 @@ impl QueryServer {
             NodeRequest::Commit { base, object } => self
                 .leader
                 .run(&self.node, |machine, cx| Ok(encode(&machine.commit(cx, base, &object)?))),
-            NodeRequest::PlanLevel => Ok(encode(&upgrade::PLAN_LEVEL)),
             NodeRequest::CatchUp(id) => Ok(encode(&self.runner.catch_up(id)?)),
         }
     }

@@ -1,49 +1,31 @@
-//! Which plan a query gets while a node of release 0.3 may have to run it: during a rolling
-//! upgrade, and after a rollback if its statement is unchanged.
+//! Which plan a query gets while a node of release 0.3 may have to run it: until a cluster's
+//! upgrade is finalized, and if its statement is unchanged.
 //!
-//! Other plans are not held back. A node of release 0.3 does not know the functions that
-//! mark a newer plan, so there the query fails with that reason and keeps its state.
+//! A single node holds back no other plan. Release 0.3 does not know the functions that mark a
+//! newer one, so after a rollback the query fails with that reason and keeps its state.
 
-use super::node::Node;
-use crate::protocol::NodeRequest;
-use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::Plan;
 use wellhead_streams::expr::functions;
 use wellhead_streams::plan::{JsonText, NodeOp, Source};
 use wellhead_streams::sql::{self, Statement};
 
-/// The operators and functions that this release runs. Release 0.3 does not know the request.
-pub const PLAN_LEVEL: u32 = 1;
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A live node of release 0.3.
-pub fn older_node(node: &Node) -> Option<i32> {
-    node.host.live_nodes().into_iter().filter(|id| *id != node.host.node_id()).find(|id| {
-        let level = node.call::<u32>(*id, &NodeRequest::PlanLevel, PROBE_TIMEOUT);
-        level.is_err_and(|e| e.code == Code::INVALID_REQUEST)
-    })
-}
-
 /// Makes a plan one that release 0.3 runs. Returns the warning for its author, if it has changed.
-pub fn downgrade(plan: &mut Plan, older_node: i32) -> Result<Option<String>> {
+pub fn downgrade(plan: &mut Plan) -> Result<Option<String>> {
     let released = plan.with_released_rules();
     if !is_released(&released) {
         return Err(Error::new(
             Code::UNSUPPORTED_VERSION,
-            format!(
-                "the query needs operators or functions that node {older_node} lacks, because it \
-                 runs Wellhead 0.3: upgrade all nodes first"
-            ),
+            "the query's operators or functions need wellhead.version 4: upgrade all nodes, then \
+             run `wellhead cluster finalize`",
         ));
     }
     let has_changed = released.nodes.len() < plan.nodes.len();
     *plan = released;
     Ok(has_changed.then(|| {
-        format!(
-            "Warning: node {older_node} runs Wellhead 0.3, so the query has that release's rules \
-             for nulls and overflows. Edit it after the upgrade"
-        )
+        "Warning: the upgrade is not finalized, so the query has the rules of Wellhead 0.3 for \
+         nulls and overflows. Edit it after `wellhead cluster finalize`"
+            .to_owned()
     }))
 }
 
@@ -110,11 +92,11 @@ mod tests {
             let mut session = Session::new();
             session.run(&format!("CREATE STREAM s (k string, n int); {query}")).unwrap();
             let mut plan = session.plan().clone();
-            downgrade(&mut plan, 2).map(|warning| (warning.is_some(), plan.has_extensions()))
+            downgrade(&mut plan).map(|warning| (warning.is_some(), plan.has_extensions()))
         };
         assert_eq!(downgraded("SELECT k, sum(n) FROM s GROUP BY k").unwrap(), (true, false));
         for query in ["SELECT bit_or(n) FROM s", "SELECT CAST(k AS time) AS t FROM s"] {
-            assert!(downgraded(query).unwrap_err().message().contains("node 2 lacks"), "{query}");
+            assert!(downgraded(query).unwrap_err().message().contains("finalize"), "{query}");
         }
     }
 }

@@ -11,7 +11,7 @@ use super::{
 use wellhead_base::{Code, Error};
 
 /// Our own feature and its newest level. `upgrade` decides when a level takes effect.
-pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 3);
+pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 4);
 /// The level of `wellhead.version` that has transactions. Finalizing `transaction.version` would
 /// not keep earlier releases out, because they accept all its levels.
 const TRANSACTIONS_LEVEL: i16 = 2;
@@ -19,6 +19,8 @@ const TRANSACTIONS_LEVEL: i16 = 2;
 pub(super) const CATALOG_LEVEL: i16 = 3;
 /// The level of `wellhead.version` that has group configs and the heartbeat protocols.
 pub(super) const GROUPS_LEVEL: i16 = 3;
+/// The level of `wellhead.version` whose nodes run stored queries with the rules of standard SQL.
+pub(super) const STANDARD_SQL_LEVEL: i16 = 4;
 /// Tells clients that they may use protocol v2 (KIP-890).
 const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);
 /// Declared by Apache Kafka's brokers, and by ours under its controllers.

@@ -1,7 +1,7 @@
 //! When a level of `wellhead.version` takes effect. Earlier releases cannot register after that, so
 //! an upgraded cluster keeps its level until the operator finalizes the new one (KIP-778).
 
-use super::features::{KRAFT_VERSION, WELLHEAD_VERSION};
+use super::features::{CATALOG_LEVEL, KRAFT_VERSION, STANDARD_SQL_LEVEL, WELLHEAD_VERSION};
 use super::{MetadataImage, Record, api_error};
 use wellhead_base::{Code, Error};
 
@@ -13,17 +13,20 @@ impl MetadataImage {
     /// The finalized level, or that which a standalone node has reached.
     pub fn effective_feature_level(&self) -> i16 {
         if !self.is_standalone() {
-            self.feature_level()
-        } else if self.uses_newest_level() {
-            WELLHEAD_VERSION.1
-        } else {
-            self.controller_state(STANDALONE_LEVEL_KEY).and_then(|l| l.parse().ok()).unwrap_or(0)
+            return self.feature_level();
         }
+        let requested = self.controller_state(STANDALONE_LEVEL_KEY).and_then(|l| l.parse().ok());
+        requested.max(self.uses_level_3_features().then_some(CATALOG_LEVEL)).unwrap_or(0)
     }
 
-    /// Whether there is state that an earlier release would lose or expose.
-    pub fn uses_newest_level(&self) -> bool {
+    /// Whether there is state that release 0.2 would lose or expose.
+    pub fn uses_level_3_features(&self) -> bool {
         self.transactions_in_use() || self.catalog().is_some() || self.group_protocols_in_use()
+    }
+
+    /// Whether a stored query may get a plan that release 0.3 cannot run.
+    pub fn standard_sql_enabled(&self) -> bool {
+        self.feature_level() >= STANDARD_SQL_LEVEL || self.nodes().len() <= 1
     }
 
     /// Whether all nodes are upgraded, and the new features wait for the operator.
@@ -33,19 +36,27 @@ impl MetadataImage {
 
     /// The record that finalizes the newest level, if all nodes of ours support it.
     pub fn raise_feature_level(&self) -> Option<Record> {
-        let (name, level) = WELLHEAD_VERSION;
+        self.raise_to(WELLHEAD_VERSION.1)
+    }
+
+    fn raise_to(&self, level: i16) -> Option<Record> {
+        let name = WELLHEAD_VERSION.0;
         let supported = self.nodes().all(|b| b.is_apache_kafka() || b.supports(name, level));
         (supported && !self.is_standalone() && self.feature_level() < level)
             .then(|| self.feature_record(name, level))
     }
 
-    /// That record, if the change from `before` needs no operator: a cluster is formed or taken
-    /// over from Apache Kafka, or its only node has used a feature.
+    /// Raises the level if the change from `before` needs no operator. A cluster that is formed or
+    /// taken over from Apache Kafka gets the newest level of its nodes, and a single node that of
+    /// the features that it has used.
     pub(crate) fn raise_automatically(&self, before: &Self) -> Option<Record> {
-        let is_due = self.nodes().len() > before.nodes().len()
-            || before.has_kraft_registrations()
-            || self.uses_newest_level();
-        self.raise_feature_level().filter(|_| is_due && before.enables_features_on_use())
+        if !before.enables_features_on_use() {
+            None
+        } else if self.nodes().len() > before.nodes().len() || before.has_kraft_registrations() {
+            self.raise_feature_level().or_else(|| self.raise_to(CATALOG_LEVEL))
+        } else {
+            self.raise_to(CATALOG_LEVEL).filter(|_| self.uses_level_3_features())
+        }
     }
 
     /// True for a single node, and under Apache Kafka's controllers, which cannot finalize a level.

@@ -8,7 +8,7 @@ use crate::image::{
 
 pub(super) fn finalize(c: &mut Cluster) -> Result<(), Code> {
     let update =
-        FeatureUpdate { name: "wellhead.version".into(), level: 3, upgrade: UpgradeType::Upgrade };
+        FeatureUpdate { name: "wellhead.version".into(), level: 4, upgrade: UpgradeType::Upgrade };
     let result = c.run(|_, _, image| image.update_features(&[update], false));
     c.run(Controller::on_time);
     result.map_err(|e| e.code)
@@ -32,13 +32,29 @@ fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
     c.topic(TRANSACTIONS_TOPIC, &[1], &[]);
     (1..=4).for_each(|id| start(&mut c, id));
     assert_eq!(state(&mut c), (0, [false; 3]));
-    assert!(c.image.awaits_finalization() && !c.image.uses_newest_level());
+    assert!(c.image.awaits_finalization() && !c.image.uses_level_3_features());
     start_with(&mut c, 2, -1, release_2_levels()).unwrap();
     assert_eq!(finalize(&mut c), Err(Code::INVALID_UPDATE_VERSION));
     start(&mut c, 2);
     finalize(&mut c).unwrap();
-    assert_eq!(state(&mut c), (3, [true; 3]));
+    assert_eq!(state(&mut c), (4, [true; 3]));
     assert_eq!(start_with(&mut c, 2, -1, release_2_levels()), Err(Code::UNSUPPORTED_VERSION));
+}
+
+#[test]
+fn standard_sql_waits_until_release_3_cannot_return() {
+    let mut release_3 = crate::image::levels();
+    release_3.iter_mut().filter(|l| l.feature == "wellhead.version").for_each(|l| l.max = 3);
+    let mut c = Cluster::of(0);
+    (1..=3).for_each(|id| start_with(&mut c, id, -1, release_3.clone()).unwrap());
+    c.topic(TRANSACTIONS_TOPIC, &[1], &[]);
+    (1..=3).for_each(|id| start(&mut c, id));
+    assert_eq!((state(&mut c), c.image.standard_sql_enabled()), ((3, [true; 3]), false));
+    start_with(&mut c, 2, -1, release_3.clone()).unwrap();
+    start(&mut c, 2);
+    finalize(&mut c).unwrap();
+    assert!(c.image.standard_sql_enabled());
+    assert_eq!(start_with(&mut c, 2, -1, release_3), Err(Code::UNSUPPORTED_VERSION));
 }
 
 #[test]
@@ -48,12 +64,14 @@ fn a_single_node_rises_by_use_by_request_or_by_forming_a_cluster() {
         |c| finalize(c).unwrap(),
         |c| start(c, if c.image.is_standalone() { 1 } else { 2 }),
     ];
-    for (members, event) in events.into_iter().flat_map(|event| [(0, event), (1, event)]) {
+    let cases = events.into_iter().zip([3, 4, 4]);
+    for (members, (event, level)) in cases.flat_map(|case| [(0, case), (1, case)]) {
         let mut c = Cluster::of(members);
         (1..=members).for_each(|id| start(&mut c, id));
         assert_eq!(state(&mut c), (0, [true; 3]));
         event(&mut c);
-        assert_eq!(state(&mut c), (3, [true; 3]));
+        assert_eq!(state(&mut c), (level, [true; 3]));
+        assert!(c.image.standard_sql_enabled());
         assert_eq!(c.image.feature_level() == 0, c.image.is_standalone());
     }
 }
@@ -73,6 +91,6 @@ fn a_takeover_from_kafka_keeps_the_features_enabled() {
             kafka.push(FeatureRange::apache_kafka_marker());
             start_with(&mut c, 3, -1, kafka).unwrap();
         }
-        assert_eq!((c.image.feature_level(), finalize(&mut c)), (3, Ok(())));
+        assert_eq!((c.image.feature_level(), finalize(&mut c)), (4, Ok(())));
     }
 }
