@@ -43,10 +43,12 @@ fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
 
 #[test]
 fn standard_sql_waits_until_release_3_cannot_return() {
-    let mut release_3 = crate::image::levels();
+    let mut release_3 = levels();
     release_3.iter_mut().filter(|l| l.feature == "wellhead.version").for_each(|l| l.max = 3);
     let mut c = Cluster::of(0);
-    (1..=3).for_each(|id| start_with(&mut c, id, -1, release_3.clone()).unwrap());
+    for id in 1..=3 {
+        start_with(&mut c, id, -1, release_3.clone()).unwrap();
+    }
     c.topic(TRANSACTIONS_TOPIC, &[1], &[]);
     (1..=3).for_each(|id| start(&mut c, id));
     assert_eq!((state(&mut c), c.image.standard_sql_enabled()), ((3, [true; 3]), false));
