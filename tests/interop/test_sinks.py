@@ -141,6 +141,8 @@ def test_null_and_empty_keys_are_rows_of_a_table(s: Setup) -> None:
         return sorted(((r["id"], r["n"]) for r in s.rows(target, "blank")), key=lambda r: r[1])
 
     null = "\0<null>"
+    # Only a topic without compaction accepts a record without a key.
+    s.node.run("topic", "create", "blank", "--partitions", "1")
     s.create("TABLE blank (id string KEY, n int)")
     s.produce("blank", ("", '{"n":1}'), (null, '{"n":2}'))
     s.sinks("blank", "db", "folder")
