@@ -12,10 +12,10 @@ from stranger import REPO, at_home, commit, one, run, serving
 CRATES = {
     "": 70,
     "broker": 112,
-    "streams": 143,  # with ring, which encrypts the lookups between processes
-    "broker,streams": 162,
-    "broker,streams,tls": 235,
-    "broker,sql": 302,
+    "streams": 145,  # with ring, which encrypts the lookups between processes
+    "broker,streams": 164,
+    "broker,streams,tls": 237,
+    "broker,sql": 304,
 }
 
 
