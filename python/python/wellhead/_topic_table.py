@@ -82,7 +82,7 @@ class _Wish:
 
 
 class _Topic:
-    """A topic whose columns are declared, or found out when somebody wants to know them."""
+    """A topic whose schema is declared, or resolved on first use."""
 
     def __init__(
         self, cluster: _Cluster, resolve: Callable[[], Dict[str, Any]], aloud: bool = True

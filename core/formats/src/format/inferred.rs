@@ -1,4 +1,4 @@
-//! Decoding by a schema that nobody declared. A well-formed record that does not fit proves the
+//! Decoding by an inferred or stored schema. A well-formed record that does not fit proves the
 //! schema wrong, so it fails the query instead of being skipped.
 
 use super::json::{self, JsonDecoder};
