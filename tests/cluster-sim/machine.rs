@@ -146,6 +146,7 @@ impl Machine {
             }
         }
         let env = Env {
+            process: None,
             disk: self.disk.disk(),
             clock: self.clock.clone(),
             rng: Rng::seeded(rng.next_u64()),

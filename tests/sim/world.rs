@@ -195,6 +195,7 @@ impl World {
             runtime: runtime.handle().clone(),
         });
         let env = Env {
+            process: None,
             disk: self.disk.disk(),
             clock: clock.clone(),
             rng: Rng::seeded(self.rng.next_u64()),

@@ -83,14 +83,16 @@ pub struct NodeParts {
     pub blocking: Blocking,
     pub rng: Rng,
     pub dial: Arc<dyn Dialer>,
+    pub process: Option<u64>,
 }
 
 impl LocalNode {
     pub(crate) fn new(parts: NodeParts) -> LocalNode {
-        let NodeParts { config, clock, dirs, metadata, runtime, blocking, mut rng, dial } = parts;
+        let NodeParts { config, clock, dirs, metadata, runtime, blocking, mut rng, dial, process } =
+            parts;
         config.apply_dynamic(&metadata.image());
         LocalNode {
-            incarnation: new_id(&mut rng),
+            incarnation: crate::cluster::processes::with_process(new_id(&mut rng), process),
             directory_id: dirs.metadata().1,
             roles_assigned: AtomicBool::new(dirs.is_member()),
             config,

@@ -22,6 +22,18 @@ fn registry() -> &'static Registry {
     REGISTRY.get_or_init(Registry::default)
 }
 
+static HOST_PROCESS: PerProcess<u64> = PerProcess::new();
+
+/// The id of this process, if it has opened a broker.
+pub fn host_process() -> Option<u64> {
+    HOST_PROCESS.get().copied()
+}
+
+/// Returns this process's id, which the first call sets. The operating system reuses its own ids.
+pub fn init_host_process(random: u64) -> u64 {
+    *HOST_PROCESS.get_or_init(|| random.max(1))
+}
+
 /// Takes connections to one registered name; dropping it frees the name and refuses further
 /// connections.
 #[derive(Debug)]

@@ -55,7 +55,8 @@ fn init(
         _ => return Err(Code::INVALID_REQUEST),
     };
     let (coordinator, timeout_ms) = (node.transactions.clone(), request.transaction_timeout_ms);
-    let embedded_in = coordinator.process().filter(|_| context.peer.in_this_process());
+    let embedded_in = Some(request.host_process as u64)
+        .filter(|&process| process != 0 && coordinator.is_node_process(process));
     let timeouts_ms = 1..=node.config.int("transaction.max.timeout.ms");
     match request.transactional_id {
         // A producer that sends its old id gets a new one, as in Kafka.

@@ -3,6 +3,7 @@
 //! exists.
 
 use super::Cluster;
+use super::processes::Processes;
 use crate::local::LocalNode;
 use crate::metadata::AppliedRecords;
 use parking_lot::Mutex;
@@ -21,11 +22,14 @@ pub(crate) trait LeadershipListener: Send + Sync {
     fn on_resignation(&self, partition: i32);
     /// Called for all topics, not only the listener's.
     fn on_topics_deleted(&self, topics: &Arc<DeletedTopics>);
+    /// A node was removed, or has registered from another process.
+    fn on_process_ended(&self);
 }
 
 /// A node's cluster, if it has one, and the consumers of its metadata.
 pub(crate) struct Membership {
     pub local: Arc<LocalNode>,
+    pub processes: Arc<Processes>,
     listeners: Mutex<BTreeMap<&'static str, Weak<dyn LeadershipListener>>>,
     /// Deleted topics whose files stay until this node's image is current (`publisher`).
     pub(super) deferred_deletions: Mutex<Vec<(Arc<str>, TopicId, usize)>>,
@@ -37,6 +41,7 @@ pub(crate) struct Membership {
 impl Membership {
     pub fn new(local: Arc<LocalNode>) -> Membership {
         Membership {
+            processes: Arc::new(Processes::new(local.incarnation)),
             local,
             listeners: Mutex::default(),
             deferred_deletions: Mutex::default(),
@@ -55,6 +60,18 @@ impl Membership {
             return;
         };
         if is_leader { listener.on_election(partition) } else { listener.on_resignation(partition) }
+    }
+
+    /// Precedes the elections of the same image, so that a new coordinator knows every process.
+    pub(super) fn update_processes(&self) {
+        let has_ended = self.is_member() && self.processes.update(&self.local.metadata.image());
+        if has_ended {
+            self.all_listeners().iter().for_each(|listener| listener.on_process_ended());
+        }
+    }
+
+    fn all_listeners(&self) -> Vec<Arc<dyn LeadershipListener>> {
+        self.listeners.lock().values().filter_map(Weak::upgrade).collect()
     }
 
     /// Also true while the member is starting.
@@ -109,9 +126,7 @@ impl Membership {
             let topics = Arc::new(
                 applied.removed.iter().map(|(name, id, _)| (name.clone(), *id)).collect_btree(),
             );
-            let listeners: Vec<_> =
-                self.listeners.lock().values().filter_map(Weak::upgrade).collect();
-            listeners.iter().for_each(|listener| listener.on_topics_deleted(&topics));
+            self.all_listeners().iter().for_each(|listener| listener.on_topics_deleted(&topics));
         }
     }
 }

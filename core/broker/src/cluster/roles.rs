@@ -95,6 +95,7 @@ pub(super) fn remove_stray_replicas(local: &LocalNode) {
 }
 
 pub(super) fn assign_all(membership: &Membership) {
+    membership.update_processes();
     if let Some(cluster) = membership.cluster() {
         cluster.brokers_changed(&membership.local.metadata.image());
     }
@@ -110,6 +111,7 @@ pub(super) fn assign_all(membership: &Membership) {
 
 /// Updates the replicas that the records may affect.
 pub(super) fn assign_changed(membership: &Membership, records: &[Record]) {
+    membership.update_processes();
     let mut keys: BTreeSet<Key> = BTreeSet::new();
     {
         let local = &membership.local;

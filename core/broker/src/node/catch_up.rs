@@ -114,6 +114,7 @@ mod tests {
         let created = controller.node().command(|image, rng| image.create_acls(vec![Ok(acl)], rng));
         runtime.block_on(created).unwrap().remove(0).unwrap();
         let env = Env {
+            process: None,
             disk: real_disk(),
             clock: clock.clone(),
             rng: Rng::seeded(1),

@@ -40,6 +40,8 @@ pub struct Env {
     /// The process's file descriptor limit.
     pub open_files: u64,
     pub dial: Arc<dyn Dialer>,
+    /// The id that clients in this process send. None if it has no clients.
+    pub process: Option<u64>,
 }
 
 /// How many partitions may have unsynced files. Each holds up to three descriptors, and together
@@ -52,7 +54,8 @@ impl Node {
     /// Opens or creates the data directories and loads the metadata, without starting any task. A
     /// rejected directory is left unchanged. Blocks on the disk.
     pub fn open(dir: &Path, config: Config, env: Env) -> Result<Arc<Node>> {
-        let Env { disk, clock, mut rng, runtime, blocking, commit, open_files, dial } = env;
+        let Env { disk, clock, mut rng, runtime, blocking, commit, open_files, dial, process } =
+            env;
         // Apache Kafka's controllers cannot be asked for their time.
         let skew_max_ms = if config.kafka_controllers.is_empty() {
             config.int("wellhead.clock.skew.max.ms")
@@ -147,6 +150,7 @@ impl Node {
                     blocking,
                     rng,
                     dial,
+                    process,
                 }))
             }
             Err(e) => {

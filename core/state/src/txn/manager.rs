@@ -138,12 +138,12 @@ impl<T> TransactionManager<T> {
         }
     }
 
-    /// Aborts the transactions of producers that were embedded in another process than `current`,
+    /// Aborts the transactions of producers that were embedded in a process that is not `running`,
     /// and returns their ids.
-    pub fn abort_orphans(&mut self, now: Now, current: u64) -> Vec<Arc<str>> {
+    pub fn abort_orphans(&mut self, now: Now, running: &[u64]) -> Vec<Arc<str>> {
         let orphans = self.ids_where(|Entry { metadata, .. }| {
             metadata.state == TransactionState::Ongoing
-                && metadata.embedded_in.is_some_and(|process| process != current)
+                && metadata.embedded_in.is_some_and(|process| !running.contains(&process))
         });
         for id in &orphans {
             self.update(now, id, self.entries[id].metadata.aborted(true));

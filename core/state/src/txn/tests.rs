@@ -547,7 +547,7 @@ fn only_undecided_transactions_of_another_process_are_orphans() {
         let stored = c.metadata().clone();
         c.fail_over();
         assert_eq!(*c.metadata(), stored);
-        c.manager.abort_orphans(c.now, 2);
+        c.manager.abort_orphans(c.now, &[2, 3]);
         assert_eq!(c.metadata().state, expected);
     }
 }

@@ -11,6 +11,7 @@ pub mod init_producer_id_request {
         pub producer_epoch: i16,
         pub enable2_pc: bool,
         pub keep_prepared_txn: bool,
+        pub host_process: i64,
     }
     impl Default for InitProducerIdRequest {
         fn default() -> Self {
@@ -21,6 +22,7 @@ pub mod init_producer_id_request {
                 producer_epoch: -1,
                 enable2_pc: Default::default(),
                 keep_prepared_txn: Default::default(),
+                host_process: Default::default(),
             }
         }
     }
@@ -43,7 +45,14 @@ pub mod init_producer_id_request {
                 x.keep_prepared_txn = r.bool()?;
             }
             if f {
-                r.skip_tags()?;
+                let mut t = r.tags()?;
+                while let Some(tag) = r.next_tag(&mut t)? {
+                    match tag {
+                        10000 if v >= 2 => x.host_process = r.i64()?,
+                        _ => r.skip_tag(),
+                    }
+                    r.end_tag(&t)?;
+                }
             }
             Ok(x)
         }
@@ -70,8 +79,16 @@ pub mod init_producer_id_request {
             } else {
                 absent(!self.keep_prepared_txn, "keep_prepared_txn", v)?;
             }
+            if !(v >= 2) {
+                absent(self.host_process == 0, "host_process", v)?;
+            }
             if f {
-                w.u8(0);
+                let t = w.tags();
+                if v >= 2 && self.host_process != 0 {
+                    let at = w.tag(t, 10000);
+                    w.i64(self.host_process);
+                    w.end_tag(at)?;
+                }
             }
             Ok(())
         }

@@ -54,6 +54,8 @@ pub(crate) trait StateMachine: Send + Sized + 'static {
 
     fn on_topics_deleted(&mut self, _topics: &DeletedTopics) {}
 
+    fn on_process_ended(&mut self, _now: Now) {}
+
     /// This node has lost the partition. [`Self::fail_pending`] follows.
     fn on_resignation(&mut self, _now: Now) {}
 

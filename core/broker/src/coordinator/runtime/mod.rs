@@ -348,6 +348,16 @@ impl<S: StateMachine> LeadershipListener for CoordinatorRuntime<S> {
         }
     }
 
+    fn on_process_ended(&self) {
+        self.submit_all(|| {
+            Box::new(|shard| {
+                if let Ok((machine, now)) = shard {
+                    machine.on_process_ended(now);
+                }
+            })
+        });
+    }
+
     fn on_topics_deleted(&self, topics: &Arc<DeletedTopics>) {
         if topics.contains_key(S::TOPIC) {
             return std::mem::take(&mut *self.shards.lock()).values().for_each(|s| s.unload());

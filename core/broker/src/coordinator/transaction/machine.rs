@@ -1,8 +1,9 @@
 //! Adapts `wellhead_state::txn` to the runtime.
 
+use crate::cluster::processes::Processes;
 use crate::coordinator::runtime::{CoordinatorResult, LogEntry, StateMachine};
 use std::mem::take;
-use std::sync::OnceLock;
+use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use wellhead_base::Code;
 use wellhead_state::group::{KeyValue, Now};
@@ -16,8 +17,7 @@ pub(super) type Replies = Vec<(Responder, CoordinatorResult<Reply>)>;
 #[derive(Clone)]
 pub(crate) struct TransactionContext {
     pub(super) expiration_ms: i64,
-    /// The random id of this process. Set before the first load, on a standalone node.
-    pub(super) process: OnceLock<u64>,
+    pub(super) processes: Arc<Processes>,
     /// To the marker sender. It holds at most one entry per transactional id and shard.
     pub(super) decisions: mpsc::UnboundedSender<Decisions>,
 }
@@ -63,11 +63,14 @@ impl StateMachine for TransactionMachine {
 
     fn on_loaded(&mut self, now: Now) {
         self.transactions.on_loaded(now);
-        let Some(process) = self.context.process.get() else { return };
-        for id in self.transactions.abort_orphans(now, *process) {
+        self.on_process_ended(now);
+    }
+
+    fn on_process_ended(&mut self, now: Now) {
+        for id in self.transactions.abort_orphans(now, &self.context.processes.running()) {
             tracing::warn!(
                 transactional_id = &*id,
-                "aborting a transaction that the broker's previous process left open"
+                "aborting a transaction that a broker's previous process left open"
             );
         }
     }

@@ -15,7 +15,7 @@ use futures_core::future::BoxFuture;
 use machine::{Decisions, TransactionContext, TransactionMachine};
 use parking_lot::Mutex;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
@@ -45,7 +45,7 @@ impl TransactionCoordinator {
         let (decisions, decided) = mpsc::unbounded_channel();
         let context = TransactionContext {
             expiration_ms: config.int("transactional.id.expiration.ms"),
-            process: OnceLock::new(),
+            processes: membership.processes.clone(),
             decisions,
         };
         let runtime_config = RuntimeConfig {
@@ -75,17 +75,9 @@ impl TransactionCoordinator {
         Some(Task::spawn_on(&self.membership.local.runtime, sender))
     }
 
-    /// Makes the transactions of embedded producers end with their process. Not in a cluster, where
-    /// a new coordinator cannot tell whether that process still runs.
-    pub fn set_process(&self, process: u64) {
-        if !self.membership.is_member() {
-            self.runtime.context().process.get_or_init(|| process);
-        }
-    }
-
-    /// What to store for a producer in this process.
-    pub fn process(&self) -> Option<u64> {
-        self.runtime.context().process.get().copied().filter(|_| !self.membership.is_member())
+    /// Whether this process hosts a node of the cluster.
+    pub fn is_node_process(&self, process: u64) -> bool {
+        self.membership.processes.running().contains(&process)
     }
 
     /// Waits until a standalone node has ended the transactions that a crash interrupted, so that

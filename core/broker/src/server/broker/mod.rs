@@ -300,10 +300,9 @@ impl Instance {
             commit: CommitMode::Thread,
             open_files: open_files_limit(),
             dial: Arc::new(TcpDialer),
+            process: Some(in_process::init_host_process(seed()?)),
         };
-        let process = process_id()?;
         let node = Node::open(dir, config, env)?;
-        node.transactions.set_process(process);
         node.dirs.all().iter().for_each(|d| warn_if_writable_by_others(&d.path));
         let server = Server::new(
             Arc::new(NodeService(node.clone())),
@@ -483,12 +482,6 @@ fn seed() -> Result<u64> {
         Error::new(Code::FAIL, format!("cannot get random bytes from the operating system: {e}"))
     })?;
     Ok(u64::from_le_bytes(b))
-}
-
-/// Random, because the operating system reuses its ids.
-fn process_id() -> Result<u64> {
-    static ID: PerProcess<u64> = PerProcess::new();
-    seed().map(|id| *ID.get_or_init(|| id))
 }
 
 /// Whether this process opens the directory for the first time. If so, the previous broker's

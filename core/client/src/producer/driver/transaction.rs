@@ -82,6 +82,7 @@ impl Coordinator<'_> {
             transaction_timeout_ms: self.cfg.timeout_ms,
             producer_id: self.session.producer_id,
             producer_epoch: self.session.epoch,
+            host_process: wellhead_net::in_process::host_process().unwrap_or(0) as i64,
             ..Default::default()
         };
         let r = self.call(i16::MAX, &request).await?;
