@@ -18,6 +18,8 @@ mod lookup;
 mod model;
 mod mutation;
 mod protobuf;
+#[doc(hidden)]
+pub mod protobuf_wire;
 mod query;
 mod record;
 mod response;

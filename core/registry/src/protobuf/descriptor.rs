@@ -3,12 +3,12 @@
 
 use super::names::map_entry_types;
 use super::token::Tokens;
-use super::wire::{WireValue, fields};
 use super::{
     Enum, EnumValue, Extend, Field, FieldType, File, Group, Label, Message, Method, NESTED_MAX,
     Oneof, ProtoOption, Service, Span, Value,
 };
 use crate::budget::Budget;
+use crate::protobuf_wire::{Fields, Value as WireValue};
 use std::collections::HashSet;
 
 type Read<T> = Result<T, String>;
@@ -91,25 +91,28 @@ pub const SCALAR_TYPE_NUMBERS: [(&str, i64); 15] = [
     ("sint64", 18),
 ];
 
+pub(super) fn fields(message: &[u8]) -> Read<Vec<(u32, WireValue<'_>)>> {
+    let (mut fields, mut all) = (Fields::new(message), Vec::new());
+    while let Some(field) = fields.next().map_err(|e| format!("malformed descriptor: {e}"))? {
+        all.push(field);
+    }
+    Ok(all)
+}
 fn text(wire: WireValue<'_>) -> Read<String> {
     match wire {
         WireValue::Bytes(bytes) => String::from_utf8(bytes.to_vec())
             .map_err(|_| "the descriptor has a string that is not UTF-8".into()),
-        WireValue::Number(_) => {
-            Err("the descriptor has a number where a string is expected".into())
-        }
+        _ => Err("the descriptor has a number where a string is expected".into()),
     }
 }
 fn inner(wire: WireValue<'_>) -> Read<&[u8]> {
     match wire {
         WireValue::Bytes(bytes) => Ok(bytes),
-        WireValue::Number(_) => {
-            Err("the descriptor has a number where a message is expected".into())
-        }
+        _ => Err("the descriptor has a number where a message is expected".into()),
     }
 }
 fn number(wire: WireValue<'_>) -> i32 {
-    if let WireValue::Number(n) = wire { n as i32 } else { 0 }
+    if let WireValue::Varint(n) = wire { n as i32 } else { 0 }
 }
 
 pub fn read(bytes: &[u8], budget: &Budget) -> Read<File> {

@@ -2,9 +2,9 @@
 //! of Google and Confluent, which clients do not register.
 
 use super::names::SymbolTable;
-use super::wire::Writer;
 use super::{File, Proto, encode, read};
 use crate::budget::Budget;
+use crate::protobuf_wire::Writer;
 
 /// Import names and texts.
 const WELL_KNOWN_FILES: [(&str, &str); 13] = [
@@ -101,7 +101,8 @@ impl Proto {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protobuf::wire::{WireValue, fields};
+    use crate::protobuf::descriptor::fields;
+    use crate::protobuf_wire::Value as WireValue;
 
     #[test]
     fn every_well_known_file_parses() {

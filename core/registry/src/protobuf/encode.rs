@@ -6,11 +6,11 @@ use super::descriptor::{
     METHOD_OPTIONS, OptionTable, OptionType, SCALAR_TYPE_NUMBERS, SERVICE_OPTIONS,
 };
 use super::names::{SymbolTable, Type};
-use super::wire::Writer;
 use super::write::octal;
 use super::{
     Enum, Extend, Field, FieldType, File, Group, Label, Message, ProtoOption, Service, Span, Value,
 };
+use crate::protobuf_wire::Writer;
 
 type Encoded<T> = Result<T, String>;
 

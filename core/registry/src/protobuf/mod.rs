@@ -11,7 +11,6 @@ mod options;
 mod read;
 mod token;
 mod validate;
-mod wire;
 mod write;
 
 use crate::budget::{Budget, NODE_BYTES};

@@ -40,7 +40,6 @@ mod from_json;
 pub(super) mod message_indexes;
 mod read;
 mod versions;
-mod wire;
 mod write;
 
 #[cfg(test)]
@@ -49,6 +48,7 @@ mod tests;
 pub(super) use descriptor::DescriptorSet;
 pub(super) use read::ProtobufDecoder;
 pub(super) use versions::wrapped;
+use wellhead_registry::protobuf_wire as wire;
 pub(super) use write::ProtobufEncoder;
 
 /// The maximum nesting depth of messages.

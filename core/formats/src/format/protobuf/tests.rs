@@ -244,7 +244,7 @@ fn truncated_messages() {
     let mut ends = vec![0];
     let mut at = wire::Fields::new(whole);
     while at.next().expect("a good message").is_some() {
-        ends.push(whole.len() - at.left());
+        ends.push(whole.len() - at.rest().len());
     }
     for n in 0..whole.len() {
         let bad = !decode(&v.format, &fields, &[&whole[..n]]).bad.is_empty();

@@ -1,9 +1,10 @@
 //! The schema-independent Protobuf wire format: tags, varints and groups.
 
-use super::DEPTH_MAX;
+/// The maximum nesting depth of groups.
+const DEPTH_MAX: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Value<'a> {
+pub enum Value<'a> {
     Varint(u64),
     Fixed64(u64),
     Fixed32(u32),
@@ -25,7 +26,7 @@ impl Value<'_> {
 }
 
 #[derive(Clone)]
-pub(super) struct Fields<'a> {
+pub struct Fields<'a> {
     bytes: &'a [u8],
     at: usize,
 }
@@ -37,14 +38,11 @@ impl<'a> Fields<'a> {
     pub fn is_empty(&self) -> bool {
         self.at == self.bytes.len()
     }
-    /// The number of unread bytes.
-    #[cfg(test)]
-    pub fn left(&self) -> usize {
-        self.rest().len()
-    }
+    #[inline]
     pub fn rest(&self) -> &'a [u8] {
         &self.bytes[self.at..]
     }
+    #[inline]
     pub fn take(&mut self, n: u64) -> Result<&'a [u8], String> {
         let rest = &self.bytes[self.at..];
         let part = usize::try_from(n).ok().and_then(|n| rest.get(..n));
@@ -61,6 +59,7 @@ impl<'a> Fields<'a> {
     pub fn fixed<const N: usize>(&mut self) -> Result<[u8; N], String> {
         Ok(self.take(N as u64)?.try_into().expect("as many bytes as were taken"))
     }
+    #[inline]
     pub fn varint(&mut self) -> Result<u64, String> {
         let mut x: u64 = 0;
         for shift in (0..64).step_by(7) {
@@ -73,6 +72,8 @@ impl<'a> Fields<'a> {
         Err(format!("a varint of more than ten bytes before byte {}", self.at))
     }
     /// The next field; None at the end.
+    #[inline]
+    #[expect(clippy::should_implement_trait, reason = "a fallible iterator")]
     pub fn next(&mut self) -> Result<Option<(u32, Value<'a>)>, String> {
         if self.is_empty() {
             return Ok(None);
@@ -87,6 +88,7 @@ impl<'a> Fields<'a> {
             _ => Ok(Some((number, self.value(wire_type)?))),
         }
     }
+    #[inline]
     fn tag(&mut self) -> Result<(u32, u8), String> {
         let at = self.at;
         let tag = self.varint()?;
@@ -96,6 +98,7 @@ impl<'a> Fields<'a> {
             (tag & 7) as u8,
         ))
     }
+    #[inline]
     fn value(&mut self, wire_type: u8) -> Result<Value<'a>, String> {
         Ok(match wire_type {
             0 => Value::Varint(self.varint()?),
@@ -120,7 +123,7 @@ impl<'a> Fields<'a> {
                 return Err("ends within a group".to_owned());
             }
             match self.tag()? {
-                (n, 3) if open.len() < DEPTH_MAX as usize => open.push(n),
+                (n, 3) if open.len() < DEPTH_MAX => open.push(n),
                 (_, 3) => return Err(format!("groups are nested more than {DEPTH_MAX} deep")),
                 (n, 4) => {
                     if open.pop() != Some(n) {
@@ -136,19 +139,45 @@ impl<'a> Fields<'a> {
     }
 }
 
-pub(super) fn put_varint(mut x: u64, out: &mut Vec<u8>) {
+#[inline]
+pub fn put_varint(mut x: u64, out: &mut Vec<u8>) {
     while x >= 0x80 {
         out.push(x as u8 | 0x80);
         x >>= 7;
     }
     out.push(x as u8);
 }
-pub(super) fn put_tag(number: u32, wire_type: u8, out: &mut Vec<u8>) {
+#[inline]
+pub fn put_tag(number: u32, wire_type: u8, out: &mut Vec<u8>) {
     put_varint(u64::from(number) << 3 | u64::from(wire_type), out);
 }
-pub(super) fn zigzag(x: i64) -> u64 {
+pub fn zigzag(x: i64) -> u64 {
     ((x << 1) ^ (x >> 63)) as u64
 }
-pub(super) fn unzigzag(x: u64) -> i64 {
+pub fn unzigzag(x: u64) -> i64 {
     (x >> 1) as i64 ^ -((x & 1) as i64)
+}
+
+/// A message encoder.
+#[derive(Debug, Default)]
+pub struct Writer(pub Vec<u8>);
+
+impl Writer {
+    pub fn number(&mut self, field: u32, n: i64) {
+        put_tag(field, 0, &mut self.0);
+        put_varint(n as u64, &mut self.0);
+    }
+    pub fn bytes(&mut self, field: u32, bytes: &[u8]) {
+        put_tag(field, 2, &mut self.0);
+        put_varint(bytes.len() as u64, &mut self.0);
+        self.0.extend(bytes);
+    }
+    pub fn text(&mut self, field: u32, text: &str) {
+        self.bytes(field, text.as_bytes());
+    }
+    pub fn message_unless_empty(&mut self, field: u32, inner: &Writer) {
+        if !inner.0.is_empty() {
+            self.bytes(field, &inner.0);
+        }
+    }
 }
