@@ -8,14 +8,17 @@ use std::sync::{Mutex, PoisonError};
 use tracing_subscriber::EnvFilter;
 use wellhead_base::loggers;
 
-/// Silences openraft on unreachable voters, which the broker logs once itself.
-const DEFAULT: &str = "warn,openraft=off";
+/// Silences openraft on unreachable voters, which the broker logs once itself. A requested shutdown
+/// is no warning, but the log must explain it.
+const DEFAULT: &str = "warn,openraft=off,wellhead_cli::shutdown=info";
 
 /// Writes log lines to standard error: those that `wanted` names (WELLHEAD_LOG), else warnings.
 pub fn start(format: LogFormat, wanted: Option<&str>) {
     let first = wanted.unwrap_or(DEFAULT).to_owned();
     let lines = tracing_subscriber::fmt()
         .with_env_filter(EnvFilter::new(&first))
+        // It would report a closed standard error there, and panic.
+        .log_internal_errors(false)
         .with_writer(std::io::stderr);
     // A host that has set up its own log keeps it, and its levels.
     match format {

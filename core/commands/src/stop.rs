@@ -20,6 +20,13 @@ impl Stop {
     pub fn exit_code(&self) -> i32 {
         self.0.load(Ordering::Relaxed)
     }
+    fn signal_name(&self) -> &'static str {
+        match self.exit_code() - 128 {
+            number if Signals::is_interrupt(number) => "SIGINT",
+            number if Signals::is_hangup(number) => "SIGHUP",
+            _ => "SIGTERM",
+        }
+    }
     /// The result of a command that was interrupted before it completed.
     pub fn early(&self) -> CommandResult {
         if self.requested() { Err(Failure::already_reported(self.exit_code())) } else { Ok(()) }
@@ -102,7 +109,8 @@ impl Signal {
     pub fn new() -> Result<Self, Failure> {
         let (tx, rx): (SyncSender<()>, _) = sync_channel(1);
         let asked = tx.clone();
-        let stop = listen(move |_| {
+        let stop = listen(move |stop| {
+            tracing::info!(target: "wellhead_cli::shutdown", "shutting down on {}", stop.signal_name());
             let _ = asked.try_send(());
         })?;
         Ok(Self(rx, tx, stop))
