@@ -94,3 +94,8 @@ fn protobuf() {
 fn registry_schema() {
     run("registry_schema");
 }
+
+#[test]
+fn otlp() {
+    run("otlp");
+}

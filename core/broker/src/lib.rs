@@ -51,6 +51,9 @@ pub use authentication::owner::Access as OwnerAccess;
 pub use cluster::certificate::Certificate;
 pub use node::Node;
 pub use server::broker::{Broker, ExtendedBroker};
+#[cfg(feature = "ingest")]
+#[doc(hidden)]
+pub use server::ingest::otlp_rows;
 pub use server::lifecycle::Env;
 pub use storage::identity::DATA_FORMAT;
 pub use task::blocking::Blocking;

@@ -47,6 +47,7 @@ pub fn run(args: &Serve) -> CommandResult {
     }
     if let Some(url) = broker.ingest_url() {
         let _ = out.line(&format!("{url}/topics/NAME accepts JSON lines"));
+        let _ = out.line(&format!("{url} is an OTLP/HTTP endpoint"));
     }
     if let Some(console) = &console {
         let _ = out.line(&format!("{} is the web console", console.url()));

@@ -17,7 +17,7 @@ use wellhead_wire::messages::incremental_alter_configs_request::AlterConfigsReso
 use wellhead_wire::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 
 /// Valid only as a request's single resource, which bounds the response.
-pub(super) const RESOURCE_TYPE: i8 = 0x57;
+pub(super) const RESOURCE_TYPE: i8 = crate::metadata::TOPIC_SCHEMA_RESOURCE;
 
 /// The version, then the chunks.
 pub(super) fn describe(

@@ -30,6 +30,8 @@ use wellhead_state::image::{
     Decision, ImageLoader, ImageSettings, METADATA_TOPIC, MetadataImage, Record, encode_records,
 };
 
+/// The config resource type of a topic's stored schema.
+pub(crate) const TOPIC_SCHEMA_RESOURCE: i8 = 0x57;
 /// A slower command is logged.
 const COMMAND_WAIT: Duration = Duration::from_secs(30);
 /// Bytes read at a time while the log is replayed.

@@ -21,6 +21,8 @@ pub struct RequestMetrics {
     pub failed_authentications: AtomicU64,
     /// HTTP ingest's responses, by status.
     pub(crate) ingest_responses: Mutex<BTreeMap<String, u64>>,
+    /// The records that HTTP ingest has written, repaired and rejected.
+    pub(crate) ingest_records: Mutex<BTreeMap<&'static str, u64>>,
 }
 impl Default for RequestMetrics {
     fn default() -> Self {
@@ -28,6 +30,7 @@ impl Default for RequestMetrics {
             by_api: (0..KEYS).map(|_| Histogram::default()).collect(),
             failed_authentications: AtomicU64::new(0),
             ingest_responses: Mutex::default(),
+            ingest_records: Mutex::default(),
         }
     }
 }

@@ -6,7 +6,7 @@ mod background;
 pub mod broker;
 mod hanging_transactions;
 #[cfg(feature = "ingest")]
-mod ingest;
+pub mod ingest;
 pub mod lifecycle;
 mod registry;
 mod replica_mover;

@@ -12,6 +12,7 @@ use wellhead_net::tls;
 use wellhead_record::partitioner::{crc32, murmur2};
 
 const NDJSON: &str = "Content-Type: application/x-ndjson\r\n";
+const JSON: &str = "Content-Type: application/json\r\n";
 
 fn post(cluster: &Cluster, node: usize, user: &str, path: &str, body: &str) -> (u16, Value) {
     let url =
@@ -20,14 +21,13 @@ fn post(cluster: &Cluster, node: usize, user: &str, path: &str, body: &str) -> (
         tls::read_ca_certificates(&std::fs::read(&cluster.ca).unwrap(), None).ok();
     let trusted =
         tls::Client::new(&tls::ClientSettings { ca_certificates, ..Default::default() }).unwrap();
-    let request = HttpRequest {
-        method: "POST",
-        path,
-        headers: &[("Content-Type", "application/json")],
-        body,
-    };
+    let is_otlp = path.starts_with("/v1/");
+    let media_type = if is_otlp { "application/x-protobuf" } else { "application/json" };
+    let request =
+        HttpRequest { method: "POST", path, headers: &[("Content-Type", media_type)], body };
     let response = HttpEndpoint::parse(&url).unwrap().execute(&request, Some(&trusted)).unwrap();
-    (response.status, serde_json::from_slice(&response.body).unwrap())
+    let body = if is_otlp { Value::Null } else { serde_json::from_slice(&response.body).unwrap() };
+    (response.status, body)
 }
 
 fn check_access(cluster: &Cluster) {
@@ -38,6 +38,12 @@ fn check_access(cluster: &Cluster) {
         [401, 401, 403]
     );
     assert_eq!(status("ann:pw@", "/producers"), 403);
+    let otlp = |user| post(cluster, cluster.nodes.len() - 1, user, "/v1/logs", "").0;
+    assert_eq!(["", "ann:pw@", "root:pw@"].map(otlp), [401, 403, 200]);
+    eventually(|| {
+        otlp("root:pw@") == 200
+            && cluster.admin.topic_schema("otel_logs", SOON).is_ok_and(|s| s.contains("trace_id"))
+    });
     cluster.set_acl(true, Operation::Write, "*", "127.0.0.1");
     assert_eq!(["/topics/t", "/topics/new"].map(|path| status("ann:pw@", path)), [200, 403]);
     assert_eq!(
@@ -45,6 +51,8 @@ fn check_access(cluster: &Cluster) {
             .map(|t| status("root:pw@", &format!("/topics/{t}"))),
         [200, 400, 400, 400]
     );
+    let created = cluster.nodes.last().unwrap().node().topic("new").unwrap();
+    assert_eq!(created.partitions[0].replicas.len(), cluster.nodes.len());
     cluster.set_byte_rate(Some(1.0));
     assert_eq!([(); 2].map(|()| status("ann:pw@", "/topics/t?partition=0")), [200, 429]);
 }
@@ -176,7 +184,7 @@ fn a_rejected_request_writes_nothing() {
         // WaveHouse #398 dropped the second object.
         (br#"{"k":1}{"k":2}"#, 400, "trailing characters"),
         (br#"[{"k":1}]"#, 400, "one JSON object per line"),
-        (b"{\"k\":1,\"v\":\"\xff\"}", 400, "UTF-8"),
+        (b"{\"k\":1,\"v\":\xff}", 400, "expected value"),
         (br#"{"a":{"k":1}}"#, 400, "is missing"),
         (br#"{"k":null}"#, 400, "as the key"),
         (br#"{"k":123456789012345678901}"#, 400, "as the key"),
@@ -212,6 +220,60 @@ fn a_rejected_request_writes_nothing() {
     assert_eq!(server.post("t?partition=5", NDJSON, b"{}").0, 404);
     assert!(server.broker.node().topic("new").is_none());
     assert_eq!(server.post("t?partition=0", NDJSON, b"{}").1["offsets"][0]["offset"], 0);
+}
+
+#[test]
+fn json_is_any_sequence_of_objects_and_arrays() {
+    let (server, mut expected) = (Server::start(), Vec::new());
+    for (body, records) in [
+        (
+            &br#" [ {"k":1} , {"k":"]},{\""} ] "#[..],
+            &[r#"1={"k":1}"#, r#"]},{"={"k":"]},{\""}"#][..],
+        ),
+        (br#"{"k":2}{"k":3}[][{"k":4}]"#, &[r#"2={"k":2}"#, r#"3={"k":3}"#, r#"4={"k":4}"#]),
+        (b"\xef\xbb\xbf{\r\n  \"k\": 5,\n  \"v\": [\n1.0 ]\n}\n", &[r#"5={"k": 5,"v": [1.0 ]}"#]),
+        (b"[]", &[]),
+    ] {
+        for media_type in [JSON, "Content-Type: application/cloudevents+json; charset=utf-8\r\n"] {
+            let (_, response) = server.post("t?partition=0&key=k", media_type, body);
+            assert_eq!(response["records"], records.len(), "{response}");
+            expected.extend_from_slice(records);
+        }
+    }
+    for (body, reason) in [
+        ("[{},\n {\"a\":\n  x}]", "line 3: expected value at column 3"),
+        ("[{},]", "expected value at column 5"),
+        ("[{} {}]", "expected `,` or `]` at column 5"),
+        ("[{}", "expected `,` or `]`"),
+        ("[{},", "not closed"),
+        ("{},{}", "expected value at column 3"),
+        ("{}{", "EOF"),
+        ("[{},\n [{}]]", "line 2: expected a JSON object (the value at column 2)"),
+    ] {
+        let (status, error) = server.post("t?partition=0", JSON, body.as_bytes());
+        assert!(status == 400 && error["message"].as_str().unwrap().contains(reason), "{error}");
+    }
+    assert_eq!(read(&server.client, "t", 0, expected.len()), expected);
+}
+
+#[test]
+fn one_bad_record_need_not_cost_its_batch() {
+    let (server, mut expected) = (Server::start(), Vec::new());
+    let invalid = format!("{{\"k\":2}}\n7\n{{}}\n{}\n{{\"k\":3}}", json!({ "k": "x".repeat(500) }));
+    for media_type in [NDJSON, JSON] {
+        let post = |query, body| server.post(&format!("t?partition=0&{query}"), media_type, body).1;
+        let response = post("key=k", b"{\"k\":1,\"\xff\":\"caf\xe9\"}");
+        assert_eq!(response["warning"], "replaced invalid UTF-8 with U+FFFD in 1 record(s)");
+        let response = post("key=k&on_error=skip", invalid.as_bytes());
+        assert_eq!(response["rejected"], 3);
+        assert!(response["warning"].as_str().unwrap().contains("line 2: expected"), "{response}");
+        expected.extend([
+            "1={\"k\":1,\"\u{fffd}\":\"caf\u{fffd}\"}",
+            r#"2={"k":2}"#,
+            r#"3={"k":3}"#,
+        ]);
+    }
+    assert_eq!(read(&server.client, "t", 0, expected.len()), expected);
 }
 
 #[test]

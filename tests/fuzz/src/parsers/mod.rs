@@ -2,6 +2,7 @@
 //! without coverage guidance.
 
 pub mod formats;
+pub mod otlp;
 mod seeds;
 pub mod sql;
 
@@ -11,11 +12,12 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 6] = [
+pub const TARGETS: [Target; 7] = [
     Target { name: "sql", run: sql::sql, seeds: seeds::sql },
     Target { name: "json", run: formats::json, seeds: seeds::json },
     Target { name: "csv", run: formats::csv, seeds: seeds::csv },
     Target { name: "avro", run: formats::avro, seeds: seeds::avro },
     Target { name: "protobuf", run: formats::protobuf, seeds: seeds::protobuf },
+    Target { name: "otlp", run: otlp::otlp, seeds: otlp::seeds },
     Target { name: "registry_schema", run: formats::registry_schema, seeds: seeds::schemas },
 ];

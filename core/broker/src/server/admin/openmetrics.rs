@@ -155,6 +155,16 @@ impl MetricsSnapshot {
                     .collect(),
             },
             MetricFamily {
+                name: "wellhead_ingest_records",
+                help: "Records of successful HTTP ingest requests, by outcome",
+                unit: None,
+                rows: self
+                    .ingest_records
+                    .iter()
+                    .map(|(outcome, n)| (vec![("outcome", *outcome)], Value::Counter(*n)))
+                    .collect(),
+            },
+            MetricFamily {
                 name: "wellhead_logins_failed",
                 help: "Failed authentication attempts",
                 unit: None,

@@ -1,4 +1,4 @@
-//! The error responses of HTTP ingest.
+//! The errors and warnings of HTTP ingest.
 
 use hyper::StatusCode;
 use serde_json::{Value, json};
@@ -35,6 +35,21 @@ impl IngestError {
         IngestError::new(Code::INVALID_REQUEST, message)
     }
 
+    pub fn denied(permission: &str) -> IngestError {
+        let reason = format!("the user needs an ACL that allows {permission}");
+        IngestError::new(Code::TOPIC_AUTHORIZATION_FAILED, reason)
+    }
+
+    pub fn unavailable(reason: &str) -> IngestError {
+        IngestError::new(Code::BROKER_NOT_AVAILABLE, reason)
+    }
+
+    pub fn body_too_large(bytes_max: usize) -> IngestError {
+        let reason =
+            format!("the body exceeds wellhead.ingest.max.bytes ({bytes_max}): send fewer records");
+        IngestError::new(Code::MESSAGE_TOO_LARGE, reason)
+    }
+
     pub fn with_status(self, status: StatusCode) -> IngestError {
         IngestError { status, ..self }
     }
@@ -56,5 +71,33 @@ impl IngestError {
 impl From<Error> for IngestError {
     fn from(error: Error) -> IngestError {
         IngestError::new(error.code, error.message())
+    }
+}
+
+/// The records of a successful request that were not written as they were sent.
+#[derive(Debug, Default)]
+pub(super) struct Warnings {
+    pub rejected: u64,
+    /// Records whose invalid UTF-8 was replaced.
+    pub repaired: u64,
+    first_rejection: Option<String>,
+}
+
+impl Warnings {
+    pub fn reject(&mut self, reason: &dyn std::fmt::Display) {
+        self.rejected += 1;
+        self.first_rejection.get_or_insert_with(|| reason.to_string());
+    }
+
+    pub fn message(&self) -> Option<String> {
+        let Warnings { rejected, repaired, first_rejection } = self;
+        let mut parts = Vec::new();
+        if let Some(reason) = first_rejection {
+            parts.push(format!("rejected {rejected} record(s), first: {reason}"));
+        }
+        if *repaired > 0 {
+            parts.push(format!("replaced invalid UTF-8 with U+FFFD in {repaired} record(s)"));
+        }
+        (!parts.is_empty()).then(|| parts.join("; "))
     }
 }

@@ -1,9 +1,13 @@
-//! HTTP ingest of JSON lines. The receiving node authenticates, authorizes and throttles a request,
-//! validates all its lines, and only then produces them, with its own credentials.
+//! HTTP ingest of JSON and OTLP. The receiving node authenticates, authorizes and throttles a
+//! request, validates all its records, and only then produces them, with its own credentials.
 
+mod batcher;
+mod compression;
 mod error;
-mod lines;
+mod json;
+mod otlp;
 mod params;
+mod topics;
 mod writer;
 
 use crate::authentication::{AuthError, http_request};
@@ -12,27 +16,29 @@ use crate::network::http::{self, HttpClient, HttpService};
 use crate::node::{Node, StaleMetadata};
 use crate::security::authorizer::RequestAuthorizer;
 use crate::security::quotas::{Quota, QuotaType};
+use batcher::{Batcher, Batches, TopicLayout};
 use bytes::Bytes;
-use error::{IngestError, IngestResult};
+use error::{IngestError, IngestResult, Warnings};
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body, Incoming};
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER};
 use hyper::{Request, Response, StatusCode};
-use lines::{Batches, TopicLayout};
+use otlp::Signal;
+pub use otlp::otlp_rows;
 use params::Params;
 use serde_json::{Value, json};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
-use wellhead_auth::acl::{CLUSTER, Kind, Operation};
+use wellhead_auth::acl::Operation;
 use wellhead_base::env::Rng;
-use wellhead_base::ids::topic_name_valid;
 use wellhead_base::{Code, Result};
 use wellhead_net::task::Task;
 use wellhead_net::{Endpoint, Peer};
-use wellhead_state::image::{Topic, is_internal};
+use wellhead_state::image::Topic;
 use writer::Writer;
 
 const CONNECTIONS_MAX: usize = 512;
@@ -45,6 +51,9 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The bodies and batches in memory, as a multiple of `wellhead.ingest.max.bytes`.
 const BUFFERED_BODIES_MAX: usize = 16;
 const BUFFER_BYTES_MIN: usize = 16 << 20;
+/// The body limit unless `wellhead.ingest.max.bytes` is set. Vector's batches have up to 10 MB.
+const UNSET_BODY_BYTES_MAX: usize = 16 << 20;
+const WARNING_INTERVAL_MS: i64 = 10_000;
 /// Requests that are decompressed and parsed at once.
 const PARSERS_MAX: usize = 4;
 const THROTTLE_MAX: Duration = Duration::from_secs(5);
@@ -53,14 +62,21 @@ const CLIENT_ID: &str = "http-ingest";
 
 /// Serves the listener until the task is aborted.
 pub fn listen(node: &Arc<Node>, listener: &Listener) -> Result<(SocketAddr, Task<()>)> {
-    let body_bytes_max = node.config.int("wellhead.ingest.max.bytes") as usize;
+    const PROPERTY: &str = "wellhead.ingest.max.bytes";
+    let configured_bytes = node.config.int(PROPERTY) as usize;
+    let buffer_bytes = BUFFER_BYTES_MIN.max(BUFFERED_BODIES_MAX * configured_bytes);
     let ingest = Arc::new(Ingest {
         node: node.clone(),
         requires_auth: listener.protocol.sasl,
-        body_bytes_max,
-        buffer_bytes: Semaphore::new(BUFFER_BYTES_MIN.max(BUFFERED_BODIES_MAX * body_bytes_max)),
+        body_bytes_max: node
+            .config
+            .given(PROPERTY)
+            .map_or(UNSET_BODY_BYTES_MAX, |_| configured_bytes),
+        flattened_bytes_max: buffer_bytes / 2,
+        buffer_bytes: Semaphore::new(buffer_bytes),
         parsers: Arc::new(Semaphore::new(PARSERS_MAX)),
         writer: Writer::default(),
+        next_warning_ms: AtomicI64::new(i64::MIN),
     });
     let service = HttpService {
         name: "HTTP ingest",
@@ -78,9 +94,12 @@ struct Ingest {
     node: Arc<Node>,
     requires_auth: bool,
     body_bytes_max: usize,
+    /// The limit of an OTLP request as JSON records.
+    flattened_bytes_max: usize,
     buffer_bytes: Semaphore,
     parsers: Arc<Semaphore>,
     writer: Writer,
+    next_warning_ms: AtomicI64,
 }
 
 /// An authenticated client.
@@ -92,15 +111,18 @@ struct Client {
 
 impl Ingest {
     async fn respond(self: Arc<Self>, mut request: Request<Incoming>) -> Response<Full<Bytes>> {
+        let is_otlp = Signal::of_path(request.uri().path()).is_some();
         let (status, body) = match self.handle(&mut request).await {
             Ok(body) => (StatusCode::OK, body),
-            Err(error) => (error.status, error.to_json()),
+            Err(error) if is_otlp => (otlp::status(&error), otlp::error_body(&error)),
+            Err(error) => (error.status, json_body(&error.to_json())),
         };
         // Closing a socket with unread bytes resets it, and the client would miss the response.
         let drain = async { while let Some(Ok(_)) = request.body_mut().frame().await {} };
         let _ = timeout(DRAIN_TIMEOUT, drain).await;
         *self.node.meters.ingest_responses.lock().entry(status.as_str().into()).or_default() += 1;
-        let mut response = http::response(status, format!("{body}\n"), "application/json");
+        let media_type = if is_otlp { otlp::MEDIA_TYPE } else { "application/json" };
+        let mut response = http::response(status, body, media_type);
         let headers = response.headers_mut();
         match status {
             StatusCode::UNAUTHORIZED => http_request::challenge(&self.node, "ingest", headers),
@@ -115,31 +137,30 @@ impl Ingest {
         response
     }
 
-    async fn handle(&self, request: &mut Request<Incoming>) -> IngestResult<Value> {
+    async fn handle(&self, request: &mut Request<Incoming>) -> IngestResult<Vec<u8>> {
         params::check_request(request)?;
         let (node, client) = (&self.node, self.authenticate(request).await?);
         throttle(client.time_quota.as_ref(), 0).await?;
         let params = Params::read(request, node.dirs.cluster_id())?;
         let path = request.uri().path().to_owned();
-        if let Some(topic) = path.strip_prefix("/topics/") {
+        if let Some(topic) = path.strip_prefix("/topics/").or(params.signal.map(Signal::topic)) {
             return self.produce(&client, topic, &params, request.body_mut()).await;
         }
         if path != "/producers" {
-            let reason = "use POST /topics/NAME or POST /producers";
-            return Err(IngestError::invalid(reason).with_status(StatusCode::NOT_FOUND));
+            return Err(IngestError::invalid(params::ROUTES).with_status(StatusCode::NOT_FOUND));
         }
         if !client.authorizer.permits_any_topic(Operation::Write) {
-            return Err(denied("Write on a topic"));
+            return Err(IngestError::denied("Write on a topic"));
         }
         let id = node.transactions.next_producer_id().await?;
-        Ok(json!({ "producer": params::producer_token(id, node.dirs.cluster_id()) }))
+        Ok(json_body(&json!({ "producer": params::producer_token(id, node.dirs.cluster_id()) })))
     }
 
     async fn authenticate(&self, request: &Request<Incoming>) -> IngestResult<Client> {
         let node = &self.node;
         let authenticated = http_request::authenticate(node, request, self.requires_auth).await;
         let (principal, authorizer) = authenticated.map_err(|error| match error {
-            AuthError::Stale => unavailable(StaleMetadata::MESSAGE),
+            AuthError::Stale => IngestError::unavailable(StaleMetadata::MESSAGE),
             AuthError::Rejected { message, .. } => {
                 IngestError::new(Code::SASL_AUTHENTICATION_FAILED, message)
             }
@@ -152,7 +173,9 @@ impl Ingest {
             sleep(pause).await;
         }
         if node.stopping() || !node.is_current(&node.metadata.image()) {
-            return Err(unavailable("this node is starting or stopping; retry on any node"));
+            return Err(IngestError::unavailable(
+                "this node is starting or stopping; retry on any node",
+            ));
         }
         let quota = |kind| node.quota(&peer, CLIENT_ID, kind);
         Ok(Client {
@@ -168,8 +191,8 @@ impl Ingest {
         name: &str,
         params: &Params,
         body: &mut Incoming,
-    ) -> IngestResult<Value> {
-        let existing = self.writable_topic(client, name)?;
+    ) -> IngestResult<Vec<u8>> {
+        let existing = topics::writable(&self.node, &client.authorizer, name)?;
         let (body, body_memory) =
             timeout(BODY_TIMEOUT, self.read_body(body)).await.map_err(|_| {
                 let reason = format!("the body did not arrive within {} s", BODY_TIMEOUT.as_secs());
@@ -181,48 +204,45 @@ impl Ingest {
         } else {
             // A bad request must not create the topic.
             self.encode(client, None, params, body.clone()).await?;
-            self.create_topic(name).await?
+            topics::create(&self.node, name).await?
         };
-        let batches = self.encode(client, Some(&topic), params, body).await?;
+        let (batches, warnings) = self.encode(client, Some(&topic), params, body).await?;
         let bytes = batches.values().flatten().map(|batch| batch.bytes.len()).sum();
         drop(body_memory);
         let _batch_memory = self.reserve(bytes)?;
         throttle(client.byte_quota.as_ref(), bytes).await?;
+        if let Some(signal) = params.signal {
+            topics::store_schema(&self.node, signal).await;
+        }
         let offsets = self.writer.write(&self.node, &topic, batches, params.producer).await?;
         let records: i32 = offsets.iter().map(|range| range.records).sum();
-        Ok(json!({ "records": records, "offsets": offsets }))
+        self.report(name, records as u64, &warnings);
+        if params.signal.is_some() {
+            return Ok(otlp::success_body(&warnings));
+        }
+        let mut response = json!({ "records": records, "offsets": offsets });
+        if let Some(message) = warnings.message() {
+            response["rejected"] = warnings.rejected.into();
+            response["warning"] = message.into();
+        }
+        Ok(json_body(&response))
     }
 
-    /// None if the topic is missing and the client may create it.
-    fn writable_topic(&self, client: &Client, name: &str) -> IngestResult<Option<Arc<Topic>>> {
-        if !topic_name_valid(name) || is_internal(name) {
-            let reason = format!("{name:?} is an internal topic, or not a valid topic name");
-            return Err(IngestError::new(Code::INVALID_TOPIC_EXCEPTION, reason));
+    /// Counts and logs a request's outcome, since most senders ignore the body of a 200 response.
+    fn report(&self, topic: &str, records: u64, warnings: &Warnings) {
+        let Warnings { repaired, rejected, .. } = *warnings;
+        let counts =
+            [("written", records - repaired), ("repaired", repaired), ("rejected", rejected)];
+        for (outcome, count) in counts {
+            *self.node.meters.ingest_records.lock().entry(outcome).or_default() += count;
         }
-        let authorize = |operation: Operation| {
-            let allowed = client.authorizer.topic(operation, name);
-            allowed.map_err(|_| denied(&format!("{} on the topic {name}", operation.name())))
-        };
-        authorize(Operation::Write)?;
-        if let Some(topic) = self.node.topic(name) {
-            return Ok(Some(topic));
+        let now_ms = self.node.clock.mono_ms();
+        if let Some(message) = warnings.message()
+            && now_ms >= self.next_warning_ms.load(Relaxed)
+        {
+            self.next_warning_ms.store(now_ms + WARNING_INTERVAL_MS, Relaxed);
+            tracing::warn!("HTTP ingest into {topic}: {message}");
         }
-        if !self.node.config.auto_create_topics {
-            let reason = format!("the topic {name} does not exist: create it first");
-            return Err(IngestError::new(Code::UNKNOWN_TOPIC_OR_PARTITION, reason));
-        }
-        if !client.authorizer.permits(Operation::Create, Kind::Cluster, CLUSTER) {
-            authorize(Operation::Create)?;
-        }
-        Ok(None)
-    }
-
-    async fn create_topic(&self, name: &str) -> IngestResult<Arc<Topic>> {
-        let created = self.node.create_missing(vec![name.to_owned()]).await?.pop();
-        self.node.topic(name).ok_or_else(|| match created.and_then(|topic| topic.result.err()) {
-            Some(error) => error.into(),
-            None => unavailable("the topic was deleted just now; retry"),
-        })
     }
 
     /// Reserves memory as bytes arrive, so that a stalled client holds only what it has sent.
@@ -238,14 +258,15 @@ impl Ingest {
                 bytes.extend_from_slice(data);
             }
         }
-        Err(lines::body_too_large(self.body_bytes_max))
+        Err(IngestError::body_too_large(self.body_bytes_max))
     }
 
     /// Does not wait: requests that each hold a part of the buffer would deadlock.
     fn reserve(&self, bytes: usize) -> IngestResult<SemaphorePermit<'_>> {
         let reserved = self.buffer_bytes.try_acquire_many(u32::try_from(bytes).unwrap_or(u32::MAX));
-        reserved
-            .map_err(|_| unavailable("the ingest buffer is full, and nothing was written; retry"))
+        reserved.map_err(|_| {
+            IngestError::unavailable("the ingest buffer is full, and nothing was written; retry")
+        })
     }
 
     /// Without a topic, it applies the defaults of a new one.
@@ -255,7 +276,7 @@ impl Ingest {
         topic: Option<&Topic>,
         params: &Params,
         body: Bytes,
-    ) -> IngestResult<Batches> {
+    ) -> IngestResult<(Batches, Warnings)> {
         let node = &self.node;
         let config = crate::config::log_config(&node.config, &node.metadata.image(), topic);
         let layout = TopicLayout {
@@ -268,20 +289,47 @@ impl Ingest {
         };
         let (params, quota, bytes_max) =
             (params.clone(), client.time_quota.clone(), self.body_bytes_max);
-        let (clock, mut rng) = (node.clock.clone(), Rng::seeded(node.rng.lock().next_u64()));
+        let flattened_bytes_max = self.flattened_bytes_max;
+        let (clock, rng) = (node.clock.clone(), Rng::seeded(node.rng.lock().next_u64()));
         let permit = self.parsers.clone().acquire_owned().await;
         let encoded = node.spawn_blocking(move || {
             let (_permit, start_us) = (permit, clock.mono_us());
-            let text = if params.gzip { lines::decompress(&body, bytes_max) } else { Ok(body) };
-            let batches = text
-                .and_then(|text| lines::encode(&text, &params, layout, clock.wall_ms(), &mut rng));
+            let batches = params.encoding.decode(body, bytes_max).and_then(|body| {
+                to_batches(&body, &params, layout, flattened_bytes_max, clock.wall_ms(), rng)
+            });
             if let Some(quota) = quota {
                 quota.charge((clock.mono_us() - start_us) as f64);
             }
             batches
         });
-        encoded.await.map_err(|e| unavailable(&e.to_string()))?
+        encoded.await.map_err(|e| IngestError::unavailable(&e.to_string()))?
     }
+}
+
+fn to_batches(
+    body: &[u8],
+    params: &Params,
+    topic: TopicLayout,
+    flattened_bytes_max: usize,
+    now_ms: i64,
+    rng: Rng,
+) -> IngestResult<(Batches, Warnings)> {
+    let mut batcher = Batcher::new(params, topic, now_ms, rng)?;
+    let warnings = if let Some(signal) = params.signal {
+        let limits = otlp::Limits {
+            record_bytes: batcher.record_bytes_max(),
+            request_bytes: flattened_bytes_max,
+        };
+        let mut append = |key: &[u8], value: &[u8]| batcher.append(Some(key), value);
+        otlp::flatten(signal, body, limits, now_ms, &mut append)?
+    } else {
+        json::split(body, params, &mut batcher)?
+    };
+    Ok((batcher.finish()?, warnings))
+}
+
+fn json_body(value: &Value) -> Vec<u8> {
+    format!("{value}\n").into_bytes()
 }
 
 /// Charges the quota, and waits until earlier requests are paid for.
@@ -291,13 +339,4 @@ async fn throttle(quota: Option<&Quota>, amount: usize) -> IngestResult<()> {
     let wait = quota.reserve(amount as f64, THROTTLE_MAX);
     sleep(wait.ok_or_else(|| IngestError::new(Code::THROTTLING_QUOTA_EXCEEDED, reason))?).await;
     Ok(())
-}
-
-fn denied(permission: &str) -> IngestError {
-    let reason = format!("the user needs an ACL that allows {permission}");
-    IngestError::new(Code::TOPIC_AUTHORIZATION_FAILED, reason)
-}
-
-fn unavailable(reason: &str) -> IngestError {
-    IngestError::new(Code::BROKER_NOT_AVAILABLE, reason)
 }

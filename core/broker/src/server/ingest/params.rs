@@ -1,20 +1,27 @@
 //! The headers and query parameters of an ingest request.
 
+use super::compression::ContentEncoding;
 use super::error::{IngestError, IngestResult};
+use super::otlp::{self, Signal};
 use crate::network::http::media_type;
-use hyper::header::{CONTENT_ENCODING, ORIGIN};
-use hyper::{HeaderMap, Method, Request, StatusCode};
+use hyper::header::ORIGIN;
+use hyper::{Method, Request, StatusCode};
 use percent_encoding::percent_decode_str;
 use wellhead_record::crc32c;
 use wellhead_record::partitioner::Partitioner;
 
-/// A browser sends none of these to another origin without a CORS preflight.
-const MEDIA_TYPES: [&str; 4] =
-    ["application/x-ndjson", "application/ndjson", "application/jsonl", "application/json"];
+pub(super) const ROUTES: &str =
+    "use POST /topics/NAME, /producers, /v1/logs, /v1/metrics or /v1/traces";
+const JSON_LINES: [&str; 3] = ["application/x-ndjson", "application/ndjson", "application/jsonl"];
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Params {
-    pub gzip: bool,
+    pub encoding: ContentEncoding,
+    /// None for JSON.
+    pub signal: Option<Signal>,
+    pub is_json_lines: bool,
+    /// An invalid record is counted, instead of failing the request.
+    pub skips_invalid: bool,
     /// The top-level field that becomes the record key.
     pub key: Option<String>,
     pub partition: Option<i32>,
@@ -25,7 +32,12 @@ pub(super) struct Params {
 
 impl Params {
     pub fn read<B>(request: &Request<B>, cluster_id: &str) -> IngestResult<Params> {
-        let mut params = Params { gzip: is_gzip(request.headers())?, ..Params::default() };
+        let mut params = Params {
+            encoding: ContentEncoding::of(request.headers())?,
+            signal: Signal::of_path(request.uri().path()),
+            is_json_lines: JSON_LINES.contains(&&*media_type(request.headers())),
+            ..Params::default()
+        };
         let (mut producer, mut sequence) = (None, None);
         for pair in request.uri().query().unwrap_or("").split('&').filter(|p| !p.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -33,6 +45,8 @@ impl Params {
                 percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned();
             let bad = |expected| IngestError::invalid(format!("{pair}: expected {expected}"));
             let repeated = match name {
+                _ if params.signal.is_some() => return Err(bad("no parameters for OTLP")),
+                "on_error" if value == "skip" => std::mem::replace(&mut params.skips_invalid, true),
                 "key" => params.key.replace(value).is_some(),
                 "partition" => {
                     let index = value.parse().map_err(|_| bad("a partition number"))?;
@@ -54,7 +68,11 @@ impl Params {
                     let count: u64 = value.parse().map_err(|_| bad("a number of records"))?;
                     sequence.replace(count as i32 & i32::MAX).is_some()
                 }
-                _ => return Err(bad("key, partition, partitioner, producer or sequence")),
+                _ => {
+                    return Err(bad(
+                        "key, on_error=skip, partition, partitioner, producer or sequence",
+                    ));
+                }
             };
             if repeated {
                 return Err(bad("this parameter only once"));
@@ -66,6 +84,9 @@ impl Params {
                 "an idempotent request needs all of producer, sequence and partition",
             ));
         }
+        if params.producer.is_some() && params.skips_invalid {
+            return Err(IngestError::invalid("an idempotent request is atomic: remove on_error"));
+        }
         Ok(params)
     }
 }
@@ -75,30 +96,32 @@ pub(super) fn producer_token(id: i64, cluster_id: &str) -> String {
     format!("{id}-{:08x}", crc32c(format!("{cluster_id}/{id}").as_bytes()))
 }
 
-/// Accepts only a POST of JSON that no web page has sent. This listener serves no pages, so every
-/// origin is foreign, even one whose name resolves to it.
+/// Accepts only a POST that no web page has sent. This listener serves no pages, so every origin is
+/// foreign, even one whose name resolves to it. A browser sends none of the accepted media types to
+/// another origin without a CORS preflight.
 pub(super) fn check_request<B>(request: &Request<B>) -> IngestResult<()> {
+    let media_type = media_type(request.headers());
+    let is_otlp = Signal::of_path(request.uri().path()).is_some();
     let (status, reason) = if request.headers().contains_key(ORIGIN) {
         (StatusCode::FORBIDDEN, "web pages may not post here: send the records from a server")
     } else if request.method() != Method::POST {
-        (StatusCode::METHOD_NOT_ALLOWED, "use POST /topics/NAME")
-    } else if !MEDIA_TYPES.contains(&&*media_type(request.headers())) {
-        (StatusCode::UNSUPPORTED_MEDIA_TYPE, "send Content-Type: application/x-ndjson")
+        (StatusCode::METHOD_NOT_ALLOWED, ROUTES)
+    } else if is_otlp && media_type != otlp::MEDIA_TYPE {
+        let reason = "send OTLP as application/x-protobuf: set \
+                      OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf, or the Collector's encoding: proto";
+        (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason)
+    } else if !is_otlp && !is_json(&media_type) {
+        let reason = "send Content-Type: application/x-ndjson or application/json. OTLP goes to \
+                      /v1/logs, /v1/metrics or /v1/traces";
+        (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason)
     } else {
         return Ok(());
     };
     Err(IngestError::invalid(reason).with_status(status))
 }
 
-fn is_gzip(headers: &HeaderMap) -> IngestResult<bool> {
-    match headers
-        .get(CONTENT_ENCODING)
-        .map(|value| value.as_bytes().to_ascii_lowercase())
-        .as_deref()
-    {
-        None | Some(b"" | b"identity") => Ok(false),
-        Some(b"gzip" | b"x-gzip") => Ok(true),
-        Some(_) => Err(IngestError::invalid("the only supported Content-Encoding is gzip")
-            .with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE)),
-    }
+fn is_json(media_type: &str) -> bool {
+    let subtype = media_type.strip_prefix("application/").unwrap_or_default();
+    let is_token = subtype.bytes().all(|b| b.is_ascii_alphanumeric() || b".+-".contains(&b));
+    subtype == "json" || is_token && subtype.ends_with("+json") || JSON_LINES.contains(&media_type)
 }

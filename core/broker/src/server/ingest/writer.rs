@@ -3,8 +3,8 @@
 //! Each request has an idempotent producer to itself, the client's or one from a pool, with one
 //! batch in flight per partition. So the retries during a failover neither repeat nor reorder.
 
+use super::batcher::{Batch, Batches};
 use super::error::{IngestError, IngestResult};
-use super::lines::{Batch, Batches};
 use crate::inter_broker::links::Lane;
 use crate::node::{Node, NodeService};
 use crate::security::authorizer::operator;
@@ -20,9 +20,10 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_net::task::TaskSet;
 use wellhead_net::{Endpoint, Peer, Service, ServiceReply};
 use wellhead_state::image::Topic;
+use wellhead_wire::Request;
 use wellhead_wire::headers::{decode_response, encode_request};
+use wellhead_wire::messages::ProduceRequest;
 use wellhead_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use wellhead_wire::messages::{ProduceRequest, ProduceResponse};
 
 /// Longer than the failover of a frozen leader.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -177,7 +178,7 @@ impl Target {
     async fn attempt(&self, request: &ProduceRequest) -> Result<i64> {
         let leader = self.leader().ok_or_else(|| Error::code(Code::UNKNOWN_TOPIC_OR_PARTITION))?;
         let response = match self.node.cluster().filter(|cluster| cluster.node_id != leader) {
-            None => produce_locally(&self.node, request).await?,
+            None => request_locally(&self.node, request, PRODUCE_VERSION).await?,
             Some(cluster) => {
                 let address = cluster
                     .address_of(leader)
@@ -209,18 +210,23 @@ impl Target {
     }
 }
 
-async fn produce_locally(node: &Arc<Node>, request: &ProduceRequest) -> Result<ProduceResponse> {
+/// Sends a request to this node, with its own credentials.
+pub(super) async fn request_locally<R: Request>(
+    node: &Arc<Node>,
+    request: &R,
+    version: i16,
+) -> Result<R::Response> {
     let endpoint = Endpoint::Embedded("ingest".into());
     let peer = Arc::new(Peer::new(0, endpoint.clone(), endpoint, 0));
     peer.set_principal(operator());
-    let frame = encode_request(request, PRODUCE_VERSION, 0, None).map_err(unanswered)?;
+    let frame = encode_request(request, version, 0, None).map_err(unanswered)?;
     let mut reply = NodeService(node.clone()).call(&peer, BytesMut::from(frame));
     while let ServiceReply::Later(next) | ServiceReply::Exclusive(next) = reply {
         reply = next.await;
     }
     let ServiceReply::Now(frame) = reply else { return Err(unanswered("the node is stopping")) };
     let frame = frame.into_bytes().map_err(unanswered)?;
-    Ok(decode_response(&frame, PRODUCE_VERSION).map_err(unanswered)?.1)
+    Ok(decode_response(&frame, version).map_err(unanswered)?.1)
 }
 
 fn unanswered(reason: impl std::fmt::Display) -> Error {
