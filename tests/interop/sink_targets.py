@@ -178,13 +178,14 @@ class Minio:
         keys = re.findall(r"<Key>([^<]*\.parquet)</Key>", listing)
         return parquet_rows([self.request("GET", quote(f"/lake/{key}")) for key in keys])
 
-    def request(self, method: str, path: str, query: str = "") -> bytes:
-        """Sends a request without a body, signed with AWS Signature Version 4."""
-        now, empty = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), hashlib.sha256().hexdigest()
+    def request(self, method: str, path: str, query: str = "", body: bytes = b"") -> bytes:
+        """Sends a request that is signed with AWS Signature Version 4."""
+        now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+        payload = hashlib.sha256(body).hexdigest()
         host = f"127.0.0.1:{self.port}"
-        headers = {"host": host, "x-amz-content-sha256": empty, "x-amz-date": now}
+        headers = {"host": host, "x-amz-content-sha256": payload, "x-amz-date": now}
         names, scope = ";".join(headers), f"{now[:8]}/us-east-1/s3/aws4_request"
-        canonical = [method, path, query, *map(":".join, headers.items()), "", names, empty]
+        canonical = [method, path, query, *map(":".join, headers.items()), "", names, payload]
         digest = hashlib.sha256("\n".join(canonical).encode()).hexdigest()
         key = f"AWS4{PASSWORD}".encode()
         for part in (*scope.split("/"), f"AWS4-HMAC-SHA256\n{now}\n{scope}\n{digest}"):
@@ -193,7 +194,7 @@ class Minio:
         headers["authorization"] = f"AWS4-HMAC-SHA256 {fields}"
         client = http.client.HTTPSConnection(host, context=self.tls, timeout=30)
         try:
-            client.request(method, f"{path}?{query}", headers=headers)
+            client.request(method, f"{path}?{query}", body, headers)
             response = client.getresponse()
             if response.status != 200:
                 raise OSError(response.read())

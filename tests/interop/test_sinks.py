@@ -3,14 +3,16 @@
 import json
 from collections.abc import Iterable, Iterator
 from contextlib import closing
-from datetime import datetime
+from datetime import date, datetime, timezone
 from decimal import Decimal
 from pathlib import Path
 
+import duckdb
+import polars
+import pyarrow.parquet as pq
 import pytest
 import wellhead
-from conftest import Server
-from nodes import Nodes
+from sink_node import SinkNode
 from sink_targets import (
     PASSWORD,
     Minio,
@@ -24,7 +26,21 @@ from sink_targets import (
 from wellhead.admin import AdminClient, NewPartitions
 
 
-class Setup:
+def psql_urls(postgres: Postgres) -> dict[str, str]:
+    """The certificate has the name 127.0.0.1, and not localhost."""
+    url, root = postgres.keys()["url"], f"sslrootcert={postgres.certificate}"
+    misnamed = url.replace("127.0.0.1", "localhost") + "?hostaddr=127.0.0.1"
+    return {
+        "verify_ca": f"{misnamed}&sslmode=verify-ca&{root}",
+        "bound": f"{url}?{root}&channel_binding=require&target_session_attrs=primary",
+        "socket": f"postgres:///postgres?host={postgres.home}&port={postgres.port}&user=wellhead",
+        "libpq": f"{misnamed}&sslmode=require",
+        "untrusted": f"{url}?sslmode=require",
+        "misnamed": f"{misnamed}&sslmode=verify-full&{root}",
+    }
+
+
+class Setup(SinkNode):
     def __init__(self, home: Path, postgres: Postgres, minio: Minio) -> None:
         self.lake, self.postgres, self.minio = home / "lake", postgres, minio
         self.lake.mkdir()
@@ -40,51 +56,23 @@ class Setup:
             *connection("db_secret", postgres.keys() | {"password": PASSWORD + "!"}),
             *connection("s3_secret", minio.keys() | {"secret.access.key": PASSWORD + "!"}),
         ]
-        self.node = Nodes.of([Server(home / "data", connections)])
-
-    def sql(self, script: str) -> None:
-        self.node.run("sql", "--server", "-e", script)
-
-    def create(self, declaration: str) -> None:
-        self.sql(f"CREATE {declaration} WITH (partitions = 1)")
-
-    def sinks(self, source: str, *connections: str, options: str = "") -> None:
-        """Creates or replaces the sinks SOURCE_CONNECTION."""
-        create = f"CREATE OR REPLACE SINK {source}_{{0}} FROM {source} WITH (connection = '{{0}}'"
-        self.sql(
-            "".join(map(f"{create}, commit_interval = '50 ms'{options});".format, connections))
-        )
-
-    def produce(
-        self, topic: str, *records: tuple[str | None, str | None], partition: int = 0
-    ) -> None:
-        producer = wellhead.Producer({"bootstrap.servers": self.node.all[0].address})
-        errors: list[object] = []
-        report = lambda error, _: errors.append(error)
-        for key, value in records:
-            producer.produce(topic, key=key, value=value, partition=partition, on_delivery=report)
-        assert producer.flush(30) == 0 and errors == [None] * len(records)
-
-    def produce_numbers(self, topic: str, numbers: Iterable[int], partition: int = 0) -> None:
-        self.produce(topic, *((None, json.dumps({"n": n})) for n in numbers), partition=partition)
+        for name, url in psql_urls(postgres).items():
+            connections += connection(name, {"url": url, "password": PASSWORD})
+        connections += connection("libpq", {"sslmode.libpq": "true"})
+        connections += connection("limited", postgres.keys("?user=limited"))
+        super().__init__(home, connections)
 
     def rows(self, connection: str, name: str) -> list[Row]:
         if connection == "folder":
             return folder_rows(self.lake / name)
         return self.minio.rows(name) if connection == "s3" else self.postgres.rows(name)
 
+    def expect_rows(self, table: str, *rows: tuple[object, ...]) -> None:
+        eventually(lambda: [tuple(row.values()) for row in self.postgres.rows(table)], list(rows))
+
     def expect_numbers(self, name: str, numbers: Iterable[int], *connections: str) -> None:
         for target in connections:
             eventually(lambda: sorted(row["n"] for row in self.rows(target, name)), list(numbers))
-
-    def expect_status(self, sink: str, state: str, error: str = "", dropped: int = 0) -> None:
-        def status() -> tuple[str, str, int]:
-            row = queries(self.node).get(sink, {})
-            shown = row.get("error") or ""
-            assert PASSWORD not in shown
-            return row.get("state", ""), error if error in shown else shown, row.get("dropped") or 0
-
-        eventually(status, (state, error, dropped))
 
 
 @pytest.fixture(scope="module")
@@ -99,7 +87,7 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Setup]:
 @pytest.fixture
 def s(servers: Setup) -> Iterator[Setup]:
     yield servers
-    servers.sql("".join(f"DROP SINK {name};" for name in queries(servers.node)))
+    servers.drop_sinks()
 
 
 def test_every_type_keeps_its_value(s: Setup) -> None:
@@ -114,7 +102,7 @@ def test_every_type_keeps_its_value(s: Setup) -> None:
     in_postgres = row | {"raw": "\\x00ff", "at": "1970-01-01T00:00:01.5+00:00"}
     eventually(lambda: s.rows("db", "types"), [in_postgres, dict.fromkeys(row)])
     in_parquet = row | {"d": Decimal("1.25"), "raw": b"\0\xff", "j": "[{}]", "m": [("k", 2)]}
-    in_parquet["at"] = datetime(1970, 1, 1, 0, 0, 1, 500_000)
+    in_parquet["at"] = datetime(1970, 1, 1, 0, 0, 1, 500_000, timezone.utc)
     for target in ("folder", "s3"):
         expected = [in_parquet, dict.fromkeys(row)]
         eventually(lambda: [{c: r[c] for c in row} for r in s.rows(target, "types")], expected)
@@ -177,18 +165,20 @@ def test_rejected_and_unreadable_records_are_reported(s: Setup) -> None:
     s.expect_status("codes_db", "waiting", "was rejected")
 
     s.sinks("codes", "db", options=", key = 'id'")
-    s.expect_status("codes_db", "running", "wellhead_sink_rejected", dropped=4)
-    assert s.rows("db", "codes") == [{"id": 1, "code": "no"}, {"id": 4, "code": "fi"}]
+    s.expect_status("codes_db", "running", "wellhead_sink_rejected", dropped=3)
+    s.expect_rows("codes", (1, "no"), (3, "\ufffd"), (4, "fi"))
     rejected = s.rows("db", "wellhead_sink_rejected")
     kept = {row["record_offset"]: json.loads(row["data"])["code"] for row in rejected}
-    assert kept == {1: "long", 2: "se", 3: "\0", 4: "dk"}
+    assert kept == {1: "long", 2: "se", 4: "dk"}
     s.produce("codes", ("5", "{"))
-    s.expect_status("codes_db", "running", "offset 6: its value is unreadable", dropped=5)
+    s.expect_status("codes_db", "running", "offset 6: its value is unreadable", dropped=4)
 
 
 def test_wrong_certificates_and_credentials_are_reported(s: Setup) -> None:
     errors = {
         "db_ca": "certificate",
+        "untrusted": "sslmode.libpq",
+        "misnamed": "certificate",
         "s3_ca": "certificate",
         "db_secret": "password authentication failed",
         "s3_secret": "SignatureDoesNotMatch",
@@ -203,15 +193,19 @@ def test_wrong_certificates_and_credentials_are_reported(s: Setup) -> None:
 def test_outages_of_the_targets_and_the_node_lose_nothing(s: Setup) -> None:
     targets = ("folder", "s3", "db")
     s.create("STREAM outage (n int)")
+    s.postgres.execute("CREATE UNLOGGED TABLE unlogged (n int)")
+    s.sinks("outage", "db_alias", options=", table = 'unlogged'")
     s.sinks("outage", *targets)
     s.produce_numbers("outage", range(100))
     s.expect_numbers("outage", range(100), *targets)
+    s.expect_numbers("unlogged", range(100), "db")
     s.postgres.crash()
     s.minio.crash()
     unmounted = s.lake.rename(s.lake.with_name("unmounted"))
     s.produce_numbers("outage", range(100, 200))
     for target, error in zip(targets, ("create or mount", "refused", "refused")):
         s.expect_status(f"outage_{target}", "waiting", error)
+    s.expect_shown("outage_db", written=100, lag=100)
     unmounted.rename(s.lake)
     s.postgres.start()
     s.minio.start()
@@ -221,6 +215,7 @@ def test_outages_of_the_targets_and_the_node_lose_nothing(s: Setup) -> None:
     s.node.all[0].start()
     s.produce_numbers("outage", [300])
     s.expect_numbers("outage", range(301), *targets)
+    s.expect_numbers("unlogged", range(301), "db")
 
 
 def test_aborted_records_new_partitions_retention_and_a_recreated_topic(s: Setup) -> None:
@@ -287,3 +282,197 @@ def test_two_instances_with_one_target_write_each_record_once(s: Setup) -> None:
         eventually(lambda: queries(s.node)[f"twice_{target}"]["restarts"] > 0, True)
     s.produce_numbers("twice", [2])
     s.expect_numbers("twice", range(3), "db", "s3")
+
+
+def test_the_urls_of_psql_connect(s: Setup) -> None:
+    s.create("STREAM urls (n int)")
+    s.produce_numbers("urls", [1])
+    for name in ("verify_ca", "bound", "socket", "libpq"):
+        s.sinks("urls", name, options=f", table = '{name}'")
+        s.expect_numbers(name, [1], "db")
+
+
+def test_values_are_converted_to_the_columns_types(s: Setup) -> None:
+    at = "1970-01-01T00:00:01.5+00:00"
+    cases: list[tuple[str, object, str, object]] = [
+        ("int", 7, "int GENERATED ALWAYS AS IDENTITY", 7),
+        ("int", 0, "int GENERATED ALWAYS AS (c0 * 2) STORED", 14),
+        ("string", '{"a": 1}', "document", {"a": 1}),
+        ("string", "{plain", "jsonb", "{plain"),
+        ("string", "a\0\\u0000", "text", "a\ufffd\\u0000"),
+        ("string", "1970-01-01T00:00:01.500001Z", "timestamptz", at.replace(".5", ".500001")),
+        ("list<bytes>", ["AP8=", None], "bytea[]", ["\\x00ff", None]),
+        ("list<list<timestamp>>", [[1500]], "timestamptz[]", [[at]]),
+        ("list<float>", [2.0, 1e16], "bigint[]", [2, 10**16]),
+        ("struct<a timestamp, b timestamp>", {"a": 1500, "b": 1}, "pair", {"a": at, "b": 1}),
+        ("timestamp", 1500, "time", "00:00:01.5"),
+        ("timestamp", 253402300800000, "date", "10000-01-01"),
+        ("decimal(9,2)", 10, "int", 10),
+        ("interval day to second", 1500, "interval", "00:00:01.5"),
+    ]
+    columns = lambda index: ", ".join(f"c{n} {case[index]}" for n, case in enumerate(cases))
+    s.postgres.execute(f"""CREATE DOMAIN document AS jsonb;
+        CREATE TYPE pair AS (a timestamptz, b bigint); CREATE TABLE casts ({columns(2)})""")
+    s.create(f"STREAM casts ({columns(0)})")
+    s.produce_rows("casts", {f"c{n}": case[1] for n, case in enumerate(cases)})
+    s.sinks("casts", "db")
+    s.expect_status("casts_db", "running", "U+0000")
+    s.expect_rows("casts", tuple(case[3] for case in cases))
+
+
+def test_a_sink_follows_the_declaration_of_its_source(s: Setup) -> None:
+    s.sql("""CREATE STREAM declared (d date, clock time, place int METADATA FROM 'offset')
+        WITH (partitions = 1, from = 'latest', strict = true)""")
+    s.produce_rows("declared", {}, {})
+    s.sinks("declared", "db")
+    s.sinks("declared", "db_alias", options=", table = 'from_one', from = '0@1'")
+    s.produce_rows("declared", {"d": "2026-03-02", "clock": "09:30"})
+    s.expect_rows("declared", ("2026-03-02", "09:30:00", 2))
+    s.expect_rows("from_one", ("2026-03-02", "09:30:00", 2), (None, None, 1))
+    s.produce("declared", (None, "{"))
+    s.expect_status("declared_db", "waiting", "SKIP 'declared-0@3' IN declared_db")
+
+
+def test_a_migrated_table_continues_only_with_all_of_its_rows(s: Setup) -> None:
+    def migrate(condition: str, before: str = "") -> None:
+        s.postgres.execute(f"""LOCK wellhead_sink_offsets; {before};
+            CREATE TABLE next AS SELECT * FROM moved WHERE {condition};
+            DROP TABLE moved; ALTER TABLE next RENAME TO moved""")
+
+    s.create("STREAM moved (n int)")
+    s.sinks("moved", "db")
+    s.produce_numbers("moved", [0])
+    s.expect_numbers("moved", [0], "db")
+    as_release_0_3 = "UPDATE wellhead_sink_offsets SET checkpoint = checkpoint::jsonb - 'table'"
+    for n, before in enumerate(["", f"{as_release_0_3} WHERE topic = 'moved'"], 1):
+        migrate("true", before)
+        s.produce_numbers("moved", [n])
+        s.expect_numbers("moved", range(n + 1), "db")
+    migrate("n > 0")
+    s.produce_numbers("moved", [3])
+    s.expect_status("moved_db", "waiting", "cannot verify")
+    s.postgres.execute(queries(s.node)["moved_db"]["error"].split("run: ")[1].split(". To")[0])
+    s.expect_numbers("moved", [1, 2, 3], "db")
+
+
+def test_rows_wait_for_their_partition_or_parent(s: Setup) -> None:
+    s.postgres.execute(f"""CREATE TABLE parent (n int PRIMARY KEY); INSERT INTO parent VALUES (0);
+        CREATE TABLE child (id int PRIMARY KEY, n int REFERENCES parent);
+        CREATE TABLE parts (n int) PARTITION BY RANGE (n);
+        CREATE TABLE granted (n int REFERENCES parent);
+        CREATE USER limited PASSWORD '{PASSWORD}'""")
+    s.create("TABLE child (id int KEY, n int)")
+    s.create("STREAM parts (n int)")
+    s.produce("child", *((key, '{"n":1}') for key in "1234"), ("4", '{"n":0}'))
+    s.produce_numbers("parts", [1, 1])
+    s.sinks("child", "db")
+    s.sinks("parts", "db")
+    s.expect_status("parts_db", "running", "no partition")
+    s.expect_shown("child_db", written=2, lag=3, dropped=0)
+    s.postgres.execute("""GRANT INSERT ON granted, wellhead_sink_rejected TO limited;
+        GRANT SELECT, INSERT, UPDATE ON wellhead_sink_offsets TO limited""")
+    s.sinks("parts", "limited", options=", table = 'granted'")
+    s.expect_status("parts_limited", "waiting", "foreign key")
+    s.produce("child", ("2", '{"n":0}'), ("3", None))
+    s.expect_shown("child_db", written=6, lag=1)
+    s.postgres.execute("INSERT INTO parent VALUES (1)")
+    s.postgres.execute("CREATE TABLE rest PARTITION OF parts DEFAULT")
+    s.expect_shown("child_db", written=7, lag=0, error=None)
+    s.expect_rows("child", (1, 1), (2, 0), (4, 0))
+    for table in ("parts", "granted"):
+        s.expect_numbers(table, [1, 1], "db")
+
+    s.produce("child", ("5", '{"n":9}'))
+    s.expect_status("child_db", "running", "wellhead_sink_retries")
+    s.postgres.execute("""LOCK wellhead_sink_retries;
+        UPDATE wellhead_sink_retries SET deferred_at = now() - interval '8 days'""")
+    s.expect_status("child_db", "running", "wellhead_sink_rejected", dropped=1)
+    s.postgres.execute("DELETE FROM wellhead_sink_rejected")
+
+
+def test_a_key_in_two_partitions_has_its_latest_row(s: Setup) -> None:
+    s.create("TABLE grown (id int KEY, n int)")
+    s.sinks("grown", "db")
+    producer = wellhead.Producer({"bootstrap.servers": s.node.all[0].address})
+    for key, value, at in [("1", '{"n":1}', 10), ("2", '{"n":1}', 30), ("3", None, 30)]:
+        producer.produce("grown", value, key, partition=0, timestamp=at)
+    producer.flush()
+    s.expect_rows("grown", (1, 1), (2, 1))
+    s.node.run("topic", "alter", "grown", "--partitions", "2")
+    producer = wellhead.Producer({"bootstrap.servers": s.node.all[0].address})
+    for key in "123":
+        producer.produce("grown", '{"n":2}', key, partition=1, timestamp=20)
+    producer.flush()
+    s.sinks("grown", "db_alias", options=", table = 'grown_new'")
+    s.sql("PAUSE grown_db; RESUME grown_db")
+    for table in ("grown", "grown_new"):
+        s.expect_rows(table, (1, 2), (2, 1))
+
+
+def test_an_edited_table_equals_a_fresh_one(s: Setup) -> None:
+    s.create("TABLE edited (id int KEY, gone int, n int)")
+    s.produce("edited", ("1", '{"gone":1,"n":2,"added":3}'), ("2", '{"n":0.5}'))
+    s.sinks("edited", "db")
+    s.expect_shown("edited_db", written=1, dropped=1)
+    s.sql("DROP SINK edited_db; CREATE OR REPLACE TABLE edited (id int KEY, n float, added int)")
+    s.sinks("edited", "db")
+    s.expect_rows("edited", (1, 2, 3), (2, 0.5, None))
+    s.expect_shown("edited_db", written=2, dropped=0)
+
+
+def test_null_groups_and_hidden_ranks_are_keys(s: Setup) -> None:
+    s.create("STREAM pairs (a int, b int, n int)")
+    s.produce_rows("pairs", {"a": 1, "n": 1}, {"a": 1, "n": 2})
+    s.sql("""CREATE TABLE sums AS SELECT a, b, sum(n) AS n FROM pairs GROUP BY a, b;
+        CREATE TABLE best AS SELECT a, n FROM pairs
+            QUALIFY ROW_NUMBER() OVER (PARTITION BY a ORDER BY n DESC) <= 2""")
+    for source, options in [("pairs", ", key = 'a, b'"), ("sums", ""), ("best", "")]:
+        s.sinks(source, "db", options=options)
+    s.expect_rows("pairs", (1, None, 2))
+    s.expect_rows("sums", (1, None, 3))
+    eventually(lambda: s.rows("db", "best"), [{"a": 1, "rank": r, "n": 3 - r} for r in (1, 2)])
+
+
+def test_the_toast_placeholder_keeps_the_stored_value(s: Setup) -> None:
+    def update(key: int, n: int, body: str = "__debezium_unavailable_value") -> tuple[str, str]:
+        return json.dumps({"id": key}), json.dumps({"op": "u", "after": {"n": n, "body": body}})
+
+    s.sql("""CREATE TABLE toast (id int KEY, n int, body string)
+        WITH (partitions = 1, format = 'debezium_json')""")
+    s.produce("toast", update(1, 1, "long"), update(1, 2), update(2, 1, "old"))
+    s.sinks("toast", "db")
+    s.expect_rows("toast", (1, 2, "long"), (2, 1, "old"))
+    s.produce("toast", update(1, 3), update(1, 4), ('{"id": 2}', None), update(2, 2), update(3, 1))
+    s.expect_rows("toast", (1, 4, "long"), (2, 2, None), (3, 1, None))
+    s.expect_status("toast_db", "running", "REPLICA IDENTITY FULL")
+
+
+def test_a_folder_opens_by_its_name(s: Setup) -> None:
+    s.sql("""CREATE STREAM opened (n int, at timestamp, j json, o struct<d date, t list<timestamp>>)
+        WITH (partitions = 1, timestamp = 'at')""")
+    nested = {"j": [1], "o": {"d": "2026-03-02", "t": [0]}}
+    s.produce_rows("opened", *({"n": n, "at": f"2026-03-0{n}T23:30Z"} | nested for n in (1, 2)))
+    for path, option in [("opened", ""), ("by/hour", ", partition_by = 'hour'")]:
+        s.sinks("opened", "folder", options=f", path = '{path}'{option}")
+        folder = s.lake / path
+        eventually(lambda: sum(pq.read_metadata(f).num_rows for f in folder.rglob("*.parquet")), 2)
+        assert sorted(polars.read_parquet(folder)["n"]) == [1, 2]
+        epoch = datetime.fromtimestamp(0, timezone.utc)
+        assert pq.read_table(folder)["o"].to_pylist() == [{"d": date(2026, 3, 2), "t": [epoch]}] * 2
+        types = duckdb.sql(f"""SELECT typeof("at"), typeof(j) FROM read_parquet('{folder}')""")
+        assert types.fetchall() == [("TIMESTAMP WITH TIME ZONE", "JSON")] * 2
+    assert [row["n"] for row in folder_rows(s.lake / "by/hour/dt=2026-03-02/hr=23")] == [2]
+    s.sinks("opened", "folder", options=", path = 'by/hour'")
+    s.expect_status("opened_folder", "waiting", "another partition_by")
+
+
+def test_a_versioned_bucket_keeps_each_file_once(s: Setup) -> None:
+    enable = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+    s.minio.request("PUT", "/lake", "versioning=", enable)
+    s.create("STREAM versioned (n int)")
+    s.produce_numbers("versioned", [1])
+    s.sinks("versioned", "s3", options=", path = 'v=1', partition_by = 'day'")
+    s.expect_shown("versioned_s3", written=1)
+    versions = s.minio.request("GET", "/lake", "prefix=prefix%2F_wellhead%2Fv&versions=")
+    assert b".json" in versions and b".staged" not in versions
+    s.expect_numbers("v=1", [1], "s3")

@@ -23,6 +23,14 @@ pub enum Bug {
     StaleManifestTrusted,
     /// All attempts at a version stage their file under the same name.
     StagedNameReused,
+    /// A response to an upload or a copy is taken as proof that the file exists.
+    ResponseTrusted,
+    /// A dead letter stays after its replay has succeeded.
+    ReplayedLetterKept,
+    /// The offsets of a request that failed are committed.
+    UnsentRowsCommitted,
+    /// Any error status of a webhook rejects the rows.
+    OutageRejectsRows,
 }
 
 #[cfg(not(test))]

@@ -92,6 +92,8 @@ fn parse_entry(keys: &BTreeMap<String, String>) -> Result<Entry> {
         ("postgresql" | "postgres", _) => {
             Arc::new(crate::postgres::Database::parse(url, &mut options)?)
         }
+        #[cfg(feature = "webhook")]
+        ("https" | "http", _) => Arc::new(crate::webhook::Webhook::parse(url, &mut options)?),
         (scheme, _) => return Err(unsupported(scheme)),
     };
     options.finish()?;
@@ -103,7 +105,12 @@ fn unsupported(scheme: &str) -> Error {
         "file" => "sink-parquet",
         "s3" => "sink-s3",
         "postgresql" | "postgres" => "sink-postgres",
-        _ => return Error::invalid_arg("the url must start with file://, s3:// or postgresql://"),
+        "https" | "http" => "sink-webhook",
+        _ => {
+            return Error::invalid_arg(
+                "the url must start with file://, s3://, postgresql:// or https://",
+            );
+        }
     };
     Error::invalid_arg(format!(
         "this build has no {scheme}:// sinks: use `wellhead serve`, or the Cargo feature {feature}"

@@ -24,6 +24,19 @@ impl<'a> Options<'a> {
         self.unread.remove(name)
     }
 
+    /// The options that start with `prefix`, without it.
+    pub fn with_prefix(&mut self, prefix: &'static str) -> Vec<(&'a str, &'a str)> {
+        self.known.push(prefix);
+        let all = self.unread.iter();
+        let found = all.filter_map(|(name, v)| Some((name.strip_prefix(prefix)?, *v))).collect();
+        self.unread.retain(|name, _| !name.starts_with(prefix));
+        found
+    }
+
+    pub fn flag(&mut self, name: &'static str) -> Result<Option<bool>> {
+        self.parse(name, "true or false", |text| text.to_ascii_lowercase().parse().ok())
+    }
+
     pub fn require(&mut self, name: &'static str) -> Result<&'a str> {
         self.get(name)
             .filter(|value| !value.is_empty())

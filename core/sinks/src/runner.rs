@@ -70,7 +70,7 @@ fn run(name: &str, mut task: Task, io: &Io, shared: &Mutex<Status>) {
         let now_ms = clock.mono_ms();
         let wait_ms = task.step(now_ms);
         if io.is_stopped() {
-            return;
+            return task.stop();
         }
         let status = task.status();
         if let State::Waiting(error) = &status.state
@@ -90,7 +90,12 @@ fn run(name: &str, mut task: Task, io: &Io, shared: &Mutex<Status>) {
         match wait_ms {
             None => return,
             Some(0) => {}
-            Some(ms) => io.sleep(Duration::from_millis(ms as u64)),
+            Some(ms) => {
+                io.sleep(Duration::from_millis(ms as u64));
+                if io.is_stopped() {
+                    return;
+                }
+            }
         }
     }
 }

@@ -1,17 +1,25 @@
 //! A seeded simulation of the task and the Parquet commit protocol, and of the task over a model of
-//! a transactional database.
+//! a transactional database, and of webhook delivery.
 //!
 //! Any request can fail, take effect while reporting an error, take effect long after its error,
 //! or stall while other instances run. Instances crash or live on as zombies. The topic gains
 //! partitions, loses records to retention, is truncated and is recreated. `WELLHEAD_SINK_SEEDS`
 //! sets the number of seeds.
+//!
+//! A store may acknowledge a write that it has lost. A webhook rejects some records until it is
+//! repaired, and instances replay their dead letters.
 
 use crate::bugs::{Bug, PLANTED};
-use crate::parquet::{commit::ParquetTarget, file, folder::Folder};
+use crate::parquet::commit::{Layout, ParquetTarget};
+use crate::parquet::file::{FileFormat, Partitioning};
+use crate::parquet::folder::Folder;
+use crate::policy::{Policy, WriteMode};
+use crate::relation::Relation;
 use crate::rows::{RowDecoder, Rows};
 use crate::source::{Input, Source, Topic};
-use crate::target::{Checkpoint, Policy, Target, conflict};
+use crate::target::{Appended, Checkpoint, Target, conflict};
 use crate::task::{State, Task};
+use crate::webhook::delivery::{BodyFormat, CheckpointStore, Endpoint, Response, WebhookTarget};
 use arrow_array::{ArrayRef, cast::AsArray, types::Int64Type};
 use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
 use std::cell::{Cell, RefCell};
@@ -24,10 +32,14 @@ use wellhead_expr::{Field, Type};
 use wellhead_formats::format::{Format, SourceSchema};
 
 const EVENTS: u64 = 400;
+/// Many commits span two date folders.
+const RECORD_INTERVAL_MS: i64 = 3_600_000;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum Kind {
     Parquet,
+    ParquetByDay,
+    Webhook,
     Database,
     /// A planted bug: the database commits rows and offsets separately.
     DatabaseWithTwoCommits,
@@ -50,6 +62,9 @@ struct World {
     /// Faults end with the events.
     events_left: Cell<u64>,
     loss: Loss,
+    /// Whether unreadable and rejected records can be written now.
+    is_repaired: Cell<bool>,
+    replay_token: Cell<u64>,
     log: RefCell<Log>,
     storage: RefCell<Storage>,
     late_writes: RefCell<Vec<LateWrite>>,
@@ -81,7 +96,7 @@ impl Log {
 struct Partition {
     start: usize,
     records: Vec<Option<i64>>,
-    /// The leader epoch and timestamp of each record.
+    /// The leader epoch and number of each record.
     headers: Vec<(i32, i64)>,
 }
 
@@ -89,6 +104,8 @@ struct Partition {
 struct Storage {
     files: BTreeMap<String, Vec<u8>>,
     rows: Vec<i64>,
+    /// The id and number of each row that the webhook accepted.
+    received: Vec<(String, i64)>,
     checkpoint: Option<Checkpoint>,
 }
 
@@ -154,18 +171,41 @@ impl World {
             time: None,
         };
         let (world, writer) = (self.clone(), self.rng.borrow_mut().next_u64());
+        let (relation, mut mode) = (Relation::from(schema), WriteMode::Append);
+        let columns = relation.columns().unwrap();
+        let database = Box::new(Database { world: self.clone(), rows: Vec::new(), stored: None });
         let target: Box<dyn Target> = match self.kind {
-            Kind::Parquet => {
-                let schema = file::schema(&schema).unwrap();
-                Box::new(ParquetTarget::new(Box::new(world), schema, Rng::seeded(writer)))
+            Kind::Parquet | Kind::ParquetByDay => {
+                let partitioning = (self.kind == Kind::ParquetByDay).then_some(Partitioning::Day);
+                let format = FileFormat::new(columns, partitioning).unwrap();
+                let layout = [Layout::V1, Layout::V2][self.below(2)];
+                Box::new(ParquetTarget::new(
+                    Box::new(world),
+                    "t",
+                    format,
+                    layout,
+                    Rng::seeded(writer),
+                ))
             }
-            _ => Box::new(Database { world, rows: Vec::new(), stored: None }),
+            Kind::Webhook => {
+                mode = WriteMode::Send { rows_max: 8 };
+                let format = BodyFormat::new(&columns, true).unwrap();
+                Box::new(WebhookTarget::new(Box::new(world), database, format))
+            }
+            _ => database,
         };
-        let decoder = RowDecoder::new(&schema).unwrap();
+        let decoder = RowDecoder::new(&relation).unwrap();
         let (positions, started, restores) = Default::default();
         let source = Consumer { world: self.clone(), decoder, positions, started, restores };
-        let policy = Policy { commit_interval_ms: 300, commit_bytes: 1 << 20, strict: false };
-        let task = Task::new(schema.topic, Box::new(source), target, policy, writer);
+        let policy = Policy {
+            topic: relation.schema.topic,
+            mode,
+            commit_interval_ms: 300,
+            commit_bytes: 1 << 20,
+            replay_token: self.replay_token.get(),
+            ..Policy::default()
+        };
+        let task = Task::new(Box::new(source), target, policy, writer);
         self.tasks.borrow_mut().push(task);
     }
 
@@ -194,10 +234,40 @@ impl World {
         Err(Error::code(Code::TIMED_OUT))
     }
 
+    /// Whether the store acknowledges a write without applying it.
+    fn loses_write(&self) -> bool {
+        self.events_left.get() > 0 && self.below(40) == 0
+    }
+
+    fn run_with_faults(self: &Rc<Self>, events: u64) {
+        self.events_left.set(events);
+        (0..events).for_each(|_| self.event());
+        (0..events).for_each(|_| self.apply_late_write());
+        self.start_instance();
+        (0..EVENTS).for_each(|_| self.step());
+    }
+
+    /// Whether each partition's records arrived for the first time in their order.
+    /// A late request may deliver a record after retention has made the sink pass it.
+    fn is_ordered(&self) -> bool {
+        let arrival: BTreeMap<i64, usize> = self.output().into_iter().zip(0..).collect();
+        let is_ordered = |p: &Partition| {
+            p.records[p.start..].iter().flatten().filter_map(|n| arrival.get(n)).is_sorted()
+        };
+        self.log.borrow().partitions.iter().all(is_ordered)
+    }
+
+    fn is_rejected(&self, number: i64) -> bool {
+        self.kind == Kind::Webhook && number % 23 == 0 && !self.is_repaired.get()
+    }
+
     fn output(&self) -> Vec<i64> {
         let storage = self.storage.borrow();
         let mut output = storage.rows.clone();
-        for (_, content) in storage.files.iter().filter(|(name, _)| !name.starts_with('_')) {
+        // The receiver deduplicates by id.
+        let mut seen = BTreeSet::new();
+        output.extend(storage.received.iter().filter(|row| seen.insert(*row)).map(|row| row.1));
+        for (_, content) in storage.files.iter().filter(|(name, _)| !name.contains('_')) {
             let content = bytes::Bytes::from(content.clone());
             for batch in ParquetRecordBatchReader::try_new(content, 1024).unwrap() {
                 output.extend(numbers(batch.unwrap().column(0)));
@@ -214,7 +284,7 @@ fn numbers(column: &ArrayRef) -> &[i64] {
 impl Folder for Rc<World> {
     fn list(&mut self, subfolder: &str) -> Result<Vec<String>> {
         let paths: Vec<String> = self.request(|s| s.files.keys().cloned().collect())?;
-        let split = paths.iter().map(|path| path.split_once('/').unwrap_or(("", path)));
+        let split = paths.iter().map(|path| path.rsplit_once('/').unwrap_or(("", path)));
         Ok(split.filter(|(folder, _)| *folder == subfolder).map(|(_, name)| name.into()).collect())
     }
 
@@ -224,19 +294,56 @@ impl Folder for Rc<World> {
     }
 
     fn create(&mut self, name: &str, content: Vec<u8>) -> Result<bool> {
+        if self.loses_write() && name.contains(".staged") {
+            return Ok(self.below(2) == 0);
+        }
         let name = name.to_owned();
         self.request(|s| !s.files.contains_key(&name) && s.files.insert(name, content).is_none())
     }
 
-    fn rename(&mut self, from: &str, to: &str) -> Result<()> {
+    fn exists(&mut self, name: &str) -> Result<bool> {
+        let name = name.to_owned();
+        self.request(move |s| s.files.contains_key(&name))
+    }
+
+    fn publish(&mut self, from: &str, to: &str) -> Result<()> {
+        if self.loses_write() {
+            return Ok(());
+        }
         let (source, to) = (from.to_owned(), to.to_owned());
         self.request(move |s| s.files.get(&source).cloned().map(|c| s.files.insert(to, c)))?;
-        self.delete(from)
+        Ok(())
     }
 
     fn delete(&mut self, name: &str) -> Result<()> {
         let name = name.to_owned();
         self.request(move |s| drop(s.files.remove(&name)))
+    }
+}
+
+impl Endpoint for Rc<World> {
+    fn post(&mut self, _: &str, body: Vec<u8>) -> Result<Response> {
+        let rows: Vec<serde_json::Value> = serde_json::from_slice(&body).unwrap();
+        let rows: Vec<_> =
+            rows.iter().map(|r| (r["_id"].to_string(), r["n"].as_i64().unwrap())).collect();
+        let status = if self.loses_write() {
+            [302, 401, 404, 429, 503][self.below(5)]
+        } else if rows.iter().any(|(_, number)| self.is_rejected(*number)) {
+            [400, 413, 422][self.below(3)]
+        } else {
+            self.request(|s| s.received.extend(rows)).map(|()| 204)?
+        };
+        Ok(Response { status, retry_after_ms: 0 })
+    }
+}
+
+impl CheckpointStore for Database {
+    fn load(&mut self) -> Result<Option<Checkpoint>> {
+        Target::load(self)
+    }
+
+    fn store(&mut self, next: &Checkpoint) -> Result<()> {
+        self.commit(&mut next.clone())
     }
 }
 
@@ -253,9 +360,9 @@ impl Target for Database {
         Ok(self.stored.clone())
     }
 
-    fn append(&mut self, rows: &Rows) -> Result<()> {
+    fn append(&mut self, rows: &Rows, _: &str) -> Result<Appended> {
         self.rows.extend(numbers(&rows.columns[0]));
-        Ok(())
+        Ok(Appended::Accepted)
     }
 
     fn buffered_bytes(&self) -> usize {
@@ -303,6 +410,14 @@ impl Source for Consumer {
         bounds.ok_or(Error::code(Code::UNKNOWN_PARTITION))
     }
 
+    fn end_offsets(&mut self, partitions: i32) -> Result<Vec<i64>> {
+        (0..partitions).map(|partition| Ok(self.bounds(partition)?.end)).collect()
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     fn end_of_epoch(&mut self, partition: i32, epoch: i32) -> Result<Option<(i32, i64)>> {
         let log = self.world.log.borrow();
         let headers =
@@ -319,13 +434,14 @@ impl Source for Consumer {
         Ok(())
     }
 
-    fn poll(&mut self, _: i64) -> Result<Vec<Input>> {
+    fn poll(&mut self, records_max: usize, _: i64) -> Result<Vec<Input>> {
         let mut inputs = Vec::new();
         let log = self.world.log.borrow();
         if log.restores != self.restores {
             return Err(Error::code(Code::TRANSPORT));
         }
-        for ((&partition, position), log) in self.positions.iter_mut().zip(&log.partitions) {
+        for (&partition, position) in &mut self.positions {
+            let Some(log) = log.partitions.get(partition as usize) else { continue };
             let from = *position as usize;
             if !(log.start..=log.records.len()).contains(&from) {
                 inputs.push(Input::OutOfRange { partition, diverged_at: None });
@@ -336,16 +452,20 @@ impl Source for Consumer {
                 continue;
             };
             let count = if self.started.insert(partition) { 1 } else { self.world.below(12) };
-            let times: Vec<i64> = run.iter().take(count).map(|header| header.1).collect();
-            let records = log.records[from..].iter().take(times.len());
-            let texts: Vec<_> = records.map(|r| r.map_or("?".into(), |n| n.to_string())).collect();
+            let run = &run[..count.min(records_max).min(run.len())];
+            let times: Vec<i64> = run.iter().map(|header| header.1 * RECORD_INTERVAL_MS).collect();
+            let records = log.records[from..].iter().zip(run);
+            let numbers = records.map(|(n, h)| n.or(self.world.is_repaired.get().then_some(h.1)));
+            let texts: Vec<_> = numbers.map(|n| n.map_or("?".into(), |n| n.to_string())).collect();
             let values: Vec<_> = texts.iter().map(|text| Some(text.as_bytes())).collect();
             let offsets: Vec<i64> = (*position..).take(values.len()).collect();
             *position += values.len() as i64;
             if !values.is_empty() {
                 let rows =
                     self.decoder.decode(partition, run[0].0, &offsets, &times, &values, &values)?;
-                inputs.push(Input::Rows(rows));
+                // A repair changes how a record is read, and not the record.
+                let last_checksum = run[run.len() - 1].1 as u32;
+                inputs.push(Input::Rows(Rows { last_checksum, ..rows }));
             }
         }
         Ok(inputs)
@@ -365,6 +485,8 @@ fn simulate(kind: Kind, seed: u64) -> Option<&'static str> {
         events_left: 0.into(),
         loss: [Loss::None, Loss::Recreation, Loss::UncleanElection, Loss::Restore]
             [seed as usize % 4],
+        is_repaired: false.into(),
+        replay_token: 0.into(),
         log: Log { partitions: vec![Partition::default()], ..Log::default() }.into(),
         storage: RefCell::default(),
         late_writes: RefCell::default(),
@@ -373,17 +495,43 @@ fn simulate(kind: Kind, seed: u64) -> Option<&'static str> {
     // The sink exists before the first record, so it must account for every record.
     world.start_instance();
     world.step();
-    world.events_left.set(EVENTS);
-    (0..EVENTS).for_each(|_| world.event());
-    (0..EVENTS).for_each(|_| world.apply_late_write());
-    world.start_instance();
-    (0..EVENTS).for_each(|_| world.step());
+    world.run_with_faults(EVENTS);
+    // In a recreated topic, a sink may read from its old offsets until it checks the id.
+    if kind == Kind::Webhook && world.loss == Loss::None && !world.is_ordered() {
+        return Some("records were sent out of order");
+    }
+    let violation = check(&world);
+    if violation.is_some() || world.loss != Loss::None {
+        return violation;
+    }
+    // Of three replays, the first fails again, and the last has nothing left to write.
+    (1..=3).find_map(|token| {
+        world.is_repaired.set(token > 1);
+        world.replay_token.set(token);
+        world.start_instance();
+        world.run_with_faults(EVENTS / 8);
+        check(&world)
+    })
+}
 
+fn check(world: &World) -> Option<&'static str> {
     let [task] = &world.tasks.take()[..] else { return Some("a zombie is still running") };
     let (status, log, output) = (task.status(), world.log.borrow(), world.output());
     let unique: BTreeSet<i64> = output.iter().copied().collect();
-    let mut retained = log.partitions.iter().flat_map(|p| &p.records[p.start..]).flatten();
-    let metadata = world.storage.borrow().files.keys().filter(|n| n.starts_with('_')).count();
+    let is_repaired = world.is_repaired.get();
+    let records =
+        log.partitions.iter().flat_map(|p| p.records.iter().zip(&p.headers).skip(p.start));
+    let readable = records.filter_map(|(n, header)| n.or(is_repaired.then_some(header.1)));
+    let mut retained = readable.filter(|n| !world.is_rejected(*n));
+    let storage = world.storage.borrow();
+    let metadata = |is_empty| {
+        let files = storage.files.iter().filter(|(name, _)| name.contains('_'));
+        files.filter(|(_, content)| content.is_empty() == is_empty).count()
+    };
+    // A row that was sent may leave the log before its offset is committed.
+    let is_sent = world.kind == Kind::Webhook;
+    // A replay clears the warning.
+    let has_replayed = world.replay_token.get() > 0;
     let truncates = matches!(world.loss, Loss::UncleanElection | Loss::Restore);
     let in_log: BTreeSet<i64> =
         log.partitions.iter().flat_map(|p| &p.records).flatten().copied().collect();
@@ -392,16 +540,24 @@ fn simulate(kind: Kind, seed: u64) -> Option<&'static str> {
         log.id > 0 || status.dropped > 0 || has_duplicates || !unique.is_subset(&in_log);
     let guarantees = [
         (status.state == State::Running, "the sink did not recover"),
-        (!has_duplicates || world.loss == Loss::Restore, "a record was written twice"),
-        (retained.all(|n| unique.contains(n)), "a record was lost"),
-        (status.written == output.len() as u64, "the written records are miscounted"),
+        (
+            !has_duplicates || world.loss == Loss::Restore || is_sent && log.id > 0,
+            "a record was written twice",
+        ),
+        (retained.all(|n| unique.contains(&n)), "a record was lost"),
+        (is_sent || status.written == output.len() as u64, "the written records are miscounted"),
         (
             log.id > 0 || truncates || status.written + status.dropped == log.produced as u64,
             "the dropped records are miscounted",
         ),
-        (status.warning.is_some() || !must_warn, "a warning is missing"),
+        (
+            status.warning.is_some() || !must_warn || has_replayed || is_sent && truncates,
+            "a warning is missing",
+        ),
         (status.warning.is_none() || must_warn || truncates, "a warning has no cause"),
-        (metadata <= 5, "obsolete metadata was not deleted"),
+        (metadata(false) <= 4 && metadata(true) <= 5, "obsolete metadata was not deleted"),
+        (status.lag == Some(0), "lag remains"),
+        (status.dead_letters == 0 || !is_repaired, "dead letters remain"),
     ];
     guarantees.into_iter().find(|(holds, _)| !holds).map(|(_, violation)| violation)
 }
@@ -410,7 +566,8 @@ fn simulate(kind: Kind, seed: u64) -> Option<&'static str> {
 fn every_record_is_written_once_or_reported() {
     let seeds = std::env::var("WELLHEAD_SINK_SEEDS").map_or(40, |n| n.parse().unwrap());
     for seed in 0..seeds {
-        for kind in [Kind::Parquet, Kind::Database] {
+        let parquet = if seed % 3 == 0 { Kind::ParquetByDay } else { Kind::Parquet };
+        for kind in [parquet, Kind::Database, Kind::Webhook] {
             assert_eq!(simulate(kind, seed), None, "{kind:?}, seed {seed}");
         }
     }
@@ -433,6 +590,10 @@ fn planted_bugs_are_detected() {
         (Kind::Parquet, Some(Bug::CommitNotFinished), LOST),
         (Kind::Parquet, Some(Bug::StaleManifestTrusted), TWICE),
         (Kind::Parquet, Some(Bug::StagedNameReused), LOST),
+        (Kind::ParquetByDay, Some(Bug::ResponseTrusted), LOST),
+        (Kind::Database, Some(Bug::ReplayedLetterKept), "dead letters remain"),
+        (Kind::Webhook, Some(Bug::UnsentRowsCommitted), LOST),
+        (Kind::Webhook, Some(Bug::OutageRejectsRows), LOST),
     ] {
         PLANTED.set(bug);
         assert!((0..100).any(|seed| simulate(kind, seed) == Some(violation)), "{kind:?}, {bug:?}");

@@ -2,15 +2,16 @@
 
 use crate::connections::{Connections, User};
 use crate::options::Options;
+use crate::policy::{Policy, WriteMode};
+use crate::relation::{Relation, TopicOffsets};
 use crate::runner::RunningSink;
 use crate::source::TopicSource;
-use crate::target::{Destination, Policy};
+use crate::target::Destination;
 use crate::task::Task;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_expr::calendar::DAY_MS;
 use wellhead_expr::expr::parse_duration;
-use wellhead_formats::format::SourceSchema;
 
 /// Well below PostgreSQL's limit for a parameter, and S3's for one upload.
 const COMMIT_BYTES_MAX: usize = 256 << 20;
@@ -19,8 +20,22 @@ const COMMIT_BYTES_MAX: usize = 256 << 20;
 pub struct Sink {
     connection: String,
     destination: Arc<dyn Destination>,
-    source: SourceSchema,
+    source: Relation,
     policy: Policy,
+    starts_at_end: bool,
+}
+
+/// What the node that runs a sink provides.
+#[derive(Clone, Default)]
+pub struct Environment {
+    /// The properties of the sink's clients.
+    pub client: Vec<(String, String)>,
+    /// The prefix of the sink's own topics and transactional ids.
+    pub prefix: String,
+    pub replication_factor: i32,
+    pub memory_bytes: usize,
+    /// Whether a node of release 0.3 may take over the sink.
+    pub has_older_nodes: bool,
 }
 
 impl Sink {
@@ -29,16 +44,24 @@ impl Sink {
         connections: &Connections,
         owner: User<'_>,
         options: &[(String, String)],
-        source: &SourceSchema,
+        source: &Relation,
     ) -> Result<Sink> {
-        if source.key.is_empty() && source.fields.is_empty() {
+        let columns = source.columns()?;
+        if columns.is_empty() {
             return Err(Error::invalid_arg("a sink needs at least one column"));
         }
         let mut options = Options::new(options.iter().map(|(name, value)| (name, value)))?;
         let connection = options.require("connection")?.to_owned();
         let destination = connections.get(&connection, owner)?.destination(&mut options, source)?;
         let default = destination.default_policy();
+        // Old alerts must not page anyone.
+        let prefers_end = source.from_latest || matches!(default.mode, WriteMode::Send { .. });
+        let from = options.get("from").or(prefers_end.then_some("latest"));
         let policy = Policy {
+            topic: source.schema.topic.clone(),
+            is_table: !source.schema.is_stream,
+            columns: columns.into_iter().map(|c| (c.name, c.ty.physical().to_string())).collect(),
+            start: from.map(|text| parse_start(text, source)).transpose()?,
             commit_interval_ms: options
                 .parse("commit_interval", "a duration from '10 ms' to '1 day'", |text| {
                     parse_duration(text).ok().filter(|ms| (10..=DAY_MS).contains(ms))
@@ -49,12 +72,23 @@ impl Sink {
                     text.parse().ok().filter(|bytes| (1..=COMMIT_BYTES_MAX).contains(bytes))
                 })?
                 .unwrap_or(default.commit_bytes),
-            strict: options
-                .parse("strict", "true or false", |text| text.to_ascii_lowercase().parse().ok())?
-                .unwrap_or(default.strict),
+            strict: options.flag("strict")?.unwrap_or(source.strict),
+            ..default
         };
         options.finish()?;
-        Ok(Sink { connection, destination, source: source.clone(), policy })
+        let starts_at_end = from == Some("latest");
+        Ok(Sink { connection, destination, source: source.clone(), policy, starts_at_end })
+    }
+
+    /// Applies the statements SKIP and REPLAY.
+    pub fn with_recovery(mut self, skipped: &[String], replay_token: u64) -> Sink {
+        (self.policy.skipped, self.policy.replay_token) = (skipped.to_vec(), replay_token);
+        self
+    }
+
+    /// Whether the sink needs [`crate::RelationDetails::end`].
+    pub fn starts_at_end(&self) -> bool {
+        self.starts_at_end
     }
 
     /// Where the sink writes, without secrets. Sinks with equal destinations fence each other.
@@ -62,21 +96,34 @@ impl Sink {
         format!("connection {}, {}", self.connection, self.destination)
     }
 
-    /// Starts the sink's thread, which reads the topic with the `client` properties.
-    pub fn start(
-        &self,
-        name: &str,
-        client: &[(String, String)],
-        memory_bytes: usize,
-    ) -> Result<RunningSink> {
+    /// Starts the sink's thread.
+    pub fn start(&self, name: &str, environment: Environment) -> Result<RunningSink> {
         // A commit holds up to three copies of its rows, and the consumer two fetches.
+        let Environment { client, memory_bytes, .. } = &environment;
         let commit_bytes = self.policy.commit_bytes.min(memory_bytes / 4);
-        let policy = Policy { commit_bytes, ..self.policy };
+        let policy = Policy { name: name.to_owned(), commit_bytes, ..self.policy.clone() };
         let source = TopicSource::new(&self.source, client, memory_bytes / 8)?;
-        let (topic, destination) = (self.source.topic.clone(), self.destination.clone());
+        let destination = self.destination.clone();
         RunningSink::spawn(name, move |io, mut rng| {
             let writer = rng.next_u64();
-            Task::new(topic, Box::new(source), destination.target(io, rng, policy), policy, writer)
+            let target = destination.target(io, rng, &policy, &environment);
+            Task::new(Box::new(source), target, policy, writer)
         })
+    }
+}
+
+fn parse_start(text: &str, source: &Relation) -> Result<TopicOffsets> {
+    let position = |item: &str| {
+        let (partition, offset) = item.trim().split_once('@')?;
+        Some((partition.parse().ok()?, offset.parse().ok()?)).filter(|(p, o)| *p >= 0 && *o >= 0)
+    };
+    match (text, text.split(',').map(position).collect()) {
+        ("earliest", _) => Ok(TopicOffsets::default()),
+        ("latest", _) => Ok(source.details.end.clone().unwrap_or_default()),
+        (_, Some(offsets)) => Ok(TopicOffsets { topic_id: None, offsets }),
+        (_, None) => Err(Error::invalid_arg(format!(
+            "the option from must be 'earliest', 'latest' or partitions with offsets such as \
+             '0@120, 1@95', not '{text}'"
+        ))),
     }
 }

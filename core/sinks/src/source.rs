@@ -1,26 +1,31 @@
 //! A sink's input: the committed records of one topic, read without a consumer group.
 
+use crate::relation::Relation;
 use crate::rows::{RowDecoder, Rows};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Consumer, Event, RecordSet, TopicPartition, TopicPartitionOffset};
-use wellhead_formats::format::SourceSchema;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-const POLL_RECORDS_MAX: usize = 4096;
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Short, so that an offline partition does not hold up the others.
+const END_OFFSETS_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub trait Source {
     fn describe(&mut self) -> Result<Topic>;
     /// From the log start offset to the last stable offset.
     fn bounds(&mut self, partition: i32) -> Result<Range<i64>>;
+    /// The last stable offset of each of the first `partitions`.
+    fn end_offsets(&mut self, partitions: i32) -> Result<Vec<i64>>;
     /// The log's latest leader epoch up to `epoch`, and its end offset. None unless the leader has
     /// a later epoch.
     fn end_of_epoch(&mut self, partition: i32, epoch: i32) -> Result<Option<(i32, i64)>>;
     /// Reads these partitions from these offsets. The first `Rows` of each has one record.
     fn seek(&mut self, offsets: &BTreeMap<i32, i64>) -> Result<()>;
-    fn poll(&mut self, timeout_ms: i64) -> Result<Vec<Input>>;
+    fn poll(&mut self, records_max: usize, timeout_ms: i64) -> Result<Vec<Input>>;
+    /// Signs that the declaration does not fit the records.
+    fn warnings(&self) -> Vec<String>;
     /// Releases connections and prefetched records until the next call.
     fn disconnect(&mut self);
 }
@@ -65,25 +70,19 @@ pub struct TopicSource {
 
 impl TopicSource {
     pub fn new(
-        schema: &SourceSchema,
+        relation: &Relation,
         client: &[(String, String)],
         prefetch_bytes: usize,
     ) -> Result<TopicSource> {
         let prefetch_bytes = prefetch_bytes.clamp(1 << 20, 32 << 20);
         let overrides = [
-            ("isolation.level", "read_committed"),
-            ("auto.offset.reset", "error"),
-            ("enable.auto.commit", "false"),
-            ("enable.partition.eof", "true"),
-            ("allow.auto.create.topics", "false"),
-            ("fetch.max.bytes", &prefetch_bytes.to_string()),
+            ("fetch.max.bytes", &*prefetch_bytes.to_string()),
             ("queued.max.messages.kbytes", &(prefetch_bytes >> 10).to_string()),
-        ]
-        .map(|(name, value)| (name.to_owned(), value.to_owned()));
+        ];
         Ok(TopicSource {
-            topic: schema.topic.clone(),
-            properties: [client, &overrides].concat(),
-            decoder: RowDecoder::new(schema)?,
+            topic: relation.schema.topic.clone(),
+            properties: with_properties(client, &overrides),
+            decoder: RowDecoder::new(relation)?,
             consumer: None,
             started: BTreeSet::new(),
         })
@@ -93,7 +92,7 @@ impl TopicSource {
         if let Some(consumer) = &self.consumer {
             return Ok(consumer.clone());
         }
-        Ok(self.consumer.insert(Consumer::new(self.properties.clone())?).clone())
+        Ok(self.consumer.insert(committed_consumer(&self.properties)?).clone())
     }
 
     fn decode(&mut self, set: &RecordSet) -> Result<Rows> {
@@ -118,6 +117,7 @@ impl Source for TopicSource {
         let topic = metadata.and_then(|mut metadata| {
             let topic = metadata.topics.pop().ok_or(Error::code(Code::UNKNOWN_TOPIC_OR_PART))?;
             topic.error.map_or(Ok(()), Err)?;
+            self.decoder.partitions = topic.partitions.len() as u32;
             Ok(Topic { id: topic.id.to_string(), partitions: topic.partitions.len() as i32 })
         });
         topic.map_err(|e| self.read_error(&e))
@@ -127,6 +127,14 @@ impl Source for TopicSource {
         let partition = TopicPartition::new(self.topic.as_str(), partition);
         let watermarks = self.consumer()?.query_watermarks(&partition, REQUEST_TIMEOUT);
         watermarks.map(|(low, high)| low..high).map_err(|e| self.read_error(&e))
+    }
+
+    fn end_offsets(&mut self, partitions: i32) -> Result<Vec<i64>> {
+        const LATEST: i64 = -1;
+        let latest = |partition| TopicPartitionOffset::new(&*self.topic, partition, LATEST);
+        let request: Vec<_> = (0..partitions).map(latest).collect();
+        let ends = self.consumer()?.offsets_for_times(&request, END_OFFSETS_TIMEOUT)?;
+        Ok(ends.iter().map(|end| end.offset).collect())
     }
 
     fn end_of_epoch(&mut self, partition: i32, epoch: i32) -> Result<Option<(i32, i64)>> {
@@ -143,10 +151,10 @@ impl Source for TopicSource {
         consumer.assign(&offsets.iter().map(at).collect::<Vec<_>>())
     }
 
-    fn poll(&mut self, timeout_ms: i64) -> Result<Vec<Input>> {
+    fn poll(&mut self, records_max: usize, timeout_ms: i64) -> Result<Vec<Input>> {
         let timeout = Duration::from_millis(timeout_ms as u64);
         let mut inputs = Vec::new();
-        for event in self.consumer()?.poll(POLL_RECORDS_MAX, timeout)? {
+        for event in self.consumer()?.poll(records_max, timeout)? {
             let input = match event {
                 Event::Records(mut set) if !set.is_empty() => {
                     if self.started.insert(set.partition) && set.len() > 1 {
@@ -178,7 +186,27 @@ impl Source for TopicSource {
         Ok(inputs)
     }
 
+    fn warnings(&self) -> Vec<String> {
+        self.decoder.check.warnings()
+    }
+
     fn disconnect(&mut self) {
         self.consumer = None;
     }
+}
+
+/// A consumer of committed records that never moves by itself.
+pub fn committed_consumer(client: &[(String, String)]) -> Result<Consumer> {
+    let overrides = [
+        ("isolation.level", "read_committed"),
+        ("auto.offset.reset", "error"),
+        ("enable.auto.commit", "false"),
+        ("enable.partition.eof", "true"),
+        ("allow.auto.create.topics", "false"),
+    ];
+    Consumer::new(with_properties(client, &overrides))
+}
+
+pub fn with_properties(base: &[(String, String)], more: &[(&str, &str)]) -> Vec<(String, String)> {
+    base.iter().cloned().chain(more.iter().map(|&(k, v)| (k.into(), v.into()))).collect()
 }

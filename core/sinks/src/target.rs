@@ -1,24 +1,28 @@
 //! What a kind of sink implements, and the checkpoint that it stores.
 
+use crate::dead_letters::DeadLetters;
 use crate::history::History;
 use crate::io::Io;
 use crate::options::Options;
+use crate::placement::Placement;
+use crate::policy::Policy;
+use crate::relation::Relation;
 use crate::rows::Rows;
+use crate::sink::Environment;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
-use wellhead_formats::format::SourceSchema;
 
-/// A folder, bucket or database that the operator configured.
+/// A folder, bucket, database or URL that the operator configured.
 pub trait Connection: Send + Sync {
     /// Validates a statement's options, which must not be able to leave the connection.
     fn destination(
         &self,
         options: &mut Options<'_>,
-        source: &SourceSchema,
+        source: &Relation,
     ) -> Result<Arc<dyn Destination>>;
 }
 
@@ -26,38 +30,50 @@ pub trait Connection: Send + Sync {
 pub trait Destination: Display + Send + Sync {
     fn default_policy(&self) -> Policy;
     /// Does no I/O: the target connects in [`Target::load`].
-    fn target(&self, io: Io, rng: Rng, policy: Policy) -> Box<dyn Target>;
+    fn target(
+        &self,
+        io: Io,
+        rng: Rng,
+        policy: &Policy,
+        environment: &Environment,
+    ) -> Box<dyn Target>;
 }
 
-/// When a sink commits, and how it treats a record that it cannot write.
-#[derive(Clone, Copy, Debug)]
-pub struct Policy {
-    pub commit_interval_ms: i64,
-    pub commit_bytes: usize,
-    /// Wait at such a record instead of dropping it.
-    pub strict: bool,
-}
-
-impl Policy {
-    pub fn check_may_drop(self, cause: &str) -> Result<()> {
-        if !self.strict {
-            return Ok(());
-        }
-        let message = format!("{cause}; to continue, replace the sink with strict = false");
-        Err(Error::new(Code::BAD_MSG, message))
-    }
-}
-
-/// A store that commits rows and a checkpoint atomically. After an error, the outcome of the call
-/// is unknown and the next call is `load`.
+/// A store of rows and a checkpoint. After an error, the outcome of the call is unknown and the
+/// next call is `load`, except that the rows which were sent before it may be committed.
 pub trait Target {
     /// Discards the buffered rows, finishes an interrupted commit, and reads the checkpoint.
     fn load(&mut self) -> Result<Option<Checkpoint>>;
-    fn append(&mut self, rows: &Rows) -> Result<()>;
+    fn append(&mut self, rows: &Rows, topic_id: &str) -> Result<Appended>;
     fn buffered_bytes(&self) -> usize;
     /// Commits the buffered rows with `next`, unless the stored checkpoint has changed since this
     /// instance loaded or committed it. Rejected rows are recorded in `next` first.
     fn commit(&mut self, next: &mut Checkpoint) -> Result<()>;
+    /// The next commit starts a replay. This concerns a target that stores rejected rows itself.
+    fn prepare(&mut self, _: Replay) {}
+    /// How long the target has asked the sink to wait after the last error.
+    fn retry_after_ms(&self) -> i64 {
+        0
+    }
+}
+
+pub enum Appended {
+    Accepted,
+    /// No row was accepted, and at least one never will be. Only a target that sends returns this.
+    Rejected(String),
+}
+
+impl Appended {
+    pub fn rejection(self) -> Option<String> {
+        if let Appended::Rejected(reason) = self { Some(reason) } else { None }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub enum Replay {
+    DeadLetters,
+    /// Everything from the committed offsets on is read again.
+    Topic,
 }
 
 /// A sink's progress. It is stored as JSON, so a new field needs a default.
@@ -80,15 +96,54 @@ pub struct Checkpoint {
     pub written: u64,
     pub dropped: u64,
     pub warning: Option<String>,
+    /// The type of each column that the sink writes.
+    #[serde(default)]
+    pub columns: BTreeMap<String, String>,
+    #[serde(default)]
+    pub placement: Placement,
+    /// Whether the topic must be read again from its start.
+    #[serde(default)]
+    pub needs_refill: bool,
+    #[serde(default)]
+    pub dead_letters: DeadLetters,
+    /// The token of the last REPLAY statement that took effect.
+    #[serde(default)]
+    pub replay_token: u64,
+    /// The dead letters that the target stores itself.
+    #[serde(default)]
+    pub rejected: u64,
+    /// The rows that the target stores for a retry. They are neither written nor dropped.
+    #[serde(default)]
+    pub deferred: u64,
+    #[serde(default)]
+    pub deferral_cause: Option<String>,
 }
 
 impl Checkpoint {
-    /// Counts records that will never be in the target.
-    pub fn record_dropped(&mut self, records: u64, warning: &str) {
-        const WARNING_CHARS_MAX: usize = 500;
-        self.dropped = self.dropped.saturating_add(records);
-        self.warning = Some(warning.chars().take(WARNING_CHARS_MAX).collect());
+    pub fn warn(&mut self, warning: &str) {
+        self.warning = Some(shorten(warning));
     }
+
+    /// Counts records that are not in the target.
+    pub fn record_dropped(&mut self, records: u64, warning: &str) {
+        self.dropped = self.dropped.saturating_add(records);
+        self.warn(warning);
+    }
+
+    pub fn add_dead_letter(&mut self, partition: i32, offset: i64, reason: &str) {
+        self.dead_letters.add(partition, offset);
+        self.record_dropped(1, &self.cause(partition, offset, reason));
+    }
+
+    pub fn cause(&self, partition: i32, offset: i64, reason: &str) -> String {
+        format!("{} [{partition}] at offset {offset}: {}", self.topic, shorten(reason))
+    }
+}
+
+/// Bounds a message that may quote a record.
+pub fn shorten(message: &str) -> String {
+    const CHARS_MAX: usize = 500;
+    message.chars().take(CHARS_MAX).collect()
 }
 
 /// The error of a failed compare-and-set.

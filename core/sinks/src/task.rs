@@ -3,15 +3,23 @@
 //! The target's compare-and-set alone keeps the output exact, however many instances run. Epochs
 //! only decide which instance continues: the last one that claimed the target.
 
+mod replay;
+
 use crate::bugs::{self, Bug};
+use crate::dead_letters::DeadLetters;
+use crate::placement::Placement;
+use crate::policy::{Policy, WriteMode};
 use crate::rows::Rows;
 use crate::source::{Input, Source};
-use crate::target::{Checkpoint, Policy, Target, conflict};
-use std::collections::BTreeSet;
+use crate::target::{Appended, Checkpoint, Target, conflict};
+use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Code, Error, Result};
 
 /// The longest wait for records, and so for a request to stop.
 const POLL_TIMEOUT_MS: i64 = 200;
+const POLL_RECORDS_MAX: usize = 4096;
+/// How often a sink that is behind fetches the end offsets.
+const LAG_INTERVAL_MS: i64 = 2_000;
 /// How often a sink looks for new partitions between commits.
 const TOPIC_CHECK_INTERVAL_MS: i64 = 5_000;
 /// How often an idle sink checks that the target is reachable and has its checkpoint.
@@ -32,7 +40,7 @@ pub enum State {
     Failed(Error),
 }
 
-/// A sink's state. The other fields are committed with its offsets, and survive a restart.
+/// A sink's state. Its counts are committed with its offsets, and survive a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     pub state: State,
@@ -41,10 +49,15 @@ pub struct Status {
     pub dropped: u64,
     /// The last cause of dropped records, or the last recreation or truncation of the topic.
     pub warning: Option<String>,
+    /// The dropped records that a replay would try again.
+    pub dead_letters: u64,
+    /// The offsets and deferred rows that remain to be written. None until the target was read.
+    pub lag: Option<u64>,
+    /// Signs that the declaration does not fit the records.
+    pub input_warnings: Vec<String>,
 }
 
 pub struct Task {
-    topic: String,
     source: Box<dyn Source>,
     target: Box<dyn Target>,
     policy: Policy,
@@ -56,6 +69,12 @@ pub struct Task {
     session: Option<Session>,
     /// The partitions whose history has not been compared with the log since the last seek.
     unvalidated: BTreeSet<i32>,
+    /// Halved while a rejected row is searched for.
+    poll_records: usize,
+    /// The record that the source returns next, during a replay.
+    replay_position: Option<(i32, i64)>,
+    end_offsets: Vec<i64>,
+    lag_due_ms: i64,
 }
 
 /// The uncommitted progress, which any error discards.
@@ -70,7 +89,6 @@ struct Session {
 
 impl Task {
     pub fn new(
-        topic: String,
         source: Box<dyn Source>,
         target: Box<dyn Target>,
         policy: Policy,
@@ -78,7 +96,7 @@ impl Task {
     ) -> Task {
         let (state, committed, session, unvalidated) = Default::default();
         Task {
-            topic,
+            poll_records: poll_records_max(&policy),
             source,
             target,
             policy,
@@ -88,6 +106,9 @@ impl Task {
             committed,
             session,
             unvalidated,
+            replay_position: None,
+            end_offsets: Vec::new(),
+            lag_due_ms: 0,
         }
     }
 
@@ -97,7 +118,42 @@ impl Task {
             state: self.state.clone(),
             written: committed.map_or(0, |c| c.written),
             dropped: committed.map_or(0, |c| c.dropped),
-            warning: committed.and_then(|c| c.warning.clone()),
+            warning: committed.and_then(|c| c.deferral_cause.clone().or(c.warning.clone())),
+            dead_letters: committed.map_or(0, |c| c.dead_letters.count() + c.rejected),
+            lag: committed.map(|c| self.unwritten_offsets(c) + c.deferred),
+            input_warnings: self.source.warnings(),
+        }
+    }
+
+    fn unwritten_offsets(&self, committed: &Checkpoint) -> u64 {
+        let lag = |(partition, offset): (&i32, &i64)| {
+            let read = self.session.as_ref().and_then(|s| s.next.offsets.get(partition));
+            let end = self.end_offsets.get(*partition as usize).max(read).unwrap_or(offset);
+            (end - offset).max(0) as u64
+        };
+        committed.offsets.iter().map(lag).sum()
+    }
+
+    /// A sink that has caught up sends no request. After an error, the previous offsets stay.
+    fn update_end_offsets(&mut self, now_ms: i64) {
+        let Some(committed) = self.committed.as_ref().filter(|_| now_ms >= self.lag_due_ms) else {
+            return;
+        };
+        let ends = self.end_offsets.iter();
+        if self.session.is_none()
+            || self.unwritten_offsets(committed) > 0
+            || ends.ne(committed.offsets.values())
+        {
+            self.lag_due_ms = now_ms + LAG_INTERVAL_MS;
+            if let Ok(ends) = self.source.end_offsets(committed.offsets.len() as i32) {
+                self.end_offsets = ends;
+            }
+        }
+    }
+
+    pub fn stop(mut self) {
+        if let Some(mut session) = self.session.take() {
+            self.commit_sent(&mut session.next);
         }
     }
 
@@ -108,11 +164,12 @@ impl Task {
             Some(session) => self.advance(session, now_ms),
             None => self.recover(now_ms),
         };
+        // Without a session, the next step recovers and rewinds.
+        let needs_refill = self.committed.as_ref().is_some_and(|c| c.needs_refill);
+        let result = result.map(|session| self.session = (!needs_refill).then_some(session));
+        self.update_end_offsets(now_ms);
         match result {
-            Ok(session) => {
-                self.session = Some(session);
-                Some(0)
-            }
+            Ok(()) => Some(0),
             Err(error) if error.code == Code::FENCED => {
                 self.state = State::Failed(error);
                 None
@@ -121,7 +178,7 @@ impl Task {
                 self.source.disconnect();
                 self.state = State::Waiting(error);
                 self.backoff_ms = (self.backoff_ms * 2).clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS);
-                Some(self.backoff_ms)
+                Some(self.backoff_ms.max(self.target.retry_after_ms()))
             }
         }
     }
@@ -135,6 +192,10 @@ impl Task {
             Some(stored) => self.resume(stored)?,
             None => self.first_checkpoint()?,
         };
+        self.apply_statements(&mut next);
+        if next.needs_refill {
+            self.rewind(&mut next)?;
+        }
         if stored.as_ref() == Some(&next) {
             self.committed = stored;
         } else {
@@ -154,21 +215,35 @@ impl Task {
         })
     }
 
-    /// Starts at the log start offsets: what retention deleted earlier is not a loss.
+    /// Starts at the log start offsets by default: what retention deleted earlier is not a loss.
     fn first_checkpoint(&mut self) -> Result<Checkpoint> {
-        let topic = self.source.describe()?;
-        let offsets = (0..topic.partitions).map(|p| Ok((p, self.source.bounds(p)?.start)));
+        let (topic, mut offsets) = (self.source.describe()?, BTreeMap::new());
+        for partition in 0..topic.partitions {
+            let log = self.source.bounds(partition)?;
+            let start = self.policy.start_offset(&topic.id, partition).unwrap_or(log.start);
+            offsets.extend((start <= log.end).then_some((partition, start)));
+        }
+        let requested = self.policy.start.iter().flat_map(|start| start.offsets.keys());
+        for &partition in requested.filter(|partition| !offsets.contains_key(partition)) {
+            if let Some(offset) = self.policy.start_offset(&topic.id, partition) {
+                return Err(Error::invalid_arg(format!(
+                    "{} [{partition}] has no offset {offset}: change the option from",
+                    self.policy.topic
+                )));
+            }
+        }
         Ok(Checkpoint {
-            offsets: offsets.collect::<Result<_>>()?,
+            offsets,
+            replay_token: self.policy.replay_token,
             writer: self.writer,
-            topic: self.topic.clone(),
+            topic: self.policy.topic.clone(),
             topic_id: topic.id,
             ..Checkpoint::default()
         })
     }
 
     fn resume(&mut self, stored: &Checkpoint) -> Result<Checkpoint> {
-        if stored.topic != self.topic {
+        if stored.topic != self.policy.topic {
             return Err(Error::invalid_arg(format!(
                 "the target holds the output of topic {}: choose another path",
                 stored.topic
@@ -196,7 +271,7 @@ impl Task {
             let message = format!(
                 "the target has rows of a newer topic {}: if the cluster was restored from a \
                  backup, choose another path or table",
-                self.topic
+                self.policy.topic
             );
             return Err(Error::new(Code::UNKNOWN_TOPIC_ID, message));
         }
@@ -204,10 +279,11 @@ impl Task {
             next.former_topic_id = Some(std::mem::replace(&mut next.topic_id, topic.id));
             next.offsets.clear();
             next.histories.clear();
+            (next.dead_letters, next.placement) = (DeadLetters::default(), Placement::default());
             next.warning = Some(format!(
                 "topic {} was recreated: the sink reads it from the beginning, and the earlier \
                  rows stay in the target",
-                self.topic
+                self.policy.topic
             ));
         }
         Ok(next)
@@ -215,12 +291,15 @@ impl Task {
 
     fn advance(&mut self, mut session: Session, now_ms: i64) -> Result<Session> {
         let until_commit_ms = session.commit_at_ms.map_or(i64::MAX, |at| at - now_ms);
-        self.poll(&mut session.next, until_commit_ms.clamp(0, POLL_TIMEOUT_MS))?;
+        self.poll(&mut session.next, until_commit_ms.clamp(0, POLL_TIMEOUT_MS))
+            .inspect_err(|_| self.commit_sent(&mut session.next))?;
         if now_ms - session.topic_checked_ms >= TOPIC_CHECK_INTERVAL_MS {
             self.check_topic(&mut session.next)?;
             session.topic_checked_ms = now_ms;
         }
-        if self.committed.as_ref() == Some(&session.next) {
+        let is_retry_due =
+            session.next.deferred > 0 && now_ms - session.target_checked_ms >= RECOVERY_INTERVAL_MS;
+        if self.committed.as_ref() == Some(&session.next) && !is_retry_due {
             if now_ms - session.target_checked_ms >= TARGET_CHECK_INTERVAL_MS {
                 if self.target.load()? != self.committed {
                     return Err(conflict());
@@ -249,17 +328,41 @@ impl Task {
         Ok(session)
     }
 
+    /// Commits the offsets of the rows that were sent. If that fails, they are sent again.
+    fn commit_sent(&mut self, next: &mut Checkpoint) {
+        if matches!(self.policy.mode, WriteMode::Send { .. })
+            && self.committed.as_ref() != Some(next)
+            && self.check_topic(next).and_then(|()| self.commit(next)).is_ok()
+        {
+            self.backoff_ms = 0;
+        }
+    }
+
     fn seek(&mut self, next: &Checkpoint) -> Result<()> {
         let mut offsets = next.offsets.clone();
         offsets.extend(next.histories.iter().filter_map(|(p, h)| Some((*p, h.last?.0))));
         self.unvalidated = offsets.keys().copied().collect();
+        self.replay_position = None;
         self.source.seek(&offsets)
     }
 
     fn poll(&mut self, next: &mut Checkpoint, timeout_ms: i64) -> Result<()> {
+        if let Some(record) = next.dead_letters.next_to_replay() {
+            return self.replay(next, record, timeout_ms);
+        }
         let mut halted = BTreeSet::new();
-        for input in self.source.poll(timeout_ms)? {
-            if !halted.contains(&input.partition()) && !self.accept(next, &input)? {
+        for input in self.source.poll(self.poll_records, timeout_ms)? {
+            if halted.contains(&input.partition()) {
+                continue;
+            }
+            // `commit_sent` must not see a part of an input that failed.
+            let sends = matches!(self.policy.mode, WriteMode::Send { .. });
+            let before = (sends && !bugs::on(Bug::UnsentRowsCommitted)).then(|| next.clone());
+            let accepted = self.accept(next, &input);
+            if let (Err(_), Some(before)) = (&accepted, before) {
+                *next = before;
+            }
+            if !accepted? {
                 halted.insert(input.partition());
             }
         }
@@ -309,9 +412,8 @@ impl Task {
             }
             // If the last record did not come first, compaction has removed it.
             (Input::Rows(rows), _) => {
-                history.record(rows);
                 self.unvalidated.remove(&partition);
-                return self.append(next, rows).map(|()| true);
+                return self.append(next, rows);
             }
             (Input::OutOfRange { diverged_at, .. }, last) => {
                 let log = self.source.bounds(partition)?;
@@ -329,17 +431,51 @@ impl Task {
         self.reset_offset(next, partition, reset_to).map(|()| false)
     }
 
-    fn append(&mut self, next: &mut Checkpoint, rows: &Rows) -> Result<()> {
+    /// Returns false if the rows must be read again in smaller batches.
+    fn append(&mut self, next: &mut Checkpoint, rows: &Rows) -> Result<bool> {
+        let partition = rows.partition;
         // The consumer rewinds by itself when it sees a recreated topic.
-        if next.offsets.insert(rows.partition, rows.span.end) > Some(rows.span.start) {
+        let position = next.offsets.insert(partition, rows.span.end).unwrap_or_default();
+        if position > rows.span.start {
             return Err(self.topic_changed());
         }
-        if let Some((offset, reason)) = rows.unreadable.first_key_value() {
-            let cause = format!("{} [{}] at offset {offset}: {reason}", self.topic, rows.partition);
-            self.drop_records(next, rows.unreadable.len() as u64, &cause)?;
+        let check_may_drop = |offset: i64, reason: &str| {
+            self.policy.check_may_drop(partition, offset, &next.cause(partition, offset, reason))
+        };
+        rows.unreadable.iter().try_for_each(|(offset, reason)| check_may_drop(*offset, reason))?;
+        let appended = match rows.metadata[..] {
+            [] => Appended::Accepted,
+            _ => self.target.append(rows, &next.topic_id)?,
+        };
+        match (appended, &rows.metadata[..]) {
+            (Appended::Accepted, accepted) => next.written += accepted.len() as u64,
+            (Appended::Rejected(reason), [record]) => {
+                check_may_drop(record.offset, &reason)?;
+                next.add_dead_letter(partition, record.offset, &reason);
+            }
+            (Appended::Rejected(_), batch) => {
+                next.offsets.insert(partition, position);
+                self.poll_records = batch.len() / 2;
+                return Ok(false);
+            }
         }
-        next.written += rows.metadata.len() as u64;
-        if rows.metadata.is_empty() { Ok(()) } else { self.target.append(rows) }
+        let grown = self.poll_records + rows.metadata.len().div_ceil(2);
+        self.poll_records = grown.min(poll_records_max(&self.policy));
+        for (offset, reason) in &rows.unreadable {
+            next.add_dead_letter(partition, *offset, reason);
+        }
+        next.histories.entry(partition).or_default().record(rows);
+        self.observe_placement(next, rows.placement);
+        Ok(true)
+    }
+
+    /// Once a key may be in two partitions, the target needs the version of every row.
+    fn observe_placement(&self, next: &mut Checkpoint, placement: Placement) {
+        let upserts_table = self.policy.is_table && self.policy.mode == WriteMode::Upsert;
+        if upserts_table && next.placement != Placement::ARBITRARY {
+            next.placement = next.placement.and(placement);
+            next.needs_refill |= next.placement == Placement::ARBITRARY;
+        }
     }
 
     /// Moves a position to `offset`, or to the log start offset if that is higher.
@@ -358,13 +494,10 @@ impl Task {
                  wrote from there on stay in the target"
             ),
         };
-        let cause = format!("{} [{partition}]: {change}", self.topic);
-        self.drop_records(next, (to - from).max(0) as u64, &cause)
-    }
-
-    fn drop_records(&self, next: &mut Checkpoint, records: u64, cause: &str) -> Result<()> {
-        self.policy.check_may_drop(cause)?;
-        next.record_dropped(records, cause);
+        let cause = format!("{} [{partition}]: {change}", self.policy.topic);
+        self.policy.check_may_lose(&cause)?;
+        next.dead_letters.truncate(partition, to);
+        next.record_dropped((to - from).max(0) as u64, &cause);
         Ok(())
     }
 
@@ -378,7 +511,10 @@ impl Task {
         if added.is_empty() {
             return Ok(());
         }
-        tracing::info!("a sink of topic {} now reads {} partitions", self.topic, added.end);
+        tracing::info!("a sink of topic {} now reads {} partitions", self.policy.topic, added.end);
+        if added.start > 0 {
+            self.observe_placement(next, Placement::ARBITRARY);
+        }
         next.offsets.extend(added.map(|partition| (partition, 0)));
         self.seek(next)
     }
@@ -392,6 +528,13 @@ impl Task {
     }
 
     fn topic_changed(&self) -> Error {
-        Error::new(Code::UNKNOWN_TOPIC_ID, format!("the id of topic {} has changed", self.topic))
+        Error::new(
+            Code::UNKNOWN_TOPIC_ID,
+            format!("the id of topic {} has changed", self.policy.topic),
+        )
     }
+}
+
+fn poll_records_max(policy: &Policy) -> usize {
+    if let WriteMode::Send { rows_max } = policy.mode { rows_max } else { POLL_RECORDS_MAX }
 }

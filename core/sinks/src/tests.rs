@@ -4,8 +4,8 @@
 use crate::io::Io;
 use crate::options::Options;
 use crate::target::{Checkpoint, Target};
-use crate::{Connections, Sink, User};
-use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
+use crate::{Connections, Environment, Relation, Sink, User};
+use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::net::TcpListener;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -28,8 +28,8 @@ fn connections(keys: &str) -> Result<Connections> {
     Connections::parse(&pairs(&format!(" {keys}").replace(' ', " wellhead.connection.c.")))
 }
 
-fn source() -> SourceSchema {
-    SourceSchema {
+fn source() -> Relation {
+    Relation::from(SourceSchema {
         topic: "orders".into(),
         is_stream: true,
         key: vec![Field::new("id", Type::Int)],
@@ -37,7 +37,7 @@ fn source() -> SourceSchema {
         fields: vec![Field::new("city", Type::String)],
         format: Format::Json,
         time: None,
-    }
+    })
 }
 
 /// The sink's destination, or its error.
@@ -52,7 +52,15 @@ fn target(keys: &str) -> (Box<dyn Target>, watch::Sender<()>) {
     let destination = connection.destination(&mut Options::new([]).unwrap(), &source()).unwrap();
     let (running, receiver) = watch::channel(());
     let io = Io::new(receiver).unwrap();
-    (destination.target(io, Rng::seeded(1), destination.default_policy()), running)
+    (
+        destination.target(
+            io,
+            Rng::seeded(1),
+            &destination.default_policy(),
+            &Environment::default(),
+        ),
+        running,
+    )
 }
 
 fn listen() -> (TcpListener, String) {
@@ -69,7 +77,6 @@ fn s3(endpoint: &str) -> String {
 fn answer_probe(listener: &TcpListener, response: &str, body: &str) -> String {
     let (mut stream, mut head) = (BufReader::new(listener.accept().unwrap().0), String::new());
     while stream.read_line(&mut head).unwrap() > 2 {}
-    stream.read_exact(&mut [0; "probe".len()]).unwrap();
     let rest = format!("ETag: 1\r\nContent-Length: {}\r\nConnection: close", body.len());
     write!(stream.get_mut(), "HTTP/1.1 {response}\r\n{rest}\r\n\r\n{body}").unwrap();
     head
@@ -111,7 +118,19 @@ fn invalid_settings_are_named_without_their_secrets() {
         (&s3("https://a:SECRET@s3.invalid"), "", "the endpoint must be"),
         ("url=s3://a:SECRET@bucket", "", "the url must be s3://BUCKET"),
         ("url=postgresql://a:SECRET@db.invalid?SECRET=1", "", "the url must be postgresql://"),
-        ("url=postgresql:///shop", "", "the url must be postgresql://"),
+        ("url=postgresql://db.invalid?service=SECRET", "", "service is not supported"),
+        (&format!("{bucket} credentials=instance"), "", "credentials.endpoint is required"),
+        (&format!("{bucket} credentials=container"), "", "credentials.endpoint is required"),
+        (&format!("{bucket} credentials=web_identity"), "", "credentials.endpoint is required"),
+        ("url=https://a:SECRET@hook.invalid/", "", "credentials belong in header.Authorization"),
+        ("url=https://hook.invalid/SECRET secret=SECRET!", "", "the secret must be whsec_"),
+        ("url=https://hook.invalid/ header.Webhook-Id=SECRET", "", "invalid or reserved"),
+        ("url=https://hook.invalid/ header.A=SECRET\n", "", "invalid or reserved"),
+        ("url=https://hook.invalid/SECRET", "batch=0", "batch must be from 1"),
+        ("url=https://hook.invalid/SECRET", "path=a", "unknown option path"),
+        ("url=https://hook.invalid/SECRET", "", "connection c, webhook (from topic orders)"),
+        (FOLDER, "from=0@-1", "from must be 'earliest'"),
+        (FOLDER, "partition_by=city", "'day' or 'hour'"),
         ("url=mysql://a:SECRET@db.invalid", "", "must start with file://"),
         ("url=file://lake", "", "absolute path"),
         ("url=file:///lake password=SECRET", "", "unknown option password"),
@@ -142,11 +161,41 @@ fn a_folder_commits_by_compare_and_set_and_notices_lost_offsets() {
     assert_eq!(second.0.commit(&mut checkpoint(2)).unwrap_err().code, Code::CONFLICT);
     assert_eq!(second.0.load(), Ok(Some(checkpoint(1))));
 
-    std::fs::write(root.join("orders/_wellhead/000000000001.json"), "{").unwrap();
+    std::fs::write(root.join("_wellhead/orders/000000000001.json"), "{").unwrap();
     assert!(first.0.load().unwrap_err().message().contains("corrupt"));
     std::fs::write(root.join("orders/wellhead-1.parquet"), "").unwrap();
     std::fs::remove_dir_all(root.join("orders/_wellhead")).unwrap();
+    assert!(first.0.load().unwrap_err().message().contains("orders/_wellhead is missing"));
+    std::fs::remove_dir_all(root.join("_wellhead")).unwrap();
     assert!(first.0.load().unwrap_err().message().contains("but not its offsets"));
+}
+
+#[test]
+fn an_interrupted_commit_is_finished_only_with_its_file() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut target, _running) = target(&format!("url=file://{}", root.path().display()));
+    let log = root.path().join("orders/_wellhead");
+    std::fs::create_dir_all(&log).unwrap();
+    let commit = |version: u64, more: &str| {
+        let manifest = format!(
+            r#"{{"checkpoint": {{"version": {version}, "epoch": 0, "writer": 1, "topic": "orders",
+                "topic_id": "a", "offsets": {{"0": 5}}, "written": 5, "dropped": 0}},
+                "file_id": 1{more}}}"#
+        );
+        std::fs::write(log.join(format!("{version:012}.json")), manifest).unwrap();
+    };
+    // As release 0.3 wrote it.
+    commit(2, "");
+    std::fs::write(log.join("000000000002-0000000000000001.staged"), "rows").unwrap();
+    assert_eq!(target.load().unwrap().unwrap().offsets[&0], 5);
+    let published = root.path().join("orders/wellhead-000000000002-0000000000000001.parquet");
+    std::fs::remove_file(published).unwrap();
+
+    commit(3, r#", "folders": [""]"#);
+    let error = target.load().unwrap_err();
+    assert!(error.message().contains("or delete orders/_wellhead/000000000003.json"), "{error}");
+    std::fs::remove_file(log.join("000000000003.json")).unwrap();
+    assert_eq!(target.load().unwrap().unwrap().version, 2);
 }
 
 #[test]

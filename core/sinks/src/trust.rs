@@ -1,17 +1,28 @@
 //! The CA certificates that verify a target's server.
 
+use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
+use wellhead_net::http::{HttpClient, HttpEndpoint};
 use wellhead_net::tls::{Client, ClientSettings, read_ca_certificates};
 
-/// Trusts the CAs in the file `ssl.ca.location`, or else those of the system.
-pub fn tls_client(ca_location: Option<&str>) -> Result<Client> {
+/// Trusts the CAs in a file, or else those of the system.
+pub fn tls_client(ca_location: Option<&str>, settings: ClientSettings) -> Result<Client> {
     let read = |path| {
         std::fs::read(path)
             .map_err(|e| e.to_string())
             .and_then(|bytes| read_ca_certificates(&bytes, None))
-            .map_err(|e| Error::new(Code::SSL, format!("cannot read ssl.ca.location: {e}")))
+            .map_err(|e| Error::new(Code::SSL, format!("cannot read the CA certificates: {e}")))
     };
     let ca_certificates = ca_location.map(read).transpose()?;
-    Client::new(&ClientSettings { ca_certificates, ..ClientSettings::default() })
+    Client::new(&ClientSettings { ca_certificates, ..settings })
         .map_err(|e| Error::new(Code::SSL, e))
+}
+
+pub fn http_client(
+    endpoint: &HttpEndpoint,
+    ca_location: Option<&str>,
+    timeout: Duration,
+) -> Result<HttpClient> {
+    let tls = (!endpoint.is_plain()).then(|| tls_client(ca_location, ClientSettings::default()));
+    Ok(HttpClient::new(endpoint.clone(), tls.transpose()?, timeout))
 }

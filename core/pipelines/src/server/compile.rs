@@ -4,9 +4,7 @@
 use super::instance::load_plan;
 use super::session::Session;
 use super::upgrade;
-use crate::catalog::{
-    DesiredState, Job, Object, ObjectId, Relation, Work, plain_source, to_stored,
-};
+use crate::catalog::{DesiredState, Job, Object, ObjectId, Relation, Work, to_stored};
 use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, Result};
@@ -129,16 +127,14 @@ impl Compiler<'_> {
         };
         self.catalog = self.session.resolve(&Statement::Describe(from.clone()))?.catalog;
         let from = self.catalog.find(&from)?.0;
-        let source = &plain_source(&self.catalog, &from.name)?;
         let memory_bytes = self.memory_bytes(take(&mut with, "memory"))?;
         let options: Vec<_> = with.into_iter().map(|(name, value)| (name, text(value))).collect();
-        let (node, caller, stored) = (self.session.node, self.session.caller, self.stored(source));
-        let destination =
-            node.sink(caller, &options, &node.resolve(caller, &stored)?)?.destination();
+        let (work, topic) =
+            super::sink::compile(self.session, &self.catalog, &object, &from.name, options)?;
         object.uses.insert(from.name.clone());
         object.job = Some(Job {
-            work: Work::Sink { source: stored, options, destination },
-            reads: BTreeSet::from([source.topic.clone()]),
+            work,
+            reads: BTreeSet::from([topic]),
             writes: BTreeSet::new(),
             memory_bytes,
             rule_version: None,

@@ -53,10 +53,8 @@ impl Instance {
                 let plan = load_plan(node, owner, plan)?;
                 Process::Query(Arc::new(App::start(&plan, Functions::default(), config)?))
             }
-            Work::Sink { source, options, .. } => {
-                let sink = node.sink(owner, options, &node.resolve(owner, source)?)?;
-                let memory_bytes = usize::try_from(job.memory_bytes).unwrap_or(usize::MAX);
-                Process::Sink(sink.start(&object.name, &access.properties(), memory_bytes)?)
+            Work::Sink { .. } => {
+                Process::Sink(super::sink::start(node, object, access.properties())?)
             }
         };
         Ok(Instance { process, dropped: 0, warning: None, probed_ms: None, _access: access })
@@ -64,6 +62,10 @@ impl Instance {
 
     pub fn app(&self) -> Option<Arc<App>> {
         if let Process::Query(app) = &self.process { Some(app.clone()) } else { None }
+    }
+
+    pub fn sink_status(&self) -> Option<sinks::Status> {
+        if let Process::Sink(sink) = &self.process { Some(sink.status()) } else { None }
     }
 
     /// The time without probes does not count as time without progress.

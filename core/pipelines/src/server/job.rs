@@ -200,6 +200,9 @@ impl Driver {
         let observed = instance.observe(self.node.now_ms())?;
         self.supervisor.status.dropped += observed.newly_dropped;
         self.has_answered = observed.has_started;
+        if let Some(sink) = instance.sink_status() {
+            super::sink::report(&sink, &mut self.supervisor.status);
+        }
         if observed.has_started {
             let now_ms = self.node.now_ms();
             self.marker.take_if(|m| now_ms - *m.running_ms.get_or_insert(now_ms) >= PROBATION_MS);

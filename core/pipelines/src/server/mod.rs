@@ -7,6 +7,7 @@
 //! | `leader` | drives the coordinator over the catalog topic |
 //! | `session`, `statements`, `compile`, `show` | statements |
 //! | `runner`, `job`, `instance` | heartbeats, and running this node's queries |
+//! | `sink` | compiling and starting sinks |
 //! | `upgrade` | plans in a cluster with older nodes |
 //! | `replication` | replicas for the queries' topics |
 //! | `pull`, `view`, `row_store` | pull queries |
@@ -22,6 +23,7 @@ mod row_store;
 mod runner;
 mod session;
 mod show;
+mod sink;
 mod statements;
 mod upgrade;
 mod view;

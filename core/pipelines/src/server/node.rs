@@ -16,8 +16,8 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{ClientAccess, Host, Identity, Kind, Operation};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Admin, TopicMetadata, TopicPartition};
-use wellhead_sinks::{Connections, Sink, User};
-use wellhead_streams::plan::{JsonText, Source};
+use wellhead_sinks::{Connections, Relation, Sink, User};
+use wellhead_streams::plan::JsonText;
 
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
@@ -159,11 +159,11 @@ impl Node {
         &self,
         owner: &Identity,
         options: &[(String, String)],
-        source: &Source,
+        source: &Relation,
     ) -> Result<Sink> {
         let user =
             User { principal: owner.principal(), is_super_user: self.host.is_super_user(owner) };
-        Sink::new(&self.connections, user, options, &source.into())
+        Sink::new(&self.connections, user, options, source)
     }
 
     pub fn admin(&self, principal: &Identity) -> Result<PrincipalAdmin> {

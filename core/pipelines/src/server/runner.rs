@@ -73,13 +73,22 @@ impl Runner {
 
     pub fn metrics(&self) -> Vec<Metric> {
         let (catalog, statuses) = (self.node.cached_catalog(), self.statuses());
-        let metric = |name, help, counter, value: fn(&Status) -> f64| {
+        let optional = |name, help, counter, value: &dyn Fn(&Status) -> Option<f64>| {
             let samples = catalog.jobs().filter_map(|(query, _)| {
-                Some((vec![("query", query.name.clone())], value(statuses.get(&query.id)?)))
+                Some((vec![("query", query.name.clone())], value(statuses.get(&query.id)?)?))
             });
             Metric { name, help, counter, samples: samples.collect() }
         };
+        let metric = |name, help, counter, value: fn(&Status) -> f64| {
+            optional(name, help, counter, &|status| Some(value(status)))
+        };
         vec![
+            optional("sink_written_records", "Records that a sink has committed", true, &|s| {
+                s.written.map(|records| records as f64)
+            }),
+            optional("sink_lag", "Offsets that a sink has yet to commit", false, &|status| {
+                status.lag.map(|offsets| offsets as f64)
+            }),
             metric("query_running", "1 if a stored query of this node runs", false, |status| {
                 f64::from(status.state == QueryState::Running)
             }),

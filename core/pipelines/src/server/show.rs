@@ -39,6 +39,18 @@ pub fn queries(session: &Session<'_>, is_wanted: fn(&Object) -> bool) -> Execute
     table(columns, rows)
 }
 
+/// The columns of SHOW QUERIES, and each sink's progress.
+pub fn sinks(session: &Session<'_>) -> Executed {
+    let mut shown = queries(session, Object::is_sink);
+    shown.columns.extend(["written", "lag"].map(|name| Field::new(name, Type::Int)));
+    for row in &mut shown.rows {
+        let sink = row["name"].as_str().and_then(|name| session.catalog.named(name));
+        let status = sink.map(|sink| session.status(sink)).unwrap_or_default();
+        (row["written"], row["lag"]) = (json!(status.written), json!(status.lag));
+    }
+    shown
+}
+
 /// The rows of SHOW QUERIES, with what connects the queries to a graph.
 pub fn query_details(session: &Session<'_>) -> Vec<Value> {
     let mut rows = queries(session, |object| !object.is_dropped()).rows;

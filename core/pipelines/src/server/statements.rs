@@ -57,7 +57,7 @@ impl Execution<'_> {
             Command::CreateSink(_) => self.create(command, false),
             Command::DryRun(inner) => self.create(inner, true),
             Command::DropSink { name, if_exists } => self.drop(name, &["sink"], *if_exists, false),
-            Command::ShowSinks => Ok(show::queries(session, Object::is_sink)),
+            Command::ShowSinks => Ok(show::sinks(session)),
             Command::Pause(name) => self.set_desired(name, DesiredState::Paused, "Paused"),
             Command::Resume(name) => self.set_desired(name, DesiredState::Running, "Resumed"),
             Command::Explain(name) => show::explain(session, self.managed(name)?),

@@ -176,6 +176,9 @@ pub struct Status {
     pub restarts: u32,
     pub dropped: u64,
     pub error: Option<String>,
+    /// The records that a sink has committed, and the offsets that remain.
+    pub written: Option<u64>,
+    pub lag: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

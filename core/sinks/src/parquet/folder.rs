@@ -1,6 +1,7 @@
 //! The blocking operations that the commit protocol needs from `object_store`.
 
 use crate::io::{Io, with_causes};
+use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode};
 use std::sync::Arc;
@@ -10,78 +11,139 @@ use wellhead_base::{Code, Error, Result};
 /// The longest time for one operation, including the upload of a whole file.
 pub const OPERATION_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A sink's folder. Names are relative to it, and writes are durable when they return.
+/// A connection's folder. Names are relative to it, and writes are durable when they return.
 pub trait Folder {
-    /// The names of the files in a subfolder.
+    /// The names of the files and folders in a subfolder.
     fn list(&mut self, subfolder: &str) -> Result<Vec<String>>;
     fn get(&mut self, name: &str) -> Result<Vec<u8>>;
     /// Creates a whole file atomically. Returns false if it exists.
     fn create(&mut self, name: &str, content: Vec<u8>) -> Result<bool>;
-    /// May copy and then delete. Succeeds if `from` does not exist.
-    fn rename(&mut self, from: &str, to: &str) -> Result<()>;
+    fn exists(&mut self, name: &str) -> Result<bool>;
+    /// Renames a file if that is atomic, and otherwise copies it. Succeeds if it does not exist.
+    fn publish(&mut self, from: &str, to: &str) -> Result<()>;
     /// Succeeds if the file does not exist.
     fn delete(&mut self, name: &str) -> Result<()>;
+    /// Like `delete`, but leaves no version in a versioned bucket if that is permitted.
+    fn purge(&mut self, name: &str) -> Result<()> {
+        self.delete(name)
+    }
 }
 
-pub type OpenStore = Arc<dyn Fn() -> Result<Arc<dyn ObjectStore>> + Send + Sync>;
+pub enum Backend {
+    Local(LocalFileSystem),
+    #[cfg(feature = "s3")]
+    S3(super::s3::Bucket),
+}
+
+impl Backend {
+    fn store(&self) -> &dyn ObjectStore {
+        match self {
+            Backend::Local(store) => store,
+            #[cfg(feature = "s3")]
+            Backend::S3(bucket) => &bucket.store,
+        }
+    }
+
+    fn is_local(&self) -> bool {
+        matches!(self, Backend::Local(_))
+    }
+}
+
+pub type OpenStore = Arc<dyn Fn() -> Result<Backend> + Send + Sync>;
 
 pub struct StoreFolder {
     io: Io,
     open: OpenStore,
     path: Path,
+    /// A bucket keeps its connections and credentials until an error. A file system is opened for
+    /// each operation, which notices a volume that was unmounted.
+    bucket: Option<Backend>,
 }
 
 impl StoreFolder {
-    pub fn new(io: Io, open: OpenStore, prefix: &Path, path: &str) -> StoreFolder {
-        StoreFolder { io, open, path: join(prefix, path) }
+    pub fn new(io: Io, open: OpenStore, path: Path) -> StoreFolder {
+        StoreFolder { io, open, path, bucket: None }
     }
 
     fn run<T>(
-        &self,
+        &mut self,
         verb: &str,
         name: &str,
-        operation: impl AsyncFnOnce(&dyn ObjectStore, &Path) -> object_store::Result<T>,
+        operation: impl AsyncFnOnce(&Backend, &Path) -> object_store::Result<T>,
     ) -> Result<T> {
         let (open, path) = (self.open.clone(), join(&self.path, name));
         let failed = |e: &dyn std::error::Error| {
             Error::new(Code::FS, format!("cannot {verb} {path}: {}", with_causes(e)))
         };
         self.io.run(OPERATION_TIMEOUT, async {
-            // Opening it each time notices a volume that was unmounted, or a renewed CA file.
-            let store = tokio::task::spawn_blocking(move || open()).await;
-            operation(&*store.map_err(|e| failed(&e))??, &path).await.map_err(|e| failed(&e))
+            let backend = match self.bucket.take() {
+                Some(bucket) => bucket,
+                None => {
+                    tokio::task::spawn_blocking(move || open()).await.map_err(|e| failed(&e))??
+                }
+            };
+            let result = operation(&backend, &path).await.map_err(|e| failed(&e))?;
+            self.bucket = (!backend.is_local()).then_some(backend);
+            Ok(result)
         })?
     }
 }
 
 impl Folder for StoreFolder {
     fn list(&mut self, subfolder: &str) -> Result<Vec<String>> {
-        self.run("list", subfolder, async |store, path| {
-            let objects = store.list_with_delimiter(Some(path)).await?.objects;
-            Ok(objects.iter().filter_map(|o| o.location.filename()).map(str::to_owned).collect())
+        self.run("list", subfolder, async |backend, path| {
+            let listed = backend.store().list_with_delimiter(Some(path)).await?;
+            let paths = listed.objects.iter().map(|o| &o.location).chain(&listed.common_prefixes);
+            Ok(paths.filter_map(Path::filename).map(str::to_owned).collect())
         })
     }
 
     fn get(&mut self, name: &str) -> Result<Vec<u8>> {
-        self.run("read", name, async |store, path| Ok(store.get(path).await?.bytes().await?.into()))
+        self.run("read", name, async |backend, path| {
+            Ok(backend.store().get(path).await?.bytes().await?.into())
+        })
     }
 
     fn create(&mut self, name: &str, content: Vec<u8>) -> Result<bool> {
-        self.run("write", name, async |store, path| {
-            match store.put_opts(path, content.into(), PutMode::Create.into()).await {
+        self.run("write", name, async |backend, path| {
+            match backend.store().put_opts(path, content.into(), PutMode::Create.into()).await {
                 Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
                 result => result.map(|_| true),
             }
         })
     }
 
-    fn rename(&mut self, from: &str, to: &str) -> Result<()> {
+    fn exists(&mut self, name: &str) -> Result<bool> {
+        self.run("find", name, async |backend, path| match backend.store().head(path).await {
+            Err(object_store::Error::NotFound { .. }) => Ok(false),
+            result => result.map(|_| true),
+        })
+    }
+
+    fn publish(&mut self, from: &str, to: &str) -> Result<()> {
         let to = join(&self.path, to);
-        self.run("rename", from, async |store, from| allow_missing(store.rename(from, &to).await))
+        self.run("publish", from, async |backend, from| {
+            allow_missing(if backend.is_local() {
+                backend.store().rename(from, &to).await
+            } else {
+                backend.store().copy(from, &to).await
+            })
+        })
     }
 
     fn delete(&mut self, name: &str) -> Result<()> {
-        self.run("delete", name, async |store, path| allow_missing(store.delete(path).await))
+        self.run("delete", name, async |backend, path| {
+            allow_missing(backend.store().delete(path).await)
+        })
+    }
+
+    #[cfg(feature = "s3")]
+    fn purge(&mut self, name: &str) -> Result<()> {
+        let is_purged = self.run("delete", name, async |backend, path| match backend {
+            Backend::S3(bucket) => Ok(bucket.delete_version(path).await.is_some()),
+            Backend::Local(_) => Ok(false),
+        })?;
+        if is_purged { Ok(()) } else { self.delete(name) }
     }
 }
 

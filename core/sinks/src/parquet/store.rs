@@ -1,19 +1,20 @@
 //! A connection to a file system or a bucket, and a sink's path within it.
 
-use super::commit::ParquetTarget;
-use super::file;
-use super::folder::{OpenStore, StoreFolder};
+use super::commit::{Layout, ParquetTarget};
+use super::file::{FileFormat, Partitioning};
+use super::folder::{Backend, OpenStore, StoreFolder};
 use crate::io::Io;
 use crate::options::Options;
-use crate::target::{Connection, Destination, Policy, Target};
-use arrow_schema::SchemaRef;
+use crate::policy::Policy;
+use crate::relation::Relation;
+use crate::sink::Environment;
+use crate::target::{Connection, Destination, Target};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use std::fmt;
 use std::sync::Arc;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
-use wellhead_formats::format::SourceSchema;
 
 const PATH_BYTES_MAX: usize = 255;
 
@@ -31,7 +32,7 @@ impl Store {
         let root = root.to_owned();
         // A missing root is not created, because it may be a volume that is not mounted.
         let open: OpenStore = Arc::new(move || match LocalFileSystem::new_with_prefix(&root) {
-            Ok(store) => Ok(Arc::new(store.with_fsync(true))),
+            Ok(store) => Ok(Backend::Local(store.with_fsync(true))),
             Err(_) => {
                 Err(Error::new(Code::FS, format!("cannot open {root}: create or mount the folder")))
             }
@@ -56,9 +57,9 @@ impl Connection for Store {
     fn destination(
         &self,
         options: &mut Options<'_>,
-        source: &SourceSchema,
+        source: &Relation,
     ) -> Result<Arc<dyn Destination>> {
-        let path = options.get("path").unwrap_or(&source.topic);
+        let path = options.get("path").unwrap_or(&source.schema.topic);
         let path = path.strip_suffix('/').unwrap_or(path).to_owned();
         if path.len() > PATH_BYTES_MAX || !path.split('/').all(is_plain_name) {
             return Err(Error::invalid_arg(format!(
@@ -67,24 +68,27 @@ impl Connection for Store {
                  letter or digit"
             )));
         }
-        Ok(Arc::new(StorePath { store: self.clone(), path, schema: file::schema(source)? }))
+        let partitioning = options.parse("partition_by", "'day' or 'hour'", Partitioning::parse)?;
+        let format = FileFormat::new(source.columns()?, partitioning)?;
+        Ok(Arc::new(StorePath { store: self.clone(), path, format }))
     }
 }
 
 struct StorePath {
     store: Store,
     path: String,
-    schema: SchemaRef,
+    format: FileFormat,
 }
 
 impl Destination for StorePath {
     fn default_policy(&self) -> Policy {
-        Policy { commit_interval_ms: 60_000, commit_bytes: 128 << 20, strict: false }
+        Policy { commit_interval_ms: 60_000, commit_bytes: 128 << 20, ..Policy::default() }
     }
 
-    fn target(&self, io: Io, rng: Rng, _: Policy) -> Box<dyn Target> {
-        let folder = StoreFolder::new(io, self.store.open.clone(), &self.store.prefix, &self.path);
-        Box::new(ParquetTarget::new(Box::new(folder), self.schema.clone(), rng))
+    fn target(&self, io: Io, rng: Rng, _: &Policy, environment: &Environment) -> Box<dyn Target> {
+        let folder = StoreFolder::new(io, self.store.open.clone(), self.store.prefix.clone());
+        let layout = if environment.has_older_nodes { Layout::V1 } else { Layout::V2 };
+        Box::new(ParquetTarget::new(Box::new(folder), &self.path, self.format.clone(), layout, rng))
     }
 }
 

@@ -1,115 +1,153 @@
 //! Buffers rows as the JSON objects that PostgreSQL's `json_to_recordset` reads.
 
+use super::schema::Attributes;
 use super::table::Table;
+use super::values::{self, Syntax};
 use crate::rows::Rows;
-use arrow_array::cast::AsArray;
-use arrow_array::types::{Float64Type, TimestampMillisecondType};
-use arrow_array::{Array, ArrayRef};
-use std::collections::HashSet;
-use std::ops::Range;
-use wellhead_expr::{Type, calendar};
-use wellhead_formats::format::{write_json, write_json_text};
+use serde::{Deserialize, Serialize};
+use std::collections::{HashMap, HashSet};
+use wellhead_formats::format::write_json_text;
 
 /// The changes of one commit, in the order in which they were read.
 #[derive(Default)]
 pub struct Changes {
-    json: Vec<u8>,
     pub valid: Vec<Change>,
     /// Changes that no statement can express, with the reason.
     pub invalid: Vec<(Change, &'static str)>,
+    pub memory_bytes: usize,
+    /// The partition and offset of the last row whose value was altered, and how.
+    pub altered: Option<(i32, i64, &'static str)>,
 }
 
+/// The fields are named as the columns of the table of retries.
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Change {
+    #[serde(rename = "record_partition")]
     pub partition: i32,
+    #[serde(rename = "record_offset")]
     pub offset: i64,
-    pub is_delete: bool,
+    #[serde(skip)]
+    pub timestamp_ms: i64,
+    pub operation: Operation,
+    /// The beginning of `data` with the key columns. None if the sink has no key.
+    pub key: Option<String>,
     pub has_null_key: bool,
-    /// The object in the buffer. Its key columns come first, and end at `key_end`.
-    object: Range<usize>,
-    key_end: Option<usize>,
+    /// A JSON object. If it has a name twice, the last value counts.
+    pub data: String,
+    /// When the first attempt failed, if this is a retry.
+    pub deferred_at: Option<String>,
+    #[serde(default)]
+    pub is_last_attempt: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Operation {
+    Upsert,
+    /// An upsert in which the missing columns keep their stored values.
+    Patch,
+    Delete,
 }
 
 impl Changes {
-    pub fn append(&mut self, table: &Table, rows: &Rows) {
-        let values = (0..table.fields.len()).filter(|i| !table.key.contains(i));
-        let order: Vec<usize> = table.key.iter().copied().chain(values).collect();
+    pub fn append(&mut self, table: &Table, attributes: &Attributes, rows: &Rows, strict: bool) {
+        let syntax =
+            |i: usize| attributes.get(&table.columns[i].name).map_or(&Syntax::Text, |a| &a.syntax);
+        let syntaxes: Vec<&Syntax> = (0..table.columns.len()).map(syntax).collect();
+        let (value_columns, has_key, mut json) =
+            (table.value_columns(), !table.key.is_empty(), Vec::new());
         for (row, record) in rows.metadata.iter().enumerate() {
-            let (start, mut key_end) = (self.json.len(), None);
-            for (n, &column) in order.iter().enumerate() {
-                self.json.push(if n == 0 { b'{' } else { b',' });
-                write_json_text(&table.fields[column].name, &mut self.json);
-                self.json.push(b':');
-                write_value(&table.fields[column].ty, &rows.columns[column], row, &mut self.json);
-                if n < table.key.len() {
-                    key_end = Some(self.json.len());
+            let write = |i: usize, json: &mut Vec<u8>| {
+                json.push(if json.is_empty() { b'{' } else { b',' });
+                write_json_text(&table.columns[i].name, json);
+                json.push(b':');
+                values::write(&table.columns[i].ty, syntaxes[i], &rows.columns[i], row, json);
+            };
+            json.clear();
+            table.key.iter().for_each(|i| write(*i, &mut json));
+            let (key_end, mut operation) = (json.len(), Operation::Upsert);
+            for &i in &value_columns {
+                if has_key && values::is_unavailable(&table.columns[i].ty, &rows.columns[i], row) {
+                    operation = Operation::Patch;
+                    self.altered = Some((rows.partition, record.offset, PLACEHOLDER_SKIPPED));
+                } else {
+                    write(i, &mut json);
                 }
             }
-            self.json.push(b'}');
+            json.push(b'}');
+            // A replacement in the key could merge two rows.
+            if !strict && values::replace_nul(&mut json[key_end..]) {
+                self.altered = Some((rows.partition, record.offset, NUL_REPLACED));
+            }
+            let data = std::str::from_utf8(&json).expect("JSON is UTF-8");
+            let null_keys = table.key.iter().filter(|i| rows.columns[**i].is_null(row)).count();
             let change = Change {
                 partition: rows.partition,
                 offset: record.offset,
-                is_delete: record.is_tombstone,
-                has_null_key: table.key.iter().any(|i| rows.columns[*i].is_null(row)),
-                object: start..self.json.len(),
-                key_end,
+                timestamp_ms: record.timestamp_ms,
+                operation: if record.is_tombstone { Operation::Delete } else { operation },
+                key: has_key.then(|| data[..key_end].to_owned()),
+                has_null_key: null_keys > 0,
+                data: data.to_owned(),
+                deferred_at: None,
+                is_last_attempt: false,
             };
-            if change.has_null_key && (table.is_stream || !record.has_key) {
+            self.memory_bytes += size_of::<Change>() + key_end + data.len();
+            // A null is a group of its own, unless it stands for a key that the record lacks.
+            let lacks_key = if table.is_stream {
+                null_keys == table.key.len() || record.is_tombstone
+            } else {
+                !record.has_key
+            };
+            if change.has_null_key && lacks_key {
                 self.invalid.push((change, "a key column is null"));
-            } else if change.is_delete && table.key.is_empty() {
+            } else if record.is_tombstone && !has_key {
                 self.invalid.push((change, "it is a tombstone, and the sink has no key"));
             } else {
                 self.valid.push(change);
             }
         }
     }
-
-    pub fn memory_bytes(&self) -> usize {
-        self.json.len() + size_of_val(&*self.valid) + size_of_val(&*self.invalid)
-    }
-
-    pub fn object(&self, change: &Change) -> &str {
-        std::str::from_utf8(&self.json[change.object.clone()]).expect("JSON is UTF-8")
-    }
-
-    /// The JSON arrays of the rows with null keys, to delete and to upsert, unless they are empty.
-    /// Only the last change of each key is kept, since one statement cannot update a row twice.
-    pub fn compact(&self, changes: &[Change]) -> [Option<String>; 3] {
-        let mut seen = HashSet::new();
-        let is_last =
-            |c: &&Change| c.key_end.is_none_or(|end| seen.insert(&self.json[c.object.start..end]));
-        let kept: Vec<&Change> = changes.iter().rev().filter(is_last).collect();
-        let selections: [fn(&Change) -> bool; 3] =
-            [|c| c.has_null_key, |c| c.is_delete, |c| !c.is_delete];
-        selections.map(|is_selected| {
-            let mut array = String::new();
-            for change in kept.iter().rev().filter(|c| is_selected(c)) {
-                array.push(if array.is_empty() { '[' } else { ',' });
-                array.push_str(self.object(change));
-            }
-            (!array.is_empty()).then(|| array + "]")
-        })
-    }
 }
 
-/// Writes JSON, with PostgreSQL's input syntax for the values that JSON lacks.
-fn write_value(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>) {
-    let float = || column.as_primitive::<Float64Type>().value(row);
-    match ty {
-        _ if column.is_null(row) => out.extend_from_slice(b"null"),
-        Type::Float if !float().is_finite() => write_json_text(&float().to_string(), out),
-        Type::Timestamp => {
-            out.push(b'"');
-            calendar::write(column.as_primitive::<TimestampMillisecondType>().value(row), out);
-            out.push(b'"');
-        }
-        Type::Bytes => {
-            let bytes = column.as_binary::<i32>().value(row);
-            out.extend_from_slice(br#""\\x"#);
-            let start = out.len();
-            out.resize(start + 2 * bytes.len(), 0);
-            data_encoding::HEXLOWER.encode_mut(bytes, &mut out[start..]);
-            out.push(b'"');
-        }
-        _ => write_json(ty, column, row, out),
+const NUL_REPLACED: &str = "PostgreSQL cannot store U+0000, so it became U+FFFD";
+const PLACEHOLDER_SKIPPED: &str = "a column with Debezium's placeholder for an unchanged value \
+    keeps its stored value, or is null in a new row; set REPLICA IDENTITY FULL on the source table";
+
+/// Merges each patch with the previous change of its key, so that the last one is complete.
+pub fn merge_patches(changes: Vec<Change>) -> Vec<Change> {
+    if changes.iter().all(|change| change.operation != Operation::Patch) {
+        return changes;
     }
+    let (mut merged, mut latest) = (Vec::<Option<Change>>::new(), HashMap::new());
+    for mut change in changes {
+        if let Some(index) = latest.insert(change.key.clone(), merged.len())
+            && change.operation == Operation::Patch
+        {
+            change.operation = Operation::Upsert;
+            if let Some(mut previous) = merged[index].take_if(|c| c.operation != Operation::Delete)
+            {
+                previous.data.pop();
+                change.data = previous.data + "," + &change.data[1..];
+                change.operation = previous.operation;
+            }
+        }
+        merged.push(Some(change));
+    }
+    merged.into_iter().flatten().collect()
+}
+
+/// The last change of each key, since one statement cannot update a row twice.
+pub fn compact(changes: &[Change]) -> Vec<&Change> {
+    let mut seen = HashSet::new();
+    let mut kept: Vec<&Change> =
+        changes.iter().rev().filter(|c| c.key.as_deref().is_none_or(|k| seen.insert(k))).collect();
+    kept.reverse();
+    kept
+}
+
+/// The JSON array of the changes' keys.
+pub fn keys_json(changes: &[Change]) -> String {
+    let keys: HashSet<&str> = changes.iter().filter_map(|c| c.key.as_deref()).collect();
+    serde_json::to_string(&keys).expect("plain data")
 }

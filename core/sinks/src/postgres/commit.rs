@@ -1,24 +1,23 @@
-//! Writes rows, rejected rows and offsets in one PostgreSQL transaction.
-//!
-//! Offsets refer to their table by `regclass`, which survives a dump and restore, and tells a
-//! recreated table from the one that they describe.
+//! Writes rows, failed rows and offsets in one PostgreSQL transaction.
 
-use super::changes::{Change, Changes};
-use super::session::{ROW_REJECTED, Server, Session};
+use super::changes::{self, Change, Changes, Operation};
+use super::offsets::{self, Offsets};
+use super::schema::{self, Attributes};
+use super::session::{ROW_CONFLICTS, ROW_DEPENDS, ROW_REJECTED, Server, Session};
 use super::table::{Statements, Table};
+use super::{failures, versions};
 use crate::io::Io;
+use crate::placement::Placement;
+use crate::policy::Policy;
 use crate::rows::Rows;
-use crate::target::{Checkpoint, Policy, Target, conflict};
+use crate::target::{Appended, Checkpoint, Replay, Target};
+use std::collections::{BTreeMap, HashMap};
+use std::mem::take;
 use wellhead_base::{Code, Error, Result};
 
-const OFFSETS_DEFINITION: &str =
-    "target regclass, topic text, checkpoint text NOT NULL, PRIMARY KEY (target, topic)";
-const REJECTED_DEFINITION: &str = "rejected_at timestamptz DEFAULT now(), target text, topic text, \
-    record_partition integer, record_offset bigint, deleted boolean, data text, reason text";
-/// Marks the tables that a sink may alter.
-const CREATED_COMMENT: &str = "Created by a Wellhead sink";
-/// Serializes CREATE TABLE, which fails when it races even with IF NOT EXISTS.
-const CREATE_LOCK: i64 = i64::from_be_bytes(*b"wellhead");
+/// How many deferred rows a commit retries. The number doubles while they succeed.
+const RETRY_ROWS_MIN: usize = 256;
+const RETRY_ROWS_MAX: usize = 16_384;
 /// Into how many parts a rejected batch is split. With halves, a batch of bad rows would be sent
 /// many times over.
 const SPLIT_PARTS: usize = 16;
@@ -31,14 +30,31 @@ pub struct PostgresTarget {
     changes: Changes,
     /// Dropped at any error.
     session: Option<Session>,
-    /// The text of the checkpoint that was last loaded or committed.
-    stored: Option<String>,
+    offsets: Offsets,
+    /// The columns for which `changes` are encoded.
+    attributes: Attributes,
+    /// The columns of the loaded checkpoint, until the next commit.
+    loaded_columns: Option<BTreeMap<String, String>>,
+    replay: Option<Replay>,
+    retry_rows: usize,
 }
 
 impl PostgresTarget {
     pub fn new(io: Io, server: Server, table: Table, policy: Policy) -> PostgresTarget {
-        let (changes, session, stored) = Default::default();
-        PostgresTarget { io, server, table, policy, changes, session, stored }
+        let (changes, session, offsets, attributes, loaded_columns, replay) = Default::default();
+        PostgresTarget {
+            io,
+            server,
+            table,
+            policy,
+            changes,
+            session,
+            offsets,
+            attributes,
+            loaded_columns,
+            replay,
+            retry_rows: RETRY_ROWS_MIN,
+        }
     }
 
     fn transaction<T>(
@@ -57,167 +73,200 @@ impl PostgresTarget {
         Ok(result)
     }
 
-    /// Checks first, so that a user without the CREATE privilege can use existing tables.
-    fn create_tables(&self, session: &mut Session) -> Result<()> {
-        for (name, definition) in [
-            (&self.table.offsets_table, OFFSETS_DEFINITION),
-            (&self.table.rejected_table, REJECTED_DEFINITION),
-            (&self.table.qualified, &self.table.definition()),
-        ] {
-            if session.query("SELECT $1 WHERE to_regclass($1) IS NOT NULL", &[name])?.is_empty() {
-                session.script(&format!("SELECT pg_advisory_xact_lock({CREATE_LOCK})"))?;
-                session.query(&format!("CREATE TABLE IF NOT EXISTS {name} ({definition})"), &[])?;
-                if *name == self.table.qualified {
-                    session
-                        .query(&format!("COMMENT ON TABLE {name} IS '{CREATED_COMMENT}'"), &[])?;
-                }
+    /// The first commit after a load follows an edit or starts a replay. A load cannot, because an
+    /// instance that was replaced loads too.
+    fn resume(&mut self, session: &mut Session, next: &mut Checkpoint) -> Result<()> {
+        let (Some(old_columns), table) = (self.loaded_columns.take(), &self.table) else {
+            return Ok(());
+        };
+        let is_altered = old_columns != next.columns && {
+            let is_shared = offsets::is_shared(session, table)?;
+            schema::migrate(session, table, &old_columns, is_shared)?
+        };
+        match self.replay.take() {
+            Some(Replay::DeadLetters) => failures::replay(session, table, next)?,
+            Some(Replay::Topic) => {
+                failures::forget(session, table, next)?;
+                versions::forget(session, table)?;
             }
+            None => {}
         }
+        next.rejected = failures::count(session, table, "rejected")?.unwrap_or(next.rejected);
+        next.deferred = failures::count(session, table, "retries")?.unwrap_or(next.deferred);
+        // Release 0.3 stored no columns, and may have written past a deferred row of the same key.
+        let is_stale = old_columns.is_empty() && (is_altered || next.deferred > 0);
+        next.needs_refill |= is_stale && !table.key.is_empty();
         Ok(())
     }
 
-    /// A primary key cannot hold the null group. In a table of the user's, it rejects that row.
-    fn allow_null_keys(&self, session: &mut Session) -> Result<()> {
-        let primary_key = session.query(
-            "SELECT quote_ident(conname) FROM pg_constraint WHERE conrelid = $1::regclass \
-             AND contype = 'p' AND obj_description(conrelid, 'pg_class') = $2",
-            &[&self.table.qualified, CREATED_COMMENT],
-        )?;
-        let mut statements = primary_key.iter().flat_map(|name| self.table.allow_null_keys(name));
-        statements.try_for_each(|sql| session.query(&sql, &[]).map(drop))
-    }
-
     /// Reads the column types in each transaction, so that ALTER TABLE takes effect at once.
-    fn statements(&self, session: &mut Session) -> Result<Statements> {
-        let types = session.query(
-            "SELECT json_object_agg(attname, format_type(atttypid, atttypmod))::text \
-             FROM pg_attribute WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped",
-            &[&self.table.qualified],
-        )?;
-        self.table.statements(&serde_json::from_str(&types.concat()).unwrap_or_default())
+    fn statements(&mut self, session: &mut Session) -> Result<Statements> {
+        let encoded_for =
+            std::mem::replace(&mut self.attributes, schema::describe(session, &self.table)?);
+        let statements = self.table.statements(&self.attributes)?;
+        if self.changes.valid.is_empty() {
+            // Reports a missing key or privilege before the first row arrives.
+            session.query(&format!("EXPLAIN {}", statements.upsert), &["[]"])?;
+        } else if encoded_for != self.attributes {
+            return Err(Error::new(
+                Code::CONFLICT,
+                "the table was altered: the sink reads it again",
+            ));
+        }
+        Ok(statements)
     }
 
-    /// The compare-and-set. It also locks out other instances until the transaction ends.
-    fn store_checkpoint(&mut self, session: &mut Session, next: &Checkpoint) -> Result<()> {
-        let Table { qualified, topic, offsets_table, .. } = &self.table;
-        let text = serde_json::to_string(next).expect("plain data");
-        let changed = match &self.stored {
-            None => session.query(
-                &format!(
-                    "INSERT INTO {offsets_table} VALUES ($1::regclass, $2, $3) \
-                     ON CONFLICT DO NOTHING RETURNING topic"
-                ),
-                &[qualified, topic, &text],
-            ),
-            Some(expected) => session.query(
-                &format!(
-                    "UPDATE {offsets_table} SET checkpoint = $3 \
-                     WHERE target = $1::regclass AND topic = $2 AND checkpoint = $4 RETURNING topic"
-                ),
-                &[qualified, topic, &text, expected],
-            ),
-        }?;
-        self.stored = Some(text);
-        if changed.is_empty() { Err(conflict()) } else { Ok(()) }
+    fn write(&mut self, session: &mut Session, next: &mut Checkpoint) -> Result<()> {
+        let statements = self.statements(session)?;
+        let (Changes { mut valid, invalid, altered, .. }, table) =
+            (take(&mut self.changes), &self.table);
+        if let Some((partition, offset, how)) = altered {
+            next.warn(&next.cause(partition, offset, how));
+        }
+        for (change, reason) in &invalid {
+            self.check_may_pass(change, reason)?;
+            failures::reject(session, table, change, reason, next)?;
+        }
+        if next.placement == Placement::ARBITRARY && !valid.is_empty() {
+            versions::retain_latest(session, table, &mut valid, next)?;
+        }
+        if next.deferred > 0 {
+            let bytes_max = self.policy.commit_bytes;
+            let retries =
+                failures::take_retries(session, table, &valid, self.retry_rows, bytes_max)?;
+            next.written += retries.len() as u64;
+            next.deferred = failures::count(session, table, "retries")?.unwrap_or(0);
+            valid.splice(..0, retries);
+        }
+        let changes = changes::merge_patches(valid);
+        if changes.iter().any(|c| c.has_null_key && c.operation != Operation::Delete) {
+            schema::allow_null_keys(session, table)?;
+        }
+        let mut failed = Vec::new();
+        for part in changes.chunk_by(|a, b| a.deferred_at.is_some() == b.deferred_at.is_some()) {
+            self.apply(session, &statements, part, &mut failed)?;
+        }
+        self.retry_rows = if failed.is_empty() {
+            RETRY_ROWS_MAX.min(2 * self.retry_rows)
+        } else {
+            RETRY_ROWS_MIN
+        };
+        if !failed.is_empty() {
+            self.record_failures(session, &changes, failed, next)?;
+        }
+        next.deferral_cause.take_if(|_| next.deferred == 0);
+        Ok(())
     }
 
-    /// Applies the changes, splitting them until each rejected one is alone. They are split before
+    /// Applies the changes, splitting them until each refused one is alone. They are split before
     /// compaction, so a key keeps its last accepted value wherever the commits fall.
-    fn apply(
+    fn apply<'a>(
         &self,
         session: &mut Session,
         statements: &Statements,
-        changes: &[Change],
-        next: &mut Checkpoint,
+        changes: &'a [Change],
+        failed: &mut Vec<(&'a Change, Error)>,
     ) -> Result<()> {
-        session.script("SAVEPOINT batch")?;
-        let result = [&statements.delete_null_keys, &statements.delete, &statements.upsert]
-            .into_iter()
-            .zip(self.changes.compact(changes))
-            .filter_map(|(sql, rows)| Some((sql, rows?)))
-            .try_for_each(|(sql, rows)| session.query(sql, &[&rows]).map(drop));
-        let error = match result {
-            Ok(()) => return session.script("RELEASE batch"),
-            Err(error) if error.code == ROW_REJECTED => error,
-            Err(error) => return Err(error),
+        let error = match session.savepoint(|session| execute(session, statements, changes))? {
+            Err(e) if [ROW_REJECTED, ROW_DEPENDS, ROW_CONFLICTS].contains(&e.code) => e,
+            other => return other,
         };
-        session.script("ROLLBACK TO batch; RELEASE batch")?;
         if let [change] = changes {
-            return self.reject(session, change, error.message(), next);
+            self.check_may_pass(change, error.message())?;
+            failed.push((change, error));
+            return Ok(());
         }
         changes
             .chunks(changes.len().div_ceil(SPLIT_PARTS))
-            .try_for_each(|part| self.apply(session, statements, part, next))
+            .try_for_each(|part| self.apply(session, statements, part, failed))
     }
 
-    fn reject(
+    fn check_may_pass(&self, change: &Change, reason: &str) -> Result<()> {
+        if change.deferred_at.is_some() {
+            return Ok(());
+        }
+        let cause = failures::cause(&self.table, change, reason);
+        self.policy.check_may_drop(change.partition, change.offset, &cause)
+    }
+
+    fn record_failures(
         &self,
         session: &mut Session,
-        change: &Change,
-        reason: &str,
+        changes: &[Change],
+        failed: Vec<(&Change, Error)>,
         next: &mut Checkpoint,
     ) -> Result<()> {
-        let Table { name, topic, rejected_table, .. } = &self.table;
-        let Change { partition, offset, is_delete, .. } = change;
-        let cause = format!("{topic} [{partition}] at offset {offset} was rejected: {reason}");
-        self.policy.check_may_drop(&cause)?;
-        next.written -= 1;
-        next.record_dropped(1, &format!("{cause}; see {rejected_table}"));
-        let sql = format!(
-            "INSERT INTO {rejected_table} \
-             VALUES (DEFAULT, $1, $2, {partition}, {offset}, {is_delete}, $3, $4)"
-        );
-        session.query(&sql, &[name, topic, self.changes.object(change), reason]).map(drop)
+        let last: HashMap<_, _> =
+            changes.iter().filter_map(|c| Some((c.key.as_ref()?, c))).collect();
+        let mut deferred = Vec::new();
+        for (change, error) in failed {
+            // A later update can free a unique value. Without a key, the row is a duplicate.
+            let may_succeed =
+                error.code == ROW_DEPENDS || error.code == ROW_CONFLICTS && change.key.is_some();
+            // Under strict, a new row gets here only by SKIP.
+            let is_skipped = self.policy.strict && change.deferred_at.is_none();
+            if !may_succeed || is_skipped || change.is_last_attempt {
+                failures::reject(session, &self.table, change, error.message(), next)?;
+            } else if change.key.as_ref().is_none_or(|key| std::ptr::eq(last[key], change)) {
+                deferred.push((change, error.message().to_owned()));
+            }
+        }
+        failures::defer(session, &self.table, &deferred, next)
     }
+}
+
+fn execute(session: &mut Session, statements: &Statements, changes: &[Change]) -> Result<()> {
+    let latest = changes::compact(changes);
+    let mut run = |sql: &str, is_selected: fn(&Change) -> bool| {
+        let mut rows = String::new();
+        for change in latest.iter().filter(|change| is_selected(change)) {
+            rows.push(if rows.is_empty() { '[' } else { ',' });
+            rows.push_str(&change.data);
+        }
+        if rows.is_empty() { Ok(()) } else { session.query(sql, &[&(rows + "]")]).map(drop) }
+    };
+    run(&statements.delete_null_keys, |c| c.has_null_key)?;
+    run(&statements.delete, |c| c.operation == Operation::Delete)?;
+    run(&statements.patch, |c| c.operation == Operation::Patch)?;
+    run(&statements.upsert, |c| c.operation == Operation::Upsert)
 }
 
 impl Target for PostgresTarget {
     fn load(&mut self) -> Result<Option<Checkpoint>> {
         self.changes = Changes::default();
-        self.stored = self.transaction(|target, session| {
-            target.create_tables(session)?;
-            let Table { qualified, topic, offsets_table, .. } = &target.table;
-            // Reports a missing column, key or privilege before the first row arrives.
-            let upsert = target.statements(session)?.upsert;
-            session.query(&format!("EXPLAIN {upsert}"), &["[]"])?;
-            let sql = format!(
-                "SELECT checkpoint FROM {offsets_table} WHERE target = $1::regclass AND topic = $2"
-            );
-            Ok(session.query(&sql, &[qualified, topic])?.pop())
+        let loaded = self.transaction(|target, session| {
+            failures::create_rejected(session, &target.table)?;
+            schema::name_rank(session, &mut target.table)?;
+            schema::create(session, &target.table)?;
+            target.attributes = schema::describe(session, &target.table)?;
+            target.offsets.load(session, &target.table, target.policy.start.is_some())
         })?;
-        self.stored.as_deref().map(serde_json::from_str).transpose().map_err(|e| {
-            let message = format!(
-                "the sink's row in {} is corrupt ({e}): restore it, or delete it to write the \
-                 topic again",
-                self.table.offsets_table
-            );
-            Error::new(Code::BAD_MSG, message)
-        })
+        self.loaded_columns = Some(loaded.iter().flat_map(|c| c.columns.clone()).collect());
+        self.replay = loaded.is_none().then_some(Replay::Topic);
+        Ok(loaded)
     }
 
-    fn append(&mut self, rows: &Rows) -> Result<()> {
-        self.changes.append(&self.table, rows);
-        Ok(())
+    fn append(&mut self, rows: &Rows, _: &str) -> Result<Appended> {
+        self.changes.append(&self.table, &self.attributes, rows, self.policy.strict);
+        Ok(Appended::Accepted)
     }
 
     fn buffered_bytes(&self) -> usize {
-        self.changes.memory_bytes()
+        self.changes.memory_bytes
     }
 
     fn commit(&mut self, next: &mut Checkpoint) -> Result<()> {
         self.transaction(|target, session| {
-            target.store_checkpoint(session, next)?;
-            let dropped = next.dropped;
-            for (change, reason) in &target.changes.invalid {
-                target.reject(session, change, reason, next)?;
-            }
-            if target.changes.valid.iter().any(|c| c.has_null_key && !c.is_delete) {
-                target.allow_null_keys(session)?;
-            }
-            let statements = target.statements(session)?;
-            target.apply(session, &statements, &target.changes.valid, next)?;
-            target.changes = Changes::default();
-            if next.dropped == dropped { Ok(()) } else { target.store_checkpoint(session, next) }
+            target.offsets.store(session, &target.table, next)?;
+            target.offsets.verify(session, &target.table, next)?;
+            target.resume(session, next)?;
+            target.write(session, next)?;
+            // This also fails if the table was replaced before the rows locked it.
+            target.offsets.store(session, &target.table, next)
         })
+    }
+
+    fn prepare(&mut self, replay: Replay) {
+        self.replay = Some(replay);
     }
 }

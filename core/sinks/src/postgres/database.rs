@@ -5,12 +5,14 @@ use super::session::Server;
 use super::table::Table;
 use crate::io::Io;
 use crate::options::Options;
-use crate::target::{Connection, Destination, Policy, Target};
+use crate::policy::{Policy, WriteMode};
+use crate::relation::Relation;
+use crate::sink::Environment;
+use crate::target::{Connection, Destination, Target};
 use std::fmt;
 use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_base::env::Rng;
-use wellhead_formats::format::SourceSchema;
 
 pub struct Database {
     server: Server,
@@ -28,7 +30,7 @@ impl Connection for Database {
     fn destination(
         &self,
         options: &mut Options<'_>,
-        source: &SourceSchema,
+        source: &Relation,
     ) -> Result<Arc<dyn Destination>> {
         let table = Table::new(&self.schema, options, source)?;
         Ok(Arc::new(DatabaseTable { server: self.server.clone(), table }))
@@ -42,11 +44,20 @@ struct DatabaseTable {
 
 impl Destination for DatabaseTable {
     fn default_policy(&self) -> Policy {
-        Policy { commit_interval_ms: 1_000, commit_bytes: 4 << 20, strict: false }
+        let mode = if self.table.key.is_empty() { WriteMode::Append } else { WriteMode::Upsert };
+        Policy { mode, commit_interval_ms: 1_000, commit_bytes: 4 << 20, ..Policy::default() }
     }
 
-    fn target(&self, io: Io, _: Rng, policy: Policy) -> Box<dyn Target> {
-        Box::new(PostgresTarget::new(io, self.server.clone(), self.table.clone(), policy))
+    fn target(
+        &self,
+        io: Io,
+        _: Rng,
+        policy: &Policy,
+        environment: &Environment,
+    ) -> Box<dyn Target> {
+        let mut table = self.table.clone();
+        table.hidden_rank.take_if(|_| environment.has_older_nodes);
+        Box::new(PostgresTarget::new(io, self.server.clone(), table, policy.clone()))
     }
 }
 

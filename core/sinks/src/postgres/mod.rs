@@ -1,12 +1,21 @@
-//! The PostgreSQL sink. `database` validates the connection, and `table` the sink's table and its
-//! SQL. `changes` buffers rows, and `commit` writes them with the offsets in one transaction, over
-//! a `session` with `tls`.
+//! The PostgreSQL sink.
+//!
+//! - `database`, `url`: the connection. `session` and `tls` connect to it.
+//! - `table`: the sink's table and its SQL. `schema` creates, alters and describes it.
+//! - `changes`: buffered rows, whose `values` are encoded for their columns.
+//! - `commit`: one transaction with the rows, their `offsets`, `failures` and `versions`.
 
 mod changes;
 mod commit;
 mod database;
+mod failures;
+mod offsets;
+mod schema;
 mod session;
 mod table;
 mod tls;
+mod url;
+mod values;
+mod versions;
 
 pub use database::Database;

@@ -1,9 +1,9 @@
 //! A blocking PostgreSQL session. It keeps no settings or prepared statements between transactions.
 
-use super::tls::{Stream, Tls};
+use super::tls::{Stream, Tls, TlsSettings};
 use crate::io::{Io, with_causes};
 use crate::options::Options;
-use crate::trust::tls_client;
+use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
@@ -11,8 +11,6 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, Connection, Socket};
 use wellhead_base::{Code, Error, Result};
 
-/// For each host of the URL.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than `statement_timeout`, whose error is more precise.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(70);
 /// The idle timeout releases the locks of a node that froze in a transaction.
@@ -22,47 +20,32 @@ const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL idle_in_transaction_session_timeout = '15s';
     SET CONSTRAINTS ALL IMMEDIATE";
 
+const TLS_HINT: &str = "; check the url's sslmode and sslrootcert. Unlike psql, a sink requires a \
+    verified certificate by default, unless its connection has sslmode.libpq=true";
+
 /// The code of errors that the values of a row cause, and that a retry would repeat.
 pub const ROW_REJECTED: Code = Code::INVALID_RECORD;
+/// The row needs a partition or a parent, or has children.
+pub const ROW_DEPENDS: Code = Code::NOENT;
+/// The row violates a unique or exclusion constraint.
+pub const ROW_CONFLICTS: Code = Code::DUPLICATE_RESOURCE;
 
 /// The address and credentials of a database.
 #[derive(Clone)]
 pub struct Server {
     config: Config,
-    ca_location: Option<String>,
+    tls: TlsSettings,
 }
 
 impl Server {
     pub fn parse(url: &str, options: &mut Options<'_>) -> Result<Server> {
-        // TLS always verifies the certificate and the host name here.
-        let mut config = (url.replace("sslmode=verify-full", "sslmode=require").parse::<Config>())
-            .ok()
-            .filter(|config| config.get_user().is_some() && !config.get_hosts().is_empty())
-            .ok_or_else(|| {
-                Error::invalid_arg(
-                    "the url must be postgresql://USER@HOST:PORT/DATABASE, optionally with \
-                     ?sslmode=disable; a CA file belongs in ssl.ca.location",
-                )
-            })?;
-        if config.get_ssl_mode() != SslMode::Disable {
-            config.ssl_mode(SslMode::Require);
-        }
-        if config.get_connect_timeout().is_none() {
-            config.connect_timeout(CONNECT_TIMEOUT);
-        }
-        if config.get_application_name().is_none() {
-            config.application_name("wellhead");
-        }
-        if let Some(password) = options.get("password") {
-            config.password(password);
-        }
-        Ok(Server { config, ca_location: options.get("ssl.ca.location").map(str::to_owned) })
+        super::url::parse(url, options).map(|(config, tls)| Server { config, tls })
     }
 
     pub fn connect(&self, io: &Io) -> Result<Session> {
         let tls = match self.config.get_ssl_mode() {
             SslMode::Disable => Tls(None),
-            _ => Tls(Some(tls_client(self.ca_location.as_deref())?.connector())),
+            _ => Tls(Some(self.tls.connector()?)),
         };
         let (client, connection) =
             io.run(REQUEST_TIMEOUT, self.config.connect(tls))?.map_err(to_error)?;
@@ -95,6 +78,34 @@ impl Session {
         })
     }
 
+    pub fn holds(&mut self, condition: &str, parameters: &[&str]) -> Result<bool> {
+        Ok(!self.query(&format!("SELECT ''::text WHERE {condition}"), parameters)?.is_empty())
+    }
+
+    /// The rows of a statement, by the names of their columns.
+    pub fn rows<T: DeserializeOwned>(&mut self, sql: &str, parameters: &[&str]) -> Result<Vec<T>> {
+        let sql = format!("WITH result AS ({sql}) SELECT to_json(result)::text FROM result");
+        let invalid =
+            |e| Error::new(Code::BAD_MSG, format!("a wellhead_sink_ table is corrupt: {e}"));
+        self.query(&sql, parameters)?
+            .iter()
+            .map(|row| serde_json::from_str(row).map_err(invalid))
+            .collect()
+    }
+
+    /// Rolls `body` back if it fails. The outer error means that the transaction has failed too.
+    pub fn savepoint<T>(&mut self, body: impl FnOnce(&mut Self) -> Result<T>) -> Result<Result<T>> {
+        self.script("SAVEPOINT attempt")?;
+        match body(self) {
+            Ok(value) => self.script("RELEASE attempt").map(|()| Ok(value)),
+            Err(e) if [Code::TRANSPORT, Code::TIMED_OUT, Code::DESTROY].contains(&e.code) => Err(e),
+            Err(e) => match self.script("ROLLBACK TO attempt; RELEASE attempt") {
+                Ok(()) => Ok(Err(e)),
+                Err(_) => Err(e),
+            },
+        }
+    }
+
     fn run<T>(
         &mut self,
         request: impl AsyncFnOnce(&Client) -> Result<T, tokio_postgres::Error>,
@@ -114,7 +125,9 @@ impl Session {
 
 fn to_error(error: tokio_postgres::Error) -> Error {
     let Some(error) = error.as_db_error() else {
-        return Error::new(Code::TRANSPORT, format!("PostgreSQL: {}", with_causes(&error)));
+        let cause = with_causes(&error);
+        let hint = if cause.contains("TLS") { TLS_HINT } else { "" };
+        return Error::new(Code::TRANSPORT, format!("PostgreSQL: {cause}{hint}"));
     };
     let state = error.code().code();
     // Cardinality, data, constraints, limits such as an index entry's size, and a trigger's RAISE.
@@ -123,8 +136,13 @@ fn to_error(error: tokio_postgres::Error) -> Error {
         SqlState::INVALID_COLUMN_REFERENCE => "; add a primary key on the sink's key columns",
         _ => "",
     };
-    Error::new(
-        if is_rejection { ROW_REJECTED } else { Code::FAIL },
-        format!("PostgreSQL: {} (SQLSTATE {state}){hint}", error.message()),
-    )
+    let code = match *error.code() {
+        SqlState::FOREIGN_KEY_VIOLATION | SqlState::RESTRICT_VIOLATION => ROW_DEPENDS,
+        // No partition was found.
+        SqlState::CHECK_VIOLATION if error.constraint().is_none() => ROW_DEPENDS,
+        SqlState::UNIQUE_VIOLATION | SqlState::EXCLUSION_VIOLATION => ROW_CONFLICTS,
+        _ if is_rejection => ROW_REJECTED,
+        _ => Code::FAIL,
+    };
+    Error::new(code, format!("PostgreSQL: {} (SQLSTATE {state}){hint}", error.message()))
 }

@@ -1,42 +1,48 @@
 //! A sink's table: its validated name, columns and key, and the SQL that creates and changes it.
 
+use super::schema::Attributes;
 use crate::options::Options;
-use crate::rows;
-use std::collections::BTreeMap;
+use crate::relation::{Column, Relation};
 use wellhead_base::{Error, Result};
+use wellhead_expr::logical::SqlType;
 use wellhead_expr::sql::names;
-use wellhead_expr::{Field, Type};
 use wellhead_formats::format::SourceSchema;
 
 /// PostgreSQL silently truncates longer identifiers.
 const NAME_BYTES_MAX: usize = 63;
 /// The prefix of the sinks' own tables.
 const RESERVED_PREFIX: &str = "wellhead_sink_";
+pub const HIDDEN_RANK: &str = "_window0";
+pub const RANK: &str = "rank";
 
 #[derive(Clone)]
 pub struct Table {
     pub name: String,
     pub topic: String,
-    pub fields: Vec<Field>,
-    /// The indexes of the primary key's fields. Without any, rows are appended.
+    pub columns: Vec<Column>,
+    /// The indexes of the primary key's columns. Without any, rows are appended.
     pub key: Vec<usize>,
     pub is_stream: bool,
-    /// The quoted, schema-qualified names of this table and of the sinks' own tables.
+    /// The quoted, schema-qualified name.
     pub qualified: String,
-    pub offsets_table: String,
-    pub rejected_table: String,
+    schema: String,
+    /// The key column that a Top-N query adds if it does not select its rank.
+    pub hidden_rank: Option<usize>,
 }
 
 /// Statements whose one parameter is a JSON array of rows.
 pub struct Statements {
     pub upsert: String,
+    /// An upsert that takes the missing columns from the stored row.
+    pub patch: String,
     pub delete: String,
     /// A key with a null equals no row and conflicts with none, so its row is deleted first.
     pub delete_null_keys: String,
 }
 
 impl Table {
-    pub fn new(schema: &str, options: &mut Options<'_>, source: &SourceSchema) -> Result<Table> {
+    pub fn new(schema: &str, options: &mut Options<'_>, relation: &Relation) -> Result<Table> {
+        let source = &relation.schema;
         let name = options.get("table").unwrap_or(&source.topic);
         if !(1..=NAME_BYTES_MAX).contains(&name.len())
             || !name.chars().all(|c| c.is_alphanumeric() || "_-".contains(c))
@@ -48,42 +54,56 @@ impl Table {
                  schema"
             )));
         }
-        let fields = rows::fields(source);
-        if let Some(Field { name, .. }) = fields.iter().find(|f| f.name.len() > NAME_BYTES_MAX) {
+        let columns = relation.columns()?;
+        if let Some(Column { name, .. }) = columns.iter().find(|f| f.name.len() > NAME_BYTES_MAX) {
             return Err(Error::invalid_arg(format!(
                 "the column name {name} exceeds PostgreSQL's {NAME_BYTES_MAX} bytes: rename it in \
                  a query"
             )));
         }
-        let qualify = |name: &str| format!("{}.{}", quote(schema), quote(name));
         Ok(Table {
             name: name.to_owned(),
             topic: source.topic.clone(),
             is_stream: source.is_stream,
-            key: primary_key(options.get("key"), &fields, source)?,
-            fields,
-            qualified: qualify(name),
-            offsets_table: qualify(&format!("{RESERVED_PREFIX}offsets")),
-            rejected_table: qualify(&format!("{RESERVED_PREFIX}rejected")),
+            key: primary_key(options.get("key"), &columns, source)?,
+            hidden_rank: (source.key.iter().position(|field| field.name == HIDDEN_RANK))
+                .filter(|_| columns.iter().all(|column| column.name != RANK)),
+            columns,
+            qualified: format!("{}.{}", quote(schema), quote(name)),
+            schema: schema.to_owned(),
         })
+    }
+
+    /// The qualified name of one of the sinks' own tables.
+    pub fn sibling(&self, suffix: &str) -> String {
+        format!("{}.{RESERVED_PREFIX}{suffix}", quote(&self.schema))
+    }
+
+    /// The columns `target` and `topic` of this sink's rows in those tables.
+    pub fn id(&self) -> [&str; 2] {
+        [&self.name, &self.topic]
+    }
+
+    pub fn value_columns(&self) -> Vec<usize> {
+        (0..self.columns.len()).filter(|i| !self.key.contains(i)).collect()
     }
 
     /// The columns and constraints of CREATE TABLE.
     pub fn definition(&self) -> String {
-        let columns = list(self.fields.iter().map(column_definition));
+        let columns = list(self.columns.iter().map(column_definition));
         if self.key.is_empty() {
             return columns;
         }
-        format!("{columns}, PRIMARY KEY ({})", self.columns(&self.key, ""))
+        format!("{columns}, PRIMARY KEY ({})", self.names(&self.key, ""))
     }
 
     /// Replaces a primary key, whose name is quoted, by a constraint that admits nulls.
     pub fn allow_null_keys(&self, primary_key: &str) -> [String; 2] {
-        let (table, key) = (&self.qualified, self.columns(&self.key, ""));
+        let (table, key) = (&self.qualified, self.names(&self.key, ""));
         let nullable = self
             .key
             .iter()
-            .map(|i| format!("ALTER {} DROP NOT NULL", quote(&self.fields[*i].name)));
+            .map(|i| format!("ALTER {} DROP NOT NULL", quote(&self.columns[*i].name)));
         [
             format!("ALTER TABLE {table} DROP CONSTRAINT {primary_key}, ADD UNIQUE ({key})"),
             format!("ALTER TABLE {table} {}, REPLICA IDENTITY FULL", list(nullable)),
@@ -92,9 +112,9 @@ impl Table {
 
     /// `types` has the type of each column in the database. Values are parsed as those types and
     /// not cast to them, because a cast to `varchar(n)` truncates silently.
-    pub fn statements(&self, types: &BTreeMap<String, String>) -> Result<Statements> {
+    pub fn statements(&self, types: &Attributes) -> Result<Statements> {
         let table = &self.qualified;
-        if let Some(field) = self.fields.iter().find(|f| !types.contains_key(&f.name)) {
+        if let Some(field) = self.columns.iter().find(|f| !types.contains_key(&f.name)) {
             return Err(Error::invalid_arg(format!(
                 "table {} has no column {}: run ALTER TABLE {table} ADD {}",
                 self.name,
@@ -102,24 +122,27 @@ impl Table {
                 column_definition(field)
             )));
         }
-        let input = |columns: &[usize]| {
-            let names = columns.iter().map(|i| &self.fields[*i].name);
-            let typed = list(names.map(|name| format!("{} {}", quote(name), types[name])));
-            format!("json_to_recordset($1::json) AS r({typed})")
+        let attribute = |i: &usize| &types[&self.columns[*i].name];
+        let typed = |columns: &[usize]| {
+            list(columns.iter().map(|i| format!("{} {}", self.names(&[*i], ""), attribute(i).ty)))
         };
-        let all: Vec<usize> = (0..self.fields.len()).collect();
-        let values: Vec<usize> = all.iter().copied().filter(|i| !self.key.contains(i)).collect();
-        let key = self.columns(&self.key, "");
+        let input = |columns| format!("json_to_recordset($1::json) AS r({})", typed(columns));
+        let all: Vec<_> = (0..self.columns.len()).filter(|i| !attribute(i).is_generated).collect();
+        let mut values = self.value_columns();
+        values.retain(|i| all.contains(i) && !attribute(i).is_identity);
+        let insert =
+            format!("INSERT INTO {table} AS t ({}) OVERRIDING SYSTEM VALUE", self.names(&all, ""));
+        let key = self.names(&self.key, "");
         let on_conflict = match (self.key.is_empty(), values.is_empty()) {
             (true, _) => String::new(),
             (false, true) => format!("ON CONFLICT ({key}) DO NOTHING"),
             (false, false) => format!(
                 "ON CONFLICT ({key}) DO UPDATE SET ({}) = ROW({})",
-                self.columns(&values, ""),
-                self.columns(&values, "excluded.")
+                self.names(&values, ""),
+                self.names(&values, "excluded.")
             ),
         };
-        let [stored, given] = ["t.", "r."].map(|prefix| self.columns(&self.key, prefix));
+        let [stored, given] = ["t.", "r."].map(|prefix| self.names(&self.key, prefix));
         Ok(Statements {
             delete_null_keys: format!(
                 "DELETE FROM {table} AS t USING {} \
@@ -127,10 +150,14 @@ impl Table {
                  AND ROW({stored})::text = ROW({given})::text",
                 input(&self.key)
             ),
-            upsert: format!(
-                "INSERT INTO {table} AS t ({}) SELECT * FROM {} {on_conflict}",
-                self.columns(&all, ""),
-                input(&all)
+            upsert: format!("{insert} SELECT * FROM {} {on_conflict}", input(&all)),
+            patch: format!(
+                "{insert} SELECT {} FROM json_array_elements($1::json) AS e(patch) \
+                 CROSS JOIN json_to_record(e.patch) AS r({}) \
+                 LEFT JOIN {table} AS t ON ({stored}) = ({given}) \
+                 CROSS JOIN json_populate_record(t.*, e.patch) AS p {on_conflict}",
+                self.names(&all, "p."),
+                typed(&self.key)
             ),
             delete: format!(
                 "DELETE FROM {table} AS t USING {} WHERE ({stored}) = ({given})",
@@ -139,14 +166,14 @@ impl Table {
         })
     }
 
-    fn columns(&self, indexes: &[usize], prefix: &str) -> String {
-        list(indexes.iter().map(|i| format!("{prefix}{}", quote(&self.fields[*i].name))))
+    fn names(&self, indexes: &[usize], prefix: &str) -> String {
+        list(indexes.iter().map(|i| format!("{prefix}{}", quote(&self.columns[*i].name))))
     }
 }
 
 fn primary_key(
     option: Option<&str>,
-    fields: &[Field],
+    fields: &[Column],
     source: &SourceSchema,
 ) -> Result<Vec<usize>> {
     let mut key = Vec::new();
@@ -169,21 +196,28 @@ fn primary_key(
     }
 }
 
-fn column_definition(field: &Field) -> String {
-    let ty = match field.ty {
-        Type::Bool => "boolean",
-        Type::Int => "bigint",
-        Type::Float => "double precision",
-        Type::Decimal { precision, scale } => &format!("numeric({precision},{scale})"),
-        Type::String => "text",
-        Type::Bytes => "bytea",
-        Type::Timestamp => "timestamptz",
-        Type::Json | Type::List(_) | Type::Struct(_) | Type::Map(..) => "jsonb",
-    };
-    format!("{} {ty}", quote(&field.name))
+fn column_definition(column: &Column) -> String {
+    format!("{} {}", quote(&column.name), column_type(&column.ty))
 }
 
-fn quote(identifier: &str) -> String {
+pub fn column_type(ty: &SqlType) -> String {
+    let name = match ty {
+        SqlType::Bool => "boolean",
+        SqlType::Int | SqlType::Duration => "bigint",
+        SqlType::Float | SqlType::FractionalDuration => "double precision",
+        SqlType::Decimal { precision, scale } => &format!("numeric({precision},{scale})"),
+        SqlType::Bytes => "bytea",
+        SqlType::Timestamp => "timestamptz",
+        SqlType::Date => "date",
+        SqlType::Time => "time",
+        SqlType::Interval => "interval",
+        SqlType::Json | SqlType::List(_) | SqlType::Struct(_) | SqlType::Map(..) => "jsonb",
+        _ => "text",
+    };
+    name.to_owned()
+}
+
+pub fn quote(identifier: &str) -> String {
     format!("\"{}\"", identifier.replace('"', "\"\""))
 }
 

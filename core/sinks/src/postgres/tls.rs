@@ -1,5 +1,7 @@
 //! Adapts rustls to the TLS traits of `tokio-postgres`.
 
+use crate::trust::tls_client;
+use sha2::{Digest, Sha256, Sha384, Sha512};
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -8,6 +10,50 @@ use tokio_postgres::Socket;
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
+use wellhead_base::{Code, Error, Result};
+use wellhead_net::tls::{self, ClientSettings, ProtocolOptions};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verification {
+    None,
+    Chain,
+    /// The chain and the host name.
+    Full,
+}
+
+#[derive(Clone)]
+pub struct TlsSettings {
+    pub verification: Verification,
+    pub versions: Vec<String>,
+    pub ca_location: Option<String>,
+    pub crl_location: Option<String>,
+    pub certificate_location: Option<String>,
+    pub key_location: Option<String>,
+    pub key_password: Option<String>,
+}
+
+impl TlsSettings {
+    /// Reads the files for each connection, so that they can be renewed.
+    pub fn connector(&self) -> Result<TlsConnector> {
+        let invalid = |name, e| Error::new(Code::SSL, format!("cannot read the url's {name}: {e}"));
+        let read = |name, path: &Option<String>| {
+            path.as_ref().map(std::fs::read).transpose().map_err(|e| invalid(name, e.to_string()))
+        };
+        let key = read("sslkey", &self.key_location)?;
+        let identity = read("sslcert", &self.certificate_location)?
+            .map(|chain| tls::identity(&chain, key.as_deref(), self.key_password.as_deref()));
+        let crls = read("sslcrl", &self.crl_location)?.map(|file| tls::read_crls(&file));
+        let settings = ClientSettings {
+            ca_certificates: None,
+            identity: identity.transpose().map_err(|e| invalid("sslcert", e))?,
+            crls: crls.transpose().map_err(|e| invalid("sslcrl", e))?.unwrap_or_default(),
+            skip_verification: self.verification == Verification::None,
+            skip_hostname_check: self.verification != Verification::Full,
+            protocols: ProtocolOptions { versions: self.versions.clone(), ciphers: Vec::new() },
+        };
+        Ok(tls_client(self.ca_location.as_deref(), settings)?.connector())
+    }
+}
 
 /// None with `sslmode=disable`.
 pub struct Tls(pub Option<TlsConnector>);
@@ -45,8 +91,21 @@ impl TlsConnect<Socket> for Handshake {
 
 impl TlsStream for Stream {
     fn channel_binding(&self) -> ChannelBinding {
-        ChannelBinding::none()
+        let leaf = self.0.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let hash = leaf.and_then(|der| end_point_hash(der));
+        hash.map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
     }
+}
+
+/// `tls-server-end-point` of RFC 5929: the certificate's hash by the function of its signature.
+fn end_point_hash(der: &[u8]) -> Option<Vec<u8>> {
+    let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+    // Each arm has the OIDs for RSA and ECDSA.
+    Some(match certificate.signature_algorithm.algorithm.to_id_string().as_str() {
+        "1.2.840.113549.1.1.12" | "1.2.840.10045.4.3.3" => Sha384::digest(der).to_vec(),
+        "1.2.840.113549.1.1.13" | "1.2.840.10045.4.3.4" => Sha512::digest(der).to_vec(),
+        _ => Sha256::digest(der).to_vec(),
+    })
 }
 
 impl AsyncRead for Stream {

@@ -1,0 +1,162 @@
+//! Compiles and starts sinks.
+
+use super::node::Node;
+use super::session::Session;
+use crate::catalog::{Object, Work, to_stored};
+use crate::protocol::Status;
+use serde::Deserialize;
+use wellhead_base::{Code, Error, Result};
+use wellhead_broker::extension::{Identity, Operation};
+use wellhead_client::admin::OffsetSpec;
+use wellhead_sinks::{Environment, Relation, RelationDetails, RunningSink, Sink, TopicOffsets};
+use wellhead_streams::expr::{Expr, PSEUDO};
+use wellhead_streams::plan::{NodeOp, Plan, Source};
+use wellhead_streams::sql;
+
+/// Release 0.3 would ignore METADATA columns, but it refuses a sink with this unknown option.
+const METADATA_MARKER: &str = "metadata_columns";
+const RELEASED_OPTIONS: [&str; 7] =
+    ["connection", "path", "table", "key", "commit_interval", "commit_bytes", "strict"];
+
+/// The field that a sink adds to the JSON of its source. Release 0.3 keeps and ignores it.
+#[derive(Deserialize)]
+struct StoredSource {
+    #[serde(default)]
+    details: RelationDetails,
+}
+
+/// Returns the sink's work and its topic. The same statement gives the same work again.
+pub fn compile(
+    session: &Session<'_>,
+    catalog: &sql::Catalog,
+    object: &Object,
+    from: &str,
+    mut options: Vec<(String, String)>,
+) -> Result<(Work, String)> {
+    let Session { node, caller, .. } = session;
+    let source = catalog.find(from)?.0.source.as_ref().ok_or_else(|| is_computed(from))?;
+    let mut details = details(catalog, from, source)?;
+    let plain = to_stored(source, node.registry_for(caller).ok().as_deref());
+    let sink = load(node, caller, &with_details(&plain, &details), &options)?;
+    let destination = sink.destination();
+    if sink.starts_at_end() {
+        details.end = match stored_end(session, object, &source.topic, &destination) {
+            Some(end) => Some(end),
+            None => Some(topic_end(session, &source.topic)?),
+        };
+    }
+    if !details.metadata_columns.is_empty() {
+        options.push((METADATA_MARKER.to_owned(), "true".to_owned()));
+    }
+    let is_released = options.iter().all(|(name, _)| RELEASED_OPTIONS.contains(&name.as_str()))
+        && (source.from_latest || !sink.starts_at_end());
+    if !is_released && !node.host.standard_sql_enabled()? {
+        return Err(Error::new(
+            Code::UNSUPPORTED_VERSION,
+            "the sink's target, options or columns need wellhead.version 4: upgrade all nodes, \
+             then run `wellhead cluster finalize`",
+        ));
+    }
+    let work = Work::Sink { source: with_details(&plain, &details), options, destination };
+    Ok((work, source.topic.clone()))
+}
+
+pub fn start(node: &Node, object: &Object, client: Vec<(String, String)>) -> Result<RunningSink> {
+    let job = object.job.as_ref().expect("only a job is started");
+    let Work::Sink { source, options, .. } = &job.work else { unreachable!("it is a sink") };
+    let environment = Environment {
+        client,
+        prefix: object.id.application(),
+        replication_factor: node.replication_factor(),
+        memory_bytes: usize::try_from(job.memory_bytes).unwrap_or(usize::MAX),
+        has_older_nodes: !node.host.standard_sql_enabled()?,
+    };
+    load(node, &object.owner, source, options)?.start(&object.name, environment)
+}
+
+/// A sink's counts are those of its checkpoint, and are known once it has read that.
+pub fn report(sink: &wellhead_sinks::Status, status: &mut Status) {
+    if sink.lag.is_some() {
+        (status.dropped, status.written, status.lag) = (sink.dropped, Some(sink.written), sink.lag);
+    }
+}
+
+fn load(node: &Node, owner: &Identity, stored: &str, options: &[(String, String)]) -> Result<Sink> {
+    let source: Source = node.resolve(owner, stored)?;
+    let Source { strict, from_latest, .. } = source;
+    let details = stored_details(stored)?;
+    let options: Vec<_> = options.iter().filter(|o| o.0 != METADATA_MARKER).cloned().collect();
+    node.sink(owner, &options, &Relation { schema: (&source).into(), strict, from_latest, details })
+}
+
+fn details(catalog: &sql::Catalog, name: &str, source: &Source) -> Result<RelationDetails> {
+    let (mut details, stored) = (RelationDetails::default(), catalog.find(name)?.2);
+    for field in source.key.iter().chain(&source.fields) {
+        let ty = Some(catalog.field_type(name, field)?).filter(|ty| !ty.is_physical());
+        details.logical_types.extend(ty.map(|ty| (field.name.clone(), ty)));
+    }
+    let mut computed = catalog.columns(name)?;
+    computed.retain(|(column, _)| stored.index(column).is_none());
+    if computed.is_empty() {
+        return Ok(details);
+    }
+    let select = format!("SELECT * FROM \"{}\" EMIT CHANGES", name.replace('"', "\"\""));
+    let mut plan = Plan::default();
+    catalog.clone().execute(&mut plan, &sql::parse_one(&select)?)?;
+    let selected = plan.nodes.iter().flat_map(|node| match &node.op {
+        NodeOp::Select { columns, .. } => &columns[..],
+        _ => &[],
+    });
+    for (column, _) in computed {
+        let found = selected.clone().find(|(name, _)| *name == column);
+        let found = found.filter(|(_, value)| reads_only_metadata(value));
+        details.metadata_columns.push(found.ok_or_else(|| is_computed(name))?.clone());
+    }
+    Ok(details)
+}
+
+fn reads_only_metadata(value: &Expr) -> bool {
+    let columns = value.columns();
+    !columns.is_empty() && columns.iter().all(|c| PSEUDO.iter().any(|(name, _)| name == c))
+}
+
+fn is_computed(name: &str) -> Error {
+    Error::invalid_arg(format!(
+        "{name} is a view or has computed columns: store its rows by CREATE ... AS SELECT"
+    ))
+}
+
+/// A replacement keeps the start of the sink that it replaces.
+fn stored_end(session: &Session<'_>, new: &Object, topic: &str, to: &str) -> Option<TopicOffsets> {
+    let job = session.catalog.get(new.id)?.job.as_ref().filter(|job| job.reads.contains(topic))?;
+    match &job.work {
+        Work::Sink { source, destination, .. } if destination == to => {
+            stored_details(source).ok()?.end
+        }
+        _ => None,
+    }
+}
+
+/// A topic that its query has yet to create is read whole.
+fn topic_end(session: &Session<'_>, topic: &str) -> Result<TopicOffsets> {
+    session.authorize_topic(Operation::Read, topic)?;
+    let client = session.node.admin(session.caller)?;
+    let Some(topic) = client.topic(topic)? else { return Ok(TopicOffsets::default()) };
+    let ends = client.offsets(&topic, OffsetSpec::Latest)?;
+    let offsets = topic.partitions.iter().map(|partition| partition.id).zip(ends).collect();
+    Ok(TopicOffsets { topic_id: Some(topic.id.to_string()), offsets })
+}
+
+fn with_details(source: &str, details: &RelationDetails) -> String {
+    if *details == RelationDetails::default() {
+        return source.to_owned();
+    }
+    let details = serde_json::to_string(details).expect("plain data");
+    source.replacen('{', &format!("{{\"details\":{details},"), 1)
+}
+
+fn stored_details(source: &str) -> Result<RelationDetails> {
+    let stored = serde_json::from_slice::<StoredSource>(source.as_bytes());
+    let unreadable = |e| Error::invalid_arg(format!("a newer release stored the sink: {e}"));
+    stored.map(|stored| stored.details).map_err(unreadable)
+}

@@ -1,0 +1,62 @@
+//! Where a sink starts, when it commits, and how it treats a record that it cannot write.
+
+use crate::relation::TopicOffsets;
+use std::collections::BTreeMap;
+use wellhead_base::{Code, Error, Result};
+
+#[derive(Clone, Debug, Default)]
+pub struct Policy {
+    pub name: String,
+    pub topic: String,
+    pub is_table: bool,
+    /// The type of each column.
+    pub columns: BTreeMap<String, String>,
+    pub mode: WriteMode,
+    /// Applies to a target without offsets. None if nothing sets it.
+    pub start: Option<TopicOffsets>,
+    pub commit_interval_ms: i64,
+    pub commit_bytes: usize,
+    /// Wait at a record that cannot be written, instead of dropping it.
+    pub strict: bool,
+    /// The records that may be dropped despite `strict`, as `TOPIC-PARTITION@OFFSET`.
+    pub skipped: Vec<String>,
+    /// Changes with each REPLAY statement.
+    pub replay_token: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum WriteMode {
+    /// Rows are added atomically with the checkpoint.
+    #[default]
+    Append,
+    /// The same by key, so that the topic can be read again without duplicates.
+    Upsert,
+    /// Each append takes effect at once, before the checkpoint.
+    Send { rows_max: usize },
+}
+
+impl Policy {
+    pub fn check_may_lose(&self, cause: &str) -> Result<()> {
+        if !self.strict {
+            return Ok(());
+        }
+        let message = format!("{cause}; to continue, replace the sink with strict = false");
+        Err(Error::new(Code::BAD_MSG, message))
+    }
+
+    pub fn check_may_drop(&self, partition: i32, offset: i64, cause: &str) -> Result<()> {
+        let record = format!("{}-{partition}@{offset}", self.topic);
+        if !self.strict || self.skipped.contains(&record) {
+            return Ok(());
+        }
+        let name = wellhead_expr::expr::col(&self.name);
+        let message = format!("{cause}. To skip the record, run SKIP '{record}' IN {name}");
+        Err(Error::new(Code::BAD_MSG, message))
+    }
+
+    pub fn start_offset(&self, topic_id: &str, partition: i32) -> Option<i64> {
+        let start = self.start.as_ref()?;
+        let is_same_topic = start.topic_id.as_ref().is_none_or(|id| id == topic_id);
+        start.offsets.get(&partition).copied().filter(|_| is_same_topic)
+    }
+}

@@ -1,0 +1,182 @@
+//! Creates, alters and describes tables.
+
+use super::session::Session;
+use super::table::{HIDDEN_RANK, RANK, Table, column_type, quote};
+use super::values::Syntax;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use wellhead_base::Result;
+
+/// Marks the tables that a sink may alter.
+const CREATED_COMMENT: &str = "Created by a Wellhead sink";
+/// Serializes CREATE TABLE, which fails when it races even with IF NOT EXISTS.
+const CREATE_LOCK: i64 = i64::from_be_bytes(*b"wellhead");
+
+/// The columns of a table, and the types within their domains, arrays and composites. The path of
+/// each has the names of attributes, and an empty name for an array's element.
+const DESCRIBE: &str = "WITH RECURSIVE part(path, id, ty, identity, generated) AS (
+        SELECT ARRAY[attname::text], atttypid, format_type(atttypid, atttypmod), attidentity = 'a',
+            coalesce(to_jsonb(a) ->> 'attgenerated', '') <> ''
+        FROM pg_attribute a WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped
+        UNION ALL
+        SELECT path || child.step, child.id, ty, identity, generated
+        FROM part JOIN pg_type t ON t.oid = part.id, LATERAL (
+            SELECT ARRAY[attname::text], atttypid FROM pg_attribute
+                WHERE attrelid = typrelid AND attnum > 0 AND NOT attisdropped
+            UNION ALL SELECT ARRAY[]::text[], typbasetype WHERE typtype = 'd'
+            UNION ALL SELECT ARRAY[''], typelem WHERE typtype <> 'd' AND typcategory = 'A'
+        ) AS child(step, id))
+    SELECT path, ty, identity, generated, typname FROM part JOIN pg_type t ON t.oid = part.id
+    WHERE typtype <> 'd'";
+
+pub type Attributes = BTreeMap<String, Attribute>;
+
+/// A column in the database.
+#[derive(PartialEq, Eq)]
+pub struct Attribute {
+    pub ty: String,
+    pub syntax: Syntax,
+    /// GENERATED ALWAYS AS IDENTITY, which can be inserted but not updated.
+    pub is_identity: bool,
+    pub is_generated: bool,
+}
+
+#[derive(Deserialize)]
+struct Part {
+    path: Vec<String>,
+    ty: String,
+    identity: bool,
+    generated: bool,
+    typname: String,
+}
+
+pub fn describe(session: &mut Session, table: &Table) -> Result<Attributes> {
+    let parts: Vec<Part> = session.rows(DESCRIBE, &[&table.qualified])?;
+    let attribute = |part: &Part| Attribute {
+        ty: part.ty.clone(),
+        syntax: syntax(part, &parts),
+        is_identity: part.identity,
+        is_generated: part.generated,
+    };
+    Ok(parts
+        .iter()
+        .filter(|p| p.path.len() == 1)
+        .map(|p| (p.path[0].clone(), attribute(p)))
+        .collect())
+}
+
+fn syntax(part: &Part, all: &[Part]) -> Syntax {
+    let child = |other: &Part| match other.path.strip_prefix(&part.path[..])? {
+        [name] => Some((name.clone(), syntax(other, all))),
+        _ => None,
+    };
+    let mut children: BTreeMap<_, _> = all.iter().filter_map(child).collect();
+    if let Some(element) = children.remove("") {
+        return Syntax::Array(Box::new(element));
+    }
+    match part.typname.as_str() {
+        _ if !children.is_empty() => Syntax::Composite(children),
+        "int2" | "int4" | "int8" => Syntax::Integer,
+        "float4" | "float8" | "numeric" => Syntax::Number,
+        "json" | "jsonb" => Syntax::Json,
+        "bytea" => Syntax::Bytea,
+        "time" | "timetz" => Syntax::Time,
+        "interval" => Syntax::Interval,
+        _ => Syntax::Text,
+    }
+}
+
+/// Checks first, so that a user without the CREATE privilege can use an existing table.
+pub fn create_if_missing(session: &mut Session, name: &str, script: &str) -> Result<()> {
+    if session.holds("to_regclass($1) IS NOT NULL", &[name])? {
+        return Ok(());
+    }
+    session.script(&format!("SELECT pg_advisory_xact_lock({CREATE_LOCK}); {script}"))
+}
+
+/// Creates a table that a sink can do without. Returns false if the user's privileges forbid it.
+pub fn try_create(session: &mut Session, name: &str, script: &str) -> Result<bool> {
+    let may_create = "has_schema_privilege((parse_ident($1))[1], 'CREATE')";
+    if session.holds(may_create, &[name])? {
+        create_if_missing(session, name, script)?;
+    }
+    is_usable(session, name)
+}
+
+/// Whether one of the sinks' own tables exists, and the user may read and change it.
+pub fn is_usable(session: &mut Session, name: &str) -> Result<bool> {
+    let all = ["SELECT", "INSERT", "DELETE"]
+        .map(|p| format!("has_table_privilege(to_regclass($1), '{p}')"));
+    session.holds(&all.join(" AND "), &[name])
+}
+
+/// Calls a hidden rank `rank`, unless the table has it under its internal name.
+pub fn name_rank(session: &mut Session, table: &mut Table) -> Result<()> {
+    let Some(index) = table.hidden_rank else { return Ok(()) };
+    let exists =
+        "EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname = $2)";
+    let is_kept = session.holds(exists, &[&table.qualified, HIDDEN_RANK])?;
+    table.columns[index].name = if is_kept { HIDDEN_RANK } else { RANK }.into();
+    Ok(())
+}
+
+pub fn create(session: &mut Session, table: &Table) -> Result<()> {
+    let (name, definition) = (&table.qualified, table.definition());
+    let script = format!(
+        "CREATE TABLE IF NOT EXISTS {name} ({definition});
+         COMMENT ON TABLE {name} IS '{CREATED_COMMENT}'"
+    );
+    create_if_missing(session, name, &script)
+}
+
+pub fn is_created_by_sink(session: &mut Session, table: &Table) -> Result<bool> {
+    session.holds(
+        "obj_description($1::regclass, 'pg_class') = $2",
+        &[&table.qualified, CREATED_COMMENT],
+    )
+}
+
+/// Follows a change from the `old` columns, in a table that a sink has created. Returns whether it
+/// has altered the table.
+pub fn migrate(
+    session: &mut Session,
+    table: &Table,
+    old: &BTreeMap<String, String>,
+    is_shared: bool,
+) -> Result<bool> {
+    if !is_created_by_sink(session, table)? {
+        return Ok(false);
+    }
+    // The topic of a table has all of its rows, while PostgreSQL may have a stream's only copy.
+    let is_mirror = !table.is_stream && !is_shared;
+    let (mut existing, mut actions) = (describe(session, table)?, Vec::new());
+    for (index, column) in table.columns.iter().enumerate() {
+        let (name, ty) = (quote(&column.name), column_type(&column.ty));
+        if existing.remove(&column.name).is_none() {
+            actions.push(format!("ADD {name} {ty}"));
+        } else if is_mirror
+            && old.get(&column.name).is_some_and(|t| *t != column.ty.physical().to_string())
+        {
+            // The refill replaces the values, which may have no cast to the new type.
+            let value = if table.key.contains(&index) { &name } else { "NULL" };
+            actions.push(format!("ALTER {name} TYPE {ty} USING {value}::{ty}"));
+        }
+    }
+    let removed = existing.keys().filter(|name| is_mirror && old.contains_key(*name));
+    actions.extend(removed.map(|name| format!("DROP {}", quote(name))));
+    if !actions.is_empty() {
+        session.script(&format!("ALTER TABLE {} {}", table.qualified, actions.join(", ")))?;
+    }
+    Ok(!actions.is_empty())
+}
+
+/// A primary key cannot hold the null group. In a table of the user's, it rejects that row.
+pub fn allow_null_keys(session: &mut Session, table: &Table) -> Result<()> {
+    let primary_key = session.query(
+        "SELECT quote_ident(conname) FROM pg_constraint WHERE conrelid = $1::regclass \
+         AND contype = 'p' AND obj_description(conrelid, 'pg_class') = $2",
+        &[&table.qualified, CREATED_COMMENT],
+    )?;
+    let mut statements = primary_key.iter().flat_map(|name| table.allow_null_keys(name));
+    statements.try_for_each(|sql| session.script(&sql))
+}

@@ -1,0 +1,69 @@
+//! The stream or table that a sink reads.
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use wellhead_base::Result;
+use wellhead_expr::expr::Expr;
+use wellhead_expr::logical::SqlType;
+use wellhead_expr::{Field, Schema};
+use wellhead_formats::format::SourceSchema;
+
+#[derive(Clone, Debug)]
+pub struct Relation {
+    pub schema: SourceSchema,
+    /// The defaults of the sink's options `strict` and `from`.
+    pub strict: bool,
+    pub from_latest: bool,
+    pub details: RelationDetails,
+}
+
+/// What a sink stores about its relation besides the schema of the records.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RelationDetails {
+    /// The columns that hold dates, times or intervals.
+    pub logical_types: BTreeMap<String, SqlType>,
+    pub metadata_columns: Vec<(String, Expr)>,
+    /// The end of the topic when the sink was created, if it starts there.
+    pub end: Option<TopicOffsets>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct TopicOffsets {
+    /// None applies to any topic of the name.
+    pub topic_id: Option<String>,
+    pub offsets: BTreeMap<i32, i64>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Column {
+    pub name: String,
+    pub ty: SqlType,
+}
+
+impl Relation {
+    /// The key columns, then the value columns.
+    pub(crate) fn stored_fields(&self) -> Vec<Field> {
+        [&self.schema.key[..], &self.schema.fields].concat()
+    }
+
+    /// The stored columns, then the METADATA columns.
+    pub(crate) fn columns(&self) -> Result<Vec<Column>> {
+        let mut fields = self.stored_fields();
+        let schema = Schema::new(fields.clone(), 0)?;
+        for (name, value) in &self.details.metadata_columns {
+            fields.push(Field::new(name, value.ty(&schema)?));
+        }
+        let column = |Field { name, ty }| {
+            let logical = self.details.logical_types.get(&name).filter(|t| t.physical() == ty);
+            Column { ty: logical.cloned().unwrap_or(ty.into()), name }
+        };
+        Ok(fields.into_iter().map(column).collect())
+    }
+}
+
+impl From<SourceSchema> for Relation {
+    fn from(schema: SourceSchema) -> Relation {
+        Relation { schema, strict: false, from_latest: false, details: RelationDetails::default() }
+    }
+}

@@ -1,0 +1,109 @@
+//! Reads records again: a sink's dead letters, or its whole topic.
+
+use super::Task;
+use crate::bugs::{self, Bug};
+use crate::policy::WriteMode;
+use crate::source::Input;
+use crate::target::{Checkpoint, Replay};
+use wellhead_base::Result;
+
+impl Task {
+    /// Acts on the statements since the checkpoint: CREATE OR REPLACE and REPLAY.
+    pub(super) fn apply_statements(&mut self, next: &mut Checkpoint) {
+        let policy = &self.policy;
+        let old_columns = std::mem::replace(&mut next.columns, policy.columns.clone());
+        if !old_columns.is_empty() && old_columns != next.columns {
+            next.needs_refill |= policy.mode == WriteMode::Upsert;
+            if policy.mode == WriteMode::Append && next.written > 0 {
+                next.warn(
+                    "the columns have changed, and the earlier rows keep theirs: to write them \
+                     again, choose another path or table",
+                );
+            }
+        }
+        if [0, next.replay_token].contains(&policy.replay_token) {
+            return;
+        }
+        (next.replay_token, next.warning) = (policy.replay_token, None);
+        match policy.mode {
+            // The later records of a key must follow its dead letter again.
+            WriteMode::Upsert => next.needs_refill = true,
+            WriteMode::Send { .. } if policy.is_table => next.warn(
+                "a webhook does not replay a table's rows, which may be superseded: create the \
+                 sink again with from = 'earliest'",
+            ),
+            _ => {
+                next.dead_letters.start_replay();
+                self.target.prepare(Replay::DeadLetters);
+            }
+        }
+    }
+
+    /// Moves back to where a new sink would start. No position moves forward, so that records
+    /// which retention has deleted are still reported.
+    pub(super) fn rewind(&mut self, next: &mut Checkpoint) -> Result<()> {
+        for (&partition, position) in &mut next.offsets {
+            let start = self.policy.start_offset(&next.topic_id, partition);
+            let start = start.filter(|_| next.former_topic_id.is_none()).unwrap_or(0);
+            *position = start.max(self.source.bounds(partition)?.start).min(*position);
+            let read_again = next.dead_letters.truncate(partition, *position);
+            next.dropped = next.dropped.saturating_sub(read_again);
+        }
+        next.histories.clear();
+        (next.needs_refill, next.written) = (false, 0);
+        self.target.prepare(Replay::Topic);
+        Ok(())
+    }
+
+    /// Tries one dead letter again. The sink's offsets stay where they are.
+    pub(super) fn replay(
+        &mut self,
+        next: &mut Checkpoint,
+        (partition, offset): (i32, i64),
+        timeout_ms: i64,
+    ) -> Result<()> {
+        if self.replay_position.replace((partition, offset)) != Some((partition, offset)) {
+            self.source.seek(&[(partition, offset)].into())?;
+        }
+        let Some(input) = self.source.poll(1, timeout_ms)?.into_iter().next() else {
+            return Ok(());
+        };
+        self.replay_position = None;
+        let following = match input {
+            Input::Rows(rows) if rows.span.start == offset => {
+                let failure = match rows.unreadable.get(&offset) {
+                    Some(reason) => Some(reason.clone()),
+                    None => self.target.append(&rows, &next.topic_id)?.rejection(),
+                };
+                next.dropped = next.dropped.saturating_sub(1);
+                next.written += u64::from(failure.is_none());
+                if let Some(reason) = failure {
+                    next.add_dead_letter(partition, offset, &reason);
+                } else if bugs::on(Bug::ReplayedLetterKept) {
+                    next.dead_letters.add(partition, offset);
+                }
+                self.replay_position = Some((partition, offset + 1));
+                offset + 1
+            }
+            other => {
+                let Some(following) = self.end_of_gap(&other, offset)? else { return Ok(()) };
+                next.warn(&next.cause(partition, offset, "it was deleted before its replay"));
+                following
+            }
+        };
+        next.dead_letters.advance_replay(following);
+        if next.dead_letters.next_to_replay().is_some() { Ok(()) } else { self.seek(next) }
+    }
+
+    /// Where the log continues, if `input` shows that it has no record at `offset`.
+    fn end_of_gap(&mut self, input: &Input, offset: i64) -> Result<Option<i64>> {
+        let log = self.source.bounds(input.partition())?;
+        let end = match input {
+            _ if offset >= log.end => i64::MAX,
+            Input::Rows(rows) => rows.span.start,
+            Input::Position { offset, .. } => *offset,
+            Input::OutOfRange { .. } => log.start,
+        };
+        Ok((end > offset).then_some(end))
+    }
+}
