@@ -55,6 +55,8 @@ pub use chunk::{Chunk, Op};
 pub use driver::TestDriver;
 #[doc(hidden)]
 pub use engine::Engine;
+#[doc(hidden)]
+pub use evolve::edit;
 pub use expr::{Expr, Scalar};
 pub use format::Format;
 #[doc(inline)]

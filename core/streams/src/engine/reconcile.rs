@@ -29,7 +29,7 @@ impl Checked {
     }
 
     /// Whether a table's rows depend on their records' metadata, which no store keeps.
-    fn reads_record_metadata(&self, table: usize) -> bool {
+    pub(crate) fn reads_record_metadata(&self, table: usize) -> bool {
         let node = &self.nodes[table];
         let reads = |e: &Expr| RECORD_METADATA.iter().any(|name| e.columns().contains(*name));
         let own = match &node.kind {

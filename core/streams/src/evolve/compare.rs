@@ -31,7 +31,7 @@ pub fn compare_plans(old: &Checked, new: &Checked) -> Vec<(String, StoreChange)>
     match_stores(&recorded, &all_stores(new), new)
 }
 
-fn match_stores(
+pub(super) fn match_stores(
     recorded: &[StoreLayout],
     stores: &[(usize, StoreLayout)],
     plan: &Checked,

@@ -111,7 +111,7 @@ pub(super) fn all_stores(plan: &Checked) -> Vec<(usize, StoreLayout)> {
 }
 
 impl StoreLayout {
-    fn of(plan: &Checked, at: usize, lineage: &[Lineage]) -> Option<StoreLayout> {
+    pub(super) fn of(plan: &Checked, at: usize, lineage: &[Lineage]) -> Option<StoreLayout> {
         let name = plan.nodes[at].store.as_ref()?.name.clone();
         let inputs = logical_inputs(plan, at);
         let columns = |&n: &usize| lineage[n].columns.split_at(plan.nodes[n].schema.key_len());

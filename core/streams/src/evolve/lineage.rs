@@ -76,16 +76,32 @@ pub fn widens(from: &Type, to: &Type) -> bool {
 
 /// The lineage of every node, by its number.
 pub fn trace(plan: &Checked) -> Vec<Lineage> {
-    fn visit(plan: &Checked, at: usize, all: &mut [Option<Lineage>]) -> Lineage {
+    trace_with(plan, &|_, _, _| {})
+}
+
+/// Adds to a node's lineage, given that of its inputs.
+type Refinement<'a> = dyn Fn(&CheckedNode, &[Lineage], &mut Lineage) + 'a;
+
+pub fn trace_with(plan: &Checked, refine: &Refinement<'_>) -> Vec<Lineage> {
+    fn visit(
+        plan: &Checked,
+        at: usize,
+        refine: &Refinement<'_>,
+        all: &mut [Option<Lineage>],
+    ) -> Lineage {
         if let Some(known) = &all[at] {
             return known.clone();
         }
-        let inputs =
-            logical_inputs(plan, at).into_iter().map(|n| visit(plan, n, all)).collect::<Vec<_>>();
-        all[at].insert(Lineage::of(plan, &plan.nodes[at], &inputs)).clone()
+        let inputs: Vec<_> =
+            logical_inputs(plan, at).into_iter().map(|n| visit(plan, n, refine, all)).collect();
+        let mut lineage = Lineage::of(plan, &plan.nodes[at], &inputs);
+        refine(&plan.nodes[at], &inputs, &mut lineage);
+        let Lineage { columns, rows, time, .. } = &mut lineage;
+        columns.iter_mut().map(|c| &mut c.origin).chain([rows, time]).for_each(shorten);
+        all[at].insert(lineage).clone()
     }
     let mut all = vec![None; plan.nodes.len()];
-    (0..plan.nodes.len()).map(|at| visit(plan, at, &mut all)).collect()
+    (0..plan.nodes.len()).map(|at| visit(plan, at, refine, &mut all)).collect()
 }
 
 /// A node's inputs. For each part of a foreign-key join these are the two tables, and late rows
@@ -129,11 +145,6 @@ impl Lineage {
                 }
             }
             (NodeKind::Plan(op), _) | (_, op) => out.apply(plan, node, op, inputs),
-        }
-        for text in
-            out.columns.iter_mut().map(|c| &mut c.origin).chain([&mut out.rows, &mut out.time])
-        {
-            shorten(text);
         }
         out
     }
@@ -389,7 +400,7 @@ impl Lineage {
         key.map(|c| c.origin.as_str()).collect::<Vec<_>>().join(", ")
     }
 
-    fn origin(&self, name: &str) -> String {
+    pub fn origin(&self, name: &str) -> String {
         match self.columns.iter().find(|c| c.name == name) {
             Some(column) => column.origin.clone(),
             None if name == "_timestamp" => self.time.clone(),

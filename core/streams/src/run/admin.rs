@@ -2,13 +2,17 @@
 
 use super::client_config::ClientConfig;
 use super::commit_log::{self, CommitLog, latest_versions, version_of};
+use super::deploy::{consumed, missing_records};
 use super::lookup::endpoints_topic;
-use super::manifest::{self, CommittedOffsets, ManifestHistory, TOPIC_SUFFIX, checkpoint};
+use super::manifest::{
+    self, CommittedOffsets, ManifestHistory, StateVersion, TOPIC_SUFFIX, checkpoint,
+};
 use super::port::{Cluster, KafkaCluster};
 use super::ranges::Connection;
 use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use super::source_table;
 use super::topics;
+use crate::plan::{Checked, SourceKind};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -194,7 +198,52 @@ impl Applications {
     /// Deletes the application's offsets and state, so that it starts from the beginning. Source
     /// and sink topics stay. Fails while it runs. Returns the deleted topics.
     pub fn reset(&self, application: &str) -> Result<Vec<String>> {
-        reset(self.connection(), application)
+        let connection = self.connection();
+        let last = find(connection, application)?.history.ok().and_then(|mut h| h.0.pop_last());
+        let deleted = reset(connection, application)?;
+        let sinks = last.iter().flat_map(|(_, entry)| entry.manifest.sinks.keys());
+        let existing = topics::existing(&self.cluster)?;
+        for sink in sinks.filter(|sink| existing.contains_key(*sink)) {
+            tracing::warn!(
+                "{sink} keeps the rows that {application} wrote, also those that its next run does \
+                 not compute. To remove them, delete the topic before that run"
+            );
+        }
+        Ok(deleted)
+    }
+
+    /// Why a rebuild with this plan and `state.version` would lack input that the state has had.
+    #[doc(hidden)]
+    pub fn lost_input(
+        &self,
+        application: &str,
+        plan: &Checked,
+        state_version: &str,
+    ) -> Result<Option<String>> {
+        let connection = self.connection();
+        let ApplicationResources { mut committed, history, .. } = find(connection, application)?;
+        let recorded = history?.active(application, &committed)?.map(|a| a.manifest.state_version);
+        let new = StateVersion::parse(state_version).since(&recorded.unwrap_or_default());
+        committed.retain(|tp, _| !new.names_source(&tp.topic));
+        for (_, source) in plan.sources() {
+            let topic = &source.topic;
+            let is_stream = source.kind == SourceKind::Stream;
+            let partitions = committed.keys().filter(|tp| *tp.topic == **topic).cloned();
+            for (tp, extent) in connection.log_extents(partitions)? {
+                let (position, read) = (&committed[&tp], consumed(&committed[&tp]));
+                if is_stream && checkpoint(position).get(commit_log::HISTORY_LOST).is_some() {
+                    return Ok(Some(format!("{topic} was deleted and created again")));
+                } else if let Some(reason) = missing_records(source, position, &extent) {
+                    return Ok(Some(reason));
+                } else if is_stream
+                    && connection.cleanup_policy(topic)?.compacts
+                    && connection.count(&tp, read.clone())? < read.end - read.start
+                {
+                    return Ok(Some(format!("{topic} has been compacted")));
+                }
+            }
+        }
+        Ok(None)
     }
 
     fn description(&self, application: &str, found: ApplicationResources) -> Result<Description> {

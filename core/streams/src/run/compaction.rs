@@ -89,7 +89,7 @@ impl Connection<'_> {
         Ok(self.count(source, position.max(extent.start)..extent.end)? < extent.end - position)
     }
 
-    fn count(self, tp: &TopicPartition, range: Range<i64>) -> Result<i64> {
+    pub fn count(self, tp: &TopicPartition, range: Range<i64>) -> Result<i64> {
         let mut records = 0;
         self.read([(tp.clone(), range)].into(), |set| {
             records += set.len() as i64;

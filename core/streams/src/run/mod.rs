@@ -37,7 +37,7 @@ mod sink_schemas;
 pub(crate) mod snapshot;
 mod source_table;
 mod standby;
-mod table_sinks;
+pub(crate) mod table_sinks;
 mod topics;
 mod transactional_id;
 mod transactions;

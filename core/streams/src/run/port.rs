@@ -90,6 +90,10 @@ pub trait Cluster {
     /// Commits for a group that has no members.
     fn commit_idle(&self, group: &str, offsets: &[TopicPartitionOffset]) -> Result<()>;
     fn topic_configs(&self, topic: &str) -> Result<Vec<(String, String)>>;
+    /// Whether a topic is known to have one replica, in a cluster of several brokers.
+    fn lacks_replicas(&self, _topic: &str) -> bool {
+        false
+    }
     /// Stores a sink's schema, and returns notices about its changes.
     fn store_schema(&self, _topic: &str, _schema: TopicSchema) -> Result<Vec<String>> {
         Err(Error::code(Code::UNSUPPORTED_FEATURE))
@@ -357,6 +361,14 @@ impl Cluster for KafkaCluster {
     fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<(String, Result<()>)>> {
         let topics = topics.to_vec();
         self.admin_request(move |admin, timeout| admin.create_topics(&topics, timeout, false))
+    }
+    fn lacks_replicas(&self, topic: &str) -> bool {
+        let topic = topic.to_owned();
+        let found = self.admin_request(move |admin, timeout| admin.metadata(Some(&topic), timeout));
+        found.is_ok_and(|found| {
+            let mut partitions = found.topics.iter().flat_map(|topic| &topic.partitions);
+            found.brokers.len() > 1 && partitions.any(|partition| partition.replicas.len() == 1)
+        })
     }
     fn delete_topic(&self, topic: &str) -> Result<()> {
         let topic = topic.to_owned();

@@ -73,12 +73,10 @@ impl<'a> Connection<'a> {
         Ok(self.cluster.group_offsets(group)?.into_iter().map(|o| (o.tp(), o)).collect_btree())
     }
 
-    pub fn open(self, mut remaining: OffsetRanges) -> Result<RangeReader<'a>> {
-        remaining.retain(|_, range| !range.is_empty());
+    pub fn open(self, ranges: OffsetRanges) -> Result<RangeReader<'a>> {
         let consumer = self.cluster.standalone_consumer()?;
-        consumer
-            .assign(&remaining.iter().map(|(tp, range)| tp.at(range.start)).collect::<Vec<_>>())?;
-        Ok(RangeReader { connection: self, consumer, remaining })
+        let mut reader = RangeReader { connection: self, consumer, remaining: OffsetRanges::new() };
+        reader.restart(ranges).map(|()| reader)
     }
 
     pub fn read(
@@ -105,6 +103,13 @@ pub struct RangeReader<'a> {
 }
 
 impl RangeReader<'_> {
+    pub fn restart(&mut self, ranges: OffsetRanges) -> Result<()> {
+        self.remaining = ranges;
+        self.remaining.retain(|_, range| !range.is_empty());
+        let starts = self.remaining.iter().map(|(tp, range)| tp.at(range.start));
+        self.consumer.assign(&starts.collect::<Vec<_>>())
+    }
+
     /// Waits for records or for the end of a range. None after the last.
     pub fn poll(&mut self) -> Result<Option<Vec<RecordSet>>> {
         let Some(first) = self.remaining.keys().next().cloned() else {

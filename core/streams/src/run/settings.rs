@@ -2,6 +2,7 @@
 //! They travel in `Config::client`, and no client receives them.
 
 use super::Config;
+use super::manifest::StateVersion;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -17,6 +18,7 @@ pub const NAMES: &[&str] = &[
     "query.listener",
     "sink.exclusive",
     "state.max.bytes",
+    "state.version",
     "thread.nice",
 ];
 
@@ -35,6 +37,7 @@ pub struct Settings {
     exclusive_sinks: bool,
     /// The memory budget of all state stores.
     pub state_max_bytes: Option<usize>,
+    pub state_version: StateVersion,
 }
 
 impl Settings {
@@ -51,6 +54,7 @@ impl Settings {
                             Error::invalid_arg(format!("{name}={value}: expected true or false"))
                         })?;
                 }
+                "state.version" => settings.state_version = StateVersion::parse(value),
                 "thread.nice" => settings.thread_nice = number(name, value, 0..=19)?,
                 "transactional.id" => settings.fixed_identity = !value.is_empty(),
                 "state.max.bytes" => {

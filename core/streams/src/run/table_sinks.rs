@@ -14,6 +14,12 @@ pub fn sink_nodes(plan: &Checked) -> impl Iterator<Item = (usize, &Sink)> {
     })
 }
 
+/// Whether a node is a source's dead letters, or their sink.
+pub fn has_dead_letters(plan: &Checked, at: usize) -> bool {
+    let mut nodes = plan.nodes[at].inputs.iter().map(|edge| edge.node).chain([at]);
+    nodes.any(|at| matches!(plan.nodes[at].kind, NodeKind::Plan(NodeOp::DeadLetters)))
+}
+
 pub fn table_sinks(plan: &Checked) -> impl Iterator<Item = (usize, &Sink)> {
     sink_nodes(plan).filter(|(at, _)| plan.nodes[*at].shape == Kind::Table)
 }

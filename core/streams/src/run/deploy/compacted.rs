@@ -5,7 +5,7 @@ use super::{Deployer, consumed, history_sources};
 use crate::plan::SourceKind;
 use crate::run::commit_log::RECREATED;
 use crate::run::manifest::{checkpoint, stall_ms};
-use crate::run::ranges::partitions_of;
+use crate::run::ranges::{OffsetRanges, partitions_of};
 use crate::run::source_table::{SYNCED, SourceTable};
 use crate::run::topics::COMPACTION_LAG_MS;
 use crate::run::{Rebuild, snapshot};
@@ -135,6 +135,18 @@ impl Deployer<'_> {
         let partitions =
             tables.flat_map(|(_, s)| partitions_of(&s.topic, observed.counts[&s.topic]));
         Ok(self.may_recompute() && !self.are_intact(observed, partitions.collect(), false)?)
+    }
+
+    /// What follows these ranges of tables, where it may have replaced records before their read.
+    pub(super) fn superseding_tails(&self, read: &OffsetRanges) -> Result<OffsetRanges> {
+        let mut tails = OffsetRanges::new();
+        for (tp, extent) in self.connection.extents(read.keys().cloned())? {
+            let (start, boundary) = (read[&tp].start.max(extent.start), read[&tp].end);
+            if !self.connection.is_prefix_intact(&tp, start..extent.end, boundary, false)? {
+                tails.insert(tp, boundary..extent.end);
+            }
+        }
+        Ok(tails)
     }
 
     /// Whether a repartitioned source table needs a rebuild, which must not lose expired rows.

@@ -29,6 +29,9 @@ use wellhead_client::{GroupMetadata, TopicPartition, TopicPartitionOffset};
 /// How much of a store is converted at a time.
 const MIGRATION_BATCH_BYTES: usize = 32 << 10;
 
+/// A busy table always has a tail, but each is shorter, and the cleaner spares the active segment.
+const TAIL_READS_MAX: usize = 3;
+
 /// The offsets to commit.
 type Offsets = BTreeMap<TopicPartition, (i64, Checkpoint)>;
 
@@ -305,6 +308,8 @@ impl Deployer<'_> {
     ) -> Result<()> {
         let (plan, now_ms) = (&target.plan, self.connection.clock.wall_ms());
         let (mut ranges, mut rest) = (OffsetRanges::new(), OffsetRanges::new());
+        // What was last read of the tables, and the cleaner may have changed during the read.
+        let (mut unverified, mut tail_reads) = (OffsetRanges::new(), 0..TAIL_READS_MAX);
         for (at, source) in plan.sources().filter(|(at, _)| nodes.contains(at)) {
             let extents = self
                 .connection
@@ -320,9 +325,10 @@ impl Deployer<'_> {
             for (tp, extent) in extents {
                 let mut range = observed.committed.get(&tp).map_or(0..0, consumed);
                 // A compacted prefix lacks the rows that were updated later, so it is no snapshot.
-                let reads_to_end = source.kind == SourceKind::Table
+                let may_advance = source.kind == SourceKind::Table
                     && !source.from_latest
-                    && target.replaces_all_below(at, &tables)
+                    && target.replaces_all_below(at, &tables);
+                let reads_to_end = may_advance
                     && !self.connection.is_prefix_intact(&tp, extent.clone(), range.end, false)?;
                 if reads_to_end || target.is_added_table(observed, at) {
                     range = extent.clone();
@@ -334,7 +340,9 @@ impl Deployer<'_> {
                         .and_modify(|(_, c)| *c = c.clone().with(SYNCED, Some(now_ms)));
                 }
                 rest.insert(tp.clone(), offsets[&tp].0.max(extent.start)..extent.end);
-                ranges.insert(tp, range.start.max(extent.start)..range.end.min(extent.end));
+                let range = range.start.max(extent.start)..range.end.min(extent.end);
+                unverified.extend(may_advance.then(|| (tp.clone(), range.clone())));
+                ranges.insert(tp, range);
             }
         }
         // Several processes commit at different event times. Where no old state fixes the offsets,
@@ -364,6 +372,16 @@ impl Deployer<'_> {
                 with_input_batch(&set, set.len(), |input| {
                     engine.feed(&set.topic, set.partition, input, now_ms)
                 })?;
+            }
+            if reader.remaining.is_empty() && tail_reads.next().is_some() {
+                unverified = self.superseding_tails(&unverified)?;
+                for (tp, tail) in &unverified {
+                    offsets.entry(tp.clone()).and_modify(|(offset, _)| *offset = tail.end);
+                    engine.set_has_unread(&tp.topic, tp.partition, true)?;
+                    next_records.remove(tp);
+                    open.insert(tp.clone());
+                }
+                reader.restart(unverified.clone())?;
             }
             for tp in open.iter().filter(|tp| !reader.remaining.contains_key(tp)) {
                 let stop = next_records.get(tp).map(|set| {

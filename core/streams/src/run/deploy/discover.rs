@@ -110,6 +110,7 @@ impl Deployer<'_> {
             recorded,
             suspects,
             was_rolled_back,
+            has_new_version: false,
             deleted_sinks: Vec::new(),
         };
         self.find_deleted_sinks(&mut observed)?;

@@ -13,6 +13,7 @@ mod partial;
 mod reconcile;
 mod sink_diff;
 mod target;
+mod version;
 
 pub use compacted::CONVERTED;
 pub use discover::sample;
@@ -25,11 +26,12 @@ use super::manifest::{
 use super::ranges::{Connection, partitions_of};
 use super::settings::Settings;
 use super::source_table::SourceTable;
+use super::table_sinks::{has_dead_letters, sink_nodes};
 use super::writer::RecordWriter;
 use super::{Config, Rebuild, topics};
 use crate::engine::{Engine, EngineOptions, RepartitionMode};
 use crate::ops::Functions;
-use crate::plan::{Checked, CheckedNode, Kind, NodeKind, NodeOp, Source, SourceKind};
+use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
 use crate::state::spill::MemoryBudget;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,6 +79,21 @@ pub struct Deployer<'a> {
 /// The offsets of a source partition that the application has processed.
 pub fn consumed(committed: &TopicPartitionOffset) -> Range<i64> {
     checkpoint(committed).get(FIRST_OFFSET).unwrap_or(0).max(0)..committed.offset
+}
+
+/// Why the records before a committed offset cannot all be read again.
+pub fn missing_records(
+    source: &Source,
+    committed: &TopicPartitionOffset,
+    extent: &Range<i64>,
+) -> Option<String> {
+    let (tp, range) = (committed.tp(), consumed(committed));
+    if source.from_latest && checkpoint(committed).get(FIRST_OFFSET).is_none_or(|first| first < 0) {
+        return Some(format!("the offset at which the application began to read {tp} is unknown"));
+    }
+    (extent.start > range.start || extent.end < range.end).then(|| {
+        format!("{tp} no longer has all of the offsets {} to {}", range.start, range.end - 1)
+    })
 }
 
 fn store_node(plan: &Checked, name: &str) -> usize {
@@ -136,10 +153,8 @@ impl Deployer<'_> {
 
     /// Rejects a rebuild that would write records to a stream sink a second time.
     fn check_repeated_output(&self, plan: &Checked, cause: &str) -> Result<()> {
-        let is_stream_sink = |n: &CheckedNode| {
-            n.shape == Kind::Stream && matches!(n.kind, NodeKind::Plan(NodeOp::Sink(_)))
-        };
-        if !self.config.is_exactly_once() || !plan.nodes.iter().any(is_stream_sink) {
+        let has_events = |at: usize| emits_events(plan, at) && !has_dead_letters(plan, at);
+        if !self.config.is_exactly_once() || !sink_nodes(plan).any(|(at, _)| has_events(at)) {
             return Ok(());
         }
         let text = format!(
@@ -190,7 +205,8 @@ impl Deployer<'_> {
     /// One attempt to start. `waiting`: an earlier attempt has asked the members to leave.
     pub fn start(&self, writer: &mut RecordWriter, waiting: bool) -> Result<StartOutcome> {
         let application = &self.config.application;
-        let observed = self.discover()?;
+        let mut observed = self.discover()?;
+        self.check_state_version(&mut observed)?;
         let mut target = self.target(&observed)?;
         self.check_expired_offsets(&observed, &target)?;
         self.check_offsets(&observed, &mut target)?;
@@ -310,6 +326,7 @@ impl Deployer<'_> {
         let records = observed.active.is_some()
             || !options.generations.is_empty()
             || !manifest.sinks.is_empty()
+            || !manifest.state_version.is_empty()
             || manifest.sources.values().any(|source| source.partitions > 1);
         let mut generation = records.then(|| observed.active.as_ref().map_or(0, |a| a.generation));
         let create = |records| {
@@ -342,11 +359,26 @@ impl Deployer<'_> {
             }
             Err(e) => return Err(e),
         }
+        self.check_commit_replicas();
         let counts = observed.counts;
         Ok(StartOutcome::Ready(
             Deployment { plan, options, manifest, generation, plan_end, counts, tables },
             engine,
         ))
+    }
+
+    fn check_commit_replicas(&self) {
+        let topic = topics::commit_topic(self.config).name;
+        if self.config.replication < 1
+            && self.commits.borrow().is_writable()
+            && self.connection.cluster.lacks_replicas(&topic)
+        {
+            tracing::warn!(
+                "{topic} has one replica, so {} stops while that broker is down. Add replicas to \
+                 its internal topics, and set replication.factor=3",
+                self.config.application
+            );
+        }
     }
 
     fn record_sink_ids(&self, manifest: &mut Manifest) -> Result<()> {
@@ -451,7 +483,7 @@ impl Deployer<'_> {
             let partitions = partitions_of(&source.topic, observed.counts[&source.topic]);
             for (tp, extent) in self.connection.extents(partitions)? {
                 let Some(committed) = observed.committed.get(&tp) else { continue };
-                let (range, first) = (consumed(committed), checkpoint(committed).get(FIRST_OFFSET));
+                let range = consumed(committed);
                 if range.is_empty()
                     || observed.is_foreign(committed)
                         && range.end == extent.start
@@ -459,16 +491,8 @@ impl Deployer<'_> {
                 {
                     continue;
                 }
-                if source.from_latest && first.is_none_or(|first| first < 0) {
-                    return Ok(Some(format!(
-                        "the offset at which the application began to read {tp} is unknown"
-                    )));
-                }
-                if extent.start > range.start || extent.end < range.end {
-                    let (first, last) = (range.start, range.end - 1);
-                    return Ok(Some(format!(
-                        "{tp} no longer has all of the offsets {first} to {last}"
-                    )));
+                if let Some(reason) = missing_records(source, committed, &extent) {
+                    return Ok(Some(reason));
                 }
             }
         }

@@ -54,7 +54,7 @@ impl<'a> Reconciler<'a> {
         let plan = &self.target.plan;
         let is_replayed = |sink: &usize| {
             let above = plan.ancestors([*sink]);
-            !self.target.rebuilt_above(&[*sink]).is_empty()
+            (self.target.replays_all || !self.target.rebuilt_above(&[*sink]).is_empty())
                 && plan.sources().all(|(at, _)| !above.contains(&at) || self.replayed.contains(&at))
         };
         let topics = self.sinks.iter().filter(|(_, nodes)| nodes.iter().all(is_replayed));
@@ -68,6 +68,7 @@ impl<'a> Reconciler<'a> {
         let edited = target.edited_sinks(observed);
         for (topic, nodes) in &self.sinks {
             if !target.outdated_sinks.contains(*topic)
+                || target.replays_all
                 || edited.contains(*topic)
                 || !self.replayed_topics().contains(topic.as_str())
                 || !self.has_all_input(topic, nodes)

@@ -13,6 +13,7 @@ use crate::run::manifest::{
     NEW_GENERATION, Partitioning, Placement, WHOLE_SINK, checkpoint,
 };
 use crate::run::placement::{self, PlacementConstraints, SampledKey, SourceSample};
+use crate::run::settings::Settings;
 use crate::run::source_table::SourceTable;
 use crate::run::table_sinks::{definitions, table_sinks};
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +36,8 @@ pub struct ObservedState {
     pub suspects: Vec<MisplacedRecord>,
     /// An earlier release has made the commit record obsolete, and its own offsets are gone.
     pub was_rolled_back: bool,
+    /// `state.version` has changed, and `committed` has the offsets at which its replay ends.
+    pub has_new_version: bool,
     /// The sinks of tables that were deleted since the manifest was recorded.
     pub deleted_sinks: Vec<String>,
 }
@@ -45,7 +48,10 @@ impl ObservedState {
     }
 
     pub fn has_state(&self) -> bool {
-        self.inputs().any(|o| !consumed(o).is_empty() || checkpoint(o).get(HISTORY_LOST).is_some())
+        self.has_new_version
+            || self
+                .inputs()
+                .any(|o| !consumed(o).is_empty() || checkpoint(o).get(HISTORY_LOST).is_some())
     }
 
     /// Whether a partition of a source table can be restored from its changelog.
@@ -106,6 +112,8 @@ pub struct TargetState {
     pub recovered: BTreeSet<String>,
     /// The replay includes rows of a repartition topic that have not reached the sinks.
     pub has_rows_in_flight: bool,
+    /// The replay also covers the tables that have no store.
+    pub replays_all: bool,
     /// The topics to reconcile with their tables, besides those of the rebuilt stores.
     pub outdated_sinks: BTreeSet<String>,
     /// Sources of which records were processed in the wrong partition.
@@ -164,7 +172,12 @@ impl TargetState {
         target.manifest.partial_state.clone_from(&observed.recorded.partial_state);
         target.manifest.sink_ids.clone_from(&observed.recorded.sink_ids);
         target.manifest.source_tables.clone_from(&observed.recorded.source_tables);
+        target.manifest.state_version = Settings::parse(&config.client)?.state_version;
         target.compare(application, observed);
+        if target.replays_all {
+            target.rebuild_all("state.version has changed");
+            target.outdated_sinks.extend(target.manifest.sinks.keys().cloned());
+        }
         for table in SourceTable::all(&target.plan, &target.manifest, application, &observed.counts)
         {
             // A conversion leaves the offset of an unused changelog in the group.
@@ -275,6 +288,7 @@ impl TargetState {
             rebuilds: BTreeMap::new(),
             recovered: BTreeSet::new(),
             has_rows_in_flight: false,
+            replays_all: observed.has_new_version,
             outdated_sinks: BTreeSet::new(),
             misplaced,
         })
@@ -532,6 +546,9 @@ impl TargetState {
 
     /// The nodes that a rebuild has to run.
     pub fn replayed(&self) -> BTreeSet<usize> {
+        if self.replays_all {
+            return (0..self.plan.nodes.len()).collect_btree();
+        }
         self.plan.ancestors(self.rebuilds.keys().map(|store| store_node(&self.plan, store)))
     }
 
@@ -539,6 +556,7 @@ impl TargetState {
     pub fn needs_new_generation(&self, recorded: &Manifest) -> bool {
         let new = self.manifest.options("").generations;
         new.values().any(|generation| *generation == NEW_GENERATION)
+            || self.replays_all
             || !self.outdated_sinks.is_empty()
             || recorded.options("").generations.keys().any(|name| !new.contains_key(name))
     }

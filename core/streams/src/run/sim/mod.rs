@@ -8,6 +8,7 @@
 mod aging;
 mod cluster;
 mod coordinator;
+mod edits;
 mod failover;
 mod group;
 mod log;

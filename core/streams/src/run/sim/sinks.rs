@@ -32,7 +32,7 @@ impl SimApplication {
         last.into_iter().filter_map(|(key, value)| Some((text(key?), text(value?)))).collect()
     }
 
-    fn run_sql(&self, sql: &str) {
+    pub(super) fn run_sql(&self, sql: &str) {
         self.plan.replace(checked(sql));
         self.settle();
         self.stop_all();
@@ -51,7 +51,7 @@ impl SimApplication {
     }
 }
 
-fn query(select: &str) -> String {
+pub(super) fn query(select: &str) -> String {
     format!(
         "CREATE TABLE a (k string KEY, g string, v int) WITH (topic = 'in');
          CREATE TABLE b (id string KEY, g string, v int) WITH (topic = 'other');
@@ -141,7 +141,7 @@ fn an_edit_deletes_no_rows_whose_input_has_expired() {
     assert!(program.sink_rows().contains_key("old"));
 }
 
-fn stream_query(select: &str) -> String {
+pub(super) fn stream_query(select: &str) -> String {
     query(select).replacen("TABLE", "STREAM", 1)
 }
 
