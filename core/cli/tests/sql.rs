@@ -301,6 +301,22 @@ fn a_closed_terminal_stops_queries_gracefully() {
     }
 }
 
+#[test]
+fn a_table_follows_the_edit_of_its_stream() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let s = serve(&dir.path().join("data"));
+    s.ok(&format!("{ORDERS} INSERT INTO orders VALUES ('ann', 10, 1000), ('bob', 2, 2000)"));
+    let script = |least: i32, create: &str| {
+        format!(
+            "{ORDERS} CREATE OR REPLACE STREAM big AS SELECT * FROM orders WHERE amount > {least};
+             {create} TABLE total AS SELECT sum(amount) AS n FROM big; SELECT n FROM total"
+        )
+    };
+    assert_eq!(s.ok(&script(0, "CREATE")), "{\"n\":12}\n");
+    assert!(s.fails(&script(5, "CREATE")).contains("rows of the earlier big"));
+    assert_eq!(s.ok(&script(5, "CREATE OR REPLACE")), "{\"n\":10}\n");
+}
+
 /// A statement is corrected and typed again, as everybody does: what the former one wrote is in no
 /// answer of the new one.
 #[test]

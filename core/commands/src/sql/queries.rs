@@ -9,6 +9,7 @@ use crate::stderr::print_status;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
+use wellhead::streams::edit::reads_history;
 use wellhead::streams::ops::Functions;
 use wellhead::streams::plan::{NodeOp, Plan};
 use wellhead::streams::run::{App, Config, DroppedRecords, ExistingOutput, State};
@@ -138,6 +139,9 @@ impl ContinuousQueries {
         let mut next = catalog.clone();
         next.execute(&mut plan, &identity.statement)?;
         let into = sink(&plan);
+        if creates.is_some() && resolver.has_recreated_source(&identity) {
+            self.follow_replaced_input(admin, &plan, request.existing_output)?;
+        }
         let id = ("application.id".to_owned(), identity.application.clone());
         let mut config = Config::from_pairs(self.properties.iter().cloned().chain([id]))?;
         config.client.extend(self.cluster.properties(&[]));
@@ -190,6 +194,30 @@ impl ContinuousQueries {
             dropped: DroppedRecords::default(),
         });
         Ok(line)
+    }
+
+    /// A query that continued would process the records of a replaced input twice. Without its
+    /// output topic, it starts over.
+    fn follow_replaced_input(
+        &self,
+        admin: &Admin,
+        plan: &Plan,
+        existing_output: ExistingOutput,
+    ) -> Outcome {
+        let (checked, into) = (plan.check()?, sink(plan));
+        let mut derived = self.running.iter().filter(|q| q.creates.is_some()).map(|q| &q.into);
+        let Some(input) = derived.find(|topic| reads_history(&checked, topic)) else {
+            return Ok(());
+        };
+        let timeout = self.cluster.timeout;
+        if admin.describe_topics(&[&into], timeout)?.iter().all(|t| t.partitions.is_empty()) {
+            return Ok(());
+        } else if existing_output != ExistingOutput::Replaced {
+            let why = format!("{into} holds rows of the earlier {input}, which was replaced");
+            return Err(Failure::new(why).hint("CREATE OR REPLACE computes them again.").into());
+        }
+        admin.delete_topics(&[&into], timeout)?.into_iter().try_for_each(|(_, deleted)| deleted)?;
+        Ok(())
     }
 
     /// Adds dates, times and intervals to the stored schema. The sink knows only physical types.

@@ -118,6 +118,12 @@ impl<'a> Resolver<'a> {
         Ok(identity)
     }
 
+    /// Whether a source topic was created again since the query last started.
+    pub fn has_recreated_source(&self, identity: &Identity) -> bool {
+        let recorded = self.records.get(&identity.application);
+        recorded.is_some_and(|old| old.route != identity.fingerprint.route)
+    }
+
     /// The statement as a new query, and then as release 0.2.0 read it, if that has other keys.
     fn readings(&self, catalog: &Catalog, statement: &Statement) -> Result<Vec<Identity>> {
         let read = |statement: Statement| {
