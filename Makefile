@@ -334,6 +334,7 @@ fuzz: ## the fuzz targets, two at a time, SECONDS=60 each; FUZZ_ASAN=1 adds Addr
 	@tests/fuzz/run.sh $(SECONDS)
 
 soak: export WELLHEAD_BIN := $(BIN)/wellhead
+soak: export WELLHEAD_EDIT_SEEDS := 20
 soak: build sim-bugs soak-border hostile ## ten times the seeds, more kills, leak checks
 	@$(SIM)/wellhead-sim --seeds 20000 --from 2000
 	@$(SIM)/wellhead-quorum-sim --seeds 1000 --from 101

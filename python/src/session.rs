@@ -78,7 +78,7 @@ impl Script {
     /// The last statement at its position in the script, if it is a one-off query.
     fn one_off(&self) -> Option<String> {
         let last = self.statements.last().filter(|s| is_one_off(s));
-        last.map(wellhead_session::stored::positioned_text)
+        last.map(ScriptStatement::positioned_text)
     }
 
     fn is_continuous(&self) -> bool {

@@ -8,6 +8,7 @@ pub use wellhead_session::stored::definitions::{
 };
 pub use wellhead_session::stored::protocol::{ObjectId, PREFIX, to_json};
 
+use crate::edit::EditState;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,6 +38,8 @@ pub struct Object {
     pub relation: Option<Relation>,
     pub job: Option<Job>,
     pub desired: DesiredState,
+    #[serde(default)]
+    pub edit: EditState,
 }
 
 /// A stream, table or view.
@@ -101,6 +104,11 @@ impl Object {
     pub fn needs_node(&self) -> bool {
         self.job.is_some() || self.is_dropped()
     }
+    /// An edit keeps it stopped, until other objects have done their part.
+    pub fn is_held(&self) -> bool {
+        self.desired == DesiredState::Running
+            && !(self.edit.awaits_ready.is_empty() && self.edit.awaits_stop.is_empty())
+    }
     /// The memory that it takes from its node's budget.
     pub fn reserved_bytes(&self) -> u64 {
         let running = self.job.as_ref().filter(|_| self.desired == DesiredState::Running);
@@ -129,6 +137,7 @@ impl Object {
             relation: None,
             job: None,
             desired: DesiredState::Unreadable(e.to_string()),
+            edit: EditState::default(),
         })
     }
 }
@@ -182,6 +191,9 @@ impl Catalog {
         }
     }
 
+    pub fn put(&mut self, object: &Object) {
+        self.apply(&[object_record(object.id, Some(object))]);
+    }
     pub fn records(&self) -> Vec<Record> {
         self.records.iter().map(|(key, value)| (key.clone(), Some(value.to_string()))).collect()
     }

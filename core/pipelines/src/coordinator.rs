@@ -7,9 +7,10 @@ use crate::catalog::{
     CATALOG_BYTES_MAX, Catalog, DesiredState, Object, ObjectId, Record, object_record,
     placement_record,
 };
+use crate::edit::sequence;
 use crate::protocol::{CatalogUpdate, QueryState, Report, Snapshot, Status, Version, try_again};
 use crate::scheduler::{Candidate, schedule};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use wellhead_base::{Code, Error, Result};
 
 /// A node loses its queries when the controller fences it, or after this long without a heartbeat.
@@ -57,31 +58,35 @@ impl Coordinator {
         }
     }
 
-    /// Stores an object that was validated against the version `base`.
-    pub fn commit(&mut self, cx: &mut Context<'_>, base: Version, object: &Object) -> Result<()> {
+    /// Stores the objects of one statement, which was validated against the version `base`.
+    pub fn commit(&mut self, cx: &mut Context<'_>, base: Version, all: &[Object]) -> Result<()> {
         if base != self.version {
             return Err(try_again("other statements keep changing the catalog"));
         }
-        let record = object_record(object.id, Some(object));
-        let is_redefined = self.catalog.get(object.id).is_none_or(|old| {
-            (&old.statement, &old.relation, &old.job)
-                != (&object.statement, &object.relation, &object.job)
+        let records: Vec<_> = all.iter().map(|o| object_record(o.id, Some(o))).collect();
+        let redefined = all.iter().find(|new| {
+            self.catalog.get(new.id).is_none_or(|old| {
+                (&old.statement, &old.relation, &old.job)
+                    != (&new.statement, &new.relation, &new.job)
+            })
         });
-        let bytes = self.catalog.bytes() + record.1.as_ref().map_or(0, String::len);
-        if is_redefined && bytes > CATALOG_BYTES_MAX {
+        let added: usize = records.iter().flat_map(|(_, value)| value).map(String::len).sum();
+        if let Some(object) = redefined
+            && self.catalog.bytes() + added > CATALOG_BYTES_MAX
+        {
             let why = format!(
                 "{} does not fit into the catalog's {CATALOG_BYTES_MAX} bytes: drop unused objects",
                 object.name
             );
             return Err(Error::new(Code::POLICY_VIOLATION, why));
         }
-        self.write(cx, vec![record], Some(object.id))
+        self.write(cx, records, all.first().map(|object| object.id))
     }
 
     pub fn heartbeat(&mut self, cx: &mut Context<'_>, node: i32, report: Report) -> Result<()> {
         let joined_ms = self.members.get(&node).map_or(cx.now_ms, |member| member.joined_ms);
         self.members.insert(node, Member { report, joined_ms, heartbeat_ms: cx.now_ms });
-        let mut records = Vec::new();
+        let mut records = self.advance_edits();
         for object in self.catalog.assigned_to(node) {
             let id = object.id;
             match (self.reported(object).map(|status| status.state), &object.desired) {
@@ -98,6 +103,39 @@ impl Coordinator {
             }
         }
         self.write(cx, records, None)
+    }
+
+    fn advance_edits(&self) -> Vec<Record> {
+        let state = |o: &Object| self.reported(o).map(|status| status.state);
+        let is_ready =
+            |o: &Object| matches!(state(o), Some(QueryState::Running | QueryState::Waiting));
+        let has_stopped = |o: &Object| {
+            !o.is_held()
+                || self.catalog.node_of(o.id).is_none()
+                || state(o) == Some(QueryState::Paused)
+        };
+        let advanced = (self.catalog.live())
+            .filter_map(|o| sequence::advance(&self.catalog, o, &is_ready, &has_stopped));
+        advanced.map(|object| object_record(object.id, Some(&object))).collect()
+    }
+
+    /// A query that this object waits for, directly or not, and that needs its owner's attention.
+    fn blocker<'a>(&'a self, object: &'a Object) -> Option<&'a Object> {
+        let (mut open, mut seen) = (vec![object], BTreeSet::new());
+        while let Some(waiting) = open.pop() {
+            let ids = waiting.edit.awaits_ready.iter().filter(|id| seen.insert(**id));
+            for awaited in ids.filter_map(|id| self.catalog.get(*id)) {
+                // One failure is normal during a failover.
+                let fails = |s: &Status| s.state == QueryState::Failed && s.restarts > 1;
+                if matches!(awaited.desired, DesiredState::Paused | DesiredState::Parked)
+                    || self.reported(awaited).is_some_and(fails)
+                {
+                    return Some(awaited);
+                }
+                open.push(awaited);
+            }
+        }
+        None
     }
 
     pub fn snapshot(&self, now_ms: i64, known: Version, with_statuses: bool) -> Snapshot {
@@ -194,6 +232,12 @@ impl Coordinator {
                      wellhead.queries.node.memory.bytes",
                     object.reserved_bytes()
                 ));
+            }
+            DesiredState::Running if object.is_held() || status.state == QueryState::Paused => {
+                status.state = QueryState::Pending;
+                status.error = self.blocker(object).map(|Object { name, .. }| {
+                    format!("it waits for the edit of {name}, which is paused or has failed")
+                });
             }
             DesiredState::Running | DesiredState::Paused => {}
         }

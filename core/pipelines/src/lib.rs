@@ -4,6 +4,7 @@
 //! | module | responsibility | I/O |
 //! |---|---|---|
 //! | `catalog` | the stored objects and their records | none |
+//! | `edit` | what a replacement does to a query and its dependents | none |
 //! | `scheduler` | placing queries on nodes | none |
 //! | `coordinator` | the catalog leader's state machine | none |
 //! | `supervisor` | one query's state machine on its node | none |
@@ -12,6 +13,7 @@
 
 mod catalog;
 mod coordinator;
+mod edit;
 mod protocol;
 mod scheduler;
 mod server;

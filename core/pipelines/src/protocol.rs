@@ -18,7 +18,10 @@ pub enum NodeRequest {
     /// Stores the object if the catalog still has the version `base`.
     Commit {
         base: Version,
-        object: Object,
+        object: Box<Object>,
+        /// What an edit changes with it. Empty until the upgrade from release 0.3 is finalized.
+        #[serde(default)]
+        dependents: Vec<Object>,
     },
     CatchUp(ObjectId),
 }

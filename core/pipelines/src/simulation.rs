@@ -5,9 +5,11 @@
 //! producer that writes 0, 1, 2 and so on. `WELLHEAD_QUERY_SEEDS` sets the number of seeds.
 
 use crate::catalog::{
-    CATALOG_BYTES_MAX, Catalog, DesiredState, Job, Object, ObjectId, Record, Work,
+    CATALOG_BYTES_MAX, Catalog, DesiredState, Job, Object, ObjectId, Record, Relation, Work,
 };
 use crate::coordinator::{Context, Coordinator};
+use crate::edit::impact::{self, Impact};
+use crate::edit::sequence;
 use crate::protocol::{CatalogUpdate, QueryState, Report, Version, try_again};
 use crate::supervisor::{Action, Assignment, Supervisor};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +33,7 @@ enum Bug {
     PauseDoesNotFence,
     RestartWithoutConfirmation,
     VersionNotCompared,
+    EditNotOrdered,
 }
 
 #[derive(Default)]
@@ -105,7 +108,13 @@ impl World {
     fn statement(&mut self, node: usize, name: u64, desired: DesiredState) {
         let (base, catalog, _) = self.nodes[node].known.clone();
         let (name, revision) = (format!("q{name}"), self.now_ms as u64);
-        let (reads, writes, plan) = Default::default();
+        if catalog.all().any(|object| object.edit.truncates) && catalog.named(&name).is_none() {
+            return;
+        }
+        let (writes, plan, definition) = Default::default();
+        let reads = BTreeSet::from_iter((name == "q1").then(|| "q0".to_owned()));
+        let relation = Some(Relation { topic: Some(name.clone()), is_stream: true, definition });
+        let edit = catalog.named(&name).map(|old| old.edit.clone()).unwrap_or_default();
         let object = Object {
             id: catalog.named(&name).map_or(ObjectId(revision), |old| old.id),
             revision,
@@ -114,7 +123,7 @@ impl World {
             statement: String::new(),
             uses: BTreeSet::new(),
             created_topics: BTreeSet::new(),
-            relation: None,
+            relation,
             job: Some(Job {
                 work: Work::Query { plan },
                 reads,
@@ -123,16 +132,39 @@ impl World {
                 rule_version: None,
             }),
             desired,
+            edit,
         };
         let ignores_base = self.bug == Some(Bug::VersionNotCompared);
         let committed = self.on_leader(|leader, cx| {
             let base = if ignores_base { leader.snapshot(0, base, false).version } else { base };
-            leader.commit(cx, base, &object)
+            leader.commit(cx, base, std::slice::from_ref(&object))
         });
         if committed.is_ok() {
             self.acknowledged.insert(object.id, object);
         } else if object.is_dropped() {
             self.acknowledged.remove(&object.id);
+        }
+    }
+
+    /// Refills the topic of `q0`, which `q1` reads.
+    fn edit_chain(&mut self, node: usize) {
+        let (base, catalog, _) = self.nodes[node].known.clone();
+        let Some((writer, reader)) = catalog.named("q0").zip(catalog.named("q1")) else { return };
+        if catalog.all().any(|object| object.is_dropped()) {
+            return;
+        }
+        let revision = self.now_ms as u64;
+        let mut jobs = [(writer, impact::Action::Refill), (reader, impact::Action::Continue)]
+            .map(|(old, action)| Impact { action, ..Impact::new(old) });
+        let predecessors = sequence::order(&catalog, &mut jobs, &|| Ok(revision + 1)).unwrap();
+        let mut all = [jobs.map(|job| job.object).to_vec(), predecessors].concat();
+        for object in &mut all {
+            object.revision = revision;
+            object.edit.awaits_ready.retain(|_| self.bug != Some(Bug::EditNotOrdered));
+        }
+        self.acknowledged.remove(&writer.id);
+        if self.on_leader(|leader, cx| leader.commit(cx, base, &all)).is_ok() {
+            self.acknowledged.extend(all.into_iter().map(|object| (object.id, object)));
         }
     }
 
@@ -149,6 +181,7 @@ impl World {
             0..=3 => DesiredState::Running,
             4 => DesiredState::Paused,
             5 => DesiredState::Dropped { delete_topic_id: None },
+            6 => return self.edit_chain(node),
             _ => return,
         };
         let name = self.rng.below(NAMES);
@@ -194,6 +227,8 @@ impl World {
                     supervisor.fail(now_ms, "an error");
                 }
                 Action::Start => {
+                    let mut predecessors = catalog.all().filter(|o| o.edit.truncates);
+                    check(predecessors.all(|o| o.name != object.name), "a refill starts early")?;
                     output.epoch += u64::from(bug != Some(Bug::OldInstanceNotFenced));
                     check(instance.replace(*output).is_none(), "an instance was not stopped")?;
                     supervisor.report(now_ms, QueryState::Starting, None);
@@ -253,7 +288,13 @@ impl World {
         for id in self.log.all().map(|object| object.id).chain(before.keys().copied()) {
             let count = |all: &BTreeMap<ObjectId, Output>| all.get(&id).map_or(0, |o| o.count);
             let written = (count(&self.outputs) - count(&before)) as i64;
-            if self.log.get(id).is_some_and(|object| object.desired == DesiredState::Running) {
+            let is_paused =
+                |id| self.log.get(id).is_some_and(|o| o.desired == DesiredState::Paused);
+            let should_run = |o: &Arc<Object>| {
+                o.desired == DesiredState::Running
+                    && !o.edit.awaits_ready.iter().copied().any(is_paused)
+            };
+            if self.log.get(id).is_some_and(should_run) {
                 check(written == duration_ms / STEP_MS, "a query does not run steadily")?;
             } else {
                 check(written == 0, "a stopped query writes")?;
@@ -305,6 +346,7 @@ fn planted_bugs_are_found() {
         (Bug::PauseDoesNotFence, "a stopped query writes"),
         (Bug::RestartWithoutConfirmation, "a query does not run steadily"),
         (Bug::VersionNotCompared, "two objects have one name"),
+        (Bug::EditNotOrdered, "a refill starts early"),
     ] {
         assert!((0..300).any(|seed| simulate(seed, Some(bug)) == Err(violation)), "{bug:?}");
     }
@@ -349,7 +391,11 @@ fn a_full_catalog_refuses_definitions_but_not_drops() {
     let mut commit = |object: &Object| {
         world
             .on_leader(|leader, cx| {
-                leader.commit(cx, leader.snapshot(0, Version::default(), false).version, object)
+                leader.commit(
+                    cx,
+                    leader.snapshot(0, Version::default(), false).version,
+                    std::slice::from_ref(object),
+                )
             })
             .is_ok()
     };
@@ -375,7 +421,7 @@ fn a_node_gets_only_the_changes_that_it_missed() {
         let base = snapshot(&mut world, Version::default()).version;
         copies.push((base, Arc::new(world.log.clone())));
         let changed = Object { revision, ..object.clone() };
-        world.on_leader(|leader, cx| leader.commit(cx, base, &changed)).unwrap();
+        world.on_leader(|leader, cx| leader.commit(cx, base, &[changed])).unwrap();
     }
     for (behind, (known, mut catalog)) in (1..).zip(copies.into_iter().rev()) {
         let update = snapshot(&mut world, known).update;

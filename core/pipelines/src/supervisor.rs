@@ -64,6 +64,10 @@ impl Supervisor {
         if self.started_ms.is_some() {
             return Action::Observe;
         }
+        let may_run = object.desired == DesiredState::Running && !object.is_held();
+        if may_run && self.status.state == QueryState::Paused {
+            self.status.state = QueryState::Pending;
+        }
         let is_due = self.failure.as_ref().is_none_or(|(failed_ms, _)| {
             confirmed_ms > failed_ms && now_ms >= failed_ms + self.backoff_ms
         });
@@ -72,12 +76,12 @@ impl Supervisor {
             return Action::Wait;
         }
         match object.desired {
-            DesiredState::Running => {
+            DesiredState::Running if may_run => {
                 self.status.restarts += u32::from(self.failure.is_some());
                 self.started_ms = Some(now_ms);
                 Action::Start
             }
-            DesiredState::Paused | DesiredState::Parked => Action::Fence,
+            DesiredState::Running | DesiredState::Paused | DesiredState::Parked => Action::Fence,
             DesiredState::Dropped { .. } => Action::CleanUp,
             DesiredState::Unreadable(_) => Action::Wait,
         }

@@ -73,6 +73,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
         wellhead_session::Session::new(Namespace::new(&properties, cluster.timeout)?, options);
     let mut session = Session::new(cluster, sql, json, signals.clone(), args.state_dir.clone());
     session.uses_server = args.server;
+    session.is_dry_run = args.dry_run;
     session.parameters = parameters;
     session.queries.replicas = args.replication_factor.unwrap_or(-1);
     session.queries.properties = streams_properties;
@@ -151,7 +152,7 @@ fn finish(session: &mut Session, args: &Sql, signals: &Signals) -> CommandResult
         return if signals.shutdown_requested() || signals.interrupts() > 0 {
             Ok(())
         } else {
-            if args.server && args.data.is_some() {
+            if args.server && args.data.is_some() && !args.dry_run {
                 session.catch_up_stored();
             }
             session.queries.catch_up()

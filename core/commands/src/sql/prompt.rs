@@ -40,6 +40,7 @@ With `wellhead sql --server`, the cluster stores and runs them.";
 const SERVER_HELP: &str = "Statements end with ; and the cluster stores what they create.
   CREATE [OR REPLACE] STREAM | TABLE name (column type [KEY], ...) WITH (topic = '...')
   CREATE [OR REPLACE] STREAM | TABLE name AS SELECT ...
+  CREATE [OR REPLACE] QUERY name AS INSERT INTO name SELECT ...
   CREATE [OR REPLACE] SINK name FROM name WITH (connection = '...')
   INSERT INTO name SELECT ... | VALUES (...)
   SELECT ... FROM table WHERE key = ...   a pull query; any other SELECT runs in this command

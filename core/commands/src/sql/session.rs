@@ -31,6 +31,7 @@ pub struct Session {
     pub queries: ContinuousQueries,
     /// With it, the session runs only reads itself.
     pub uses_server: bool,
+    pub is_dry_run: bool,
     pub parameters: Parameters,
     json: bool,
     /// Suppresses status messages.
@@ -56,6 +57,7 @@ impl Session {
             sql,
             json,
             uses_server: false,
+            is_dry_run: false,
             parameters: Parameters::new(),
             quiet: false,
             signals,
@@ -110,18 +112,22 @@ impl Session {
     }
 
     fn run_script(&mut self, text: &str) -> CommandResult {
+        if self.is_dry_run {
+            return self.dry_run(text);
+        }
         let go_on = self.signals.not_interrupted();
         let statements = pipelines::parse_script(text)?;
         let standard: Vec<_> =
             statements.iter().filter_map(|s| Some((s.standard()?.clone(), s.position))).collect();
-        if !self.uses_server && standard.len() < statements.len() {
+        let is_stored = |s: &ScriptStatement| s.standard().is_none() || s.create_query().is_some();
+        if !self.uses_server && statements.iter().any(is_stored) {
             let error = sql::parse_script(text).err().map(Failure::from);
             let error = error.unwrap_or_else(|| Failure::new("The session has no stored queries"));
             return Err(error.hint("This statement needs `wellhead sql --server`."));
         }
         for (i, statement) in statements.iter().enumerate().take_while(|_| go_on()) {
             let outcome = if self.uses_server {
-                self.run_on_server(statement)
+                self.run_on_server(&statements, i)
             } else {
                 self.run(statement, &standard[i].0, &standard[i + 1..])
             };
@@ -133,19 +139,26 @@ impl Session {
         Ok(())
     }
 
-    fn run_on_server(&mut self, statement: &ScriptStatement) -> Outcome {
+    fn dry_run(&mut self, script: &str) -> CommandResult {
         self.check_reachable()?;
-        if is_read(statement) {
-            return self.read(statement);
+        let report = self.sql.names.client.dry_run(script, self.cluster.timeout);
+        print::plan(self.json, &report.map_err(|e| self.cluster.failure(&e))?.message)
+    }
+
+    fn run_on_server(&mut self, script: &[ScriptStatement], at: usize) -> Outcome {
+        self.check_reachable()?;
+        if is_read(&script[at]) {
+            return self.read(&script[at]);
         }
-        let result = self.sql.names.client.execute_statement(statement, self.cluster.timeout);
+        let result = self.sql.names.client.execute_in_script(script, at, self.cluster.timeout);
         let result = result.map_err(|e| match e.code {
             // The cause is in the message, and is rarely an unreachable broker.
             Code::TIMED_OUT => e.into(),
             _ => self.cluster.failure(&e),
         })?;
-        // Even a quiet script reports a query that was stored but does not run as written.
+        // Even a quiet script reports an edit, and a query that does not run as written.
         if !self.quiet
+            || result.message.starts_with("Replaced ")
             || result.message.contains(" (state ")
             || result.message.contains("\nWarning: ")
         {

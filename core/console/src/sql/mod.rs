@@ -52,8 +52,8 @@ fn apply_script(request: &Request<'_>, script: &str) -> Result<Value> {
         return Err(query.position.annotate(&Error::invalid_arg(why)));
     }
     let mut messages = Vec::new();
-    for statement in &statements {
-        match request.session.names.client.execute_statement(statement, STATEMENT_TIMEOUT) {
+    for at in 0..statements.len() {
+        match request.session.names.client.execute_in_script(&statements, at, STATEMENT_TIMEOUT) {
             Ok(result) => messages.push(result.message),
             Err(e) if messages.is_empty() => return Err(e),
             Err(e) => {

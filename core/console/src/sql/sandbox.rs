@@ -10,7 +10,8 @@ use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
 /// Parses a script, and refuses options that name a file or a URL.
 pub fn parse(script: &str) -> Result<Vec<ScriptStatement>> {
     let statements = parse_script(script)?;
-    for statement in &statements {
+    let explained = statements.last().and_then(ScriptStatement::explained_script);
+    for statement in statements.iter().chain(&parse_script(&explained.unwrap_or_default())?) {
         check_options(&statement.command).map_err(|e| statement.position.annotate(&e))?;
     }
     Ok(statements)

@@ -1,15 +1,18 @@
 //! Compiles CREATE and INSERT ... SELECT into a catalog object. It opens no path, and no URL but
 //! that of the configured schema registry.
 
+mod insert;
+
 use super::instance::load_plan;
 use super::session::Session;
 use super::upgrade;
 use crate::catalog::{DesiredState, Job, Object, ObjectId, Relation, Work, to_stored};
+use crate::edit::EditState;
 use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::plan::{JsonText, NodeOp, Plan, Sink, Source, SourceKind};
-use wellhead_streams::sql::stored::{Command, CreateSink};
+use wellhead_streams::sql::stored::{Command, CreateSink, ScriptStatement};
 use wellhead_streams::sql::{self, Kind, Options, Statement};
 use wellhead_streams::{Format, Scalar};
 
@@ -19,17 +22,37 @@ const NAME_BYTES_MAX: usize = 249;
 
 pub enum Compiled {
     /// With the partition count for a declared topic that does not exist.
-    New { object: Object, partitions: Option<i32>, warning: Option<String> },
+    New { object: Box<Object>, partitions: Option<i32>, warning: Option<String> },
     /// The object of this name already does what the statement asks for.
     Exists(String),
 }
 
-pub fn compile(session: &Session<'_>, request: &Execute, command: &Command) -> Result<Compiled> {
-    let compiler = Compiler { session, request, catalog: session.sql_catalog(), warning: None };
+/// A stored object that is compiled again, because what it uses is replaced.
+#[derive(Clone, Copy)]
+pub struct Dependent<'a> {
+    pub old: &'a Object,
+    /// Its statement may have another meaning now, also if its source topics are read as before.
+    pub has_edited_input: bool,
+}
+
+pub fn compile(
+    session: &Session<'_>,
+    request: &Execute,
+    statement: &ScriptStatement,
+    dependent: Option<Dependent<'_>>,
+) -> Result<Compiled> {
+    let (catalog, mut text) = (session.sql_catalog(), statement.text.as_str());
+    let mut command = &statement.command;
+    if let Command::DryRun(inner) = command {
+        (command, text) = (inner, text.get("EXPLAIN".len()..).unwrap_or_default().trim_start());
+    }
+    let compiler = Compiler { session, request, text, dependent, catalog, warning: None };
     match command {
         Command::CreateSink(sink) => compiler.sink(sink),
         Command::Standard(Statement::Replace(inner)) => compiler.relation((**inner).clone(), true),
-        Command::Standard(insert @ Statement::Insert { into, .. }) => compiler.insert(into, insert),
+        Command::Standard(insert @ Statement::Insert { into, .. }) => {
+            compiler.insert(into, insert, statement.create_query())
+        }
         Command::Standard(other) => compiler.relation(other.clone(), false),
         _ => Err(not_explainable()),
     }
@@ -38,6 +61,8 @@ pub fn compile(session: &Session<'_>, request: &Execute, command: &Command) -> R
 struct Compiler<'a> {
     session: &'a Session<'a>,
     request: &'a Execute,
+    text: &'a str,
+    dependent: Option<Dependent<'a>>,
     catalog: sql::Catalog,
     warning: Option<String>,
 }
@@ -57,6 +82,7 @@ impl Compiler<'_> {
         self.inline_files(with)?;
         let mut job_option = |name| if has_query { take(with, name) } else { None };
         let (memory, dead_letters) = (job_option("memory"), job_option("dead_letter_topic"));
+        object.edit.backfill = parse_backfill(job_option("backfill"))?;
 
         self.catalog = self.session.resolve(&statement)?.catalog;
         let old_source = self.source_of(&object.name);
@@ -87,37 +113,10 @@ impl Compiler<'_> {
             _ => self.check_replacement(&object, old_source.as_ref().zip(entry.source.as_ref()))?,
         }
         Ok(Compiled::New {
-            object,
+            object: Box::new(object),
             partitions: entry.sink.as_ref().and_then(|s| s.partitions),
             warning: self.warning,
         })
-    }
-
-    fn insert(mut self, into: &str, statement: &Statement) -> Result<Compiled> {
-        let (stored, into) = (&self.session.catalog, self.catalog.find(into)?.0.name.clone());
-        let mut names = (1..=stored.all().count() + 1).map(|n| format!("insert_{into}_{n}"));
-        let name = names.find(|name| stored.named(name).is_none()).expect("one of them is free");
-        let mut object = self.new_object(&name)?;
-        self.catalog = self.session.resolve(statement)?.catalog;
-        let mut plan = self.plan(statement, &mut object)?;
-        let job = self.query(&plan, None)?;
-        // Running a script again must not insert every row twice.
-        // Another release, or a wider inferred schema, gives the same statement another plan.
-        let released = Work::Query { plan: self.stored(&plan.with_released_rules()) };
-        let is_same = |o: &Object, j: &Job| {
-            j.work == job.work
-                || j.work == released
-                || o.relation.is_none()
-                    && sql::parse_one(&o.statement)
-                        .is_ok_and(|s| s.to_string() == statement.to_string())
-        };
-        if let Some((same, _)) = stored.jobs().find(|(o, j)| is_same(o, j)) {
-            return Ok(Compiled::Exists(same.name.clone()));
-        }
-        object.uses.insert(into);
-        self.fit_to_release(&mut plan, &object)?;
-        object.job = Some(self.query(&plan, None)?);
-        Ok(Compiled::New { object, partitions: None, warning: self.warning })
     }
 
     fn sink(mut self, statement: &CreateSink) -> Result<Compiled> {
@@ -140,7 +139,7 @@ impl Compiler<'_> {
             rule_version: None,
         });
         self.check_replacement(&object, None)?;
-        Ok(Compiled::New { object, partitions: None, warning: self.warning })
+        Ok(Compiled::New { object: Box::new(object), partitions: None, warning: self.warning })
     }
 
     /// An empty object for this name. None if IF NOT EXISTS applies. A replacement keeps the id,
@@ -148,11 +147,17 @@ impl Compiler<'_> {
     fn object(&self, name: &str, replace: bool, if_not_exists: bool) -> Result<Option<Object>> {
         match self.session.catalog.named(name) {
             None => self.new_object(name).map(Some),
-            Some(old) if replace => {
+            Some(old) if replace || self.dependent.is_some() => {
                 self.session.check_may_manage(old)?;
                 let is_paused = old.desired == DesiredState::Paused;
                 let desired = if is_paused { DesiredState::Paused } else { DesiredState::Running };
-                Ok(Some(Object { id: old.id, desired, ..self.new_object(&old.name)? }))
+                Ok(Some(Object {
+                    id: old.id,
+                    desired,
+                    created_topics: old.created_topics.clone(),
+                    edit: old.edit.clone(),
+                    ..self.new_object(&old.name)?
+                }))
             }
             Some(_) if if_not_exists => Ok(None),
             Some(old) => Err(Error::invalid_arg(format!(
@@ -173,12 +178,13 @@ impl Compiler<'_> {
             revision: self.request.request_id,
             name: name.to_owned(),
             owner: self.session.caller.clone(),
-            statement: self.request.text.trim().to_owned(),
+            statement: self.text.to_owned(),
             uses: BTreeSet::new(),
             created_topics: BTreeSet::new(),
             relation: None,
             job: None,
             desired: DesiredState::Running,
+            edit: EditState::default(),
         })
     }
 
@@ -239,7 +245,8 @@ impl Compiler<'_> {
         if let Some((_, Job { work: Work::Query { plan: stored }, .. })) = self.repeated(object)
             && let Ok(stored) = load_plan(node, caller, stored)
         {
-            self.warning = upgrade::keep_released(plan, stored);
+            let is_current = self.dependent.is_none_or(|dependent| !dependent.has_edited_input);
+            self.warning = upgrade::keep_released(plan, stored, is_current);
         }
         if self.warning.is_none() && !node.host.standard_sql_enabled()? {
             self.warning = upgrade::downgrade(plan)?;
@@ -273,8 +280,7 @@ impl Compiler<'_> {
         })
     }
 
-    /// The records that a query has written stay, and other objects keep their compiled plans. So a
-    /// replacement must be readable in the old way, and the old records in the new way.
+    /// The records that a query has written may stay, so a replacement must be able to read them.
     fn check_replacement(&self, new: &Object, sources: Option<(&Source, &Source)>) -> Result<()> {
         let Some(old) = self.session.catalog.get(new.id) else { return Ok(()) };
         let refused = |what: &str| {
@@ -290,10 +296,7 @@ impl Compiler<'_> {
             return refused("add or remove a query");
         }
         let Some((was, is)) = sources.filter(|_| old.job.is_some() || dependent.is_some()) else {
-            return match dependent.filter(|_| old.relation != new.relation) {
-                Some(user) => refused(&format!("change what {} uses", user.name)),
-                None => Ok(()),
-            };
+            return Ok(());
         };
         let format = |s: &Source| [&s.format, &s.key_format].map(std::mem::discriminant);
         let is_positional = matches!(was.format, Format::Csv { .. } | Format::Avro { .. });
@@ -305,17 +308,8 @@ impl Compiler<'_> {
             return refused("change the format, or the columns of a format without field names");
         }
         for column in &was.fields {
-            match (is.fields.iter().find(|new| new.name == column.name), dependent) {
-                (Some(new), _) if new.ty != column.ty => {
-                    return refused(&format!("change the type of the column {}", column.name));
-                }
-                (None, Some(user)) => {
-                    return refused(&format!(
-                        "remove {}, which {} may use",
-                        column.name, user.name
-                    ));
-                }
-                _ => {}
+            if is.fields.iter().any(|new| new.name == column.name && new.ty != column.ty) {
+                return refused(&format!("change the type of the column {}", column.name));
             }
         }
         Ok(())
@@ -341,6 +335,11 @@ fn take(options: &mut Options, name: &str) -> Option<String> {
 
 fn text(value: Scalar) -> String {
     if let Scalar::String(text) = value { text } else { value.to_string().to_lowercase() }
+}
+
+fn parse_backfill(option: Option<String>) -> Result<Option<bool>> {
+    let parsed = option.map(|text| text.to_lowercase().parse()).transpose();
+    parsed.map_err(|_| Error::invalid_arg("the option backfill must be true or false"))
 }
 
 /// Bytes, or a number with a binary unit.

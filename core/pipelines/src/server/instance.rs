@@ -197,6 +197,8 @@ fn config(
         ("fetch.error.backoff.ms", "100".to_owned()),
         ("fetch.wait.max.ms", fetch_wait_ms.to_owned()),
         ("sink.exclusive", object.relation.as_ref().is_some_and(|r| !r.is_stream).to_string()),
+        ("state.version", object.edit.state_version()),
+        ("state.rebuild", if object.edit.is_partial { "partial" } else { "auto" }.to_owned()),
         ("state.max.bytes", memory_bytes.max(1 << 20).to_string()),
     ];
     let own = own.map(|(name, value)| (name.to_owned(), value));
@@ -225,6 +227,7 @@ pub fn fence(node: &Node, object: &Object) -> Result<()> {
 pub fn clean_up(node: &Node, object: &Object) -> Result<()> {
     fence(node, object)?;
     let (client, group) = (node.admin(&Identity::node())?, object.id.application());
+    super::refill::truncate(node, &client, object)?;
     let admin = &client.admin;
     if has_application(object) {
         let found = admin.describe_groups(&[&group], REQUEST_TIMEOUT)?.into_iter();

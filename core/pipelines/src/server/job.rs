@@ -2,6 +2,7 @@
 
 use super::instance::{self, Instance};
 use super::node::{Node, Wakeup, catch_panic, lower_priority, spawn};
+use super::refill;
 use crate::catalog::Object;
 use crate::protocol::{QueryState, Status};
 use crate::supervisor::{Action, Assignment, Supervisor};
@@ -72,8 +73,8 @@ impl JobThread {
 
     pub fn confirm(&self, assignment: Assignment) {
         let status = self.status();
-        let is_waiting =
-            status.revision != assignment.object.revision || status.state == QueryState::Failed;
+        let is_waiting = status.revision != assignment.object.revision
+            || matches!(status.state, QueryState::Failed | QueryState::Paused);
         *self.shared.assignment.lock() = Some(assignment);
         if is_waiting {
             self.shared.wakeup.set();
@@ -213,6 +214,9 @@ impl Driver {
             && std::mem::replace(&mut self.checked, changes) != changes
         {
             instance::check_sources_exist(&self.node, object)?;
+        }
+        if instance.app().is_some_and(|app| refill::is_behind(&self.node, object, &app)) {
+            return Ok((QueryState::Restoring, observed.warning));
         }
         Ok((observed.state, observed.warning))
     }

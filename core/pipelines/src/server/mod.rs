@@ -5,19 +5,24 @@
 //! |---|---|
 //! | `node` | settings, the catalog's copy and clients |
 //! | `leader` | drives the coordinator over the catalog topic |
-//! | `session`, `statements`, `compile`, `show` | statements |
+//! | `session`, `statements`, `compile`, `checks`, `show` | statements |
+//! | `replace`, `cascade`, `refill` | edits |
 //! | `runner`, `job`, `instance` | heartbeats, and running this node's queries |
 //! | `sink` | compiling and starting sinks |
 //! | `upgrade` | plans in a cluster with older nodes |
 //! | `replication` | replicas for the queries' topics |
 //! | `pull`, `view`, `row_store` | pull queries |
 
+mod cascade;
+mod checks;
 mod compile;
 mod instance;
 mod job;
 mod leader;
 mod node;
 mod pull;
+mod refill;
+mod replace;
 mod replication;
 mod row_store;
 mod runner;
@@ -92,6 +97,9 @@ impl QueryServer {
         let session = || Session::open(&self.node, caller);
         Ok(match request {
             ClientRequest::Execute(request) => encode(&statements::execute(&session()?, &request)?),
+            ClientRequest::DryRun { script, files } => {
+                encode(&statements::dry_run(&session()?, &script, &files)?)
+            }
             ClientRequest::Status(id, revision) => {
                 let session = session()?;
                 let object = session.catalog.get(id).filter(|object| object.revision == revision);
@@ -123,9 +131,11 @@ impl QueryServer {
                 report.map_or(Ok(()), |report| machine.heartbeat(cx, from, report))?;
                 Ok(encode(&machine.snapshot(cx.now_ms, known, with_statuses)))
             }),
-            NodeRequest::Commit { base, object } => self
-                .leader
-                .run(&self.node, |machine, cx| Ok(encode(&machine.commit(cx, base, &object)?))),
+            NodeRequest::Commit { base, object, dependents } => {
+                let all = [vec![*object], dependents].concat();
+                self.leader
+                    .run(&self.node, |machine, cx| Ok(encode(&machine.commit(cx, base, &all)?)))
+            }
             NodeRequest::CatchUp(id) => Ok(encode(&self.runner.catch_up(id)?)),
         }
     }
@@ -172,6 +182,7 @@ fn catch_up(session: &Session<'_>, id: ObjectId) -> Result<()> {
     let status = session.status(query);
     let outcome = match (session.catalog.node_of(id), status.error) {
         (None, Some(why)) => Err(Error::new(Code::STATE, why)),
+        (_, Some(why)) if query.is_held() => Err(Error::new(Code::STATE, why)),
         (None, None) => Err(try_again("it has no node yet")),
         (Some(_), _) if status.revision != query.revision => {
             Err(try_again("it is not running yet"))

@@ -10,18 +10,26 @@ use wellhead_broker::extension::{CLUSTER, Identity, Kind, Operation};
 use wellhead_session::{Resolver, Scope, Topics};
 use wellhead_streams::sql;
 
+#[derive(Clone)]
 pub struct Session<'a> {
     pub node: &'a Node,
     pub caller: &'a Identity,
     pub catalog: Arc<Catalog>,
     pub version: Version,
+    /// Its catalog may have the objects of statements that were not executed.
+    pub is_dry_run: bool,
     statuses: BTreeMap<ObjectId, Status>,
 }
 
 impl<'a> Session<'a> {
     pub fn open(node: &'a Node, caller: &'a Identity) -> Result<Session<'a>> {
         let Synced { version, catalog, statuses } = node.sync(None)?;
-        Ok(Session { node, caller, catalog, version, statuses })
+        Ok(Session { node, caller, catalog, version, is_dry_run: false, statuses })
+    }
+
+    /// Changes only this session's copy of the catalog.
+    pub fn stage(&mut self, object: &Object) {
+        Arc::make_mut(&mut self.catalog).put(object);
     }
 
     pub fn status(&self, object: &Object) -> Status {

@@ -111,21 +111,6 @@ pub fn topology(object: &Object) -> Result<String> {
     })
 }
 
-/// What a replacement does to the stores, with a line break before each line.
-pub fn state_diff(old: &Object, new: &Object) -> String {
-    let plan = |object: &Object| match &object.job.as_ref()?.work {
-        Work::Query { plan } => checked(plan).ok(),
-        Work::Sink { .. } => None,
-    };
-    let diff = plan(new).zip(plan(old)).map(|(new, old)| new.diff(&old)).unwrap_or_default();
-    let changed = [diff.changed, diff.added].concat();
-    let groups = [("kept", diff.kept), ("migrated or rebuilt", changed), ("unused", diff.orphaned)];
-    let lines = groups.iter().filter(|(_, stores)| !stores.is_empty());
-    lines.fold(String::new(), |all, (fate, stores)| {
-        format!("{all}\nState {fate}: {}", stores.join(", "))
-    })
-}
-
 fn checked(plan: &str) -> Result<Checked> {
     from_stored::<Plan>(plan, None)?.check()
 }

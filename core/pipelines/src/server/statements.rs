@@ -1,27 +1,26 @@
 //! Executes one statement. Everything is checked before anything changes.
 
+use super::checks::{await_drops, check_is_user_topic, check_job, missing_topic, uses_topic};
 use super::compile::{self, Compiled};
-use super::node::{
-    REQUEST_TIMEOUT, SCHEMAS_TOPIC, catch_panic, check_outcomes, spawn_error, thread,
-};
+use super::node::{REQUEST_TIMEOUT, catch_panic, check_outcomes, spawn_error, thread};
 use super::session::Session;
-use super::show;
-use crate::catalog::{DesiredState, Job, Object, PREFIX, Work};
+use super::{replace, show};
+use crate::catalog::{DesiredState, Object};
 use crate::protocol::{
-    Execute, Executed, NodeRequest, QueryState, Version, needs_local_engine, try_again,
+    Execute, Executed, Files, NodeRequest, QueryState, Version, needs_local_engine, try_again,
 };
+use std::cell::RefCell;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::Operation;
-use wellhead_client::admin::{NewTopic, OffsetSpec};
+use wellhead_session::is_read;
+use wellhead_session::stored::script;
 use wellhead_streams::LimitScope;
-use wellhead_streams::run::default_topic_config;
-use wellhead_streams::sql::stored::{Command, parse_script};
+use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
 use wellhead_streams::sql::{Kind, Show, Statement};
 
 /// Parsing takes a hundred times the text's size, so a longer statement is authorized before it.
 const UNAUTHORIZED_BYTES_MAX: usize = 64 << 10;
 
-/// Runs on a thread of its own, because the broker's threads have small stacks.
 pub fn execute(session: &Session<'_>, request: &Execute) -> Result<Executed> {
     if let Some(done) = session.catalog.all().find(|o| o.revision == request.request_id) {
         session.check_may_manage(done)?;
@@ -30,10 +29,39 @@ pub fn execute(session: &Session<'_>, request: &Execute) -> Result<Executed> {
     if request.text.len() > UNAUTHORIZED_BYTES_MAX {
         session.authorize_cluster(Operation::Create)?;
     }
-    let run = || match &parse_script(&request.text)?[..] {
-        [statement] => Execution { session, request }.run(&statement.command),
+    on_planner_thread(session, &|| match &parse_script(&request.text)?[..] {
+        [statement] => Execution::new(session, request, statement).run(),
         _ => Err(Error::new(Code::INVALID_REQUEST, "a request must have one statement")),
-    };
+    })
+}
+
+/// Executes a script on a copy of the catalog, and returns its messages.
+pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Executed> {
+    session.authorize_cluster(Operation::Create)?;
+    on_planner_thread(session, &|| {
+        let (statements, mut session) = (parse_script(text)?, session.clone());
+        session.is_dry_run = true;
+        let mut lines = vec!["Dry run: nothing is changed. The script would report:".to_owned()];
+        for (at, statement) in statements.iter().enumerate() {
+            if is_read(statement) || matches!(statement.standard(), Some(Statement::Values { .. }))
+            {
+                continue;
+            }
+            let files = |i: usize| Ok(files.get(i).cloned().unwrap_or_default());
+            let request = script::request(&statements, at, &files)?;
+            let execution = Execution::new(&session, &request, statement);
+            lines.push(execution.run().map_err(|e| statement.position.annotate(&e))?.message);
+            execution.staged.take().iter().for_each(|object| session.stage(object));
+        }
+        Ok(Executed::message(lines.join("\n")))
+    })
+}
+
+/// The broker's threads have small stacks.
+fn on_planner_thread(
+    session: &Session<'_>,
+    run: &(dyn Fn() -> Result<Executed> + Sync),
+) -> Result<Executed> {
     // Planning evaluates constant expressions, which get a query's share of the default budget.
     let run = || {
         let _limits = LimitScope::enter(Some(session.node.query_memory_bytes as usize / 8), None);
@@ -48,14 +76,21 @@ pub fn execute(session: &Session<'_>, request: &Execute) -> Result<Executed> {
 struct Execution<'a> {
     session: &'a Session<'a>,
     request: &'a Execute,
+    statement: &'a ScriptStatement,
+    /// What a dry run would have committed.
+    staged: RefCell<Vec<Object>>,
 }
 
-impl Execution<'_> {
-    fn run(&self, command: &Command) -> Result<Executed> {
+impl<'a> Execution<'a> {
+    fn new(session: &'a Session<'a>, request: &'a Execute, statement: &'a ScriptStatement) -> Self {
+        Execution { session, request, statement, staged: RefCell::default() }
+    }
+
+    fn run(&self) -> Result<Executed> {
         let session = self.session;
-        match command {
-            Command::CreateSink(_) => self.create(command, false),
-            Command::DryRun(inner) => self.create(inner, true),
+        match &self.statement.command {
+            Command::CreateSink(_) => self.create(),
+            Command::DryRun(_) => self.explain(),
             Command::DropSink { name, if_exists } => self.drop(name, &["sink"], *if_exists, false),
             Command::ShowSinks => Ok(show::sinks(session)),
             Command::Pause(name) => self.set_desired(name, DesiredState::Paused, "Paused"),
@@ -79,7 +114,7 @@ impl Execution<'_> {
                 Statement::Create { .. }
                 | Statement::CreateAs { .. }
                 | Statement::Replace(_)
-                | Statement::Insert { .. } => self.create(command, false),
+                | Statement::Insert { .. } => self.create(),
                 _ => Err(needs_local_engine("the server runs only stored and pull queries")),
             },
         }
@@ -90,34 +125,41 @@ impl Execution<'_> {
         self.session.check_may_manage(object).map(|()| &**object)
     }
 
-    fn create(&self, command: &Command, is_dry_run: bool) -> Result<Executed> {
+    /// EXPLAIN CREATE or EXPLAIN INSERT.
+    fn explain(&self) -> Result<Executed> {
+        let mut session = self.session.clone();
+        session.is_dry_run = true;
+        let execution = Execution::new(&session, self.request, self.statement);
+        let mut message = execution.create()?.message;
+        if let Some(object) = execution.staged.take().first() {
+            message = format!("{}\nDry run: {message}", show::topology(object)?);
+        }
+        Ok(Executed::message(message))
+    }
+
+    fn create(&self) -> Result<Executed> {
         let session = self.session;
         session.authorize_cluster(Operation::Create)?;
         session.node.host.check_owner(session.caller)?;
         let (mut object, partitions, warning) =
-            match compile::compile(session, self.request, command)? {
+            match compile::compile(session, self.request, self.statement, None)? {
                 Compiled::Exists(name) => {
                     return Ok(Executed::message(format!("{name} already exists")));
                 }
-                Compiled::New { object, partitions, warning } => (object, partitions, warning),
+                Compiled::New { object, partitions, warning } => (*object, partitions, warning),
             };
-        let old = session.catalog.get(object.id).map(|old| &**old);
-        object.created_topics = old.map(|old| old.created_topics.clone()).unwrap_or_default();
-        let (name, kind) = (&object.name, object.kind());
+        let (name, kind) = (object.name.clone(), object.kind());
         let warning = warning.map(|warning| format!("\n{warning}")).unwrap_or_default();
-        if old.is_some_and(|old| *old == Object { revision: old.revision, ..object.clone() }) {
+        let old = session.catalog.get(object.id);
+        if old.is_some_and(|old| replace::is_unchanged(old, &object)) {
             return Ok(Executed::message(format!("{name} is unchanged{warning}")));
         }
-        self.await_drops(&object)?;
+        await_drops(session, &object)?;
         let missing = match &object.job {
-            Some(job) => self.check_job(&object, job).map(|()| None)?,
-            None => self.missing_topic(&object, partitions)?,
+            Some(job) => check_job(session, &object, job).map(|()| None)?,
+            None => missing_topic(session, &object, partitions)?,
         };
-        let mut diff = old.map(|old| show::state_diff(old, &object)).unwrap_or_default();
-        diff.push_str(&warning);
-        if is_dry_run {
-            return Ok(Executed::message(show::topology(&object)? + &diff));
-        } else if session.version == Version::default() {
+        if session.version == Version::default() && !session.is_dry_run {
             session.node.host.create_catalog()?;
             return Err(try_again("the catalog is being created"));
         }
@@ -131,91 +173,15 @@ impl Execution<'_> {
         let declared = object.topic().filter(|_| object.job.is_none() && partitions.is_some());
         let declared = declared.map(str::to_owned);
         object.created_topics.extend(declared);
-        if let Some(topic) = missing {
+        let (objects, message) = match old {
+            Some(old) => replace::plan(session, self.request, old, &object)?,
+            None => (vec![object], format!("Created {kind} {name}")),
+        };
+        if let Some(topic) = missing.filter(|_| !session.is_dry_run) {
             let created = client.admin.create_topics(&[topic], REQUEST_TIMEOUT, false)?;
             check_outcomes(created, Code::TOPIC_ALREADY_EXISTS)?;
         }
-        let verb = if old.is_some() { "Replaced" } else { "Created" };
-        let message = format!("{verb} {kind} {name}{diff}");
-        self.commit(object, message)
-    }
-
-    /// An unfinished DROP may still write or delete its topic.
-    fn await_drops(&self, new: &Object) -> Result<()> {
-        let conflicts = |old: &Object| {
-            old.topic().is_some_and(|topic| uses_topic(new, topic)) || old.name == new.name
-        };
-        match self.session.catalog.all().find(|old| old.is_dropped() && conflicts(old)) {
-            Some(old) => Err(try_again(format!("{} is still being dropped", old.name))),
-            None => Ok(()),
-        }
-    }
-
-    /// The topic that a declaration has to create.
-    fn missing_topic(&self, object: &Object, partitions: Option<i32>) -> Result<Option<NewTopic>> {
-        let Some(topic) = object.topic() else { return Ok(None) };
-        self.session.authorize_topic(Operation::Describe, topic)?;
-        if self.session.node.admin(self.session.caller)?.topic(topic)?.is_some() {
-            return Ok(None);
-        }
-        let why = format!("the topic {topic} does not exist: WITH (partitions = 1) creates it");
-        Ok(Some(NewTopic {
-            name: topic.to_owned(),
-            partitions: partitions.ok_or_else(|| Error::new(Code::UNKNOWN_TOPIC_OR_PART, why))?,
-            replication: self.session.node.replication_factor(),
-            configs: default_topic_config(object.kind() == "table"),
-            ..NewTopic::default()
-        }))
-    }
-
-    /// Refuses a job that could only fail, or that would corrupt its output.
-    fn check_job(&self, object: &Object, job: &Job) -> Result<()> {
-        let (session, name) = (self.session, &object.name);
-        let client = session.node.admin(session.caller)?;
-        let others = || session.catalog.jobs().filter(|(other, _)| other.id != object.id);
-        let writer_of = |topic: &str| others().find(|(_, job)| job.writes.contains(topic));
-        for topic in &job.reads {
-            session.authorize_topic(Operation::Read, topic)?;
-            if writer_of(topic).is_none() && client.topic(topic)?.is_none() {
-                let why = format!("{name} reads the topic {topic}, which does not exist");
-                return Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, why));
-            }
-        }
-        let upstream = session.catalog.upstream(&job.reads);
-        for topic in &job.writes {
-            check_is_user_topic(topic)?;
-            session.authorize_topic(Operation::Write, topic)?;
-            if job.reads.contains(topic) || upstream.iter().any(|(_, j)| j.reads.contains(topic)) {
-                return Err(Error::invalid_arg(format!(
-                    "{name} would read its own output through the topic {topic}, without end"
-                )));
-            }
-        }
-        if let Some(topic) = object.topic().filter(|_| session.catalog.get(object.id).is_none()) {
-            let has_records = match client.topic(topic)? {
-                Some(found) => {
-                    client.offsets(&found, OffsetSpec::Earliest)?
-                        != client.offsets(&found, OffsetSpec::Latest)?
-                }
-                None => false,
-            };
-            if has_records || writer_of(topic).is_some() {
-                let why = format!(
-                    "the topic {topic} has records or another writer: delete it, select another \
-                     by WITH (topic = '...'), or declare a stream on it and use INSERT INTO"
-                );
-                return Err(Error::new(Code::TOPIC_ALREADY_EXISTS, why));
-            }
-        }
-        if let Work::Sink { destination, .. } = &job.work {
-            let is_same =
-                |j: &Job| matches!(&j.work, Work::Sink { destination: d, .. } if d == destination);
-            if let Some((other, _)) = others().find(|(_, job)| is_same(job)) {
-                let why = format!("the sink {} already writes to {destination}", other.name);
-                return Err(Error::invalid_arg(why));
-            }
-        }
-        Ok(())
+        self.commit_all(objects, message + &warning)
     }
 
     /// Resuming a failed query retries it at once.
@@ -259,11 +225,21 @@ impl Execution<'_> {
         self.commit(Object { desired, ..object.clone() }, format!("Dropped {kind} {name}"))
     }
 
-    fn commit(&self, mut object: Object, message: String) -> Result<Executed> {
-        let Session { node, caller, version: base, .. } = self.session;
-        object.revision = self.request.request_id;
+    fn commit(&self, object: Object, message: String) -> Result<Executed> {
+        self.commit_all(vec![object], message)
+    }
+
+    /// The first object is the statement's own, which a retry finds by its revision.
+    fn commit_all(&self, mut objects: Vec<Object>, message: String) -> Result<Executed> {
+        let Session { node, caller, version: base, is_dry_run, .. } = self.session;
+        if *is_dry_run {
+            self.staged.replace(objects);
+            return Ok(Executed::message(message));
+        }
+        let object = Box::new(Object { revision: self.request.request_id, ..objects.remove(0) });
+        objects.iter_mut().for_each(|dependent| dependent.revision = !object.revision);
         let executed = changed(&object, message);
-        let request = NodeRequest::Commit { base: *base, object };
+        let request = NodeRequest::Commit { base: *base, object, dependents: objects };
         node.call::<()>(node.leader()?, &request, REQUEST_TIMEOUT)?;
         tracing::info!("{}: {}", caller.principal(), executed.message.escape_debug());
         node.heartbeat.set();
@@ -275,26 +251,10 @@ fn changed(object: &Object, message: String) -> Executed {
     Executed { pending: object.needs_node().then_some(object.id), ..Executed::message(message) }
 }
 
-fn uses_topic(object: &Object, topic: &str) -> bool {
-    object.topic() == Some(topic)
-        || object.job.as_ref().is_some_and(|j| j.reads.contains(topic) || j.writes.contains(topic))
-}
-
 /// The statement that removes an object.
 fn removal(object: &Object) -> String {
     match object.kind() {
         "query" => format!("TERMINATE {}", object.name),
         kind => format!("DROP {} {}", kind.to_uppercase(), object.name),
     }
-}
-
-fn check_is_user_topic(topic: &str) -> Result<()> {
-    if topic == SCHEMAS_TOPIC || topic.starts_with("__") || topic.starts_with(PREFIX) {
-        let why = format!("the topic {topic} is internal: a statement cannot write or delete it");
-        return Err(Error::invalid_arg(why));
-    } else if !wellhead_base::ids::topic_name_valid(topic) {
-        let why = format!("\"{topic}\" is not a valid topic name: use a-z A-Z 0-9 . _ -");
-        return Err(Error::invalid_arg(why));
-    }
-    Ok(())
 }

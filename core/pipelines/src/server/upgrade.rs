@@ -8,7 +8,8 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_streams::Plan;
 use wellhead_streams::expr::functions;
 use wellhead_streams::plan::{JsonText, NodeOp, Source};
-use wellhead_streams::sql::{self, Statement};
+use wellhead_streams::sql::Statement;
+use wellhead_streams::sql::stored::{Command, parse_script};
 
 /// Makes a plan one that release 0.3 runs. Returns the warning for its author, if it has changed.
 pub fn downgrade(plan: &mut Plan) -> Result<Option<String>> {
@@ -30,8 +31,8 @@ pub fn downgrade(plan: &mut Plan) -> Result<Option<String>> {
 }
 
 /// Keeps a repeated statement on a plan that release 0.3 runs, if it has one. Returns the warning
-/// for its author, if `plan` has changed.
-pub fn keep_released(plan: &mut Plan, stored: Plan) -> Option<String> {
+/// for its author, if `plan` has changed. `is_current`: no view that it reads was edited.
+pub fn keep_released(plan: &mut Plan, stored: Plan, is_current: bool) -> Option<String> {
     if is_released(plan) || !is_released(&stored) {
         return None;
     }
@@ -39,7 +40,7 @@ pub fn keep_released(plan: &mut Plan, stored: Plan) -> Option<String> {
     let kept = if is_released(&released) {
         *plan = released;
         "rules for nulls and overflows"
-    } else if sources(plan) == sources(&stored) {
+    } else if is_current && sources(plan) == sources(&stored) {
         *plan = stored;
         "plan"
     } else {
@@ -51,15 +52,20 @@ pub fn keep_released(plan: &mut Plan, stored: Plan) -> Option<String> {
     ))
 }
 
-/// Whether two CREATE ... AS differ only in layout, OR REPLACE and IF NOT EXISTS.
+/// Whether two definitions differ only in layout, OR REPLACE and IF NOT EXISTS.
 pub fn is_same_definition(a: &str, b: &str) -> bool {
     let normalize = |text| {
-        let mut statement = match sql::parse_one(text).ok()? {
-            Statement::Replace(inner) => *inner,
-            other => other,
+        let mut statement = match parse_script(text).ok()?.pop()?.command {
+            Command::Standard(Statement::Replace(inner)) => *inner,
+            Command::Standard(other) => other,
+            Command::CreateSink(sink) => return Some(format!("{} {:?}", sink.from, sink.with)),
+            _ => return None,
         };
-        let Statement::CreateAs { if_not_exists, .. } = &mut statement else { return None };
-        *if_not_exists = false;
+        if let Statement::Create { if_not_exists, .. } | Statement::CreateAs { if_not_exists, .. } =
+            &mut statement
+        {
+            *if_not_exists = false;
+        }
         Some(statement.to_string())
     };
     normalize(a).is_some_and(|a| Some(a) == normalize(b))

@@ -1,5 +1,7 @@
 //! Tests with real brokers in this process, and their helpers.
 
+mod edited_chains;
+mod edits;
 mod isolation;
 mod names;
 mod pull;

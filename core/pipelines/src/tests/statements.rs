@@ -19,7 +19,7 @@ fn a_replacement_keeps_offsets_and_rebuilds_state_and_a_drop_cleans_up() {
 
     let replace = "CREATE OR REPLACE TABLE totals AS \
                    SELECT item, sum(n) AS n, count(*) AS c FROM orders GROUP BY item";
-    assert!(user.run(&format!("EXPLAIN {replace}")).message.contains("migrated or rebuilt"));
+    assert!(user.run(&format!("EXPLAIN {replace}")).message.contains("totals: rebuilt"));
     assert_eq!(user.column("DESCRIBE totals", "column"), ["item", "n"]);
     user.run("CREATE OR REPLACE STREAM copies AS SELECT item, n * 10 AS n FROM orders");
     user.run(replace);
@@ -92,7 +92,7 @@ fn views_and_computed_columns_are_stored() {
     assert_eq!(user.column("DESCRIBE large", "column"), ["item", "twice"]);
     assert_eq!((user.order("tea", 2)["n"].take(), user.order("tea", 1)), (json!(4), Value::Null));
     user.refused("SELECT * FROM orders", "has computed columns");
-    user.refused("CREATE OR REPLACE VIEW large AS SELECT * FROM orders", "what totals uses");
+    user.refused("CREATE OR REPLACE VIEW large AS SELECT item FROM orders", "totals uses it");
     user.refused("DROP VIEW large", "DROP TABLE totals first");
     user.run("DROP TABLE totals; DROP VIEW large");
 }
@@ -132,6 +132,7 @@ fn mutated_statements_cause_no_panic() {
     let valid = [
         "EXPLAIN CREATE OR REPLACE SINK \"é\" FROM t WITH ( connection = 'ü' , n = 1 ) ;",
         "DROP SINK IF EXISTS s ; \n PAUSE QUERY q ; \r\n RESUME q ; EXPLAIN q ; SHOW SINKS",
+        "CREATE QUERY q WITH ( n = 1 ) AS INSERT INTO t SELECT a FROM s ; EXPLAIN SCRIPT PAUSE é",
         "SELECT a , b FROM t WHERE k = -1 AND w BETWEEN 1 AND 2 LIMIT 3 /* ; */",
     ];
     let (words, mut rng) = (valid.map(|text| text.split(' ').collect::<Vec<_>>()), Rng::seeded(1));

@@ -3,19 +3,20 @@
 use super::definitions::sql_catalog;
 use super::protocol::{
     self, ClientRequest, Definitions, Execute, Executed, InsertedRecord, Lookup, ObjectId,
-    QueryState, Status, needs_local_engine, random_id,
+    QueryState, Status, needs_local_engine,
 };
+use super::script::{self, read_files};
 use super::{StatementResult, pull};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::de::DeserializeOwned;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::Admin;
-use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
+use wellhead_streams::sql::stored::{ScriptStatement, parse_script};
 use wellhead_streams::sql::{self, Statement};
-use wellhead_streams::{Expr, Scalar, registry};
+use wellhead_streams::{Expr, registry};
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(250);
@@ -69,7 +70,16 @@ impl Client {
 
     /// Parses a script, then executes its statements until one fails. Each has the whole timeout.
     pub fn execute(&self, script: &str, timeout: Duration) -> Result<Vec<StatementResult>> {
-        parse_script(script)?.iter().map(|s| self.execute_statement(s, timeout)).collect()
+        let script = parse_script(script)?;
+        (0..script.len()).map(|at| self.execute_in_script(&script, at, timeout)).collect()
+    }
+
+    /// Reports what a script would create, keep, migrate or rebuild, like EXPLAIN SCRIPT.
+    pub fn dry_run(&self, script: &str, timeout: Duration) -> Result<StatementResult> {
+        let statements = parse_script(script)?;
+        let files = statements.iter().map(|s| read_files(&s.command)).collect::<Result<_>>()?;
+        let request = ClientRequest::DryRun { script: script.to_owned(), files };
+        StatementResult::from_statement(self.call(request, Deadline::after(timeout))?)
     }
 
     /// A statement that changes a query returns when its node has acted on it, or has failed to.
@@ -80,7 +90,21 @@ impl Client {
         statement: &ScriptStatement,
         timeout: Duration,
     ) -> Result<StatementResult> {
-        let deadline = Deadline::after(timeout);
+        self.execute_in_script(std::slice::from_ref(statement), 0, timeout)
+    }
+
+    /// Executes `script[at]`. An edit takes the new definitions of its dependents from the script.
+    #[doc(hidden)]
+    pub fn execute_in_script(
+        &self,
+        script: &[ScriptStatement],
+        at: usize,
+        timeout: Duration,
+    ) -> Result<StatementResult> {
+        let (statement, deadline) = (&script[at], Deadline::after(timeout));
+        if let Some(explained) = statement.explained_script() {
+            return self.dry_run(&explained, timeout);
+        }
         let result = match statement.standard() {
             Some(Statement::Ask(_)) => match pull::parse(&statement.text) {
                 Some(lookup) => self.lookup(lookup, deadline),
@@ -91,7 +115,8 @@ impl Client {
             Some(Statement::Values { into, columns, rows }) => {
                 self.writing(|| self.insert(into, columns.as_deref(), rows, deadline))
             }
-            _ => self.writing(|| self.submit(statement, deadline)),
+            _ => script::request(script, at, &|i| read_files(&script[i].command))
+                .and_then(|request| self.writing(|| self.submit(request, deadline))),
         };
         result.map_err(|e| statement.position.annotate(&e))
     }
@@ -191,14 +216,8 @@ impl Client {
         Ok(StatementResult { message, rows: None, types: Vec::new() })
     }
 
-    fn submit(&self, statement: &ScriptStatement, deadline: Deadline) -> Result<StatementResult> {
-        let request_id = random_id()?;
-        let request = Execute {
-            text: positioned_text(statement),
-            files: read_files(&statement.command)?,
-            request_id,
-            is_retry: false,
-        };
+    fn submit(&self, request: Execute, deadline: Deadline) -> Result<StatementResult> {
+        let request_id = request.request_id;
         let mut executed: Executed = self.call(ClientRequest::Execute(request), deadline)?;
         let pending = executed.pending.and_then(|id| self.await_node(id, request_id, deadline));
         if let Some(Status { state, error, .. }) = pending {
@@ -259,36 +278,4 @@ impl Client {
             (backoff, cause) = ((backoff * 2).min(RETRY_BACKOFF_MAX), Some(error));
         }
     }
-}
-
-/// A statement after the whitespace that gives it its position in the script.
-pub fn positioned_text(ScriptStatement { text, position, .. }: &ScriptStatement) -> String {
-    let padding = |with: &str, position: u64| with.repeat(position.saturating_sub(1) as usize);
-    padding("\n", position.line) + &padding(" ", position.column) + text
-}
-
-/// Reads the files that a statement's options name, because the server opens none.
-fn read_files(command: &Command) -> Result<BTreeMap<String, String>> {
-    let mut files = BTreeMap::new();
-    let statement = match command {
-        Command::DryRun(inner) => return read_files(inner),
-        Command::Standard(Statement::Replace(inner)) => inner,
-        Command::Standard(statement) => statement,
-        _ => return Ok(files),
-    };
-    let (Statement::Create { with, .. } | Statement::CreateAs { with, .. }) = statement else {
-        return Ok(files);
-    };
-    for (option, value) in with.iter().filter(|(option, _)| option.ends_with("_file")) {
-        let Scalar::String(path) = value else { continue };
-        let content = if option.ends_with("descriptors_file") {
-            std::fs::read(path).map(|bytes| BASE64_STANDARD.encode(bytes))
-        } else {
-            std::fs::read_to_string(path)
-        };
-        let unreadable =
-            |e| Error::new(Code::FS, format!("the option {option}: {path} cannot be read: {e}"));
-        files.insert(option.clone(), content.map_err(unreadable)?);
-    }
-    Ok(files)
 }

@@ -5,6 +5,7 @@ pub mod definitions;
 pub mod protocol;
 mod pull;
 mod result;
+pub mod script;
 
-pub use client::{Client, positioned_text};
+pub use client::Client;
 pub use result::StatementResult;

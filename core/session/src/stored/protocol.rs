@@ -74,6 +74,11 @@ pub fn random_id() -> Result<u64> {
 pub enum ClientRequest {
     /// Returns [`Executed`].
     Execute(Execute),
+    /// Returns [`Executed`]. It has the files of each statement.
+    DryRun {
+        script: String,
+        files: Vec<Files>,
+    },
     /// Returns the object's [`Status`], or null if it no longer has this revision.
     Status(ObjectId, u64),
     /// The rows of INSERT ... VALUES. It is the only request that must not be repeated.
@@ -92,15 +97,23 @@ pub enum ClientRequest {
     CatchUp(ObjectId),
 }
 
+/// The contents of the files that options such as `schema_file` name, by option.
+pub type Files = BTreeMap<String, String>;
+
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Execute {
     /// One statement, after whitespace that gives it its position in the script.
     pub text: String,
-    /// The contents of the files that options such as `schema_file` name, by option.
-    pub files: BTreeMap<String, String>,
+    pub files: Files,
     pub request_id: u64,
     /// Whether an earlier attempt may have been committed.
     pub is_retry: bool,
+    /// The definitions that directly follow a replacement in its script.
+    #[serde(default)]
+    pub following: Vec<(String, Files)>,
+    /// The script's INSERT ... SELECT of which it also creates the target or a source.
+    #[serde(default)]
+    pub inserts: Vec<String>,
 }
 
 #[derive(Default, Serialize, Deserialize)]

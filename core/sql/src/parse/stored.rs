@@ -1,8 +1,8 @@
 //! Parses scripts for the cluster's catalog, which has statements that an application lacks: sinks,
 //! PAUSE, RESUME and pull queries.
 
-use super::cursor::{TokenCursor, is_word};
-use crate::syntax::{CreateSink, Statement};
+use super::cursor::{TokenCursor, is_word, offset};
+use crate::syntax::{CreateQuery, CreateSink, Statement};
 use sqlparser::tokenizer::Token;
 use wellhead_base::Result;
 use wellhead_expr::expr::Expr;
@@ -53,6 +53,10 @@ impl TokenCursor<'_> {
             let sink = CreateSink { name, replace, if_not_exists, from, with };
             return Ok(Statement::CreateSink(sink));
         }
+        let replace = self.accept_all(&["CREATE", "OR", "REPLACE", "QUERY"]);
+        if replace || self.accept_all(&["CREATE", "QUERY"]) {
+            return self.named_insert(replace);
+        }
         if self.accept_all(&["DROP", "SINK"]) {
             let if_exists = self.accept_all(&["IF", "EXISTS"]);
             return Ok(Statement::DropSink { name: self.name("a sink")?, if_exists });
@@ -70,11 +74,30 @@ impl TokenCursor<'_> {
         if (is_last || is_word(self.peek_second(), "QUERY")) && self.accept("EXPLAIN") {
             return self.query_name().map(Statement::ExplainStored);
         }
+        if self.accept_all(&["EXPLAIN", "SCRIPT"]) {
+            return Ok(Statement::ExplainScript(self.rest_of_script()));
+        }
         let changes = ["CREATE", "INSERT"].iter().any(|word| is_word(self.peek_second(), word));
         if changes && self.accept("EXPLAIN") {
             return Ok(Statement::DryRun(Box::new(self.cluster_statement()?)));
         }
         self.prompt_statement()
+    }
+
+    fn named_insert(&mut self, replace: bool) -> Result<Statement> {
+        let if_not_exists = self.accept_all(&["IF", "NOT", "EXISTS"]);
+        let (name, with) = (self.name("a query")?, self.options()?);
+        ["AS", "INSERT", "INTO"].iter().try_for_each(|word| self.expect(word))?;
+        let insert = Statement::Insert { into: self.name("a stream")?, query: self.query()? };
+        let query = CreateQuery { name, replace, if_not_exists, with };
+        Ok(Statement::NamedInsert(query, Box::new(insert)))
+    }
+
+    fn rest_of_script(&mut self) -> String {
+        let start = offset(&self.script, self.location());
+        while self.p.next_token().token != Token::EOF {}
+        let blanked = |(at, c)| if at < start && c != '\n' { ' ' } else { c };
+        self.script.char_indices().map(blanked).collect()
     }
 
     fn query_name(&mut self) -> Result<String> {

@@ -16,5 +16,7 @@ pub use query::{Annotations, JoinClauses, Part, Query, WindowClause};
 pub use relations::READERS;
 pub use relations::RelationName;
 pub(crate) use relations::relations;
-pub use statement::{Column, CreateSink, Kind, Options, Parsed, Show, Statement, option};
+pub use statement::{
+    Column, CreateQuery, CreateSink, Kind, Options, Parsed, Show, Statement, option,
+};
 pub use unbound::{UnboundNames, is_reversed};

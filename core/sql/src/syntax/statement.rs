@@ -70,6 +70,19 @@ pub enum Statement {
     ExplainStored(String),
     /// `EXPLAIN CREATE ...` or `EXPLAIN INSERT ...`.
     DryRun(Box<Statement>),
+    /// `EXPLAIN SCRIPT`, and the rest of the script after whitespace that keeps its positions.
+    ExplainScript(String),
+    /// `CREATE QUERY name AS INSERT INTO ... SELECT ...`.
+    NamedInsert(CreateQuery, Box<Statement>),
+}
+
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct CreateQuery {
+    pub name: String,
+    pub replace: bool,
+    pub if_not_exists: bool,
+    pub with: Options,
 }
 
 #[derive(Debug)]

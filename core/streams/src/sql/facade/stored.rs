@@ -5,8 +5,8 @@ use crate::sql::{Position, Statement};
 use wellhead_base::Result;
 use wellhead_sql::parse::Grammar;
 pub use wellhead_sql::parse::SimpleSelect;
-pub use wellhead_sql::syntax::CreateSink;
-use wellhead_sql::syntax::Parsed;
+use wellhead_sql::syntax::{self, Parsed};
+pub use wellhead_sql::syntax::{CreateQuery, CreateSink};
 
 /// One statement of a script.
 #[derive(Clone, Debug)]
@@ -21,6 +21,41 @@ impl ScriptStatement {
     /// The statement, if a session without a server also knows it.
     pub fn standard(&self) -> Option<&Statement> {
         if let Command::Standard(statement) = &self.command { Some(statement) } else { None }
+    }
+
+    /// Its text, after the whitespace that gives it its position in the script.
+    #[doc(hidden)]
+    pub fn positioned_text(&self) -> String {
+        let padding = |with: &str, position: u64| with.repeat(position.saturating_sub(1) as usize);
+        padding("\n", self.position.line) + &padding(" ", self.position.column) + &self.text
+    }
+
+    /// The name and options of an INSERT in CREATE QUERY, also under EXPLAIN.
+    #[doc(hidden)]
+    pub fn create_query(&self) -> Option<CreateQuery> {
+        let statement = match self.command {
+            Command::DryRun(_) | Command::Standard(Statement::Insert { .. }) => self.tree()?,
+            _ => return None,
+        };
+        match if let syntax::Statement::DryRun(inner) = statement { *inner } else { statement } {
+            syntax::Statement::NamedInsert(query, _) => Some(query),
+            _ => None,
+        }
+    }
+
+    /// The script after EXPLAIN SCRIPT.
+    #[doc(hidden)]
+    pub fn explained_script(&self) -> Option<String> {
+        match matches!(self.command, Command::Explain(_)).then(|| self.tree())?? {
+            syntax::Statement::ExplainScript(script) => Some(script),
+            _ => None,
+        }
+    }
+
+    /// `Command` is exhaustive, so what it cannot hold is parsed again.
+    fn tree(&self) -> Option<syntax::Statement> {
+        let parsed = wellhead_sql::parse::parse_script(&self.positioned_text(), Grammar::Cluster);
+        Some(parsed.ok()?.pop()?.statement)
     }
 }
 

@@ -1,0 +1,88 @@
+//! Which stored query an INSERT ... SELECT without a name continues.
+//!
+//! Its identity is its target and sources. Several INSERTs may share those, so one counts as edited
+//! only if a script that creates one of these relations no longer has its text.
+
+use crate::catalog::{Catalog, Object};
+use std::collections::BTreeSet;
+use wellhead_base::{Error, Result};
+use wellhead_streams::sql::Statement;
+use wellhead_streams::sql::stored::parse_script;
+
+pub struct Insert {
+    /// The target and the sources, in lowercase.
+    route: (String, BTreeSet<String>),
+    /// Without regard to layout.
+    text: String,
+    is_named: bool,
+}
+
+impl Insert {
+    pub fn of(statement: &Statement) -> Option<Insert> {
+        let Statement::Insert { into, .. } = statement else { return None };
+        let sources = statement.inputs().iter().map(|(name, _)| name.to_lowercase()).collect();
+        let route = (into.to_lowercase(), sources);
+        Some(Insert { route, text: statement.to_string(), is_named: false })
+    }
+
+    pub fn parse(text: &str) -> Option<Insert> {
+        let statement = parse_script(text).ok()?.pop()?;
+        let is_named = statement.create_query().is_some();
+        Some(Insert { is_named, ..Insert::of(statement.standard()?)? })
+    }
+
+    pub fn is_named(&self) -> bool {
+        self.is_named
+    }
+
+    /// The unnamed queries of this owner and route that the script lacks, oldest first.
+    pub fn orphans<'a>(
+        &self,
+        catalog: &'a Catalog,
+        owner: &str,
+        script: &[String],
+    ) -> Vec<&'a Object> {
+        let script = self.siblings_in(script);
+        let orphans = self.stored_siblings(catalog).into_iter().filter(|(object, stored)| {
+            object.owner.principal() == owner
+                && !stored.is_named
+                && script.iter().all(|insert| insert.text != stored.text)
+        });
+        let mut orphans: Vec<&Object> = orphans.map(|(object, _)| object).collect();
+        orphans.sort_by_key(|object| (object.name.len(), &object.name));
+        orphans
+    }
+
+    /// The query of which this is an edit. `script` is `Execute::inserts`.
+    pub fn predecessor<'a>(
+        &self,
+        catalog: &'a Catalog,
+        owner: &str,
+        script: &[String],
+    ) -> Result<Option<&'a Object>> {
+        let (stored, mut new) = (self.stored_siblings(catalog), self.siblings_in(script));
+        new.retain(|new| !new.is_named && stored.iter().all(|(_, old)| old.text != new.text));
+        let orphans = self.orphans(catalog, owner, script);
+        match new.iter().position(|insert| insert.text == self.text) {
+            Some(at) if orphans.len() == new.len() => Ok(Some(orphans[at])),
+            Some(_) if !orphans.is_empty() => Err(Error::invalid_arg(format!(
+                "the script has {} new INSERT(s) with this target and sources, and lacks {}. Write \
+                 an edited one as CREATE OR REPLACE QUERY name AS INSERT ..., before those that \
+                 are new, and TERMINATE those that you have removed",
+                new.len(),
+                orphans.iter().map(|object| &*object.name).collect::<Vec<_>>().join(", ")
+            ))),
+            _ => Ok(None),
+        }
+    }
+
+    fn siblings_in(&self, script: &[String]) -> Vec<Insert> {
+        script.iter().filter_map(|s| Insert::parse(s)).filter(|i| i.route == self.route).collect()
+    }
+
+    fn stored_siblings<'a>(&self, catalog: &'a Catalog) -> Vec<(&'a Object, Insert)> {
+        let inserts = catalog.live().filter(|object| object.kind() == "query");
+        let parsed = inserts.filter_map(|o| Some((&**o, Insert::parse(&o.statement)?)));
+        parsed.filter(|(_, insert)| insert.route == self.route).collect()
+    }
+}

@@ -1,0 +1,48 @@
+//! What CREATE OR REPLACE does to a query and its dependents. No I/O.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `identity` | which stored query an INSERT continues |
+//! | `impact` | which queries continue, rebuild their state or refill their topic |
+//! | `report` | the same in words |
+//! | `sequence` | the order in which they stop and start |
+
+pub mod identity;
+pub mod impact;
+pub mod report;
+pub mod sequence;
+
+use crate::catalog::ObjectId;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What edits have left in a catalog object. Release 0.3 ignores it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EditState {
+    /// The option `backfill`.
+    pub backfill: Option<bool>,
+    /// The request that last asked for a rebuild.
+    pub version: Option<u64>,
+    /// By source topic: the request since which it is read from its beginning again.
+    pub source_versions: BTreeMap<String, u64>,
+    /// Its output has rows of an earlier definition.
+    pub has_stale_rows: bool,
+    /// Its state is rebuilt from the records that are left.
+    pub is_partial: bool,
+    /// It writes the topic of a predecessor again, and is ready only once it has caught up.
+    pub is_refill: bool,
+    /// It is such a predecessor, whose clean-up empties the topic.
+    pub truncates: bool,
+    /// It starts once these run or are gone, and once those have stopped.
+    pub awaits_ready: BTreeSet<ObjectId>,
+    pub awaits_stop: BTreeSet<ObjectId>,
+}
+
+impl EditState {
+    /// The streams property `state.version`.
+    pub fn state_version(&self) -> String {
+        let sources = self.source_versions.iter().map(|(topic, n)| format!("{topic}={n:x}"));
+        sources.chain(self.version.map(|n| format!("{n:x}"))).collect::<Vec<_>>().join(" ")
+    }
+}

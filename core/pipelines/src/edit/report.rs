@@ -1,0 +1,39 @@
+//! Describes what an edit does to a query or sink.
+
+use super::impact::{Action, Impact};
+
+/// One line, and one for a warning. `is_replaced`: its definition changes.
+pub fn describe(impact: &Impact, is_replaced: bool) -> Vec<String> {
+    let Impact { object, state, .. } = impact;
+    let (name, kind) = (&object.name, object.kind());
+    let fate = match impact.replay_reason() {
+        _ if impact.action == Action::Refill => {
+            "rebuilt; the records of its topic are deleted and written again".to_owned()
+        }
+        Some(reason) => format!("rebuilt from its sources ({reason})"),
+        None if !is_replaced => "kept; it follows its input".to_owned(),
+        None if object.is_sink() => {
+            "kept; rows that it upserts get the new columns, and appended ones stay".to_owned()
+        }
+        None if state.migrates => "migrated".to_owned(),
+        None if impact.backfills && !impact.output.is_empty() => {
+            "kept; its rows are rewritten from its state".to_owned()
+        }
+        None => "kept; it continues with the new definition".to_owned(),
+    };
+    let warning = warning(impact, is_replaced).map(|warning| format!("Warning: {warning}"));
+    [format!("  {kind} {name}: {fate}")].into_iter().chain(warning).collect()
+}
+
+fn warning(impact: &Impact, is_replaced: bool) -> Option<String> {
+    let (name, edit) = (&impact.object.name, &impact.object.edit);
+    if edit.is_partial && impact.replay_reason().is_some() {
+        return Some(format!("{name} continues from only the records that its sources still have"));
+    }
+    let is_stale = is_replaced && edit.has_stale_rows && !impact.output.is_empty();
+    let remedy = match impact.object.relation {
+        Some(_) => ". WITH (backfill = true) computes the earlier ones again",
+        None => "",
+    };
+    is_stale.then(|| format!("the edit of {name} applies to new rows only{remedy}"))
+}

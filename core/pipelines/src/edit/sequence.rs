@@ -1,0 +1,67 @@
+//! Orders an edit: changed readers stop, then their input is rewritten, then they start.
+//!
+//! So no query reads rows of one definition with another. The order is in the catalog, and the
+//! coordinator advances it, so an edit continues after any crash.
+
+use super::EditState;
+use super::impact::{Action, Impact};
+use crate::catalog::{Catalog, DesiredState, Object, ObjectId};
+use std::collections::BTreeSet;
+use wellhead_base::Result;
+
+/// Adds to the jobs what each has to wait for. Returns the predecessors of those that refill.
+pub fn order(
+    before: &Catalog,
+    jobs: &mut [Impact],
+    new_id: &dyn Fn() -> Result<u64>,
+) -> Result<Vec<Object>> {
+    let mut predecessors = Vec::new();
+    for at in 0..jobs.len() {
+        let Impact { object, action, .. } = &mut jobs[at];
+        // An unfinished edit may have left it waiting for a query that it no longer reads.
+        let reads = object.job.as_ref().map(|job| job.reads.clone()).unwrap_or_default();
+        object.edit.awaits_ready.retain(|id| {
+            before.get(*id).and_then(|writer| writer.topic()).is_some_and(|t| reads.contains(t))
+        });
+        if let Some(old) = before.get(object.id).filter(|_| *action == Action::Refill) {
+            // With a new id, a late step of the clean-up cannot touch the successor's state.
+            (object.id, object.edit.is_refill) = (ObjectId(new_id()?), true);
+            object.edit.awaits_ready.insert(old.id);
+            predecessors.push(Object {
+                desired: DesiredState::Dropped { delete_topic_id: None },
+                edit: EditState { truncates: true, ..EditState::default() },
+                ..Object::clone(old)
+            });
+        }
+        let (earlier, [reader, ..]) = jobs.split_at_mut(at) else { continue };
+        for writer in earlier {
+            let rewrites = writer.action != Action::Continue || !writer.output.is_empty();
+            if rewrites && reader.reads(writer) {
+                reader.object.edit.awaits_ready.insert(writer.object.id);
+                writer.object.edit.awaits_stop.insert(reader.object.id);
+            }
+        }
+    }
+    Ok(predecessors)
+}
+
+/// The object with fewer others to wait for, if any of them has done its part or is gone.
+pub fn advance(
+    catalog: &Catalog,
+    object: &Object,
+    is_ready: &dyn Fn(&Object) -> bool,
+    has_stopped: &dyn Fn(&Object) -> bool,
+) -> Option<Object> {
+    let open =
+        |ids: &BTreeSet<ObjectId>, is_done: &dyn Fn(&Object) -> bool| -> BTreeSet<ObjectId> {
+            ids.iter().copied().filter(|id| catalog.get(*id).is_some_and(|o| !is_done(o))).collect()
+        };
+    let awaits_ready = open(&object.edit.awaits_ready, is_ready);
+    let awaits_stop = open(&object.edit.awaits_stop, has_stopped);
+    (awaits_ready != object.edit.awaits_ready || awaits_stop != object.edit.awaits_stop).then(
+        || {
+            let edit = EditState { awaits_ready, awaits_stop, ..object.edit.clone() };
+            Object { edit, ..object.clone() }
+        },
+    )
+}

@@ -1,0 +1,162 @@
+//! Compiles the dependents of a replaced stream, table or view against its new definition.
+
+use super::checks::check_job;
+use super::compile::{Compiled, Dependent, compile};
+use super::replace::is_unchanged;
+use super::session::Session;
+use crate::catalog::{Object, ObjectId, columns_of};
+use crate::edit::identity::Insert;
+use crate::protocol::{Execute, Files};
+use std::collections::{BTreeMap, VecDeque};
+use wellhead_base::{Code, Error, Result};
+use wellhead_session::stored::script::created_name;
+use wellhead_streams::sql::Statement;
+use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
+
+pub struct Cascade<'a> {
+    pub before: &'a Session<'a>,
+    /// Gets the new definitions.
+    pub after: Session<'a>,
+    pub request: &'a Execute,
+    /// False if the statement is the stored one, and only a release or a schema has changed.
+    pub is_edited: bool,
+}
+
+impl Cascade<'_> {
+    /// Stages `root` and its dependents. Returns warnings about those that keep their definitions.
+    pub fn run(&mut self, root: &Object) -> Result<Vec<String>> {
+        self.after.stage(root);
+        if !self.is_edited && self.breaking_change(&root.name).is_none() {
+            return Ok(Vec::new());
+        }
+        let (before, scripted) = (&self.before.catalog, self.scripted());
+        let users = |name: &str| -> Vec<&Object> {
+            let users = before.live().filter(|o| o.id != root.id && o.uses.contains(name));
+            users.map(AsRef::as_ref).collect()
+        };
+        let (mut open, mut failed) = (VecDeque::from(users(&root.name)), BTreeMap::new());
+        // A dependent is compiled again after each of its inputs, and only the last result counts.
+        // An object may have taken the name of a topic that its input reads, which forms a cycle.
+        for _ in 0..before.live().count().pow(2) {
+            let Some(old) = open.pop_front() else { break };
+            let edited = scripted.get(&old.id).map(|(s, files)| self.compile(old, s, files, true));
+            let compiled = match edited {
+                Some(Ok(new)) => Ok(new),
+                Some(Err(e)) => self.recompile(old).map_err(|_| e),
+                None => self.recompile(old),
+            };
+            failed.remove(&old.id);
+            let new = compiled.unwrap_or_else(|e| {
+                failed.insert(old.id, (old, e));
+                old.clone()
+            });
+            self.after.stage(&new);
+            open.retain(|other| !other.uses.contains(&old.name));
+            open.extend(users(&old.name));
+        }
+        failed.into_values().map(|(old, e)| self.leave_behind(old, &e)).collect()
+    }
+
+    /// The statements of the script that replace stored objects.
+    fn scripted(&self) -> BTreeMap<ObjectId, (ScriptStatement, Files)> {
+        let following = self.request.following.iter().rev().filter_map(|(text, files)| {
+            let statement = parse_script(text).ok()?.pop()?;
+            Some((self.replaced_by(&statement)?, (statement, files.clone())))
+        });
+        following.collect()
+    }
+
+    fn replaced_by(&self, statement: &ScriptStatement) -> Option<ObjectId> {
+        let Session { catalog, caller, .. } = self.before;
+        let name = match (&statement.command, statement.create_query()) {
+            (Command::CreateSink(sink), _) if sink.replace => sink.name.clone(),
+            (Command::Standard(Statement::Replace(inner)), _) => created_name(inner)?.to_owned(),
+            (Command::Standard(_), Some(query)) if query.replace => query.name,
+            (Command::Standard(insert), None) => {
+                let (insert, script) = (Insert::of(insert)?, &self.request.inserts);
+                insert.predecessor(catalog, caller.principal(), script).ok()??.name.clone()
+            }
+            _ => return None,
+        };
+        catalog.named(&name).map(|object| object.id)
+    }
+
+    /// Compiles the stored statement, if a definition that it uses has changed.
+    fn recompile(&self, old: &Object) -> Result<Object> {
+        if !self.has_redefined_input(old) {
+            return Ok(old.clone());
+        }
+        match parse_script(&old.statement)?.pop() {
+            Some(statement) => self.compile(old, &statement, &Files::new(), false),
+            None => Ok(old.clone()),
+        }
+    }
+
+    fn has_redefined_input(&self, object: &Object) -> bool {
+        object.uses.iter().any(|name| {
+            let [was, is] = [self.before, &self.after].map(|session| session.catalog.named(name));
+            was.map(|o| &o.relation) != is.map(|o| &o.relation)
+        })
+    }
+
+    /// A statement of the script runs as the caller, and a stored one as its owner.
+    fn compile(
+        &self,
+        old: &Object,
+        statement: &ScriptStatement,
+        files: &Files,
+        is_scripted: bool,
+    ) -> Result<Object> {
+        let mut session = self.after.clone();
+        session.stage(old);
+        if !is_scripted {
+            session.caller = &old.owner;
+        }
+        let request = Execute { files: files.clone(), ..self.request.clone() };
+        let dependent =
+            Dependent { old, has_edited_input: self.is_edited && self.has_redefined_input(old) };
+        let compiled = compile(&session, &request, statement, Some(dependent));
+        let new = match compiled {
+            Ok(Compiled::New { object, .. }) if !is_unchanged(old, &object) => Ok(*object),
+            Ok(_) => return Ok(old.clone()),
+            Err(e) => Err(e),
+        };
+        // Its error may quote its statement, and its new plan would run with its owner's ACLs.
+        let new = self.before.check_may_manage(old).and(new)?;
+        if !session.node.host.standard_sql_enabled()? {
+            let why = "replacing dependents needs `wellhead cluster finalize`";
+            return Err(Error::new(Code::UNSUPPORTED_VERSION, why));
+        }
+        new.job.iter().try_for_each(|job| check_job(&session, &new, job))?;
+        Ok(new)
+    }
+
+    /// A dependent that cannot be compiled may keep its plan, if that still finds its columns.
+    fn leave_behind(&self, dependent: &Object, cause: &Error) -> Result<String> {
+        let (name, why) = (&dependent.name, cause.message());
+        if cause.retriable() || cause.code == Code::TIMED_OUT {
+            return Err(cause.clone());
+        }
+        match dependent.uses.iter().find_map(|input| self.breaking_change(input)) {
+            Some(change) => Err(Error::invalid_arg(format!(
+                "CREATE OR REPLACE cannot {change} while {name} uses it. Replace {name} next in \
+                 the same script, or drop it first. In {name}: {why}"
+            ))),
+            None => Ok(format!("Warning: {name} keeps its definition until it is replaced: {why}")),
+        }
+    }
+
+    /// How a relation has changed, if plans that were compiled before cannot read it any more.
+    pub fn breaking_change(&self, name: &str) -> Option<String> {
+        let (old, new) = (self.before.catalog.named(name)?, self.after.catalog.named(name)?);
+        if old.relation == new.relation {
+            return None;
+        } else if new.topic().is_none() {
+            return self.is_edited.then(|| format!("change the view {name}"));
+        }
+        let [was, is] = [self.before, &self.after]
+            .map(|session| columns_of(&session.sql_catalog(), name).unwrap_or_default());
+        let removed = was.iter().find(|(column, _)| is.iter().all(|(kept, _)| kept != column));
+        removed.map(|(column, _)| format!("remove {column} from {name}"))
+    }
+}

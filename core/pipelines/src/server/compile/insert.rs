@@ -1,0 +1,111 @@
+//! Compiles INSERT ... SELECT, as a new query or as the replacement of a stored one.
+
+use super::{Compiled, Compiler, parse_backfill, take};
+use crate::catalog::{Object, Work};
+use crate::edit::identity::Insert;
+use crate::server::upgrade::is_same_definition;
+use wellhead_base::{Error, Result};
+use wellhead_streams::Plan;
+use wellhead_streams::sql::Statement;
+use wellhead_streams::sql::stored::CreateQuery;
+
+impl Compiler<'_> {
+    pub(super) fn insert(
+        mut self,
+        into: &str,
+        statement: &Statement,
+        named: Option<CreateQuery>,
+    ) -> Result<Compiled> {
+        let (stored, owner) = (&self.session.catalog, self.session.caller.principal());
+        let insert = Insert::of(statement).expect("it is an INSERT");
+        let into = self.catalog.find(into)?.0.name.clone();
+        self.catalog = self.session.resolve(statement)?.catalog;
+        let (name, replace, if_not_exists) = match (&named, self.dependent) {
+            (_, Some(dependent)) => (dependent.old.name.clone(), true, false),
+            (Some(query), _) => match self.same_query(statement)?.filter(|same| is_unnamed(same)) {
+                // The statement only gives the query a name.
+                Some(same) if stored.named(&query.name).is_none() => {
+                    (same.name.clone(), true, false)
+                }
+                _ => (query.name.clone(), query.replace, query.if_not_exists),
+            },
+            _ => match self.same_query(statement)? {
+                Some(same) => (same.name.clone(), false, true),
+                None => match insert.predecessor(stored, owner, &self.request.inserts)? {
+                    Some(old) => (old.name.clone(), true, false),
+                    None => (self.free_name(&into), false, false),
+                },
+            },
+        };
+        let Some(mut object) = self.object(&name, replace, if_not_exists)? else {
+            return Ok(Compiled::Exists(name));
+        };
+        if let Some(query) = named.as_ref().filter(|query| stored.named(&query.name).is_none()) {
+            object.name = self.new_object(&query.name)?.name;
+        }
+        self.define_insert(&mut object, statement, named)?;
+        object.uses.insert(into.clone());
+        self.check_replacement(&object, None)?;
+        let target = self.source_of(&into).map(|source| source.topic).unwrap_or_default();
+        let old = stored.get(object.id).and_then(|old| old.job.as_ref());
+        if old.is_some_and(|job| !job.writes.contains(&target)) {
+            let why = format!("{name} writes to another stream: TERMINATE {name} first");
+            return Err(Error::invalid_arg(why));
+        }
+        let orphans = insert.orphans(stored, owner, &self.request.inserts);
+        let overlap = orphans.last().filter(|_| old.is_none()).map(|Object { name: other, .. }| {
+            format!(
+                "Warning: {other} also inserts from these sources into {into}, and both now run. \
+                 To edit it instead, use CREATE OR REPLACE QUERY {other} AS INSERT ..."
+            )
+        });
+        let warning = self.warning.into_iter().chain(overlap).reduce(|a, b| format!("{a}\n{b}"));
+        Ok(Compiled::New { object: Box::new(object), partitions: None, warning })
+    }
+
+    fn define_insert(
+        &mut self,
+        object: &mut Object,
+        statement: &Statement,
+        named: Option<CreateQuery>,
+    ) -> Result<()> {
+        let mut with = named.map(|query| query.with).unwrap_or_default();
+        let memory = take(&mut with, "memory");
+        object.edit.backfill = parse_backfill(take(&mut with, "backfill"))?;
+        if let Some((option, _)) = with.first() {
+            return Err(Error::invalid_arg(format!("CREATE QUERY has no option {option}")));
+        } else if object.edit.backfill == Some(true) {
+            return Err(Error::invalid_arg(
+                "an INSERT cannot backfill a stream that others may write: use CREATE STREAM ... AS",
+            ));
+        }
+        let mut plan = self.plan(statement, object)?;
+        self.fit_to_release(&mut plan, object)?;
+        object.job = Some(self.query(&plan, memory)?);
+        Ok(())
+    }
+
+    /// Another release, or a wider inferred schema, gives the same statement another plan.
+    fn same_query(&self, statement: &Statement) -> Result<Option<&Object>> {
+        let (mut catalog, mut plan) = (self.catalog.clone(), Plan::default());
+        catalog.plan_once();
+        catalog.execute(&mut plan, statement)?;
+        let works =
+            [&plan, &plan.with_released_rules()].map(|p| Work::Query { plan: self.stored(p) });
+        let same = self.session.catalog.jobs().find(|(object, job)| {
+            works.contains(&job.work)
+                || object.kind() == "query" && is_same_definition(&object.statement, self.text)
+        });
+        Ok(same.map(|(object, _)| &**object))
+    }
+
+    fn free_name(&self, into: &str) -> String {
+        let stored = &self.session.catalog;
+        let mut names = (1..=stored.all().count() + 1).map(|n| format!("insert_{into}_{n}"));
+        names.find(|name| stored.named(name).is_none()).expect("one of them is free")
+    }
+}
+
+fn is_unnamed(query: &Object) -> bool {
+    Insert::parse(&query.statement).is_some_and(|insert| !insert.is_named())
+}

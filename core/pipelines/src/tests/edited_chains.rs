@@ -1,0 +1,88 @@
+//! Seeded edits of a chain of queries, with restarts in their middle. The oracle is the same script
+//! as views in a one-off query. `WELLHEAD_EDIT_SEEDS` sets the number of seeds.
+
+use super::*;
+use wellhead_base::env::Rng;
+
+const ROUNDS: i64 = 2;
+const SOURCE: &str = "CREATE OR REPLACE STREAM raw (g string, v int, at timestamp, $0) \
+                      WITH (partitions = 2, timestamp = 'at');";
+const CHAIN: [(&str, &str, &str); 5] = [
+    ("STREAM", "clean", "SELECT g, $1 AS v, at FROM raw $2"),
+    ("TABLE", "sums", "SELECT $3 AS g, sum(v) AS $4 FROM clean $5 GROUP BY $3"),
+    ("TABLE", "large", "SELECT * FROM sums WHERE $4 > $6"),
+    ("TABLE", "overall", "SELECT count(*) AS c, sum($4) AS s FROM large"),
+    (
+        "TABLE",
+        "windows",
+        "SELECT g, window_start, window_end, max(v) AS $4 FROM clean GROUP BY g, $7",
+    ),
+];
+const CHOICES: [&[&str]; 8] = [
+    &["w AS v + 1", "w AS v * 3", "w AS v + 1, unused int"],
+    &["w", "v"],
+    &["", "WHERE v > 3", "WHERE v > 99"],
+    &["g", "upper(g)"],
+    &["n", "total"],
+    &["", "WHERE v % 2 = 0"],
+    &["0", "12"],
+    &["TUMBLE(at, '1 day')", "TUMBLE(at, '4 days')"],
+];
+
+fn script(chosen: &[usize], as_views: bool) -> String {
+    let create = CHAIN.map(|(kind, name, query)| {
+        format!("CREATE OR REPLACE {} {name} AS {query};\n", if as_views { "VIEW" } else { kind })
+    });
+    let fill = |text: String, i: usize| text.replace(&format!("${i}"), CHOICES[i][chosen[i]]);
+    (0..CHOICES.len()).fold(SOURCE.to_owned() + &create.concat(), fill)
+}
+
+fn insert_rows(user: &User, rng: &mut Rng, day: i64) {
+    let mut row = |()| {
+        let group = ["a", "A", "b", "c"][rng.below(4) as usize];
+        format!("('{group}', {}, '2024-01-{day:02} 00:00:00')", rng.below(10))
+    };
+    user.run(&format!("INSERT INTO raw (g, v, at) VALUES {}", [(); 6].map(&mut row).join(", ")));
+}
+
+fn simulate(seed: u64) {
+    let (directory, mut rng) = (tempfile::tempdir().unwrap(), Rng::seeded(seed));
+    let (mut broker, mut user) = open(directory.path(), &[]);
+    let mut chosen = [0; CHOICES.len()];
+    user.run(&script(&chosen, false));
+    insert_rows(&user, &mut rng, 1);
+    for round in 1..=ROUNDS {
+        // A second edit may overtake the first.
+        for _ in 0..=rng.below(2) {
+            for _ in 0..=rng.below(2) {
+                let at = rng.below(CHOICES.len() as u64) as usize;
+                chosen[at] = (chosen[at] + 1) % CHOICES[at].len();
+            }
+            for result in user.client.execute(&script(&chosen, false), TIMEOUT).unwrap() {
+                eprintln!("{}", result.message);
+                assert!(!result.message.contains("Warning"), "seed {seed}");
+            }
+        }
+        insert_rows(&user, &mut rng, round * 5);
+        if rng.below(3) == 0 {
+            drop((user, broker));
+            (broker, user) = open(directory.path(), &[]);
+        }
+        user.client.catch_up(TIMEOUT).unwrap();
+        for (_, name, _) in CHAIN {
+            let [stored, fresh] = [String::new(), script(&chosen, true)].map(|views| {
+                let mut rows = user.select(&format!("{views} SELECT * FROM {name}"));
+                rows.as_array_mut().unwrap().sort_by_key(Value::to_string);
+                rows
+            });
+            assert_eq!(stored, fresh, "seed {seed}, {name} of\n{}", script(&chosen, false));
+        }
+    }
+    let repeated = user.client.execute(&script(&chosen, false), TIMEOUT).unwrap();
+    assert!(repeated.iter().all(|result| result.message.ends_with("is unchanged")), "{repeated:?}");
+}
+
+#[test]
+fn an_edited_chain_equals_a_fresh_run() {
+    (0..std::env::var("WELLHEAD_EDIT_SEEDS").map_or(1, |n| n.parse().unwrap())).for_each(simulate);
+}

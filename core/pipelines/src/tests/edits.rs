@@ -1,0 +1,121 @@
+//! Edits that are refused or limited, edited INSERTs, and dry runs.
+
+use super::*;
+use serde_json::json;
+
+impl User {
+    #[track_caller]
+    fn says(&self, script: &str, parts: &[&str]) {
+        let results = self.client.execute(script, TIMEOUT).expect(script);
+        let said = results.into_iter().map(|r| r.message).collect::<Vec<_>>().join("\n");
+        assert!(parts.iter().all(|part| said.contains(part)), "{script}: {said}");
+    }
+}
+
+#[test]
+fn an_edit_that_needs_expired_input_is_refused_with_its_alternative() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&[ORDERS, TOTALS].concat());
+    user.order("tea", 1);
+    let ends = [0, 1].map(|partition| TopicPartition::new("orders", partition).at(-1));
+    user.admin.delete_records(&ends, TIMEOUT).unwrap();
+    let edit = |with: &str, value: &str, filter: &str| {
+        format!(
+            "CREATE OR REPLACE TABLE totals {with} AS \
+             SELECT item, {value} AS m FROM orders {filter} GROUP BY item"
+        )
+    };
+    user.says(&edit("", "sum(n)", ""), &["totals: migrated"]);
+    assert_eq!(user.order("tea", 2)["m"], 3);
+    user.refused(&edit("", "sum(n)", "WHERE n > 1"), "no longer has all of the offsets");
+    user.refused(&edit("", "sum(n * 2)", ""), "WITH (backfill = false)");
+    let with = "WITH (backfill = false)";
+    user.says(&edit(with, "sum(n)", "WHERE n > 1"), &["new rows only"]);
+    assert_eq!(user.order("tea", 4)["m"], 7);
+    user.refused(&edit("", "sum(n)", "WHERE n > 1"), "no longer has");
+    user.says(&edit(with, "sum(n * 2)", ""), &["only the records that its sources still have"]);
+    assert_eq!(user.order("tea", 8)["m"], 28);
+}
+
+#[test]
+fn a_dry_run_reports_on_the_dependents_and_changes_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[("wellhead.queries.enable", "false")]);
+    let totals = "CREATE OR REPLACE TABLE totals AS \
+                  SELECT item, sum(n) AS n, count(*) AS c FROM copies GROUP BY item;";
+    let best = "CREATE OR REPLACE TABLE best AS SELECT max(n) AS most FROM totals;";
+    let script = [ORDERS, COPIES, totals, best].concat();
+    user.says(&format!("EXPLAIN SCRIPT {script}"), &["Created table best"]);
+    assert_eq!(user.topics(), [""; 0]);
+
+    user.run(&script);
+    let before = user.values("__wellhead_catalog");
+    let filter = "CREATE OR REPLACE STREAM copies AS SELECT item, n FROM orders WHERE n > 1";
+    user.says(&format!("EXPLAIN {filter}"), &["copies: rebuilt", "totals: rebuilt", "best: kept"]);
+    let narrower = totals.replace(", count(*) AS c", "");
+    user.says(&format!("EXPLAIN {narrower}"), &["totals: migrated", "best: kept"]);
+    let renamed = totals.replace("AS n", "AS m");
+    user.refused(&renamed, "cannot remove n from totals while best uses it");
+    let both = format!("EXPLAIN SCRIPT {renamed} {}", best.replace("(n)", "(m)"));
+    user.says(&both, &["totals: migrated", "best: rebuilt", "best is unchanged"]);
+    for (other, error) in [
+        ("INSERT INTO copies SELECT * FROM orders", "delete the rows that insert_copies_1"),
+        (
+            "CREATE STREAM s (n int) WITH (partitions = 1); INSERT INTO s SELECT n FROM copies",
+            "insert_s_1 would get its rows twice",
+        ),
+    ] {
+        user.refused(&format!("EXPLAIN SCRIPT {other}; {filter}"), error);
+    }
+    user.refused("EXPLAIN SCRIPT DROP TABLE best;\n PAUSE best", "(line 2, column 2)");
+    assert_eq!(user.values("__wellhead_catalog"), before);
+}
+
+#[test]
+fn an_edited_insert_keeps_its_offsets_and_its_siblings() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let insert = |factor: &i64| format!("INSERT INTO s SELECT n * {factor} AS n FROM orders;");
+    let script = |factors: &[i64]| {
+        let inserts: String = factors.iter().map(insert).collect();
+        format!("CREATE OR REPLACE STREAM s (n int) WITH (partitions = 1); {inserts}")
+    };
+    let sum_after = |n: i64| {
+        user.run(&format!("INSERT INTO orders VALUES ('tea', {n})"));
+        user.client.catch_up(TIMEOUT).unwrap();
+        user.select("SELECT sum(n) AS n FROM s")[0]["n"].take()
+    };
+    user.run(&[ORDERS, &script(&[1, 2])].concat());
+    assert_eq!(sum_after(1), 3);
+    user.says(&script(&[4, 2]), &["Replaced query insert_s_1", "insert_s_2 already exists"]);
+    assert_eq!(sum_after(10), 63);
+    user.refused(&script(&[5]), "lacks insert_s_1, insert_s_2");
+    user.says(&format!("EXPLAIN {}", insert(&5)), &["Created query insert_s_3", "both now run"]);
+    for factor in [2, 3] {
+        user.says(&format!("CREATE OR REPLACE QUERY q AS {}", insert(&factor)), &["Replaced"]);
+    }
+    assert_eq!(user.column("SHOW QUERIES", "name"), ["insert_s_1", "q"]);
+    assert_eq!(sum_after(100), 763);
+}
+
+#[test]
+fn a_lookup_of_an_edited_table_waits_for_it_and_sees_only_new_rows() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let view = |n| format!("CREATE OR REPLACE VIEW taxed AS SELECT item, p * {n} AS p FROM net;");
+    user.run(&format!(
+        "{ORDERS} CREATE TABLE net (item string KEY, p int) WITH (partitions = 2); {}
+         CREATE TABLE prices AS SELECT * FROM taxed;
+         CREATE STREAM sold AS SELECT o.item, n * p AS n FROM orders o JOIN prices USING (item);
+         CREATE TABLE totals AS SELECT item, sum(n) AS n FROM sold GROUP BY item;
+         INSERT INTO net VALUES ('tea', 1)",
+        view(2)
+    ));
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(user.order("tea", 1)["n"], 2);
+    user.says(&format!("PAUSE prices; {}", view(3)), &["prices: rebuilt", "sold: rebuilt"]);
+    user.await_state("totals", "pending", "waits for the edit of prices");
+    user.run("RESUME prices");
+    assert_eq!(user.order("tea", 10), json!({"item": "tea", "n": 33}));
+}

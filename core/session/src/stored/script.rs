@@ -1,0 +1,97 @@
+//! Builds the request for one statement of a script, with what the cluster must know of the others.
+
+use super::protocol::{Execute, Files, random_id};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use wellhead_base::{Code, Error, Result};
+use wellhead_streams::Scalar;
+use wellhead_streams::sql::Statement;
+use wellhead_streams::sql::stored::{Command, ScriptStatement};
+
+/// For each of `Execute::following` and `Execute::inserts`. A request has at most 1 MiB.
+const CONTEXT_BYTES_MAX: usize = 128 << 10;
+
+/// The request for `script[at]`. `files` returns those of a statement, by its index.
+pub fn request(
+    script: &[ScriptStatement],
+    at: usize,
+    files: &dyn Fn(usize) -> Result<Files>,
+) -> Result<Execute> {
+    let replaces = matches!(script[at].standard(), Some(Statement::Replace(_)));
+    let is_insert = matches!(script[at].standard(), Some(Statement::Insert { .. }));
+    let definitions = (at + 1..script.len()).take_while(|i| replaces && is_definition(&script[*i]));
+    // A missing file is reported when its own statement runs.
+    let following = definitions
+        .filter(|i| script[*i].standard().is_none_or(|s| !s.inputs().is_empty()))
+        .filter_map(|i| Some((script[i].text.clone(), files(i).ok()?)));
+    let mut bytes = 0;
+    let following = following.take_while(|(text, files)| {
+        bytes += text.len() + files.values().map(String::len).sum::<usize>();
+        bytes <= CONTEXT_BYTES_MAX
+    });
+    Ok(Execute {
+        text: script[at].positioned_text(),
+        files: files(at)?,
+        request_id: random_id()?,
+        is_retry: false,
+        following: following.collect(),
+        inserts: if replaces || is_insert { declared_inserts(script) } else { Vec::new() },
+    })
+}
+
+/// CREATE, or INSERT ... SELECT.
+pub fn is_definition(statement: &ScriptStatement) -> bool {
+    matches!(
+        statement.command,
+        Command::CreateSink(_) | Command::Standard(Statement::Insert { .. })
+    ) || statement.standard().and_then(created_name).is_some()
+}
+
+pub fn created_name(statement: &Statement) -> Option<&str> {
+    match statement {
+        Statement::Replace(inner) => created_name(inner),
+        Statement::Create { name, .. } | Statement::CreateAs { name, .. } => Some(name),
+        _ => None,
+    }
+}
+
+/// All or none, because an INSERT that is left out would seem to have been edited.
+fn declared_inserts(script: &[ScriptStatement]) -> Vec<String> {
+    let is_created = |name: &str| {
+        let mut created = script.iter().filter_map(|s| created_name(s.standard()?));
+        created.any(|created| created.eq_ignore_ascii_case(name))
+    };
+    let inserts = script.iter().filter(|statement| match statement.standard() {
+        Some(insert @ Statement::Insert { into, .. }) => {
+            is_created(into) || insert.inputs().iter().any(|(name, _)| is_created(name))
+        }
+        _ => false,
+    });
+    let texts: Vec<String> = inserts.map(|insert| insert.text.clone()).collect();
+    if texts.iter().map(String::len).sum::<usize>() <= CONTEXT_BYTES_MAX { texts } else { vec![] }
+}
+
+/// Reads the files that a statement's options name, because the server opens none.
+pub(super) fn read_files(command: &Command) -> Result<Files> {
+    let mut files = Files::new();
+    let statement = match command {
+        Command::DryRun(inner) => return read_files(inner),
+        Command::Standard(Statement::Replace(inner)) => inner,
+        Command::Standard(statement) => statement,
+        _ => return Ok(files),
+    };
+    let (Statement::Create { with, .. } | Statement::CreateAs { with, .. }) = statement else {
+        return Ok(files);
+    };
+    for (option, value) in with.iter().filter(|(option, _)| option.ends_with("_file")) {
+        let Scalar::String(path) = value else { continue };
+        let content = if option.ends_with("descriptors_file") {
+            std::fs::read(path).map(|bytes| BASE64_STANDARD.encode(bytes))
+        } else {
+            std::fs::read_to_string(path)
+        };
+        let unreadable =
+            |e| Error::new(Code::FS, format!("the option {option}: {path} cannot be read: {e}"));
+        files.insert(option.clone(), content.map_err(unreadable)?);
+    }
+    Ok(files)
+}
