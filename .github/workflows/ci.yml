@@ -70,7 +70,7 @@ jobs:
         include:
           - rust: "1.89.0" # for crc-fast
             packages: -p wellhead --features cluster,ingest,xlsx
-          - rust: "1.90.0" # for redb
+          - rust: "1.90.0"
             packages: -p wellhead-ffi -p wellhead-python
           - rust: "1.95.0" # for DataFusion
             packages: --workspace

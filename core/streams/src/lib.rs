@@ -77,10 +77,9 @@ pub use wellhead_formats::topic_schema;
 #[doc(inline)]
 pub use wellhead_formats::{format, registry};
 
-#[cfg(all(test, feature = "spill"))]
+#[cfg(test)]
 mod spill_tests;
 #[cfg(test)]
-#[cfg_attr(not(feature = "spill"), allow(dead_code))]
 mod test_topologies;
 #[cfg(test)]
 mod tests;

@@ -1,18 +1,17 @@
-//! The rows of a view: a write buffer in front of a temporary B-tree.
+//! The rows of a view: a write buffer in front of a temporary LSM tree.
 //!
-//! The tree is copy-on-write, so a commit copies and checksums a page for every key in it. Doing so
-//! for each transaction of a query would keep every node busy for milliseconds at the same moment,
-//! ten times a second. The buffer turns that into one sorted write for thousands of keys.
+//! It keeps a key's last record in each partition, so a write needs no read, and the order in which
+//! partitions are fetched does not matter. A scan picks the latest of them by [`RowVersion`].
 
 use super::node::check_free_space;
-use redb::backends::FileBackend;
-use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::RowVersion;
+use wellhead_streams::state::lsm::{ExtentFile, LsmSnapshot, LsmTree, OnEntry};
 
 const CACHE_BYTES: usize = 6 << 20;
 const BUFFER_BYTES_MAX: usize = 2 << 20;
@@ -22,10 +21,13 @@ const ENTRY_OVERHEAD_BYTES: usize = 128;
 /// slice while a lookup waits.
 const FLUSH_STEP_ROWS: usize = 256;
 
-type StoredRow<'a> = (i32, i64, i64, &'a [u8]);
-const ROWS: TableDefinition<'_, &[u8], StoredRow<'_>> = TableDefinition::new("rows");
+/// Follows the row's key in the key of an entry.
+const PARTITION_BYTES: usize = 4;
 
-/// The latest record of a key.
+/// Visits a row. Returns whether the scan continues.
+type OnRow<'a> = dyn FnMut(&Row) -> Result<bool> + 'a;
+
+/// The last record of a key in one partition.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
     pub partition: i32,
@@ -36,8 +38,19 @@ pub struct Row {
 }
 
 impl Row {
-    fn from_stored((partition, offset, timestamp_ms, columns): StoredRow<'_>) -> Row {
-        Row { partition, offset, timestamp_ms, columns: columns.into() }
+    fn encode(&self, key: &[u8]) -> (Arc<[u8]>, Arc<[u8]>) {
+        let [offset, timestamp] = [self.offset, self.timestamp_ms].map(i64::to_be_bytes);
+        let value = [&offset, &timestamp, &*self.columns].concat();
+        ([key, &self.partition.to_be_bytes()].concat().into(), value.into())
+    }
+
+    fn decode<'a>(key: &'a [u8], value: &[u8]) -> Option<(&'a [u8], Row)> {
+        let (key, partition) = key.split_last_chunk::<PARTITION_BYTES>()?;
+        let (offset, value) = value.split_first_chunk()?;
+        let (timestamp, columns) = value.split_first_chunk()?;
+        let [offset, timestamp_ms] = [*offset, *timestamp].map(i64::from_be_bytes);
+        let partition = i32::from_be_bytes(*partition);
+        Some((key, Row { partition, offset, timestamp_ms, columns: columns.into() }))
     }
 
     /// A tombstone can replace the row of another partition, which is why tombstones are kept.
@@ -51,75 +64,80 @@ impl Row {
 /// One thread writes, and any number read.
 pub struct RowStore {
     buffer: RwLock<Buffer>,
-    database: Database,
+    tree: Mutex<LsmTree>,
+    file: Arc<ExtentFile>,
     directory: PathBuf,
 }
 
 #[derive(Default)]
 struct Buffer {
-    rows: BTreeMap<Arc<[u8]>, Row>,
+    entries: BTreeMap<Arc<[u8]>, Arc<[u8]>>,
     bytes: usize,
+    /// All that has left the buffer.
+    flushed: Arc<LsmSnapshot>,
 }
 
 impl RowStore {
     pub fn create(directory: PathBuf) -> Result<RowStore> {
-        std::fs::create_dir_all(&directory).map_err(storage_error)?;
-        // The file has no name, so a crash leaves nothing behind.
-        let file = FileBackend::new(tempfile::tempfile_in(&directory).map_err(storage_error)?);
-        let database = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(file);
-        let database = database.map_err(storage_error)?;
-        let store = RowStore { buffer: RwLock::default(), database, directory };
-        store.flush().map(|()| store)
+        let file = ExtentFile::create(&directory, CACHE_BYTES).map_err(storage_error)?;
+        check_free_space(&directory)?;
+        Ok(RowStore { buffer: RwLock::default(), tree: Mutex::default(), file, directory })
     }
 
-    pub fn put(&self, key: &[u8], row: Row) -> Result<()> {
-        let size = |row: &Row| key.len() + row.columns.len() + ENTRY_OVERHEAD_BYTES;
-        let mut buffer = self.buffer_mut();
-        if buffer.rows.get(key).is_none_or(|old| row.replaces(old)) {
-            buffer.bytes += size(&row);
-            buffer.bytes -= buffer.rows.insert(key.into(), row).as_ref().map_or(0, size);
-        }
+    pub fn put(&self, key: &[u8], row: &Row) -> Result<()> {
+        let size = |value: &[u8]| key.len() + value.len() + ENTRY_OVERHEAD_BYTES;
+        let ((at, value), mut buffer) = (row.encode(key), self.buffer_mut());
+        buffer.bytes += size(&value);
+        buffer.bytes -= buffer.entries.insert(at, value).as_deref().map_or(0, size);
         let is_full = buffer.bytes >= BUFFER_BYTES_MAX;
         drop(buffer);
         if is_full { self.flush() } else { Ok(()) }
     }
 
-    /// Visits the rows of a range in key order, until `visit` returns false.
-    pub fn scan(
-        &self,
-        keys: Range<&[u8]>,
-        mut visit: impl FnMut(&Row) -> Result<bool>,
-    ) -> Result<()> {
+    /// Visits the latest row of each key of a range, in key order. Records before the log start
+    /// offsets `starts` do not count.
+    pub fn scan(&self, keys: Range<&[u8]>, starts: &[i64], visit: &mut OnRow<'_>) -> Result<()> {
+        let mut latest: Option<(Vec<u8>, Row)> = None;
+        self.scan_entries(keys, &mut |at, value| {
+            let (key, row) = Row::decode(at, value).expect("`put` has encoded it");
+            if let Some((_, complete)) = latest.take_if(|(previous, _)| previous != key)
+                && !visit(&complete)?
+            {
+                return Ok(false);
+            }
+            let is_retained = starts.get(row.partition as usize).is_none_or(|at| row.offset >= *at);
+            if is_retained && latest.as_ref().is_none_or(|(_, old)| row.replaces(old)) {
+                latest = Some((key.to_vec(), row));
+            }
+            Ok(true)
+        })?;
+        latest.map_or(Ok(()), |(_, last)| visit(&last).map(drop))
+    }
+
+    /// Merges the buffer with the tree.
+    fn scan_entries(&self, keys: Range<&[u8]>, each: &mut OnEntry<'_>) -> Result<()> {
         if keys.is_empty() {
             return Ok(());
         }
-        // Under the lock, the snapshot has all that has left the buffer, and nothing newer than it.
         let buffer = self.buffer();
-        let snapshot = self.database.begin_read().map_err(storage_error)?;
-        let range =
-            buffer.rows.range::<[u8], _>((Bound::Included(keys.start), Bound::Excluded(keys.end)));
-        let buffered: Vec<_> = range.map(|(key, row)| (key.clone(), row.clone())).collect();
+        let bounds = (Bound::Included(keys.start), Bound::Excluded(keys.end));
+        let range = buffer.entries.range::<[u8], _>(bounds);
+        let buffered: Vec<_> = range.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let flushed = buffer.flushed.clone();
         drop(buffer);
 
-        let mut buffered = buffered.into_iter().peekable();
-        let table = snapshot.open_table(ROWS).map_err(storage_error)?;
-        for entry in table.range(keys).map_err(storage_error)? {
-            let (key, stored) = entry.map_err(storage_error)?;
-            let (key, stored) = (key.value(), Row::from_stored(stored.value()));
-            while let Some((_, row)) = buffered.next_if(|(next, _)| **next < *key) {
-                if !visit(&row)? {
-                    return Ok(());
-                }
+        let (mut buffered, mut more) = (buffered.into_iter().peekable(), true);
+        let scanned = flushed.scan(keys.start, &mut |key, stored| {
+            while let Some((next, value)) = buffered.next_if(|(next, _)| more && **next < *key) {
+                more = each(&next, &value)?;
             }
-            let update = buffered.next_if(|(next, _)| **next == *key).map(|(_, row)| row);
-            if !visit(&update.filter(|row| row.replaces(&stored)).unwrap_or(stored))? {
-                return Ok(());
-            }
-        }
-        for (_, row) in buffered {
-            if !visit(&row)? {
-                break;
-            }
+            let update = buffered.next_if(|(next, _)| **next == *key).map(|(_, value)| value);
+            more = more && key < keys.end && each(key, update.as_deref().unwrap_or(stored))?;
+            Ok(more)
+        });
+        scanned.map_err(storage_error)??;
+        while more && let Some((key, value)) = buffered.next() {
+            more = each(&key, &value)?;
         }
         Ok(())
     }
@@ -127,24 +145,18 @@ impl RowStore {
     /// Lookups continue meanwhile.
     fn flush(&self) -> Result<()> {
         check_free_space(&self.directory)?;
-        let mut transaction = self.database.begin_write().map_err(storage_error)?;
-        transaction.set_durability(Durability::None).map_err(storage_error)?;
-        let mut table = transaction.open_table(ROWS).map_err(storage_error)?;
-        for (count, (key, row)) in (1..).zip(&self.buffer().rows) {
-            let old =
-                table.get(&**key).map_err(storage_error)?.map(|v| Row::from_stored(v.value()));
-            if old.is_none_or(|old| row.replaces(&old)) {
-                let stored = (row.partition, row.offset, row.timestamp_ms, &*row.columns);
-                table.insert(&**key, stored).map_err(storage_error)?;
-            }
+        let (mut tree, buffer) = (self.tree.lock(), self.buffer());
+        let mut changes = (1..).zip(&buffer.entries).map(|(count, (key, value))| {
             if count % FLUSH_STEP_ROWS == 0 {
                 std::thread::yield_now();
             }
-        }
-        drop(table);
-        transaction.commit().map_err(storage_error)?;
+            (&**key, Some(&**value))
+        });
+        tree.write(&self.file, &mut changes).map_err(storage_error)?;
+        drop(buffer);
         // The rows are freed after the lock is released.
-        let _flushed = std::mem::take(&mut *self.buffer_mut());
+        let empty = Buffer { flushed: tree.snapshot(), ..Buffer::default() };
+        let _flushed = std::mem::replace(&mut *self.buffer_mut(), empty);
         Ok(())
     }
 
@@ -170,49 +182,29 @@ mod tests {
     fn scans_merge_the_buffer_with_the_tree() {
         let (directory, mut rng) = (tempfile::tempdir().unwrap(), Rng::seeded(1));
         let store = RowStore::create(directory.path().to_owned()).unwrap();
-        let (mut model, mut clocks) = (BTreeMap::<u8, Row>::new(), [0; 2]);
+        let mut model = BTreeMap::<u8, BTreeMap<u8, Row>>::new();
         for offset in 0..600 {
             let [key, start, partition, limit] = [100, 100, 2, 9].map(|n| rng.below(n) as u8);
-            // Partition 0 falls behind, so that its later records lose.
-            clocks[usize::from(partition)] += 1 + i64::from(partition);
-            let timestamp_ms = clocks[usize::from(partition)];
+            // Timestamps tie, and go backwards within a partition.
+            let timestamp_ms = rng.below(5) as i64;
             let columns = vec![key; rng.below(3) as usize * 50_000].into();
             let row = Row { partition: partition.into(), offset, timestamp_ms, columns };
-            if model.get(&key).is_none_or(|old| row.replaces(old)) {
-                model.insert(key, row.clone());
-            }
-            store.put(&[key], row).unwrap();
-            let buffered: usize = store.buffer().rows.values().map(|row| row.columns.len()).sum();
+            store.put(&[key], &row).unwrap();
+            model.entry(key).or_default().insert(partition, row);
+            let buffered: usize = store.buffer().entries.values().map(|value| value.len()).sum();
             assert!(buffered < BUFFER_BYTES_MAX);
 
-            let mut found = Vec::new();
-            let visit = |row: &Row| {
+            let (mut found, starts) = (Vec::new(), [0, offset / 2]);
+            let mut visit = |row: &Row| {
                 found.push(row.clone());
                 Ok(found.len() <= limit.into())
             };
-            store.scan(&[start][..]..&[start + 9][..], visit).unwrap();
-            let expected = model.range(start..start + 9).take(usize::from(limit) + 1);
-            assert!(expected.map(|(_, row)| row).eq(&found), "after offset {offset}");
+            store.scan(&[start][..]..&[start + 9][..], &starts, &mut visit).unwrap();
+            let expected = model.range(start..start + 9).filter_map(|(_, last)| {
+                let kept = last.values().filter(|row| row.offset >= starts[row.partition as usize]);
+                kept.max_by_key(|row| (row.timestamp_ms, row.partition))
+            });
+            assert!(expected.take(usize::from(limit) + 1).eq(&found), "after offset {offset}");
         }
-    }
-
-    /// A view never makes a durable commit, which is when older versions of redb freed pages.
-    #[test]
-    fn commits_without_durability_reuse_pages() {
-        let file = tempfile::tempfile().unwrap();
-        let backend = FileBackend::new(file.try_clone().unwrap());
-        let database = Database::builder().create_with_backend(backend).unwrap();
-        for offset in 0..200 {
-            let mut transaction = database.begin_write().unwrap();
-            transaction.set_durability(Durability::None).unwrap();
-            let row = vec![0; 30_000];
-            transaction
-                .open_table(ROWS)
-                .unwrap()
-                .insert(&[][..], (0, offset, 0, &row[..]))
-                .unwrap();
-            transaction.commit().unwrap();
-        }
-        assert!(file.metadata().unwrap().len() < 3_000_000);
     }
 }

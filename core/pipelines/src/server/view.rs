@@ -219,9 +219,8 @@ impl View {
         mut visit: impl FnMut(&[u8]) -> Result<()>,
     ) -> Result<()> {
         let starts = self.progress.lock().starts.clone();
-        self.rows.scan(&keys.start[..]..&keys.end[..], |row| {
-            let is_retained = starts.get(row.partition as usize).is_none_or(|at| row.offset >= *at);
-            if limit > 0 && is_retained && !row.columns.is_empty() {
+        self.rows.scan(&keys.start[..]..&keys.end[..], &starts, &mut |row| {
+            if limit > 0 && !row.columns.is_empty() {
                 visit(&row.columns)?;
                 limit -= 1;
             }
@@ -319,7 +318,7 @@ impl View {
                 timestamp_ms: record.timestamp,
                 columns: if is_deleted { Arc::default() } else { rows.get(at).into() },
             };
-            self.rows.put(keys.get(at), row)?;
+            self.rows.put(keys.get(at), &row)?;
         }
         Ok(())
     }

@@ -91,7 +91,7 @@ struct Overflow {
 impl Outputs {
     pub(super) fn new(budget: Option<Arc<MemoryBudget>>) -> Outputs {
         let overflow = budget.map(|budget| Overflow {
-            queue: SpillQueue::new(budget.table()),
+            queue: SpillQueue::new(&budget),
             charge: QueueCharge::new(&budget, 0),
         });
         Outputs { batches: VecDeque::new(), overflow }

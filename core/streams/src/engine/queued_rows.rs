@@ -37,7 +37,7 @@ impl QueuedRows {
         if rows.is_empty() || !budget.must_spill_queued(chunk_bytes(&rows)) {
             return QueuedRows::in_memory(rows, Some(budget));
         }
-        let (mut queue, mut blocks) = (SpillQueue::new(budget.table()), VecDeque::new());
+        let (mut queue, mut blocks) = (SpillQueue::new(budget), VecDeque::new());
         let (mut from, mut encoded) = (0, Vec::new());
         while from < rows.len() {
             let part = next_rows(&rows, from, 2048, RECORD_BYTES);

@@ -5,6 +5,7 @@
 //! entries.
 
 mod inline_key;
+pub mod lsm;
 pub mod rows;
 pub mod sorted;
 pub(crate) mod spill;

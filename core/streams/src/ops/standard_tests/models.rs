@@ -109,7 +109,7 @@ fn compare(
     let changes = plan.then(result, NodeOp::Filter { when: e("true") });
     plan.then(changes, NodeOp::Foreach { function: "apply".to_owned() });
     let plan = Plan::from_json(&plan.to_json()).unwrap();
-    for spills in BTreeSet::from([false, cfg!(feature = "spill")]) {
+    for spills in [false, true] {
         let (emitted, mut functions) =
             (Arc::new(Mutex::new(BTreeMap::new())), Functions::default());
         let table = emitted.clone();

@@ -17,7 +17,6 @@ mod recovery;
 mod relational;
 mod single_row;
 mod sinks;
-#[cfg(feature = "spill")]
 mod spilling;
 mod standard;
 mod statements;

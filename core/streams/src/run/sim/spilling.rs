@@ -60,7 +60,6 @@ fn spilled() -> Rc<SimApplication> {
     program
 }
 
-/// redb #1334 and #1303: it parses a damaged page, and panics in a read or when it is dropped.
 #[test]
 fn a_damaged_file_is_replaced_by_a_restore() {
     let program = spilled();
@@ -71,7 +70,6 @@ fn a_damaged_file_is_replaced_by_a_restore() {
     program.check_output();
 }
 
-/// redb #620: after a full disk, the next start panicked.
 #[test]
 fn a_full_disk_fails_the_application_and_loses_nothing() {
     let program = spilled();

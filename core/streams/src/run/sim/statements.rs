@@ -39,7 +39,7 @@ pub(super) fn program(
     faults: Faults,
 ) -> Rc<SimApplication> {
     let guarantee = [Guarantee::AtLeastOnce, Guarantee::ExactlyOnce][seed as usize / 4 % 2];
-    let state_max_bytes = (cfg!(feature = "spill") && seed % 8 == 7).then_some(2000);
+    let state_max_bytes = (seed % 8 == 7).then_some(2000);
     let kind = Scenario { processes, faults, guarantee, state_max_bytes, ..SCENARIO };
     SimApplication::new(Rc::new(World::new(seed, faults)), checked(sql), 0, kind, None)
 }

@@ -15,7 +15,7 @@ const STEP_BYTES_MIN: usize = 64 << 10;
 pub struct MemoryBudget {
     max_bytes: usize,
     can_spill: bool,
-    file: Arc<SpillFile>,
+    pub(super) file: Arc<SpillFile>,
     used_bytes: AtomicUsize,
     queued_bytes: AtomicUsize,
     stores: AtomicUsize,
@@ -29,7 +29,7 @@ impl MemoryBudget {
     pub(crate) fn new(max_bytes: usize, dir: Option<PathBuf>) -> Arc<MemoryBudget> {
         Arc::new(MemoryBudget {
             max_bytes,
-            can_spill: cfg!(feature = "spill") && dir.is_some(),
+            can_spill: dir.is_some(),
             file: SpillFile::new(dir.unwrap_or_default(), max_bytes),
             used_bytes: AtomicUsize::new(0),
             queued_bytes: AtomicUsize::new(0),
@@ -101,7 +101,7 @@ impl MemoryBudget {
         result.unwrap_or_else(|e| self.file.latch(e));
     }
 
-    /// Whether a page of the spill file failed its checksum. A restore repairs that.
+    /// Whether a block of the spill file failed its checksum. A restore repairs that.
     pub(crate) fn is_damaged(&self) -> bool {
         self.file.is_damaged()
     }
@@ -111,7 +111,7 @@ impl MemoryBudget {
     }
 
     /// The share of all stores. Once they spill, the rest is needed for the file's buffers and
-    /// transactions, and for the fragmentation that evictions cause.
+    /// merges, and for the fragmentation that evictions cause.
     fn limit_bytes(&self) -> usize {
         self.max_bytes / 8 * if self.has_spilled() { 2 } else { 5 }
     }
@@ -193,11 +193,7 @@ impl Reservation {
             return Ok(self.must_yield());
         }
         if !budget.can_spill && used > budget.max_bytes / 4 * 3 {
-            return Err(self.exceeded(if cfg!(feature = "spill") {
-                "state.dir is not set"
-            } else {
-                "this build lacks the Cargo feature `spill`"
-            }));
+            return Err(self.exceeded("state.dir is not set"));
         }
         if budget.can_spill && bytes < budget.share_bytes() / 4 {
             self.starvations_seen = budget.starvations.fetch_add(1, Relaxed) + 1;

@@ -3,13 +3,14 @@
 //! Writes are buffered and applied in key order, and return no error. The first failure is latched
 //! instead: every later read returns it, and so does `check`, which precedes every commit.
 
-use super::btree::{BTreeFile, TableReader};
 use super::filter::KeyFilter;
-use super::{Change, OnEntry};
+use super::{Change, MemoryBudget, OnEntry};
+use crate::state::lsm::{ExtentChain, ExtentFile, LsmSnapshot, LsmTree};
 use crate::state::rows::{self, Rows};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
@@ -27,15 +28,26 @@ pub(super) struct SpillFile {
 
 #[derive(Default)]
 struct FileState {
-    /// By table. They are dropped before each write, so that redb can reuse their pages.
-    readers: BTreeMap<u64, Arc<TableReader>>,
-    btree: Option<BTreeFile>,
+    extents: Option<Arc<ExtentFile>>,
     filter: Option<KeyFilter>,
-    /// By table, in blocks: one growing array would need up to three times its size.
-    buffers: BTreeMap<u64, Vec<Rows>>,
+    /// By table.
+    trees: BTreeMap<u64, LsmTree>,
+    buffers: BTreeMap<u64, WriteBuffer>,
     buffered_bytes: usize,
-    dropped: Vec<u64>,
     last_id: u64,
+}
+
+#[derive(Default)]
+struct WriteBuffer {
+    /// One growing array would need up to three times its size.
+    blocks: Vec<Rows>,
+    bytes: usize,
+}
+
+impl FileState {
+    fn take_buffer(&mut self, id: u64) -> Option<WriteBuffer> {
+        self.buffers.remove(&id).inspect(|buffer| self.buffered_bytes -= buffer.bytes)
+    }
 }
 
 impl SpillFile {
@@ -44,7 +56,7 @@ impl SpillFile {
         Arc::new(SpillFile { dir, budget_bytes, has_large_buffer, state, failure })
     }
 
-    /// A flush rewrites each page that it touches, so larger ones cost less per key.
+    /// Larger flushes make fewer runs, so each key is merged less often.
     pub fn enlarge_buffer(&self, large: bool) {
         self.has_large_buffer.store(large, Relaxed);
     }
@@ -83,35 +95,35 @@ impl SpillFile {
         self.failure.get_or_init(|| (Error::new(Code::FS, text), damaged)).0.clone()
     }
 
-    fn flush(&self, state: &mut FileState) -> io::Result<()> {
-        state.readers.clear();
-        state.buffered_bytes = 0;
-        let buffers = std::mem::take(&mut state.buffers);
-        let btree = match &mut state.btree {
-            Some(btree) => btree,
-            none => none.insert(BTreeFile::create(&self.dir, self.budget_bytes / 16)?),
-        };
-        let tables = buffers.iter().map(|(id, buffer)| {
-            let decode = |mut bytes| take_change(&mut bytes).expect("`put` has encoded it");
-            let mut changes = Vec::with_capacity(buffer.iter().map(Rows::len).sum());
-            changes.extend(buffer.iter().flat_map(Rows::iter));
-            // The sort is stable, so the last change of a key wins.
-            changes.sort_by_key(|bytes| rows::take_bytes(&mut &**bytes).ok());
-            (*id, changes.into_iter().map(decode))
-        });
-        btree.write(&std::mem::take(&mut state.dropped), tables)
+    fn extents(&self, state: &mut FileState) -> io::Result<Arc<ExtentFile>> {
+        Ok(match &mut state.extents {
+            Some(extents) => extents.clone(),
+            none => none.insert(ExtentFile::create(&self.dir, self.budget_bytes / 16)?).clone(),
+        })
     }
 
-    fn reader(&self, id: u64) -> io::Result<Arc<TableReader>> {
+    fn flush_all(&self, state: &mut FileState) -> io::Result<()> {
+        while let Some((&id, _)) = state.buffers.first_key_value() {
+            self.flush(state, id)?;
+        }
+        Ok(())
+    }
+
+    fn flush(&self, state: &mut FileState, id: u64) -> io::Result<()> {
+        let Some(WriteBuffer { blocks, .. }) = state.take_buffer(id) else { return Ok(()) };
+        let decode = |mut bytes| take_change(&mut bytes).expect("`put` has encoded it");
+        let mut changes = Vec::with_capacity(blocks.iter().map(Rows::len).sum());
+        changes.extend(blocks.iter().flat_map(Rows::iter).map(decode));
+        // The sort is stable, so the last change of a key wins.
+        changes.sort_by_key(|(key, _)| *key);
+        let mut latest = changes.chunk_by(|a, b| a.0 == b.0).map(|same| same[same.len() - 1]);
+        let extents = self.extents(state)?;
+        state.trees.entry(id).or_default().write(&extents, &mut latest)
+    }
+
+    fn reader(&self, id: u64) -> io::Result<Arc<LsmSnapshot>> {
         let state = &mut *self.state.lock();
-        if state.buffers.contains_key(&id) {
-            self.flush(state)?;
-        }
-        if let Some(reader) = state.readers.get(&id) {
-            return Ok(reader.clone());
-        }
-        let reader = state.btree.as_ref().expect("the table was written").reader(id)?;
-        Ok(state.readers.entry(id).or_insert(Arc::new(reader)).clone())
+        self.flush(state, id).map(|()| state.trees.entry(id).or_default().snapshot())
     }
 }
 
@@ -125,7 +137,7 @@ pub(crate) struct SpillTable {
 impl SpillTable {
     pub fn put(&mut self, key: &[u8], value: Option<&[u8]>) {
         /// What a change needs beside its bytes, while it is buffered and sorted.
-        const OVERHEAD_BYTES: usize = 40;
+        const OVERHEAD_BYTES: usize = 72;
         if self.file.failure.get().is_some() {
             return;
         }
@@ -138,7 +150,7 @@ impl SpillTable {
             .filter
             .get_or_insert_with(|| KeyFilter::new(self.file.budget_bytes / 32))
             .insert(id, key);
-        let blocks = state.buffers.entry(id).or_default();
+        let WriteBuffer { blocks, bytes } = state.buffers.entry(id).or_default();
         if blocks.last().is_none_or(|block| block.bytes.len() >= SpillQueue::BLOCK_BYTES) {
             blocks.last_mut().into_iter().for_each(|full| full.bytes.shrink_to_fit());
             blocks.push(Rows::default());
@@ -146,9 +158,11 @@ impl SpillTable {
         let buffer = blocks.last_mut().expect("there is a block");
         put_change(&mut buffer.bytes, (key, value));
         buffer.ends.push(buffer.bytes.len());
-        state.buffered_bytes += key.len() + value.map_or(0, <[u8]>::len) + OVERHEAD_BYTES;
+        let added = key.len() + value.map_or(0, <[u8]>::len) + OVERHEAD_BYTES;
+        *bytes += added;
+        state.buffered_bytes += added;
         if state.buffered_bytes > self.file.buffer_bytes_max()
-            && let Err(e) = self.file.flush(state)
+            && let Err(e) = self.file.flush_all(state)
         {
             self.file.fail(e);
         }
@@ -186,9 +200,8 @@ impl SpillTable {
     pub fn clear(&mut self) {
         if let Some(id) = self.id.take() {
             let mut state = self.file.state.lock();
-            state.buffers.remove(&id);
-            state.readers.remove(&id);
-            state.dropped.push(id);
+            state.take_buffer(id);
+            state.trees.remove(&id);
         }
     }
 }
@@ -199,31 +212,47 @@ impl Drop for SpillTable {
     }
 }
 
-/// A FIFO queue of byte blocks on disk.
+/// A FIFO queue of byte blocks on disk. It frees their space as they are read.
 pub(crate) struct SpillQueue {
-    table: SpillTable,
-    positions: std::ops::Range<u64>,
+    file: Arc<SpillFile>,
+    /// None while the queue is empty.
+    chain: Option<ExtentChain>,
+    frames: VecDeque<Range<u64>>,
 }
 
 impl SpillQueue {
-    /// The size at which a writer should end a block. It leaves room in a 32 KiB page.
+    /// The size at which a writer should end a block.
     pub const BLOCK_BYTES: usize = 30_000;
 
-    pub fn new(table: SpillTable) -> SpillQueue {
-        SpillQueue { table, positions: 0..0 }
+    pub fn new(budget: &MemoryBudget) -> SpillQueue {
+        SpillQueue { file: budget.file.clone(), chain: None, frames: VecDeque::new() }
     }
 
     pub fn push(&mut self, block: &[u8]) {
-        self.table.put(&self.positions.end.to_be_bytes(), Some(block));
-        self.positions.end += 1;
+        if self.file.failure.get().is_none()
+            && let Err(e) = self.append(block)
+        {
+            self.file.fail(e);
+        }
     }
 
     pub fn pop(&mut self) -> Result<Option<Vec<u8>>> {
-        let Some(position) = self.positions.next() else {
-            self.table.clear();
+        self.file.check()?;
+        let Some((chain, frame)) = self.chain.as_mut().zip(self.frames.pop_front()) else {
             return Ok(None);
         };
-        self.table.get(&position.to_be_bytes())?.ok_or_else(rows::corrupt_row).map(Some)
+        let block = chain.read(frame.clone()).map_err(|e| self.file.fail(e))?;
+        chain.release_before(frame.end);
+        self.chain.take_if(|_| self.frames.is_empty());
+        Ok(Some(block))
+    }
+
+    fn append(&mut self, block: &[u8]) -> io::Result<()> {
+        let chain = match &mut self.chain {
+            Some(chain) => chain,
+            none => none.insert(ExtentChain::new(&self.file.extents(&mut self.file.state.lock())?)),
+        };
+        chain.append(block).map(|frame| self.frames.push_back(frame))
     }
 }
 

@@ -29,7 +29,7 @@ impl ColdTier {
             memory: Reservation::new(budget, store),
             entries: budget.table(),
             spilled: false,
-            unlogged: SpillQueue::new(budget.table()),
+            unlogged: SpillQueue::new(budget),
         }
     }
 
@@ -45,7 +45,7 @@ impl ColdTier {
                 if self.spilled {
                     write(&mut self.entries, key, value);
                 }
-                #[cfg(all(test, feature = "spill"))]
+                #[cfg(test)]
                 if super::FAULT.get() == Some(super::Fault::DirtyKeyEvicted) {
                     return;
                 }

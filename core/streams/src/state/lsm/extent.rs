@@ -1,0 +1,171 @@
+//! An unlinked file that is never synced, divided into extents of one size.
+
+use super::block::BlockCache;
+#[cfg(test)]
+use crate::state::spill::{FAULT, Fault};
+use parking_lot::Mutex;
+use std::collections::VecDeque;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use wellhead_record::crc32c;
+
+const EXTENT_BYTES: u64 = 32 << 10;
+const CHECKSUM_BYTES: usize = 4;
+
+#[cfg(test)]
+thread_local! {
+    /// The bytes that this thread has read and written.
+    pub(crate) static IO_BYTES: [std::cell::Cell<usize>; 2] = Default::default();
+}
+
+pub struct ExtentFile {
+    file: File,
+    extents: Mutex<Extents>,
+    last_chain: AtomicU64,
+    pub(super) index_blocks: Mutex<BlockCache>,
+    /// A cache of their own, so that scattered reads do not displace the index.
+    pub(super) data_blocks: Mutex<BlockCache>,
+}
+
+#[derive(Default)]
+struct Extents {
+    count: u32,
+    free: Vec<u32>,
+}
+
+impl ExtentFile {
+    pub fn create(dir: &Path, cache_bytes: usize) -> io::Result<Arc<ExtentFile>> {
+        fs::create_dir_all(dir)?;
+        Ok(Arc::new(ExtentFile {
+            file: unlinked_file(dir)?,
+            extents: Mutex::default(),
+            last_chain: AtomicU64::new(0),
+            index_blocks: Mutex::new(BlockCache::new(cache_bytes / 4 * 3)),
+            data_blocks: Mutex::new(BlockCache::new(cache_bytes / 4)),
+        }))
+    }
+
+    #[cfg(test)]
+    pub(super) fn bytes(&self) -> u64 {
+        u64::from(self.extents.lock().count) * EXTENT_BYTES
+    }
+
+    fn allocate(&self) -> io::Result<u32> {
+        let mut extents = self.extents.lock();
+        if let Some(free) = extents.free.pop() {
+            return Ok(free);
+        }
+        extents.count = extents.count.checked_add(1).ok_or(ErrorKind::StorageFull)?;
+        Ok(extents.count - 1)
+    }
+}
+
+/// An append-only stream of frames, each with a CRC-32C. Dropping it frees its extents.
+pub(crate) struct ExtentChain {
+    pub(super) file: Arc<ExtentFile>,
+    pub(super) id: u64,
+    extents: VecDeque<u32>,
+    /// How many extents were freed at the front.
+    released: u64,
+    end: u64,
+}
+
+impl ExtentChain {
+    pub fn new(file: &Arc<ExtentFile>) -> ExtentChain {
+        let id = file.last_chain.fetch_add(1, Relaxed);
+        ExtentChain { file: file.clone(), id, extents: VecDeque::new(), released: 0, end: 0 }
+    }
+
+    pub fn end(&self) -> u64 {
+        self.end
+    }
+
+    /// Returns the frame's position.
+    pub fn append(&mut self, payload: &[u8]) -> io::Result<Range<u64>> {
+        let (start, checksum) = (self.end, crc32c(payload).to_be_bytes());
+        // One system call for a small frame, and no copy of a large one.
+        let (head, tail) = payload.split_at(payload.len().saturating_sub(8192));
+        self.write(head)?;
+        self.write(&[tail, &checksum].concat())?;
+        Ok(start..self.end)
+    }
+
+    /// Damage is reported as `InvalidData`.
+    pub fn read(&self, frame: Range<u64>) -> io::Result<Vec<u8>> {
+        let (mut bytes, mut done) = (vec![0; (frame.end - frame.start) as usize], 0);
+        while done < bytes.len() {
+            let (offset, len) = self.locate(frame.start + done as u64, bytes.len() - done);
+            self.file.file.read_exact_at(&mut bytes[done..done + len], offset)?;
+            done += len;
+        }
+        #[cfg(test)]
+        IO_BYTES.with(|[read, _]| read.set(read.get() + done));
+        #[cfg(test)]
+        if FAULT.get() == Some(Fault::BitFlip) {
+            FAULT.set(None);
+            bytes[0] ^= 1;
+        }
+        let (payload, checksum) = bytes.split_at(done - CHECKSUM_BYTES);
+        if crc32c(payload).to_be_bytes() != checksum {
+            let text = format!("checksum mismatch at offset {}", self.locate(frame.start, 0).0);
+            return Err(io::Error::new(ErrorKind::InvalidData, text));
+        }
+        bytes.truncate(done - CHECKSUM_BYTES);
+        Ok(bytes)
+    }
+
+    /// Frees the extents that end at or before this position.
+    pub fn release_before(&mut self, position: u64) {
+        let count = (position / EXTENT_BYTES - self.released).min(self.extents.len() as u64);
+        self.file.extents.lock().free.extend(self.extents.drain(..count as usize).rev());
+        self.released += count;
+    }
+
+    fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        #[cfg(test)]
+        if FAULT.get() == Some(Fault::DiskFull) {
+            return Err(ErrorKind::StorageFull.into());
+        }
+        #[cfg(test)]
+        IO_BYTES.with(|[_, written]| written.set(written.get() + bytes.len()));
+        while !bytes.is_empty() {
+            if self.end % EXTENT_BYTES == 0 {
+                self.extents.push_back(self.file.allocate()?);
+            }
+            let (offset, len) = self.locate(self.end, bytes.len());
+            self.file.file.write_all_at(&bytes[..len], offset)?;
+            (bytes, self.end) = (&bytes[len..], self.end + len as u64);
+        }
+        Ok(())
+    }
+
+    /// The file offset of a position, and how many of `len` bytes are contiguous from there.
+    fn locate(&self, position: u64, len: usize) -> (u64, usize) {
+        let extent = self.extents[(position / EXTENT_BYTES - self.released) as usize];
+        let within = position % EXTENT_BYTES;
+        (u64::from(extent) * EXTENT_BYTES + within, len.min((EXTENT_BYTES - within) as usize))
+    }
+}
+
+impl Drop for ExtentChain {
+    fn drop(&mut self) {
+        self.release_before(u64::MAX);
+    }
+}
+
+fn unlinked_file(dir: &Path) -> io::Result<File> {
+    let mut attempt = 0u64;
+    loop {
+        let path = dir.join(format!("{attempt}.spill"));
+        match File::options().read(true).write(true).create_new(true).mode(0o600).open(&path) {
+            Ok(file) => return fs::remove_file(path).map(|()| file),
+            Err(e) if e.kind() == ErrorKind::AlreadyExists => attempt += 1,
+            Err(e) => return Err(e),
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! A log-structured merge tree (O'Neil et al., 1996) for scratch data. It has no log, no threads
+//! and no recovery, and its memory is that of its block cache.
+//!
+//! - `extent`: the unlinked file, and checksummed byte streams in it.
+//! - `block`: sorted blocks, and their cache.
+//! - `run`: an immutable sorted run with a multi-level index.
+//! - `tree`: a stack of runs, which are merged incrementally.
+//! - `gaps`: the key ranges that scans have found to hold only tombstones.
+
+mod block;
+mod extent;
+mod gaps;
+mod run;
+#[cfg(test)]
+mod tests;
+mod tree;
+
+pub(crate) use extent::ExtentChain;
+pub use extent::ExtentFile;
+#[cfg(test)]
+pub(crate) use extent::IO_BYTES;
+pub use tree::{LsmSnapshot, LsmTree};
+
+/// Visits an entry. Returns whether the scan continues.
+pub type OnEntry<'a> = dyn FnMut(&[u8], &[u8]) -> wellhead_base::Result<bool> + 'a;
+
+/// A key with its value, or None for a tombstone.
+pub type Change<'a> = (&'a [u8], Option<&'a [u8]>);
