@@ -6,25 +6,22 @@
 //! replaces the old one, so the bytes written are linear in the input.
 //!
 //! Segments are ordinary entries of the store. Compaction and repair reorder entries, so a restore
-//! only collects them, and a journal is replayed when its group is first used.
+//! only collects them, and a journal is replayed when its group is first used. In a spilled store,
+//! it may be replayed into a [`JournalIndex`] instead, and then its segments stay on disk.
 
-use super::Accumulator;
+mod accumulator;
+
+pub use accumulator::{JournaledAccumulator, JournaledColumn};
+
+use super::index::{JournalIndex, ReadSegment, RewrittenJournal, SEGMENT_BYTES};
 use crate::state::OnKey;
-use crate::state::rows::{
-    self, Layout, Rows, corrupt_row, put_bytes, put_len, take, take_bytes, take_len, take_u64,
-};
-use crate::types::Type;
-use arrow_array::{Array, ArrayRef};
+use crate::state::rows::{corrupt_row, put_bytes, put_len, take, take_bytes, take_len, take_u64};
+use crate::state::spill::SpillQueue;
 use parking_lot::Mutex;
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
-/// The largest state that is written inside its group's entry.
-const INLINE_BYTES_MAX: usize = 4096;
-/// What a segment costs beside its rows. It bounds the number of segments.
-const SEGMENT_OVERHEAD_BYTES: usize = 64;
 /// A session can outlive its changelog's retention, so its journal is renewed after this much
 /// event time.
 pub const SESSION_JOURNAL_AGE_MS_MAX: i64 = 3_600_000;
@@ -62,7 +59,14 @@ impl SegmentKey {
 }
 
 /// A journal's id and column.
-type JournalId = (u64, usize);
+pub type JournalId = (u64, usize);
+
+/// What a group's entry says about one of its journals.
+#[derive(Clone, Copy)]
+pub struct JournalHead {
+    pub id: JournalId,
+    pub segments: usize,
+}
 
 #[derive(Default)]
 struct Journal {
@@ -72,6 +76,10 @@ struct Journal {
     lease: Arc<()>,
     /// A newer state has replaced it.
     superseded: bool,
+    /// It was restored, and its group has not been used since.
+    awaits_replay: bool,
+    /// The number of segments, if it has an index. `segments` then has only the unwritten ones.
+    indexed_segments: Option<usize>,
 }
 
 /// The journals of one store, shared by its accumulators.
@@ -82,6 +90,10 @@ pub struct Journals {
     all: BTreeMap<JournalId, Journal>,
     last_id: u64,
     unwritten: Vec<SegmentKey>,
+    /// The unwritten segments of rewritten journals, from segment 1 on.
+    rewritten: Vec<(JournalId, SpillQueue)>,
+    /// Set under a memory budget. It outlives `clear`.
+    pub index: Option<Arc<Mutex<JournalIndex>>>,
     /// Columns whose inherited estimates have been reported.
     warned: Vec<usize>,
 }
@@ -99,11 +111,24 @@ impl Journals {
         for key in self.unwritten.drain(..) {
             each(&key.encode(), Some(&self.all[&(key.journal, key.column)].segments[&key.index]));
         }
+        for ((journal, column), mut queue) in self.rewritten.drain(..) {
+            // The spill file latches a failed read, so no commit follows it.
+            for (index, segment) in (1..).zip(std::iter::from_fn(|| queue.pop().ok()?)) {
+                each(&SegmentKey { journal, column, index }.encode(), Some(&segment));
+            }
+        }
         self.all.retain(|&(journal, column), j| {
             let used = Arc::strong_count(&j.lease) > 1;
+            if let Some(index) = self.index.as_ref().filter(|_| j.indexed_segments.is_some()) {
+                j.segments.clear();
+                if !used {
+                    let removed = index.lock().remove((journal, column));
+                    index.lock().budget.latch(removed);
+                }
+            }
             // An expired window's entry stays until retention deletes it, and so does its journal.
             if !used && (j.superseded || !self.windowed) {
-                for &index in j.segments.keys() {
+                for index in j.segments.keys().copied().chain(0..j.indexed_segments.unwrap_or(0)) {
                     each(&SegmentKey { journal, column, index }.encode(), None);
                 }
             }
@@ -118,7 +143,8 @@ impl Journals {
             return Ok(());
         }
         let key = SegmentKey::decode(key)?;
-        let segments = &mut self.open((key.journal, key.column)).segments;
+        let Journal { segments, awaits_replay, .. } = self.open((key.journal, key.column));
+        *awaits_replay = true;
         match value {
             Some(value) => segments.insert(key.index, value.to_vec()),
             None => segments.remove(&key.index),
@@ -149,11 +175,61 @@ impl Journals {
     }
 
     pub fn clear(&mut self) {
-        *self = Journals::new(&self.store, self.windowed);
+        *self = Journals { index: self.index.take(), ..Journals::new(&self.store, self.windowed) };
     }
 
     pub fn bytes(&self) -> usize {
         self.all.values().flat_map(|j| j.segments.values()).map(Vec::capacity).sum()
+    }
+
+    /// The size of the restored journals that need not be replayed in memory if the store spills.
+    pub fn indexable_bytes(&self) -> usize {
+        let Some(index) = self.index.as_ref().map(|index| index.lock()) else { return 0 };
+        let waiting = self.all.iter().filter(|(id, j)| j.awaits_replay && index.covers(id.1));
+        waiting.flat_map(|(_, j)| j.segments.values()).map(Vec::len).sum()
+    }
+
+    /// Prepares a journal on disk for its group, which is restored next. Returns false if its
+    /// aggregate has no index, so that its segments must be restored.
+    pub fn open_indexed(&mut self, head: JournalHead, read: &ReadSegment<'_>) -> Result<bool> {
+        let index = self.index.as_ref().filter(|index| index.lock().covers(head.id.1));
+        let Some(index) = index else { return Ok(false) };
+        index.lock().catch_up(head, read)?;
+        self.open(head.id).indexed_segments = Some(head.segments);
+        Ok(true)
+    }
+
+    pub fn is_indexed(&self, id: JournalId) -> bool {
+        self.all.get(&id).is_some_and(|journal| journal.indexed_segments.is_some())
+    }
+
+    fn shared_index(&self) -> Arc<Mutex<JournalIndex>> {
+        self.index.clone().expect("a journal of the store is indexed")
+    }
+
+    /// Adds a row to the last segment of an indexed journal, or to a new one.
+    fn append_row(&mut self, to: &mut JournalRef, row: &JournalRow<'_>) {
+        let last = self.open(to.id).segments.last_key_value();
+        if last.is_none_or(|(_, segment)| segment.len() >= SEGMENT_BYTES) {
+            self.append(to, Vec::new());
+        }
+        let journal = self.open(to.id);
+        journal.indexed_segments = Some(to.segments);
+        row.write(journal.segments.entry(to.segments - 1).or_default());
+    }
+
+    /// Replaces an indexed journal that has many retractions.
+    fn compact(&mut self, reference: &mut JournalRef) {
+        let (index, id) = (self.shared_index(), (self.last_id.wrapping_add(1), reference.id.1));
+        let rewritten = index.lock().rewrite(reference.id, id.0);
+        let Ok(Some(RewrittenJournal { checkpoint, rows, segments })) = rewritten else {
+            return index.lock().budget.latch(rewritten.map(drop));
+        };
+        self.open(reference.id).superseded = true;
+        *reference = self.reference(id, 0, JournalTail::Indexed);
+        self.append(reference, checkpoint);
+        (reference.segments, self.open(id).indexed_segments) = (segments, Some(segments));
+        self.rewritten.push((id, rows));
     }
 
     fn open(&mut self, id: JournalId) -> &mut Journal {
@@ -190,6 +266,25 @@ enum JournalTail {
     Open { rows: Vec<u8>, budget_bytes: usize, first_time: Option<i64> },
     /// The next commit writes a checkpoint.
     Outdated,
+    /// The state is in the journal's index, and that in memory is empty.
+    Indexed,
+}
+
+pub(super) fn lost_segment() -> Error {
+    Error::new(Code::BAD_MSG, "the changelog has lost a part of it")
+}
+
+/// Adds the remedy to an error that a journal's contents have caused.
+pub(super) fn restore_error(store: &str, column: &str, cause: Error) -> Error {
+    if matches!(cause.code, Code::FS | Code::TIMED_OUT) {
+        return cause;
+    }
+    let text = format!(
+        "store {store}: cannot restore a group of \"{column}\": {}. Run `wellhead streams reset` \
+         to compute the state again",
+        cause.message()
+    );
+    Error::new(cause.code, text)
 }
 
 /// Reads a reference (journal id, segment count), if the state is one.
@@ -230,236 +325,5 @@ impl<'a> JournalRow<'a> {
             all.push(JournalRow { adds, time, value: take_bytes(from)? });
         }
         Ok(all)
-    }
-}
-
-/// The aggregate that a [`JournaledAccumulator`] computes.
-pub struct JournaledColumn {
-    pub index: usize,
-    pub name: String,
-    pub input: [Type; 1],
-    /// The result depends on the rows' event times.
-    pub timed: bool,
-    pub age_ms_max: i64,
-}
-
-/// An accumulator whose large states are logged incrementally.
-pub struct JournaledAccumulator {
-    column: JournaledColumn,
-    journals: Arc<Mutex<Journals>>,
-    // Both are cells because a query, through `&self`, may be the first use of a restored group.
-    inner: RefCell<Box<dyn Accumulator>>,
-    references: RefCell<hashbrown::HashMap<u32, JournalRef, foldhash::fast::RandomState>>,
-}
-
-impl JournaledAccumulator {
-    pub fn new(
-        inner: Box<dyn Accumulator>,
-        column: JournaledColumn,
-        journals: Arc<Mutex<Journals>>,
-    ) -> JournaledAccumulator {
-        JournaledAccumulator {
-            column,
-            journals,
-            inner: RefCell::new(inner),
-            references: RefCell::default(),
-        }
-    }
-
-    /// Replays the journals of those slots that are restored but not loaded.
-    fn load(&self, slots: &[u32]) -> Result<()> {
-        let mut references = self.references.borrow_mut();
-        for slot in slots {
-            if let Some(reference @ JournalRef { tail: JournalTail::Unloaded, .. }) =
-                references.get_mut(slot)
-            {
-                let journals = self.journals.lock();
-                self.replay(*slot, &journals.all[&reference.id], reference.segments).map_err(|e| {
-                    Error::new(e.code, format!(
-                        "store {}: cannot restore a group of \"{}\": {}. Run `wellhead streams \
-                         reset` to compute the state again",
-                        journals.store, self.column.name, e.message()
-                    ))
-                })?;
-                reference.tail = JournalTail::Loaded;
-            }
-        }
-        Ok(())
-    }
-
-    fn replay(&self, slot: u32, journal: &Journal, segments: usize) -> Result<()> {
-        let segment = |index| {
-            let missing = || Error::new(Code::BAD_MSG, "the changelog has lost a part of it");
-            journal.segments.get(&index).map(Vec::as_slice).ok_or_else(missing)
-        };
-        let mut inner = self.inner.borrow_mut();
-        inner.read(slot, &mut segment(0)?)?;
-        for index in 1..segments {
-            for run in JournalRow::read_all(segment(index)?)?.chunk_by(|a, b| a.adds == b.adds) {
-                let values = run.iter().map(|row| Some(row.value));
-                let values = rows::decode(&self.column.input, values, Layout::Plain)?;
-                let slots = vec![slot; run.len()];
-                if run[0].adds {
-                    let times: Vec<i64> = run.iter().map(|row| row.time.unwrap_or(0)).collect();
-                    inner.update(&slots, values.first(), &times)?;
-                } else {
-                    inner.retract(&slots, values.first())?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Records the rows of groups that have a journal. Retractions have no times.
-    fn record(
-        &mut self,
-        slots: &[u32],
-        arg: Option<&ArrayRef>,
-        times: Option<&[i64]>,
-    ) -> Result<()> {
-        if self.references.get_mut().is_empty() {
-            return Ok(());
-        }
-        self.load(slots)?;
-        let arg = arg.expect("a growing aggregate has an argument");
-        let mut values = Rows::default();
-        for (i, slot) in slots.iter().enumerate() {
-            let Some(reference) = self.references.get_mut().get_mut(slot) else { continue };
-            if let JournalTail::Open { rows: tail, budget_bytes, first_time } = &mut reference.tail
-            {
-                if values.is_empty() {
-                    let columns = std::slice::from_ref(arg);
-                    rows::encode(
-                        &self.column.input,
-                        columns,
-                        arg.len(),
-                        Layout::Plain,
-                        &mut values,
-                    );
-                }
-                let time = times.map(|times| times[i]);
-                let age_ms = time.map_or(0, |t| t.saturating_sub(*first_time.get_or_insert(t)));
-                let time = time.filter(|_| self.column.timed);
-                JournalRow { adds: times.is_some(), time, value: values.get(i) }.write(tail);
-                if tail.len() <= *budget_bytes && age_ms <= self.column.age_ms_max {
-                    continue;
-                }
-            }
-            reference.tail = JournalTail::Outdated;
-        }
-        Ok(())
-    }
-
-    fn supersede(&mut self, slot: u32) {
-        if let Some(reference) = self.references.get_mut().remove(&slot) {
-            self.journals.lock().open(reference.id).superseded = true;
-        }
-    }
-
-    fn warn_of_estimate(&self, slot: u32) {
-        if !self.inner.borrow().inherited_estimate(slot) {
-            return;
-        }
-        let mut journals = self.journals.lock();
-        if !journals.warned.contains(&self.column.index) {
-            journals.warned.push(self.column.index);
-            tracing::warn!(
-                "store {}: an earlier release kept only a sketch for some keys of \"{}\". Those \
-                 keys stay estimates; new keys and windows are exact. Run `wellhead streams \
-                 reset` to compute all of them again",
-                journals.store,
-                self.column.name
-            );
-        }
-    }
-}
-
-impl Accumulator for JournaledAccumulator {
-    fn resize(&mut self, slots: usize) {
-        self.inner.get_mut().resize(slots);
-    }
-    fn reset(&mut self, slot: u32) {
-        self.references.get_mut().remove(&slot);
-        self.inner.get_mut().reset(slot);
-    }
-    fn update(&mut self, slots: &[u32], arg: Option<&ArrayRef>, times: &[i64]) -> Result<()> {
-        self.record(slots, arg, Some(times))?;
-        self.inner.get_mut().update(slots, arg, times)
-    }
-    fn retract(&mut self, slots: &[u32], arg: Option<&ArrayRef>) -> Result<()> {
-        self.record(slots, arg, None)?;
-        self.inner.get_mut().retract(slots, arg)
-    }
-    fn merge(&mut self, into: u32, from: u32) -> Result<()> {
-        self.load(&[into, from])?;
-        self.supersede(into);
-        self.supersede(from);
-        self.inner.get_mut().merge(into, from)?;
-        self.warn_of_estimate(into);
-        Ok(())
-    }
-    fn output(&self, slots: &[u32]) -> Result<ArrayRef> {
-        self.load(slots)?;
-        self.inner.borrow().output(slots)
-    }
-    fn write(&self, slot: u32, out: &mut Vec<u8>) {
-        let current = |reference: &&JournalRef| match &reference.tail {
-            JournalTail::Unloaded | JournalTail::Loaded => true,
-            JournalTail::Open { rows, .. } => rows.is_empty(),
-            JournalTail::Outdated => false,
-        };
-        match self.references.borrow().get(&slot).filter(current) {
-            Some(reference) => {
-                out.extend_from_slice(&REFERENCE);
-                out.extend_from_slice(&reference.id.0.to_be_bytes());
-                put_len(out, reference.segments);
-            }
-            None => self.inner.borrow().write(slot, out),
-        }
-    }
-    fn commit(&mut self, slot: u32, out: &mut Vec<u8>) {
-        match self.references.get_mut().get_mut(&slot) {
-            None | Some(JournalRef { tail: JournalTail::Outdated, .. }) => {
-                self.supersede(slot);
-                let (inner, start) = (self.inner.get_mut(), out.len());
-                inner.write(slot, out);
-                let budget_bytes = out.len() - start;
-                if budget_bytes <= INLINE_BYTES_MAX || inner.inherited_estimate(slot) {
-                    return;
-                }
-                let mut journals = self.journals.lock();
-                let id = (journals.last_id.wrapping_add(1), self.column.index);
-                let tail = JournalTail::Open { rows: Vec::new(), budget_bytes, first_time: None };
-                let mut reference = journals.reference(id, 0, tail);
-                journals.append(&mut reference, out.split_off(start));
-                self.references.get_mut().insert(slot, reference);
-            }
-            Some(reference) => {
-                if let JournalTail::Open { rows, budget_bytes, .. } = &mut reference.tail
-                    && !rows.is_empty()
-                {
-                    *budget_bytes =
-                        budget_bytes.saturating_sub(rows.len() + SEGMENT_OVERHEAD_BYTES);
-                    let segment = std::mem::take(rows);
-                    self.journals.lock().append(reference, segment);
-                }
-            }
-        }
-        self.write(slot, out);
-    }
-    fn read(&mut self, slot: u32, from: &mut &[u8]) -> Result<()> {
-        self.reset(slot);
-        if let Some((journal, segments)) = take_reference(from)? {
-            let id = (journal, self.column.index);
-            let reference = self.journals.lock().reference(id, segments, JournalTail::Unloaded);
-            self.references.get_mut().insert(slot, reference);
-        } else {
-            self.inner.get_mut().read(slot, from)?;
-            self.warn_of_estimate(slot);
-        }
-        Ok(())
-    }
-    fn bytes(&self) -> usize {
-        self.inner.borrow().bytes()
     }
 }

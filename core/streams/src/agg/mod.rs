@@ -9,6 +9,7 @@ mod column;
 mod distinct;
 #[cfg(test)]
 mod duckdb_tests;
+pub(crate) mod index;
 pub(crate) mod journal;
 mod lists;
 pub(crate) mod migrate;
@@ -180,7 +181,7 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
     let choice =
         ordered::FirstLastOptions { last: family(&a.function) == "last", by_arrival, ignore_nulls };
     let approximate = a.function.starts_with("approx_");
-    let fraction = a.param.filter(|_| is_percentile(&a.function)).unwrap_or(0.5);
+    let fraction = percentile::Fraction::of(a);
     Ok(match (family(&a.function), arg) {
         ("count", arg) => Box::new(basic::Count::new(arg.is_some())),
         ("sum", Some(Type::Int)) => Box::new(sums::SumInteger::<i64>::new(out, None)),
@@ -239,19 +240,16 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
             if approximate { column(sketch) } else { column(distinct::ExactDistinct(sketch)) }
         }
         ("quantile", _) if !table && approximate => column(sketch::ApproxQuantile {
-            q: fraction,
+            q: fraction.value,
             interpolates: a.function.ends_with("_cont"),
         }),
         ("quantile", _) if !table => {
-            column(percentile::StreamQuantile(Percentile::new(out, fraction, true)))
+            column(percentile::StreamQuantile(Percentile::new(out, fraction)))
         }
-        ("median" | "quantile" | "quantile_disc", _) => {
-            let interpolates = a.function != "quantile_disc";
-            match out {
-                Type::Float => column(Percentile::<f64>::new(out, fraction, interpolates)),
-                _ => column(Percentile::<i128>::new(out, fraction, interpolates)),
-            }
-        }
+        ("median" | "quantile" | "quantile_disc", _) => match out {
+            Type::Float => column(Percentile::<f64>::new(out, fraction)),
+            _ => column(Percentile::<i128>::new(out, fraction)),
+        },
         ("reduce", Some(t)) => {
             let schema = reduce_schema(&t)?;
             let reduce = a.reduce.as_ref().ok_or_else(|| {

@@ -4,7 +4,7 @@ use super::column::{AggregateFunction, reject_retraction};
 use super::percentile_value::PercentileValue;
 use super::ranked::RankedList;
 use super::sketch::{ApproxQuantile, DdSketch};
-use super::take_count;
+use super::{Agg, is_percentile, take_count};
 use crate::state::rows::put_len;
 use crate::types::Type;
 use arrow_array::{ArrayRef, Float64Array};
@@ -15,25 +15,42 @@ use wellhead_base::Result;
 /// Scales a discrete percentile's position before it is rounded up: as floats, 0.07 * 100 > 7.
 pub const RANK_TOLERANCE: f64 = 1.0 - 1e-14;
 
-/// SQL's `percentile_cont`, or without interpolation `percentile_disc`.
+/// Selects SQL's `percentile_cont`, or without interpolation `percentile_disc`.
+#[derive(Clone, Copy)]
+pub struct Fraction {
+    pub value: f64,
+    interpolates: bool,
+}
+
+impl Fraction {
+    pub fn of(a: &Agg) -> Fraction {
+        let value = a.param.filter(|_| is_percentile(&a.function)).unwrap_or(0.5);
+        Fraction { value, interpolates: a.function != "quantile_disc" }
+    }
+
+    /// The result's rank among this many values, and how far it lies towards the next one.
+    pub fn position(self, len: usize) -> Option<(usize, f64)> {
+        let last = len.checked_sub(1)?;
+        if !self.interpolates {
+            let count = (self.value * len as f64 * RANK_TOLERANCE).ceil() as usize;
+            return Some((count.saturating_sub(1), 0.0));
+        }
+        let position = self.value * last as f64;
+        Some((position as usize, position.fract()))
+    }
+}
+
 pub struct Percentile<N> {
     result: Type,
-    fraction: f64,
-    interpolates: bool,
+    fraction: Fraction,
     marker: PhantomData<N>,
 }
 impl<N: PercentileValue> Percentile<N> {
-    pub fn new(result: Type, fraction: f64, interpolates: bool) -> Self {
-        Percentile { result, fraction, interpolates, marker: PhantomData }
+    pub fn new(result: Type, fraction: Fraction) -> Self {
+        Percentile { result, fraction, marker: PhantomData }
     }
     fn value(&self, all: &RankedList<N>) -> Option<N> {
-        let last = all.len().checked_sub(1)?;
-        if !self.interpolates {
-            let count = (self.fraction * all.len() as f64 * RANK_TOLERANCE).ceil() as usize;
-            return Some(all.get(count.saturating_sub(1)));
-        }
-        let position = self.fraction * last as f64;
-        let (rank, rest) = (position as usize, position.fract());
+        let (rank, rest) = self.fraction.position(all.len())?;
         let lower = all.get(rank);
         Some(if rest > 0.0 { lower.interpolate(all.get(rank + 1), rest) } else { lower })
     }
@@ -86,7 +103,7 @@ impl<N: PercentileValue> AggregateFunction for Percentile<N> {
 }
 
 /// Begins an exact state. A sketch begins with the high byte of a count, which is zero.
-const EXACT: u8 = 1;
+pub(super) const EXACT: u8 = 1;
 
 #[derive(Default)]
 pub struct QuantileState {
@@ -100,7 +117,7 @@ pub struct StreamQuantile(pub Percentile<f64>);
 
 impl StreamQuantile {
     fn approximate(&self) -> ApproxQuantile {
-        ApproxQuantile { q: self.0.fraction, interpolates: true }
+        ApproxQuantile { q: self.0.fraction.value, interpolates: true }
     }
 }
 impl AggregateFunction for StreamQuantile {

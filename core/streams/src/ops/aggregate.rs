@@ -11,7 +11,7 @@ use super::grouping::{AggregateColumns, LatestHeaders, emit_late_rows, with_keys
 use super::paging::{EntryInfo, Pageable, push_group};
 use super::retention::WindowRetention;
 use super::{Cx, NO_KEY, Operator, Readers, SkippedRows};
-use crate::agg::journal::JOURNAL_PREFIX;
+use crate::agg::journal::{JOURNAL_PREFIX, JournalHead};
 use crate::agg::{Accumulator, of_no_rows};
 use crate::chunk::{Chunk, Op, kernel};
 use crate::keys::{KeyRange, Smallest};
@@ -838,7 +838,7 @@ impl Pageable for GroupBy {
         let expired = self.expired(start) || self.closed(start) && start < self.retention.since;
         Ok(EntryInfo { deadlines: Vec::from_iter(waits.then_some(closes)), expired, sequence: 0 })
     }
-    fn dependencies(&self, key: &[u8], value: &[u8]) -> Result<Rows> {
-        self.columns.journal_groups(key, value.get(16..).unwrap_or_default())
+    fn journals(&self, key: &[u8], value: &[u8]) -> Result<Vec<JournalHead>> {
+        self.columns.journal_heads(key, value.get(16..).unwrap_or_default())
     }
 }

@@ -1,16 +1,16 @@
 //! Shared parts of all aggregations: input filtering, late rows, accumulators and result headers.
 
-use super::paging::journal_group;
 use super::{Cx, NO_KEY, SkippedRows, table::null_key, with_values};
+use crate::agg::index::IndexedFunction;
 use crate::agg::journal::{
-    JOURNAL_PREFIX, JournaledAccumulator, JournaledColumn, Journals, REFERENCE,
+    JOURNAL_PREFIX, JournalHead, JournaledAccumulator, JournaledColumn, Journals, REFERENCE,
     SESSION_JOURNAL_AGE_MS_MAX, take_reference,
 };
 use crate::agg::{self, Accumulator, Argument};
 use crate::chunk::Chunk;
 use crate::headers::{Headers, is_well_formed};
 use crate::plan::{Agg, Aggregate, CheckedNode, Emit, Rules, Window};
-use crate::state::rows::{self, Rows};
+use crate::state::rows;
 use crate::state::spill::value_bytes;
 use crate::types::{Schema, Type};
 use arrow_array::{Array, ArrayRef, BooleanArray};
@@ -113,28 +113,33 @@ impl AggregateColumns {
             JournaledColumn { index, name: name.clone(), input: [arg.ty()], timed, age_ms_max };
         Ok(Box::new(JournaledAccumulator::new(inner, column, self.journals.clone())))
     }
-    /// The key groups of the journals to which an entry's accumulators refer.
-    pub fn journal_groups(&self, key: &[u8], mut states: &[u8]) -> Result<Rows> {
-        let mut groups = Rows::default();
+    /// By column. Sessions merge, and sliding windows have no journals, so neither has an index.
+    pub(crate) fn indexed_functions(&self) -> Result<Vec<Option<IndexedFunction>>> {
+        let specs = self.specs.iter().filter(|_| self.window.is_none_or(|w| w.grid().is_some()));
+        specs.map(|(name, a)| IndexedFunction::new(name, a, &self.input, self.table)).collect()
+    }
+    /// The journals to which an entry's accumulators refer.
+    pub fn journal_heads(&self, key: &[u8], mut states: &[u8]) -> Result<Vec<JournalHead>> {
+        let mut heads = Vec::new();
         let journaled = |a: &Agg| agg::has_unbounded_state(&a.function, self.table);
         if key.starts_with(&JOURNAL_PREFIX)
             || !self.specs.iter().any(|(_, a)| journaled(a))
             || !states.windows(REFERENCE.len()).any(|bytes| bytes == REFERENCE)
         {
-            return Ok(groups);
+            return Ok(heads);
         }
-        for (_, a) in &self.specs {
+        for (column, (_, a)) in self.specs.iter().enumerate() {
             if journaled(a)
-                && let Some((journal, _)) = take_reference(&mut states)?
+                && let Some((journal, segments)) = take_reference(&mut states)?
             {
-                journal_group(&mut groups, journal);
+                heads.push(JournalHead { id: (journal, column), segments });
             } else {
                 let mut skipped = agg::accumulator(a, &self.input, self.table)?;
                 skipped.resize(1);
                 skipped.read(0, &mut states)?;
             }
         }
-        Ok(groups)
+        Ok(heads)
     }
     /// The arguments' columns for a chunk.
     pub fn eval(&self, chunk: &Chunk) -> Result<Vec<Option<ArrayRef>>> {

@@ -16,12 +16,12 @@ use super::paging::{EntryInfo, Pageable};
 use super::retention::ClosedWindows;
 use super::window_slots::{ResultValue, WindowResult, WindowSlots};
 use super::{Cx, Operator, Readers};
-use crate::agg::journal::JOURNAL_PREFIX;
+use crate::agg::journal::{JOURNAL_PREFIX, JournalHead};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
 use crate::plan::{Aggregate, CheckedNode, Emit, Rules, Window};
 use crate::search_steps::record;
-use crate::state::rows::{self, Rows};
+use crate::state::rows;
 use crate::state::{DirtySlots, KeyIndex, Store};
 use crate::types::Schema;
 use arrow_array::ArrayRef;
@@ -631,8 +631,8 @@ impl Pageable for SessionWindows {
             self.expired(end) || self.closed(end) && end < self.closed_windows.retention.since;
         Ok(EntryInfo { deadlines: Vec::from_iter(waits.then_some(closes)), expired, sequence: 0 })
     }
-    fn dependencies(&self, key: &[u8], value: &[u8]) -> Result<Rows> {
-        self.accumulators.args.journal_groups(key, value)
+    fn journals(&self, key: &[u8], value: &[u8]) -> Result<Vec<JournalHead>> {
+        self.accumulators.args.journal_heads(key, value)
     }
 }
 

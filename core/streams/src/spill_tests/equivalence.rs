@@ -14,14 +14,14 @@ use std::sync::Arc;
 use wellhead_base::env::Rng;
 
 /// Compacted, by task and store.
-type Changelogs = BTreeMap<(TaskId, String), BTreeMap<Vec<u8>, Vec<u8>>>;
+pub type Changelogs = BTreeMap<(TaskId, String), BTreeMap<Vec<u8>, Vec<u8>>>;
 
-fn budget(bytes: usize) -> (Arc<MemoryBudget>, tempfile::TempDir) {
+pub fn budget(bytes: usize) -> (Arc<MemoryBudget>, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
     (MemoryBudget::new(bytes, Some(dir.path().to_owned())), dir)
 }
 
-fn commit(driver: &mut TestDriver, logs: &mut Changelogs) {
+pub fn commit(driver: &mut TestDriver, logs: &mut Changelogs) {
     driver.engine().drain(&mut |task, store, key, value| {
         let log = logs.entry((task, store.name.clone())).or_default();
         match value {
@@ -33,7 +33,7 @@ fn commit(driver: &mut TestDriver, logs: &mut Changelogs) {
 }
 
 /// Empties each store and restores it from its changelog, or else from a snapshot.
-fn restore(driver: &mut TestDriver, logs: &Changelogs) {
+pub fn restore(driver: &mut TestDriver, logs: &Changelogs) {
     let engine = driver.engine();
     for task in engine.tasks().collect::<Vec<_>>() {
         for spec in engine.stores(task) {

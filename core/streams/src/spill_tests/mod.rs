@@ -2,4 +2,5 @@
 
 mod equivalence;
 mod fan_out;
+mod large_groups;
 mod memory;

@@ -101,11 +101,11 @@ fn typed<'a>(t: &Type, c: &'a ArrayRef) -> TypedColumn<'a> {
 const SIGN: u64 = 1 << 63;
 const WIDE_SIGN: u128 = 1 << 127;
 
-fn float_ordered(f: f64) -> u64 {
+pub(crate) fn float_ordered(f: f64) -> u64 {
     let bits = f.to_bits();
     if bits & SIGN == 0 { bits ^ SIGN } else { !bits }
 }
-fn float_from(bits: u64) -> f64 {
+pub(crate) fn float_from(bits: u64) -> f64 {
     f64::from_bits(if bits & SIGN == 0 { !bits } else { bits ^ SIGN })
 }
 

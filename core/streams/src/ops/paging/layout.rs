@@ -3,7 +3,7 @@
 //! A changelog key is a header, such as a window's bounds, and the row's key. The key on disk is
 //! the header's length, the row's key, then the header. A key group is a prefix of it.
 
-use crate::agg::journal::JOURNAL_PREFIX;
+use crate::agg::journal::{JOURNAL_PREFIX, JournalHead, SegmentKey};
 use crate::chunk::{Chunk, Op};
 use crate::ops::Operator;
 use crate::ops::grouping::AggregateColumns;
@@ -42,9 +42,13 @@ pub trait Pageable: Operator + Store {
     }
     /// Describes an entry as of the current stream time.
     fn describe(&self, key: &[u8], value: &[u8]) -> Result<EntryInfo>;
-    /// The other groups that must be loaded with an entry. They expire with it.
+    /// The other groups that must be loaded with an entry.
     fn dependencies(&self, _key: &[u8], _value: &[u8]) -> Result<Rows> {
         Ok(Rows::default())
+    }
+    /// The journals that an entry needs. They expire with it.
+    fn journals(&self, _key: &[u8], _value: &[u8]) -> Result<Vec<JournalHead>> {
+        Ok(Vec::new())
     }
     /// Raises the counter from which the operator numbers new entries, and returns it. By default
     /// it is that of the aggregates' journals.
@@ -79,8 +83,12 @@ pub(crate) fn push_group(out: &mut Rows, header_bytes: usize, key: &[u8], header
 }
 
 /// The group of a journal's segments. Their keys have no header.
-pub(crate) fn journal_group(out: &mut Rows, journal: u64) {
-    push_group(out, 0, &JOURNAL_PREFIX, &journal.to_be_bytes());
+pub(super) fn journal_group(head: JournalHead) -> Vec<u8> {
+    [&[0][..], &JOURNAL_PREFIX, &head.id.0.to_be_bytes()].concat()
+}
+
+pub(super) fn segment_of(disk_key: &[u8]) -> Option<SegmentKey> {
+    SegmentKey::decode(disk_key.strip_prefix(&[0])?.strip_prefix(&JOURNAL_PREFIX)?).ok()
 }
 
 pub(super) fn is_journal(disk_key: &[u8]) -> bool {

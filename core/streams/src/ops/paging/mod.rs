@@ -5,9 +5,10 @@
 //! loaded together are a *key group*.
 
 mod layout;
+mod loader;
 mod operator;
 mod pager;
 
+pub(crate) use layout::push_group;
 pub use layout::{EntryInfo, Pageable};
-pub(crate) use layout::{journal_group, push_group};
 pub(crate) use operator::PagedOperator;

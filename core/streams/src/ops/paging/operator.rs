@@ -5,7 +5,8 @@
 //! crosses it once per batch, and is emptied and set back in between.
 
 use super::layout::Pageable;
-use super::pager::{Pager, decoded_bytes};
+use super::loader::{LargeLoads, decoded_bytes};
+use super::pager::Pager;
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
 use crate::ops::{Cx, Operator, TableCodec};
@@ -37,9 +38,9 @@ impl PagedOperator {
         key_columns: usize,
         budget: &Arc<MemoryBudget>,
         store: &str,
-    ) -> PagedOperator {
-        PagedOperator {
-            pager: Pager::new(instances, budget, store),
+    ) -> Result<PagedOperator> {
+        Ok(PagedOperator {
+            pager: Pager::new(instances, budget, store)?,
             key_columns,
             input: None,
             target: None,
@@ -47,7 +48,7 @@ impl PagedOperator {
             // The first steps are small, until the growth has been measured.
             row_bytes: budget.batch_bytes() / 64,
             unmeasured_rows: 0,
-        }
+        })
     }
 
     /// Processes the rows from `from` on whose state fits one batch. Returns their number.
@@ -172,6 +173,8 @@ impl PagedOperator {
         let over = self.pager.is_over_budget()?;
         if self.pager.unmeasured_bytes == 0 && self.unmeasured_rows > 0 {
             let growth = self.pager.tier.memory.bytes().saturating_sub(before);
+            let growth =
+                if std::mem::take(&mut self.pager.has_loaded_large_group) { 0 } else { growth };
             let rows = std::mem::take(&mut self.unmeasured_rows);
             self.row_bytes = (3 * self.row_bytes + growth / rows) / 4;
         }
@@ -189,6 +192,7 @@ impl Operator for PagedOperator {
     fn process(&mut self, port: usize, chunk: Chunk, _cx: &mut Cx<'_>) -> Result<()> {
         debug_assert!(self.input.is_none(), "the previous chunk is unfinished");
         self.input = Some((port, chunk, 0));
+        self.pager.large_loads = LargeLoads::default();
         Ok(())
     }
     fn advance(&mut self, time: i64, _cx: &mut Cx<'_>) -> Result<()> {

@@ -3,22 +3,27 @@
 //! Invariants, once the store has spilled:
 //!
 //! - A group is resident as a whole or not at all. For a resident group, memory is authoritative.
+//!   The exception is a journal with an index, whose written segments are only on disk.
 //! - Every deadline of an entry on disk is in the deadline index, which may also have stale ones.
 
-use super::layout::{Pageable, changelog_key, disk_key, group_of, is_journal, split};
+use super::layout::{
+    Pageable, changelog_key, disk_key, group_of, journal_group, segment_of, split,
+};
+use super::loader::{LargeLoads, decoded_bytes, load};
+use crate::agg::index::JournalIndex;
 use crate::chunk::Chunk;
 use crate::keys::KeyRange;
+use crate::ops::grouping::AggregateColumns;
 use crate::state::rows::{self, Rows};
 use crate::state::spill::{ColdTier, MemoryBudget, SpillTable};
 use crate::state::{KeyIndex, OnKey, Store};
+use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// An upper estimate of the memory that an entry needs in a typical operator.
-pub(super) fn decoded_bytes(encoded_bytes: usize) -> usize {
-    2 * encoded_bytes + 200
-}
+/// How much larger than its journal a set of small values is in memory.
+const REPLAY_EXPANSION: usize = 6;
 
 pub(super) struct Pager {
     pub operator: Box<dyn Pageable>,
@@ -26,6 +31,13 @@ pub(super) struct Pager {
     scratch: RefCell<Box<dyn Pageable>>,
     pub tier: ColdTier,
     resident: KeyIndex,
+    /// Shared with both instances.
+    index: Arc<Mutex<JournalIndex>>,
+    pub large_loads: LargeLoads,
+    /// A row has loaded a group of more than a batch since the last eviction.
+    holds_large_group: bool,
+    /// The next measurement includes a large group, so it does not show what rows add.
+    pub has_loaded_large_group: bool,
     deadlines: DeadlineIndex,
     /// The operator has run since the last drain. A drain during a restore would delete the
     /// journals whose groups are still to come.
@@ -34,7 +46,7 @@ pub(super) struct Pager {
     pub buffering: bool,
     /// The estimated growth since the last measurement, which may have to visit every key.
     pub unmeasured_bytes: usize,
-    /// Each write pays for checking two entries for expiry.
+    /// How many entries the writes have paid to check for expiry.
     sweep_credit: usize,
     sweep_cursor: Vec<u8>,
 }
@@ -65,8 +77,19 @@ impl Pager {
         [operator, scratch]: [Box<dyn Pageable>; 2],
         budget: &Arc<MemoryBudget>,
         store: &str,
-    ) -> Pager {
-        Pager {
+    ) -> Result<Pager> {
+        let functions =
+            operator.aggregates().map(AggregateColumns::indexed_functions).transpose()?;
+        let index = JournalIndex::new(store, functions.unwrap_or_default(), budget);
+        let index = Arc::new(Mutex::new(index));
+        for columns in [&operator, &scratch].into_iter().filter_map(|op| op.aggregates()) {
+            columns.journals.lock().index = Some(index.clone());
+        }
+        Ok(Pager {
+            index,
+            large_loads: LargeLoads::default(),
+            holds_large_group: false,
+            has_loaded_large_group: false,
             operator,
             scratch: RefCell::new(scratch),
             tier: ColdTier::new(budget, store),
@@ -77,17 +100,26 @@ impl Pager {
             unmeasured_bytes: 0,
             sweep_credit: 0,
             sweep_cursor: Vec::new(),
-        }
+        })
     }
 
     pub fn is_resident(&self, group: &[u8]) -> bool {
         self.resident.find(group).is_some()
     }
 
+    fn is_indexed_segment(&self, disk_key: &[u8]) -> bool {
+        let segment = segment_of(disk_key).zip(self.operator.aggregates());
+        segment.is_some_and(|(key, all)| all.journals.lock().is_indexed((key.journal, key.column)))
+    }
+
     /// Makes a group resident. Returns an estimate of the memory that this took.
     pub fn load(&mut self, group: &[u8]) -> Result<usize> {
         let bytes = load(&self.tier, &mut *self.operator, &mut self.resident, group)?;
         self.unmeasured_bytes += bytes;
+        if self.large_loads.record(&self.tier, group, bytes)? {
+            self.holds_large_group |= bytes > self.tier.budget().batch_bytes();
+            self.has_loaded_large_group = true;
+        }
         Ok(bytes)
     }
 
@@ -132,9 +164,18 @@ impl Pager {
         if self.tier.spilled && bytes / 8 > self.tier.budget().key_bytes_max() {
             return Err(self.tier.memory.exceeded("a single key needs more than the budget"));
         }
-        self.tier
-            .memory
-            .resize(bytes, self.operator.headroom_bytes(bytes) + self.resident.growth_bytes(0))
+        let columns = self.operator.aggregates();
+        let headroom_bytes = self.operator.headroom_bytes(bytes)
+            + self.resident.growth_bytes(0)
+            + columns.map_or(0, |all| all.journals.lock().indexable_bytes()) * REPLAY_EXPANSION;
+        let is_first_step = self.tier.memory.bytes() == 0;
+        let is_over = self.tier.memory.resize(bytes, headroom_bytes)?;
+        if !self.holds_large_group {
+            return Ok(is_over);
+        } else if is_first_step && bytes / 4 > self.tier.budget().key_bytes_max() {
+            return Err(self.tier.memory.exceeded("a single key needs over half of the budget"));
+        }
+        Ok(is_over && !self.tier.budget().has_room_for_large_group())
     }
 
     /// Moves all resident groups to disk.
@@ -147,13 +188,14 @@ impl Pager {
         (self.resident, self.unmeasured_bytes) = (KeyIndex::default(), 0);
         let changed = std::mem::take(&mut self.changed);
         self.tier.evict(&mut *self.operator, changed, &mut |table, key, value| {
-            self.sweep_credit += 2;
+            self.sweep_credit += sweep_credit(value);
             // The drain itself may start new journals.
             let written = write(scratch, table, &mut self.deadlines, key, value);
             budget.latch(written.map(|(_, used)| sequence = sequence.max(used)));
         });
         self.operator.raise_sequence(sequence);
-        budget.check()
+        self.holds_large_group = false;
+        self.index.lock().table.flush().and(budget.check())
     }
 
     /// Sets stream time back, directly after an eviction.
@@ -173,28 +215,34 @@ impl Pager {
         let batch_bytes = self.tier.budget().batch_bytes();
         while self.time().is_some() && self.sweep_credit > (batch_bytes / 32).max(16) {
             let (entries, mut expired) = (&self.tier.entries, Rows::default());
-            entries.scan(&std::mem::take(&mut self.sweep_cursor), &mut |at, value| {
-                if self.sweep_credit == 0 || expired.bytes.len() > batch_bytes / 4 {
-                    self.sweep_cursor = at.to_vec();
-                    return Ok(false);
-                }
-                self.sweep_credit -= 1;
-                let key = changelog_key(at);
-                if self.operator.describe(&key, value)?.expired {
-                    let dependencies = self.operator.dependencies(&key, value)?;
-                    if restoring && !dependencies.is_empty() {
-                        return Ok(true);
+            // Journals sort before their groups, and do not expire by themselves.
+            let first = vec![self.operator.header_bytes() as u8];
+            entries.scan(
+                &std::mem::take(&mut self.sweep_cursor).max(first),
+                &mut |at, value| {
+                    if self.sweep_credit == 0 || expired.bytes.len() > batch_bytes / 4 {
+                        self.sweep_cursor = at.to_vec();
+                        return Ok(false);
                     }
-                    expired.push(at);
-                    for group in dependencies.iter() {
-                        entries.scan_prefix(group, |at, _| {
-                            expired.push(at);
-                            Ok(())
-                        })?;
+                    self.sweep_credit -= 1;
+                    let key = changelog_key(at);
+                    if self.operator.describe(&key, value)?.expired {
+                        let journals = self.operator.journals(&key, value)?;
+                        if restoring && !journals.is_empty() {
+                            return Ok(true);
+                        }
+                        expired.push(at);
+                        for head in journals {
+                            self.index.lock().remove(head.id)?;
+                            entries.scan_prefix(&journal_group(head), |at, _| {
+                                expired.push(at);
+                                Ok(())
+                            })?;
+                        }
                     }
-                }
-                Ok(true)
-            })?;
+                    Ok(true)
+                },
+            )?;
             expired.iter().for_each(|at| self.tier.entries.put(at, None));
             if self.sweep_cursor.is_empty() {
                 self.sweep_credit = 0;
@@ -252,7 +300,7 @@ impl Store for Pager {
             scratch.reset_to(time);
         }
         let mut write_through = |table: &mut SpillTable, key: &[u8], value: Option<&[u8]>| {
-            self.sweep_credit += 2;
+            self.sweep_credit += sweep_credit(value);
             budget.latch(write(scratch, table, &mut self.deadlines, key, value).map(|(at, _)| {
                 self.resident.insert(group_of(scratch, &at));
             }));
@@ -276,15 +324,16 @@ impl Store for Pager {
         if !self.resident.is_empty() {
             self.evict()?;
         }
-        let (_, sequence) =
+        let (at, sequence) =
             write(&*self.operator, &mut self.tier.entries, &mut self.deadlines, key, value)?;
+        segment_of(&at).map_or(Ok(()), |segment| self.index.lock().invalidate(segment))?;
         self.operator.raise_sequence(sequence);
-        self.sweep_credit += 2;
+        self.sweep_credit += sweep_credit(value);
         self.sweep(true).and(self.tier.budget().check())
     }
     fn scan(&self, each: &mut dyn FnMut(&[u8], &[u8])) {
         self.tier.budget().latch(self.tier.entries.scan(&[], &mut |at, value| {
-            if !self.is_resident(group_of(&*self.operator, at)) {
+            if !self.is_resident(group_of(&*self.operator, at)) || self.is_indexed_segment(at) {
                 each(&changelog_key(at), value);
             }
             Ok(true)
@@ -294,11 +343,13 @@ impl Store for Pager {
     fn clear(&mut self) {
         self.operator.clear();
         self.tier.clear();
+        self.index.lock().clear();
+        self.holds_large_group = false;
         self.deadlines.table.clear();
         (self.resident, self.deadlines.earliest) = (KeyIndex::default(), None);
     }
     fn bytes(&self) -> usize {
-        self.operator.bytes() + self.resident.bytes()
+        self.operator.bytes() + self.resident.bytes() + self.index.lock().table.bytes()
     }
     fn time(&self) -> Option<i64> {
         self.operator.time()
@@ -350,6 +401,11 @@ impl DeadlineIndex {
     }
 }
 
+/// A large value pays more, so that a store with few large groups is swept too.
+fn sweep_credit(value: Option<&[u8]>) -> usize {
+    2 + value.map_or(0, <[u8]>::len) / 1024
+}
+
 /// Writes an entry and its deadlines. Returns its key on disk and its sequence number.
 fn write(
     operator: &dyn Pageable,
@@ -367,39 +423,4 @@ fn write(
         index.earliest = Some(index.earliest.map_or(deadline, |earliest| earliest.min(deadline)));
     }
     Ok((at, info.sequence))
-}
-
-/// Restores a group and its dependencies, unless it is resident. Returns their estimated memory.
-fn load(
-    tier: &ColdTier,
-    operator: &mut dyn Pageable,
-    resident: &mut KeyIndex,
-    group: &[u8],
-) -> Result<usize> {
-    if !resident.insert(group).1 {
-        return Ok(0);
-    }
-    let is_prefix = operator.groups_by_key() || is_journal(group);
-    let (mut encoded, mut decoded) = (0, 0);
-    let mut restore = |at: &[u8], value: &[u8]| {
-        let key = changelog_key(at);
-        if is_prefix && operator.describe(&key, value)?.expired {
-            return Ok(());
-        }
-        encoded += key.len() + value.len();
-        if encoded > tier.budget().key_bytes_max() {
-            return Err(tier.memory.exceeded("a single key holds over an eighth of the budget"));
-        }
-        decoded += decoded_bytes(key.len() + value.len());
-        for other in operator.dependencies(&key, value)?.iter() {
-            decoded += load(tier, operator, resident, other)?;
-        }
-        operator.load(&key, value)
-    };
-    if is_prefix {
-        tier.entries.scan_prefix(group, restore)?;
-    } else if let Some(value) = tier.entries.get(group)? {
-        restore(group, &value)?;
-    }
-    Ok(decoded.max(decoded_bytes(group.len())))
 }

@@ -134,7 +134,7 @@ impl ExtentChain {
         #[cfg(test)]
         IO_BYTES.with(|[_, written]| written.set(written.get() + bytes.len()));
         while !bytes.is_empty() {
-            if self.end % EXTENT_BYTES == 0 {
+            if self.end.is_multiple_of(EXTENT_BYTES) {
                 self.extents.push_back(self.file.allocate()?);
             }
             let (offset, len) = self.locate(self.end, bytes.len());

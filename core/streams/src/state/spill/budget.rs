@@ -78,6 +78,11 @@ impl MemoryBudget {
         Err(Error::new(Code::CRIT_SYS_RESOURCE, text))
     }
 
+    /// Whether the stores may keep a key group that would be loaded again at once.
+    pub(crate) fn has_room_for_large_group(&self) -> bool {
+        self.used_bytes.load(Relaxed) <= self.max_bytes / 2
+    }
+
     pub(crate) fn has_spilled(&self) -> bool {
         self.spilled_stores() > 0
     }

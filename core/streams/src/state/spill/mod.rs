@@ -7,8 +7,10 @@
 //! - `tier`: the part of one store that is on disk.
 //! - `file`: ordered tables and queues with a shared write buffer.
 //! - `filter`: a Bloom filter of their keys.
+//! - `cached`: such a table with a write-back cache.
 
 mod budget;
+mod cached;
 mod file;
 mod filter;
 mod size;
@@ -18,6 +20,7 @@ use super::lsm::Change;
 pub(crate) use super::lsm::OnEntry;
 pub use budget::MemoryBudget;
 pub(crate) use budget::QueueCharge;
+pub(crate) use cached::CachedTable;
 pub(crate) use file::{SpillQueue, SpillTable};
 pub(crate) use size::{chunk_bytes, next_rows, value_bytes};
 pub(crate) use tier::{ColdTier, TieredStore};
