@@ -20,6 +20,8 @@ const KNOWN_PARTITIONERS: [Partitioner; 3] =
     [Partitioner::ConsistentRandom, Partitioner::Murmur2Random, Partitioner::Fnv1aRandom];
 /// How many keys of each batch of a stream are checked. Of a table, all are.
 const CHECKED_KEYS: usize = 32;
+/// Fewer keys could fit an earlier partition count by chance.
+const GROWTH_KEYS_MIN: usize = 16;
 
 /// The offset of a suspect that is an empty key in a table's state, and not a record.
 pub const STORED_EMPTY_KEY: i64 = -1;
@@ -187,6 +189,22 @@ pub struct SourceSample<'a> {
     pub consumed: usize,
 }
 
+impl SourceSample<'_> {
+    /// Whether a known partitioner wrote the keys, some of them before partitions were added. Then
+    /// a key may be in two partitions, though a sample of a large topic rarely has both records.
+    fn has_grown(&self) -> bool {
+        let explains = |partitioner| {
+            let fits = |k: &SampledKey, n| partition_of(partitioner, &k.key, n) == k.partition;
+            self.keys.iter().any(|k| !fits(k, self.partitions))
+                && self.keys.iter().all(|k| (k.partition + 1..=self.partitions).any(|n| fits(k, n)))
+        };
+        // Every key fits a single partition.
+        let telling = self.keys.iter().filter(|k| k.partition > 0).map(|k| &k.key);
+        telling.collect::<HashSet<_>>().len() >= GROWTH_KEYS_MIN
+            && KNOWN_PARTITIONERS.into_iter().any(explains)
+    }
+}
+
 /// What existing state requires of a group.
 pub struct PlacementConstraints {
     pub partitions: i32,
@@ -261,6 +279,7 @@ pub fn decide(
     // A sample cannot prove that two topics agree. It is trusted only where they have run so.
     let custom = (repartitioned.contains(&true) || unproven && needs.partitions > 1)
         && !settled
+        && !sources.iter().any(SourceSample::has_grown)
         && group.repartitions.is_empty()
         && needs.partitioner.is_none()
         && (sources.len() == 1 || needs.has_state && recorded.is_none())

@@ -8,12 +8,14 @@ use super::{
     each_seed,
 };
 use crate::Type;
+use crate::engine::partition_of;
 use crate::ops::standard_tests::{agg, e};
 use crate::plan::*;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_client::TopicPartition;
+use wellhead_record::partitioner::Partitioner;
 
 /// Odd seeds are exactly-once.
 fn application(plan: &Plan, seed: u64) -> Rc<SimApplication> {
@@ -75,6 +77,21 @@ fn a_table_has_one_row_for_an_empty_key_that_was_spread() {
         }
         assert_eq!(run(&application, &input), total(PARTITIONS));
     });
+}
+
+/// The updated keys are in the middle of their old partitions, which no sample has.
+#[test]
+fn a_table_has_one_row_per_key_after_its_topic_has_grown() {
+    const KEYS: i64 = 2300;
+    let row = |key: i64, partitions, v| {
+        let key = key.to_string();
+        let partition = partition_of(Partitioner::ConsistentRandom, key.as_bytes(), partitions);
+        (TopicPartition::new("in", partition), record(&key, 0, v, 1000 * v))
+    };
+    let old = (0..KEYS).map(|key| row(key, PARTITIONS - 1, 1));
+    let input = old.chain((KEYS / 2..KEYS / 2 + 20).map(|key| row(key, PARTITIONS, 2))).collect();
+    let rows = run(&application(&sums("table", &[]), 1), &input);
+    assert_eq!(rows, [format!(r#"{{"sum":{}}}"#, KEYS + 20)]);
 }
 
 #[test]

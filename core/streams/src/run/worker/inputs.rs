@@ -243,7 +243,7 @@ impl Worker {
         r: &mut WorkerState,
         suspect: Option<MisplacedRecord>,
     ) -> Result<bool> {
-        self.suspects.extend(suspect);
+        self.suspects.extend(suspect.clone());
         let writer = r.plan_writer.as_mut().unwrap_or(&mut r.writer);
         r.needs_restart = !self.deployer().refresh(writer, &mut r.deployment)?;
         if !r.needs_restart {
@@ -253,6 +253,13 @@ impl Worker {
                     r.monitors.insert(topic, new);
                 }
             }
+        } else if let Some((topic, partition, offset)) = suspect.filter(|s| s.1 >= 0 && s.2 >= 0) {
+            tracing::warn!(
+                "{} restarts to place the keys of {topic} anew: the record at offset {offset} of \
+                 partition {partition} is not where its key is expected. The topic has grown, or \
+                 its producers use another partitioner",
+                self.config.application
+            );
         }
         Ok(!r.needs_restart)
     }
