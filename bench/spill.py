@@ -2,30 +2,43 @@
 """Measures a count per key with state at 0.5, 1 and 10 times `state.max.bytes`, and without it.
 
 usage: spill.py WELLHEAD [BUDGET_MB]
+       spill.py WELLHEAD --stored [USERS [KEYS]]
 
 Prints one JSON line per run. Each key occurs twice, in scattered order. `peak_rss_mb` is the growth
 of the process, client buffers included. It includes the pages of the library's code.
 `peak_data_mb` is the growth of anonymous memory alone, sampled every 5 ms.
+
+`--stored` runs stored queries under the default budget, and fails on a wrong result: daily distinct
+users (10 million) through a kill and the end of the day, and a sum per key (3 million) with its
+first pull query. The figures are the node's; `written_mb` is what it passed to write calls.
+
 Needs Linux, and the packages wellhead and confluent-kafka.
 """
 
+import hashlib
 import json
+import signal
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import wellhead.streams as ws
 from confluent_kafka import Producer
 from node import Server, topic
+from wellhead import QueryClient
 
 KEY_BYTES = 85  # the approximate memory per key; `state_mb` of a run without a budget is exact
+DAY_MS = 86_400_000
+TIMEOUT_S = 3600
 
 
-def memory_mb(field: str) -> float:
-    return int(Path("/proc/self/status").read_text().split(f"{field}:")[1].split()[0]) / 1024
+def memory_mb(field: str, pid: int | str = "self") -> float:
+    return int(Path(f"/proc/{pid}/status").read_text().split(f"{field}:")[1].split()[0]) / 1024
 
 
 def run_application(address: str, source: str, budget: str, state_dir: str) -> None:
@@ -78,10 +91,81 @@ def main(wellhead: str, budget_mb: str = "32") -> None:
                 print(json.dumps({"state": f"{factor}x", "run": run, **figures}), flush=True)
 
 
+@contextmanager
+def phase(server: Server, name: str) -> Iterator[QueryClient]:
+    def written_mb() -> int:
+        return int(Path(f"/proc/{pid}/io").read_text().split("wchar:")[1].split()[0]) // 10**6
+
+    def sample() -> None:
+        while not done.wait(0.02):
+            samples.append(memory_mb("RssAnon", pid))
+
+    pid, done, samples = server.process.pid, threading.Event(), [0.0]
+    cpu, written = server.cpu(), written_mb()
+    threading.Thread(target=sample, daemon=True).start()
+    with QueryClient(server.address) as queries:
+        yield queries
+    done.set()
+    figures = {"cpu_s": round(server.cpu() - cpu, 1), "written_mb": written_mb() - written}
+    print(json.dumps({"run": name, **figures, "peak_data_mb": round(max(samples))}), flush=True)
+
+
+def produce_visits(server: Server, users: range, day: int) -> None:
+    producer = Producer({"bootstrap.servers": server.address})
+    for user in users:
+        name = hashlib.blake2b(b"%d" % user, digest_size=16).hexdigest()
+        producer.produce("visits", f'{{"id":"{name}","at":{(20_000 + day) * DAY_MS},"v":1}}')
+        if user % 50_000 == 0:
+            producer.flush()
+    producer.flush()
+
+
+def expect(queries: QueryClient, select: str, counts: list[int]) -> None:
+    queries.catch_up(TIMEOUT_S)
+    found = [row["n"] for row in queries.execute(select, TIMEOUT_S).to_pylist()]
+    assert found == counts, f"{select}: {found}, expected {counts}"
+
+
+def create_visits(server: Server, users: int) -> None:
+    with QueryClient(server.address) as queries:
+        columns, options = "id string, at timestamp, v int", "timestamp = 'at', partitions = 1"
+        queries.execute(f"CREATE STREAM visits ({columns}) WITH ({options})")
+    produce_visits(server, range(users), day=0)
+
+
+def distinct_users(wellhead: str, users: int, name: str, select: str) -> None:
+    with tempfile.TemporaryDirectory() as data:
+        with Server(wellhead, data) as server:
+            create_visits(server, users)
+            with phase(server, f"{name}: backlog") as queries:
+                queries.execute(f"CREATE TABLE daily AS {select}")
+                expect(queries, "SELECT n FROM daily", [users])
+            server.stop(signal.SIGKILL)
+        with Server(wellhead, data) as server, phase(server, f"{name}: restart") as queries:
+            produce_visits(server, range(users - 1000, users + 1000), day=0)
+            produce_visits(server, range(1000), day=1)
+            expect(queries, "SELECT n FROM daily", [users + 1000, 1000])
+
+
+def stored_queries(wellhead: str, users: int = 10_000_000, keys: int = 3_000_000) -> None:
+    count = "count(DISTINCT id) AS n FROM visits GROUP BY"
+    distinct_users(wellhead, users, "users by window", f"SELECT {count} TUMBLE('1 day')")
+    distinct_users(wellhead, users, "users by date", f"SELECT CAST(at AS date) AS d, {count} d")
+    with Server(wellhead) as server:
+        create_visits(server, keys)
+        with phase(server, "sum per key: backlog") as queries:
+            queries.execute("CREATE TABLE sums AS SELECT id, sum(v) AS n FROM visits GROUP BY id")
+            queries.catch_up(TIMEOUT_S)
+        with phase(server, "sum per key: first pull query") as queries:
+            expect(queries, "SELECT n FROM sums LIMIT 1", [1])
+
+
 if __name__ == "__main__":
     if len(sys.argv) < 2:
         sys.exit(__doc__)
     elif sys.argv[1] == "--child":
         run_application(*sys.argv[2:])
+    elif sys.argv[2:3] == ["--stored"]:
+        stored_queries(sys.argv[1], *map(int, sys.argv[3:]))
     else:
         main(*sys.argv[1:])

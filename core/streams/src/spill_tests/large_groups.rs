@@ -163,6 +163,25 @@ fn a_distinct_count_beyond_the_budget_takes_bounded_memory_and_work() {
     assert!((2500 * 500..2600 * 500).contains(&stored), "{stored}");
 }
 
+/// Release 0.2 stored hashes, which release 0.3 kept at the end of a journal's checkpoint.
+#[test]
+fn an_inherited_hash_counts_once() {
+    let ((budget, _dir), select) = (budget(100), "SELECT count(DISTINCT s) n FROM a");
+    let mut old = Query::new("STREAM", "SELECT approx_count_distinct(s) n FROM a", None);
+    old.pipe(&users(0..10, 1), 1).unwrap();
+    old.commit();
+    let mut query = Query::new("STREAM", select, Some(&budget));
+    query.pipe(&users(0..1, 1), 1).unwrap();
+    query.commit();
+    *query.logs.values_mut().next().unwrap() = old.logs.pop_first().unwrap().1;
+    for ids in [10..30, 0..5, 3..8] {
+        restore(&mut query.driver, &query.logs);
+        query.pipe(&users(ids, 1), 1).unwrap();
+        query.commit();
+        assert_eq!(query.sink.values().next().unwrap(), r#"{"n":30}"#);
+    }
+}
+
 #[test]
 fn a_group_without_an_index_stays_in_memory_until_it_fails() {
     let (budget, _dir) = budget(1 << 20);

@@ -94,7 +94,7 @@ impl ColdTier {
     /// Evicts the entries of such a store if the budget requires it.
     fn enforce_budget(&mut self, hot: &mut dyn Store) -> Result<()> {
         let bytes = hot.bytes();
-        // The first eviction fills the page cache before it frees anything.
+        // The first eviction fills the file's buffers before it frees anything.
         if self.memory.resize(bytes, hot.headroom_bytes(bytes).max(bytes / 4))? {
             self.evict(hot, true, &mut SpillTable::put);
         }
