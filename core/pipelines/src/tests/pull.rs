@@ -11,7 +11,8 @@ fn conditions_select_a_key_a_prefix_or_a_range() {
     user.run(
         "CREATE TABLE t (k string KEY, w int KEY, v int) WITH (partitions = 2);
          INSERT INTO t VALUES ('a', NULL, 0), ('a', -1, 1), ('a', 2, 9), ('a', 2, 2), ('a', 3, 3),
-             ('ab', 1, 4), ('b', 1, 5), ('a', 1, 6), ('a', 1, NULL)",
+             ('ab', 1, 4), ('b', 1, 5), ('a', 1, 6);
+         INSERT INTO t (k, w) VALUES ('a', 1)",
     );
     for (clauses, expected) in [
         ("", &[0, 1, 2, 3, 4, 5][..]),

@@ -386,6 +386,10 @@ fn values_become_records() {
         [r#"x: {"name":"Xaver","n":3} None"#]
     );
     assert_eq!(write("users", "INSERT INTO users (id) VALUES ('x')").unwrap(), ["x: null None"]);
+    assert_eq!(
+        write("users", "INSERT INTO users VALUES ('x', NULL, NULL)").unwrap(),
+        [r#"x: {"name":null,"n":null} None"#]
+    );
     for (text, part) in [
         ("INSERT INTO users VALUES ('x')", "3 columns"),
         ("INSERT INTO users (idd) VALUES ('x')", "did you mean \"id\"?"),

@@ -66,8 +66,11 @@ pub(super) fn encode(
     let cells = cells(schema, types, &at, rows)?;
     let (key, value) = plan::sink_columns(sink, schema)?;
     let key: Vec<usize> = if sink.key.is_none() { (0..schema.key_len()).collect() } else { key };
-    // Key columns are repeated in the value only if a query's sink does the same.
-    let value: Vec<usize> = if entry.source.is_some() && !entry.repeats_key() {
+    // Key columns are repeated in the value if a query's sink does so, or if there is no other.
+    let has_values = schema.key_len() < schema.len();
+    let value: Vec<usize> = if !has_values {
+        key.clone()
+    } else if entry.source.is_some() && !entry.repeats_key() {
         (schema.key_len()..schema.len()).collect()
     } else {
         value
@@ -104,11 +107,12 @@ pub(super) fn encode(
     let time = entry.source.as_ref().and_then(|s| s.time.as_ref()).and_then(|t| schema.index(t));
     // Single-column formats encode null as a null payload.
     let no_payload = sink.format.encoder(&fields(&value))?.null_is_none();
+    // A column list with only the key deletes it, unless the table has no other column.
+    let deletes = table && has_values && at.iter().all(|i| *i < schema.key_len());
     let written =
         encode(&sink.format, &value)?.into_iter().enumerate().map(|(row, bytes)| EncodedRecord {
             key: keys.next().filter(|_| !null(&key, row)),
-            // A table row with only a key is a tombstone. A stream row is kept.
-            value: if (table || no_payload) && null(&value, row) { None } else { Some(bytes) },
+            value: (!(deletes || no_payload && null(&value, row))).then_some(bytes),
             timestamp: time.map(|t| &cells[t]).filter(|c| c.is_valid(row)).map(|c| {
                 match c.data_type() {
                     arrow_schema::DataType::Int64 => c.as_primitive::<Int64Type>().value(row),
@@ -117,7 +121,7 @@ pub(super) fn encode(
             }),
         });
     let written: Vec<EncodedRecord> = written.collect();
-    check_round_trip(entry, schema, &cells, &written)?;
+    check_round_trip(entry, schema, &cells, &written, deletes)?;
     Ok(written)
 }
 
@@ -193,6 +197,7 @@ fn check_round_trip(
     schema: &Arc<Schema>,
     cells: &[ArrayRef],
     written: &[EncodedRecord],
+    deletes: bool,
 ) -> Result<()> {
     let Some(source) = &entry.source else { return Ok(()) };
     let keys: Vec<Option<&[u8]>> = written.iter().map(|w| w.key.as_deref()).collect();
@@ -222,9 +227,7 @@ fn check_round_trip(
         let why = read.dead_letters.column("reason")?.as_string::<i32>().value(0).to_owned();
         return refused(row, why);
     }
-    if source.kind == SourceKind::Stream
-        && let Some(row) = written.iter().position(|w| w.value.is_none())
-    {
+    if !deletes && let Some(row) = written.iter().position(|w| w.value.is_none()) {
         let column = schema.value_fields().first().map_or("value", |f| f.name.as_str());
         return refused(
             row as i64 + 1,
